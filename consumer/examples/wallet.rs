@@ -28,8 +28,8 @@ async fn main() -> anyhow::Result<()> {
     let mut consumer = Consumer::new(&std::env::var("QUEUE_URL")?);
     consumer.name = "wallets".into();
     consumer.parking = ParkingSettings::Database(database.clone());
-    let running = consumer.run_in(database, |event, transaction| {
+    let consumer_future = consumer.run_in(database, |event, transaction| {
         Box::pin(credit(event, transaction))
     });
-    Ok(running.await?)
+    Ok(consumer_future.await?)
 }

@@ -137,7 +137,7 @@ impl Consumer {
             let message = "this setting requires a database to store the sequence numbers\nhint: use `run_in`";
             return Err(StartError::Setting("first_sequence", message));
         }
-        self.work(call, shutdown).await
+        self.run_worker(call, shutdown).await
     }
 
     /// Calls `handler` for each event inside a PostgreSQL transaction, until the process receives SIGTERM or SIGINT.
@@ -187,10 +187,10 @@ impl Consumer {
             self.first_sequence,
             handler,
         );
-        self.work(call, shutdown).await
+        self.run_worker(call, shutdown).await
     }
 
-    async fn work(
+    async fn run_worker(
         mut self,
         call: impl Deliver,
         shutdown: impl Future<Output = ()>,
@@ -221,16 +221,16 @@ impl Consumer {
             destinations: [(self.name, destination)].into(),
         };
         let stop = CancellationToken::new();
-        let mut running = Box::pin(worker.with_options(options).run(
+        let mut worker_future = Box::pin(worker.with_options(options).run(
             stop.clone(),
             drop,
             |_| async {},
         ));
         tokio::select! {
-            ended = &mut running => return ended,
+            ended = &mut worker_future => return ended,
             () = shutdown => stop.cancel(),
         }
-        running.await
+        worker_future.await
     }
 
     fn payload_location(&self) -> Result<Option<PayloadLocation>, StartError> {
@@ -258,7 +258,7 @@ impl Consumer {
     }
 
     fn check(&self) -> Result<(), StartError> {
-        let own = [
+        let own_checks = [
             ("url", bounds::queue_url(&self.url)),
             (
                 "dead_letters",
@@ -273,8 +273,9 @@ impl Consumer {
             ("timeout", bounds::timeout(self.timeout)),
             ("attempts", bounds::not_zero(&self.backoff.attempts)),
         ];
-        let mut all = own.into_iter().chain(bounds::limits(&self.limits));
-        all.find_map(|(key, message)| Some(StartError::Setting(key, message?)))
+        let mut all_checks = own_checks.into_iter().chain(bounds::limits(&self.limits));
+        all_checks
+            .find_map(|(key, message)| Some(StartError::Setting(key, message?)))
             .map_or(Ok(()), Err)
     }
 }

@@ -6,7 +6,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN, build, build_packages};
+use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN_VARIABLE, build, build_packages};
 
 const PLUGINS: &str = "../../plugins";
 
@@ -14,7 +14,7 @@ const PLUGINS: &str = "../../plugins";
 const DEMO_PLUGINS: &str = "HOOKGATE_DEMO_PLUGINS";
 
 fn main() {
-    if let Err(error) = ship() {
+    if let Err(error) = build_shipped_providers() {
         let message = match error.downcast_ref() {
             Some(BuildError::NoTarget(_)) => format!(
                 "Hookgate's providers are built for a target that is not installed: run `rustup target add {TARGET}`"
@@ -27,11 +27,11 @@ fn main() {
     }
 }
 
-fn ship() -> Result<(), Box<dyn Error>> {
+fn build_shipped_providers() -> Result<(), Box<dyn Error>> {
     // Resolve `..` in the path, because cargo identifies workspace packages by their canonical paths.
     let plugins = Path::new(PLUGINS).canonicalize();
     let plugins = plugins.map_err(|error| format!("reading {PLUGINS}: {error}"))?;
-    watch(&plugins)?;
+    rerun_if_sources_change(&plugins)?;
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("cargo did not set OUT_DIR")?);
     let shipped = out.join("shipped");
     if shipped.exists() {
@@ -45,7 +45,7 @@ fn ship() -> Result<(), Box<dyn Error>> {
         .split_whitespace()
         .map(|name| format!("hookgate-{name}"))
         .collect();
-    let built = build_packages(&plugins, &packages, &shipped, Some(&target), |_| {})?;
+    let built_plugins = build_packages(&plugins, &packages, &shipped, Some(&target), |_| {})?;
     println!("cargo::rustc-check-cfg=cfg(without_transforms)");
     if packages.is_empty() {
         build(
@@ -59,7 +59,7 @@ fn ship() -> Result<(), Box<dyn Error>> {
     }
     let manifests = shipped.join("manifests");
     fs::create_dir(&manifests)?;
-    for plugin in built {
+    for plugin in built_plugins {
         let source = plugins.join(&plugin.name);
         let manifest = manifests.join(format!("{}.json", plugin.name));
         copy(&source.join("manifest.json"), &manifest)?;
@@ -74,8 +74,8 @@ fn ship() -> Result<(), Box<dyn Error>> {
 }
 
 /// Makes cargo rerun this script when a plugin's source changes. Build output in the plugins directory is ignored.
-fn watch(plugins: &Path) -> io::Result<()> {
-    println!("cargo::rerun-if-env-changed={TOOLCHAIN}");
+fn rerun_if_sources_change(plugins: &Path) -> io::Result<()> {
+    println!("cargo::rerun-if-env-changed={TOOLCHAIN_VARIABLE}");
     println!("cargo::rerun-if-env-changed={DEMO_PLUGINS}");
     println!("cargo::rerun-if-changed=../../wit");
     println!("cargo::rerun-if-changed=../template");
@@ -96,6 +96,6 @@ fn copy(from: &Path, to: &Path) -> Result<(), String> {
             from.display()
         ));
     }
-    let copied = fs::read(from).and_then(|bytes| fs::write(to, bytes));
-    copied.map_err(|error| format!("copying {}: {error}", from.display()))
+    let copy_result = fs::read(from).and_then(|bytes| fs::write(to, bytes));
+    copy_result.map_err(|error| format!("copying {}: {error}", from.display()))
 }

@@ -52,11 +52,11 @@ use json_report::WithJson;
 use output::IgnoreBrokenPipe;
 
 /// Exit code for success.
-pub const OK: u8 = 0;
+pub const EXIT_OK: u8 = 0;
 /// Exit code for a failure. The reason is printed to standard error.
-pub const FAILED: u8 = 1;
+pub const EXIT_FAILED: u8 = 1;
 /// Exit code for a configuration error (`EX_CONFIG` in sysexits.h).
-pub const CONFIG: u8 = 78;
+pub const EXIT_CONFIG: u8 = 78;
 
 /// An edge webhook gateway that authenticates, deduplicates and queues every event before it responds.
 #[derive(Debug, Parser)]
@@ -211,8 +211,8 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
             })
         }
         Command::Stores(command) => stores::run(&command, out, err),
-        Command::Parked(command) => worker::parked(&command, out, err),
-        Command::Destinations(command) => worker::destinations(&command, out, err),
+        Command::Parked(command) => worker::run_parked(&command, out, err),
+        Command::Destinations(command) => worker::run_destinations(&command, out, err),
         Command::Tenants(command) => command.run(out, err),
         Command::Sources(command) => command.run(out, err),
         Command::Routes(command) => routes::run(&command, out, err),
@@ -236,9 +236,11 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Replay(command) => record::send::run(&command, out, err),
         Command::Providers(command) => exit_code(providers::run(&command, out), err),
         Command::Completions(command) => {
-            report_result(command.run(Cli::command(), out).map(|()| OK), err)
+            report_result(command.run(Cli::command(), out).map(|()| EXIT_OK), err)
         }
-        Command::Man(command) => report_result(command.run(Cli::command(), out).map(|()| OK), err),
+        Command::Man(command) => {
+            report_result(command.run(Cli::command(), out).map(|()| EXIT_OK), err)
+        }
         Command::Plugin(command) => command.run(out, err),
     }
 }
@@ -247,6 +249,6 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
 fn report_result(result: Result<u8, impl std::fmt::Display>, err: &mut dyn Write) -> u8 {
     result.unwrap_or_else(|error| {
         let _ = writeln!(err, "error: {error}");
-        FAILED
+        EXIT_FAILED
     })
 }

@@ -42,7 +42,7 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
     } else {
         let _ = error.print();
     }
-    ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(cli::FAILED))
+    ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(cli::EXIT_FAILED))
 }
 
 fn write_json(text: &str) {

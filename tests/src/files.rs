@@ -37,6 +37,6 @@ pub fn walk(path: &Path) -> Vec<PathBuf> {
 /// Returns the content of every file below `directory`.
 pub fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     assert!(directory.is_dir(), "{} is missing", directory.display());
-    let read = |path: PathBuf| (path.clone(), fs::read(path).expect("a file"));
-    walk(directory).into_iter().map(read).collect()
+    let read_file = |path: PathBuf| (path.clone(), fs::read(path).expect("a file"));
+    walk(directory).into_iter().map(read_file).collect()
 }

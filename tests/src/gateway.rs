@@ -59,18 +59,18 @@ pub enum StartError {
 }
 
 /// Returns the path of a file from the development build, searching the directories above the running executable.
-pub fn built(name: &str) -> PathBuf {
+pub fn built_path(name: &str) -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     let directories = program.ancestors().skip(1);
-    let found = directories
+    let program_path = directories
         .map(|directory| directory.join(name))
         .find(|path| path.exists());
-    found.unwrap_or_else(|| PathBuf::from("target/debug").join(name))
+    program_path.unwrap_or_else(|| PathBuf::from("target/debug").join(name))
 }
 
 /// Returns the directory of the built plugins, which is next to the build profile's directory.
-pub fn plugins() -> PathBuf {
-    built("hookgate")
+pub fn plugins_directory() -> PathBuf {
+    built_path("hookgate")
         .parent()
         .and_then(Path::parent)
         .unwrap_or(Path::new("target"))
@@ -84,7 +84,7 @@ pub fn command(directory: &Path) -> Command {
 
 /// Returns a command that runs a built program in `directory`.
 pub(crate) fn program_command(name: &str, directory: &Path) -> Command {
-    let mut command = Command::new(built(name));
+    let mut command = Command::new(built_path(name));
     command
         .current_dir(directory)
         .kill_on_drop(true)
@@ -108,7 +108,7 @@ impl Gateway {
     /// in `directory`.
     pub async fn spawn(mut command: Command, directory: &Path) -> Result<Self, StartError> {
         let run = |source| StartError::Run {
-            path: built("hookgate"),
+            path: built_path("hookgate"),
             source,
         };
         let mut log = open_log(directory).map_err(run)?;
@@ -122,9 +122,10 @@ impl Gateway {
         let stdout = child.stdout.take().ok_or(StartError::Timeout)?;
         let mut stdout = BufReader::new(stdout);
         let mut line = String::new();
-        let read = timeout(START_TIMEOUT, stdout.read_line(&mut line)).await;
-        read.map_err(|_| StartError::Timeout)?.map_err(run)?;
-        let Some((ingress, admin)) = address(&line, "deliveries").zip(address(&line, "admin"))
+        let read_result = timeout(START_TIMEOUT, stdout.read_line(&mut line)).await;
+        read_result.map_err(|_| StartError::Timeout)?.map_err(run)?;
+        let Some((ingress, admin)) =
+            parse_listener_address(&line, "deliveries").zip(parse_listener_address(&line, "admin"))
         else {
             let status = child.wait().await.map_err(run)?;
             let mut stderr = String::new();
@@ -137,8 +138,8 @@ impl Gateway {
             stdout,
             ingress,
             admin,
-            queue: address(&line, "queue"),
-            api: address(&line, "api"),
+            queue: parse_listener_address(&line, "queue"),
+            api: parse_listener_address(&line, "api"),
             directory: None,
         })
     }
@@ -160,14 +161,14 @@ impl Gateway {
     }
 
     /// Returns the gateway's `/proc/PID` directory.
-    fn process(&self) -> io::Result<PathBuf> {
+    fn proc_directory(&self) -> io::Result<PathBuf> {
         let id = self.child.id().ok_or(io::ErrorKind::NotFound)?;
         Ok(Path::new("/proc").join(id.to_string()))
     }
 
     /// Returns whether all of the gateway's threads are suspended by SIGSTOP.
     pub fn is_stopped(&self) -> io::Result<bool> {
-        for thread in fs::read_dir(self.process()?.join("task"))? {
+        for thread in fs::read_dir(self.proc_directory()?.join("task"))? {
             let stat = fs::read_to_string(thread?.path().join("stat"))?;
             // The format is `PID (NAME) STATE …`. The name may contain any character, so split from the right.
             let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
@@ -180,7 +181,7 @@ impl Gateway {
 
     /// Returns the content and the owner's user id of a file in the gateway's `/proc/PID` directory, such as `limits`.
     pub fn proc_file(&self, file: &str) -> io::Result<(String, u32)> {
-        let file = self.process()?.join(file);
+        let file = self.proc_directory()?.join(file);
         let owner = std::os::unix::fs::MetadataExt::uid(&fs::metadata(&file)?);
         Ok((fs::read_to_string(file)?, owner))
     }
@@ -190,16 +191,16 @@ impl Gateway {
     /// File-backed pages are excluded. Symbolizing a backtrace maps the whole executable, which in a development build
     /// is larger than all other memory.
     pub fn memory(&self) -> io::Result<usize> {
-        self.size("RssAnon:")
+        self.status_bytes("RssAnon:")
     }
 
     /// Returns the gateway's peak resident memory in bytes, including file-backed pages.
     pub fn peak_memory(&self) -> io::Result<usize> {
-        self.size("VmHWM:")
+        self.status_bytes("VmHWM:")
     }
 
-    fn size(&self, name: &str) -> io::Result<usize> {
-        let status = fs::read_to_string(self.process()?.join("status"))?;
+    fn status_bytes(&self, name: &str) -> io::Result<usize> {
+        let status = fs::read_to_string(self.proc_directory()?.join("status"))?;
         let line = status.lines().find_map(|line| line.strip_prefix(name));
         let kib = line.and_then(|line| line.trim().strip_suffix(" kB"));
         let kib: Option<usize> = kib.and_then(|kib| kib.parse().ok());
@@ -229,26 +230,26 @@ impl Gateway {
     /// Sends SIGTERM and waits until the gateway has exited.
     pub async fn terminate(mut self) -> io::Result<ExitStatus> {
         self.signal(Signal::TERM)?;
-        let mut rest = String::new();
-        let _ = self.stdout.read_to_string(&mut rest).await;
+        let mut remaining_output = String::new();
+        let _ = self.stdout.read_to_string(&mut remaining_output).await;
         self.child.wait().await
     }
 
     /// Returns every message in the queue, in order.
     pub async fn events(&self) -> io::Result<Vec<Value>> {
-        let mut all: Vec<Value> = Vec::new();
+        let mut all_events: Vec<Value> = Vec::new();
         loop {
-            let after = all
+            let last_sequence = all_events
                 .last()
                 .and_then(|event| event["sequence"].as_u64())
                 .unwrap_or(0);
-            let target = format!("/events?after={after}&limit=500");
+            let target = format!("/events?after={last_sequence}&limit=500");
             let response = hookgate_listeners::client::get(self.admin, &target).await;
             let (_, body) = response.map_err(io::Error::other)?;
             let mut page: Value = serde_json::from_slice(&body).map_err(io::Error::other)?;
             match page["events"].take() {
-                Value::Array(page) if page.is_empty() => return Ok(all),
-                Value::Array(page) => all.extend(page),
+                Value::Array(page) if page.is_empty() => return Ok(all_events),
+                Value::Array(page) => all_events.extend(page),
                 _ => {
                     return Err(io::Error::other(format!(
                         "the response has no list of events: {page}"
@@ -266,7 +267,7 @@ fn open_log(directory: &Path) -> io::Result<File> {
 }
 
 /// Returns the address of a listener from the gateway's `ready:` line.
-fn address(line: &str, listener: &str) -> Option<SocketAddr> {
+fn parse_listener_address(line: &str, listener: &str) -> Option<SocketAddr> {
     let url = line
         .split_whitespace()
         .skip_while(|word| *word != listener)

@@ -39,7 +39,7 @@ impl RecordedRequest {
     }
 
     /// Returns the method and the target, separated by a space.
-    pub fn line(&self) -> String {
+    pub fn request_line(&self) -> String {
         format!("{} {}", self.head.method, self.head.uri)
     }
 }
@@ -93,7 +93,7 @@ impl MockServer {
     }
 
     /// Starts a server that responds with `status`, and returns a handle that changes the status.
-    pub async fn switchable(status: u16) -> (Self, Arc<AtomicU16>) {
+    pub async fn with_switchable_status(status: u16) -> (Self, Arc<AtomicU16>) {
         let status = Arc::new(AtomicU16::new(status));
         let shared = Arc::clone(&status);
         let server = Self::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));

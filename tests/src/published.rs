@@ -82,19 +82,19 @@ pub fn plugins(directory: &Path) -> io::Result<Vec<String>> {
 /// Loads all test vectors of a plugin and writes their secrets to the directory `secrets`, which must be next to the
 /// configuration file.
 pub fn load(plugins: &Path, plugin: &str, secrets: &Path) -> io::Result<Vec<Published>> {
-    let read = |name: &str| -> io::Result<Value> {
+    let read_json = |name: &str| -> io::Result<Value> {
         let text = fs::read(plugins.join(plugin).join(name))?;
         serde_json::from_slice(&text).map_err(io::Error::other)
     };
-    let vectors = read("vectors.json")?;
-    let manifest = read("manifest.json")?;
-    let options = read("options.json").unwrap_or_default();
+    let vectors = read_json("vectors.json")?;
+    let manifest = read_json("manifest.json")?;
+    let options = read_json("options.json").unwrap_or_default();
     let vectors = vectors.as_array().cloned().unwrap_or_default();
     let publish = |(n, vector): (usize, &Value)| -> io::Result<Published> {
         let source = format!("{plugin}-{n}");
         let secrets = write_secrets(&manifest, vector, &source, secrets)?;
         let is_old = is_old(vector, &vectors);
-        Ok(published(
+        Ok(build_published_case(
             plugin, &source, vector, is_old, &options, &secrets,
         ))
     };
@@ -108,14 +108,14 @@ fn is_old(vector: &Value, all: &[Value]) -> bool {
         return false;
     }
     let message = ["old", "in the place of", "tolerance", "later", "5 min"];
-    let same = |other: &Value| {
+    let is_same_request = |other: &Value| {
         let parts = ["headers", "body", "secrets", "url"];
         text(other, "expect") == "valid" && parts.iter().all(|part| other[part] == vector[part])
     };
     message
         .iter()
         .any(|word| text(vector, "notes").contains(word))
-        || all.iter().any(same)
+        || all.iter().any(is_same_request)
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
@@ -171,15 +171,16 @@ const TOO_LARGE: usize = 1 << 20;
 /// Returns the name of the manifest's first public key if `is_public` is set, and otherwise the name of its first `mac`
 /// or `token` secret.
 fn secret_name(manifest: &Value, is_public: bool) -> String {
-    let all = manifest["secrets"].as_array().into_iter().flatten();
-    let mut matching = all.filter(|secret| (text(secret, "kind") == "public-key") == is_public);
+    let secret_specs = manifest["secrets"].as_array().into_iter().flatten();
+    let mut matching =
+        secret_specs.filter(|secret| (text(secret, "kind") == "public-key") == is_public);
     let first = matching
         .next()
         .map(|secret| text(secret, "name").to_owned());
     first.unwrap_or_else(|| if is_public { "public_key" } else { "secret" }.into())
 }
 
-fn published(
+fn build_published_case(
     plugin: &str,
     source: &str,
     vector: &Value,
@@ -200,10 +201,10 @@ fn published(
     let any_age = !is_old;
     // If the provider's challenges have different limits than the plugin's defaults, only the provider's preset
     // responds to them.
-    let by_preset = entry.is_some_and(|entry| !entry["challenge"].is_null());
-    let named = if by_preset { provider } else { plugin };
+    let uses_preset = entry.is_some_and(|entry| !entry["challenge"].is_null());
+    let plugin_name = if uses_preset { provider } else { plugin };
     let (url, query) = split_url(text(vector, "url"));
-    let mut config = format!("[tenants.{TENANT}.sources.{source}]\nplugin = \"{named}\"\n");
+    let mut config = format!("[tenants.{TENANT}.sources.{source}]\nplugin = \"{plugin_name}\"\n");
     config.push_str(secrets);
     let _ = writeln!(config, "allow_weak_key = true\nno_event_id = \"hash\"");
     // Enable challenge signing only for handshake vectors, because it rejects any delivery that could be a challenge.
@@ -222,17 +223,17 @@ fn published(
     let header = vector["sig_header"]
         .as_str()
         .map(|header| ("header", header));
-    let configured = entry
+    let configured_options = entry
         .and_then(|entry| entry["options"].as_object())
         .into_iter()
         .flatten();
-    let configured =
-        configured.map(|(name, value)| (name.as_str(), value.as_str().unwrap_or_default()));
-    let configured: Vec<_> = configured
-        .filter(|_| !by_preset)
+    let configured_options =
+        configured_options.map(|(name, value)| (name.as_str(), value.as_str().unwrap_or_default()));
+    let configured_options: Vec<_> = configured_options
+        .filter(|_| !uses_preset)
         .filter(|(name, _)| header.is_none() || *name != "header")
         .collect();
-    for (name, value) in configured
+    for (name, value) in configured_options
         .into_iter()
         .chain(header.filter(|_| entry.is_some()))
     {

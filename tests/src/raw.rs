@@ -25,14 +25,14 @@ pub struct RawResponse {
 impl RawResponse {
     /// Parses a response. Fails if the header section is incomplete.
     pub fn parse(bytes: &[u8]) -> io::Result<Self> {
-        let cut = || {
+        let incomplete_error = || {
             io::Error::other(format!(
                 "incomplete or malformed response: {:?}",
                 String::from_utf8_lossy(bytes)
             ))
         };
         let end = bytes.windows(4).position(|four| four == b"\r\n\r\n");
-        let (head, body) = bytes.split_at(end.ok_or_else(cut)?);
+        let (head, body) = bytes.split_at(end.ok_or_else(incomplete_error)?);
         let head = String::from_utf8_lossy(head);
         let mut lines = head.split("\r\n");
         let status = lines
@@ -41,7 +41,7 @@ impl RawResponse {
         let headers = lines.filter_map(|line| line.split_once(':'));
         let to_owned = |(name, value): (&str, &str)| (name.to_lowercase(), value.trim().to_owned());
         Ok(Self {
-            status: status.ok_or_else(cut)?,
+            status: status.ok_or_else(incomplete_error)?,
             headers: headers.map(to_owned).collect(),
             body: body[4..].to_vec(),
         })
@@ -49,8 +49,8 @@ impl RawResponse {
 
     /// Returns the value of the first header called `name`, which must be in lowercase.
     pub fn header(&self, name: &str) -> Option<&str> {
-        let found = self.headers.iter().find(|(found, _)| found == name);
-        found.map(|(_, value)| value.as_str())
+        let entry = self.headers.iter().find(|(found, _)| found == name);
+        entry.map(|(_, value)| value.as_str())
     }
 }
 

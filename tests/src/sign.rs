@@ -70,9 +70,9 @@ pub fn github(source: &str, secret: &str, id: &str, body: &str) -> Signed {
 
 /// Returns a Stripe delivery signed at time `at`, in seconds since the Unix epoch.
 pub fn stripe(source: &str, secret: &str, at: u64, body: &str) -> Signed {
-    let at = at.to_string();
-    let signature = hmac_sha256_hex(secret, &[at.as_bytes(), b".", body.as_bytes()]);
-    let header = format!("t={at},v1={signature}");
+    let timestamp = at.to_string();
+    let signature = hmac_sha256_hex(secret, &[timestamp.as_bytes(), b".", body.as_bytes()]);
+    let header = format!("t={timestamp},v1={signature}");
     let headers = [
         ("content-type", "application/json"),
         ("stripe-signature", header.as_str()),

@@ -178,7 +178,7 @@ impl Site {
     }
 
     /// Waits until the log contains `text`.
-    pub async fn logs(&self, text: &str) {
+    pub async fn until_logged(&self, text: &str) {
         until(text, async || self.log().contains(text)).await;
     }
 }

@@ -34,8 +34,8 @@ pub async fn within<T>(
     description: &str,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let late = |_| format!("timed out after {limit:?} waiting for {description}");
-    timeout(limit, work).await.map_err(late)?
+    let timeout_error = |_| format!("timed out after {limit:?} waiting for {description}");
+    timeout(limit, work).await.map_err(timeout_error)?
 }
 
 #[cfg(test)]
@@ -44,8 +44,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_check_that_hangs_times_out() {
-        let hung = until("a response", async || std::future::pending().await);
-        let exit = timeout(2 * STEP_TIMEOUT, hung).await.expect("it ends");
+        let hanging_check = until("a response", async || std::future::pending().await);
+        let exit = timeout(2 * STEP_TIMEOUT, hanging_check)
+            .await
+            .expect("it ends");
         assert_eq!(
             exit.expect_err("it fails").to_string(),
             "timed out after 120s waiting for a response"

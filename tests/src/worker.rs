@@ -74,13 +74,13 @@ impl Worker {
     }
 
     /// Returns a page of the admin listener.
-    pub async fn page(&self, path: &str) -> String {
+    pub async fn admin_page(&self, path: &str) -> String {
         crate::admin::get(self.admin, path).await.1
     }
 
     /// Waits until a page of the admin listener contains `text`.
     pub async fn until_page(&self, path: &str, text: &str) {
-        until(text, async || self.page(path).await.contains(text)).await;
+        until(text, async || self.admin_page(path).await.contains(text)).await;
     }
 
     /// Sends SIGTERM and asserts that the worker exits successfully.
@@ -170,9 +170,9 @@ impl Destination {
         let key = header("idempotency-key");
         // A request whose body is truncated is not processed.
         let (head, body) = request.into_parts();
-        let complete = body.collect().await.ok();
-        let complete = complete.map(|body| (head.headers, body.to_bytes()));
-        let (status, reason) = self.record(key, event, complete)?;
+        let collected_body = body.collect().await.ok();
+        let complete_request = collected_body.map(|body| (head.headers, body.to_bytes()));
+        let (status, reason) = self.record(key, event, complete_request)?;
         Some((status, reason.to_owned()))
     }
 
@@ -222,7 +222,7 @@ impl Destination {
     }
 
     /// Returns the headers and body of the most recent request.
-    pub fn latest(&self) -> Option<(HeaderMap, Bytes)> {
+    pub fn latest_request(&self) -> Option<(HeaderMap, Bytes)> {
         self.state().latest.clone()
     }
 
@@ -238,7 +238,7 @@ impl Destination {
     }
 
     /// Returns the idempotency key of each accepted request in order, including duplicates.
-    pub fn keys(&self) -> Vec<String> {
+    pub fn idempotency_keys(&self) -> Vec<String> {
         self.state()
             .calls
             .iter()
@@ -247,7 +247,7 @@ impl Destination {
     }
 
     /// Returns the event of each accepted request in order, including duplicates.
-    pub fn called(&self) -> Vec<String> {
+    pub fn accepted_events(&self) -> Vec<String> {
         self.state()
             .calls
             .iter()
@@ -257,11 +257,11 @@ impl Destination {
 
     /// Returns the processed events in order, counting each idempotency key only once.
     pub fn effects(&self) -> Vec<String> {
-        let mut known = BTreeSet::new();
+        let mut seen_keys = BTreeSet::new();
         let calls = self.state().calls.clone();
         let first = calls
             .into_iter()
-            .filter(|(key, _)| known.insert(key.clone()));
+            .filter(|(key, _)| seen_keys.insert(key.clone()));
         first.map(|(_, event)| event).collect()
     }
 }

@@ -30,10 +30,10 @@ use hookgate_backend::store::{
 use hookgate_process::clock::SharedClock;
 
 pub use create::create_parking_table;
-use record::{Item, number, text};
+use record::{Item, number_attribute, string_attribute};
 
 /// The maximum number of attempts to claim a record that keeps changing, after which the store reports that it is busy.
-const ROUNDS: usize = 4;
+const MAX_CLAIM_ATTEMPTS: usize = 4;
 
 /// The settings of the DynamoDB claim store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,15 +93,15 @@ impl DynamoStore {
             .put_item()
             .table_name(&self.table)
             .set_item(Some(record::to_item(key, claim)))
-            .expression_attribute_values(":now", number(now / 1000))
+            .expression_attribute_values(":now", number_attribute(now / 1000))
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld);
         let mut condition = "attribute_not_exists(pk) OR expires_at <= :now".to_owned();
         if let Some(generation) = expected_generation {
             condition += " OR (#state = :processing AND generation <= :generation)";
             put = put
                 .expression_attribute_names("#state", "state")
-                .expression_attribute_values(":processing", text(record::PROCESSING))
-                .expression_attribute_values(":generation", number(generation));
+                .expression_attribute_values(":processing", string_attribute(record::PROCESSING))
+                .expression_attribute_values(":generation", number_attribute(generation));
         }
         let put = put.condition_expression(condition).send().await;
         put.map(drop)
@@ -109,7 +109,7 @@ impl DynamoStore {
                 Some(PutItemError::ConditionalCheckFailedException(rejection)) => {
                     WriteFailure::Condition(rejection.item.clone())
                 }
-                _ => WriteFailure::Failed(failed(&error)),
+                _ => WriteFailure::Failed(to_store_error(&error)),
             })
     }
 
@@ -125,18 +125,18 @@ impl DynamoStore {
             .client
             .update_item()
             .table_name(&self.table)
-            .key("pk", text(key))
+            .key("pk", string_attribute(key))
             .update_expression(
                 "SET #token = :mine, lease_until = :lease_until, expires_at = :expires_at",
             )
             .condition_expression("#token = :seen AND #state = :processing")
             .expression_attribute_names("#token", "token")
             .expression_attribute_names("#state", "state")
-            .expression_attribute_values(":mine", record::token(new_claim.token))
-            .expression_attribute_values(":seen", record::token(seen.token))
-            .expression_attribute_values(":processing", text(record::PROCESSING))
-            .expression_attribute_values(":lease_until", number(new_claim.lease_until))
-            .expression_attribute_values(":expires_at", number(new_claim.expires_at))
+            .expression_attribute_values(":mine", record::token_attribute(new_claim.token))
+            .expression_attribute_values(":seen", record::token_attribute(seen.token))
+            .expression_attribute_values(":processing", string_attribute(record::PROCESSING))
+            .expression_attribute_values(":lease_until", number_attribute(new_claim.lease_until))
+            .expression_attribute_values(":expires_at", number_attribute(new_claim.expires_at))
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld)
             .send()
             .await;
@@ -148,19 +148,19 @@ impl DynamoStore {
             .client
             .delete_item()
             .table_name(&self.table)
-            .key("pk", text(key))
+            .key("pk", string_attribute(key))
             .condition_expression("#token = :mine AND #state = :processing")
             .expression_attribute_names("#token", "token")
             .expression_attribute_names("#state", "state")
-            .expression_attribute_values(":mine", record::token(token))
-            .expression_attribute_values(":processing", text(record::PROCESSING))
+            .expression_attribute_values(":mine", record::token_attribute(token))
+            .expression_attribute_values(":processing", string_attribute(record::PROCESSING))
             .send()
             .await;
         deleted
             .map(drop)
             .or_else(|error| match error.as_service_error() {
                 Some(DeleteItemError::ConditionalCheckFailedException(_)) => Ok(()),
-                _ => Err(failed(&error)),
+                _ => Err(to_store_error(&error)),
             })
     }
 
@@ -169,14 +169,14 @@ impl DynamoStore {
             .client
             .update_item()
             .table_name(&self.table)
-            .key("pk", text(key))
+            .key("pk", string_attribute(key))
             .update_expression("SET lease_until = :over")
             .condition_expression("#token = :mine AND #state = :processing")
             .expression_attribute_names("#token", "token")
             .expression_attribute_names("#state", "state")
-            .expression_attribute_values(":over", number(0_u64))
-            .expression_attribute_values(":mine", record::token(token))
-            .expression_attribute_values(":processing", text(record::PROCESSING))
+            .expression_attribute_values(":over", number_attribute(0_u64))
+            .expression_attribute_values(":mine", record::token_attribute(token))
+            .expression_attribute_values(":processing", string_attribute(record::PROCESSING))
             .send()
             .await;
         match result.map_err(|error| write_failure(&error)) {
@@ -188,14 +188,14 @@ impl DynamoStore {
 
 impl ClaimStore for DynamoStore {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
-        let mut found: Option<Claim> = None;
-        for _ in 0..ROUNDS {
+        let mut existing_claim: Option<Claim> = None;
+        for _ in 0..MAX_CLAIM_ATTEMPTS {
             let now = self.clock.wall_ms();
-            let (claimed, write) = rules::claim(found.clone(), request, now);
+            let (claimed, write) = rules::claim(existing_claim.clone(), request, now);
             let Some(record) = write else {
                 return Ok(claimed);
             };
-            let written = match &found {
+            let write_result = match &existing_claim {
                 // The record has this request's token, so an earlier attempt succeeded. The request is the owner,
                 // whatever lease that attempt wrote.
                 Some(own_claim) if own_claim.token == request.token => return Ok(claimed),
@@ -204,10 +204,10 @@ impl ClaimStore for DynamoStore {
                 }
                 _ => self.put(&request.key, &record, None, now).await,
             };
-            found = match written {
+            existing_claim = match write_result {
                 Ok(()) => return Ok(claimed),
                 Err(WriteFailure::Condition(item)) => {
-                    item.as_ref().map(record::claim).transpose()?
+                    item.as_ref().map(record::parse_claim).transpose()?
                 }
                 Err(WriteFailure::Failed(error)) => return Err(error),
             };
@@ -252,7 +252,7 @@ impl ClaimStore for DynamoStore {
             .client
             .update_item()
             .table_name(&self.table)
-            .key("pk", text(key))
+            .key("pk", string_attribute(key))
             .update_expression(update)
             .condition_expression(
                 "#state = :accepted AND generation = :generation AND expires_at > :now",
@@ -260,16 +260,16 @@ impl ClaimStore for DynamoStore {
             .expression_attribute_names("#state", "state")
             .expression_attribute_names("#token", "token")
             .expression_attribute_names("#response", "response")
-            .expression_attribute_values(":processing", text(record::PROCESSING))
-            .expression_attribute_values(":accepted", text(record::ACCEPTED))
-            .expression_attribute_values(":new", record::token(ClaimToken::new()))
-            .expression_attribute_values(":over", number(0_u64))
-            .expression_attribute_values(":now_ms", number(now))
-            .expression_attribute_values(":now", number(now / 1000))
-            .expression_attribute_values(":generation", number(generation))
-            .expression_attribute_values(":next", number(generation.saturating_add(1)));
+            .expression_attribute_values(":processing", string_attribute(record::PROCESSING))
+            .expression_attribute_values(":accepted", string_attribute(record::ACCEPTED))
+            .expression_attribute_values(":new", record::token_attribute(ClaimToken::new()))
+            .expression_attribute_values(":over", number_attribute(0_u64))
+            .expression_attribute_values(":now_ms", number_attribute(now))
+            .expression_attribute_values(":now", number_attribute(now / 1000))
+            .expression_attribute_values(":generation", number_attribute(generation))
+            .expression_attribute_values(":next", number_attribute(generation.saturating_add(1)));
         if let Some(queue) = &request.queue {
-            forget = forget.expression_attribute_values(":queue", text(queue));
+            forget = forget.expression_attribute_values(":queue", string_attribute(queue));
         }
         let forgotten = forget.send().await;
         match forgotten.map_err(|error| write_failure(&error)) {
@@ -280,16 +280,20 @@ impl ClaimStore for DynamoStore {
     }
 
     async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        let read = self
+        let response = self
             .client
             .get_item()
             .table_name(&self.table)
-            .key("pk", text(key))
+            .key("pk", string_attribute(key))
             .consistent_read(true)
             .send()
             .await;
-        let read = read.map_err(|error| failed(&error))?;
-        let claim = read.item.as_ref().map(record::claim).transpose()?;
+        let response = response.map_err(|error| to_store_error(&error))?;
+        let claim = response
+            .item
+            .as_ref()
+            .map(record::parse_claim)
+            .transpose()?;
         let now = self.clock.wall_ms();
         Ok(claim.filter(|claim| !claim.is_expired(now)))
     }
@@ -300,11 +304,11 @@ fn write_failure(error: &SdkError<UpdateItemError, HttpResponse>) -> WriteFailur
         Some(UpdateItemError::ConditionalCheckFailedException(rejection)) => {
             WriteFailure::Condition(rejection.item.clone())
         }
-        _ => WriteFailure::Failed(failed(error)),
+        _ => WriteFailure::Failed(to_store_error(error)),
     }
 }
 
-fn failed<E>(error: &SdkError<E, HttpResponse>) -> StoreError
+fn to_store_error<E>(error: &SdkError<E, HttpResponse>) -> StoreError
 where
     E: aws_sdk_dynamodb::error::ProvideErrorMetadata + std::error::Error + 'static,
 {

@@ -11,7 +11,7 @@ use hookgate_backend::inspect::Finding;
 fn aws_call_failed(action: &str, failure: &CallFailure) -> Finding {
     let finding = Finding::error(format!("cannot {action}: {failure}")).hint(failure.hint());
     if failure.is_transient() {
-        finding.passing()
+        finding.mark_temporary()
     } else {
         finding
     }

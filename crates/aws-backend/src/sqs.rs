@@ -28,7 +28,7 @@ use hookgate_process::clock::Deadline;
 use batch::{BatchSender, LeasedEntry, MessageBatcher};
 
 /// Returns whether an error means that the queue does not exist. The two SQS protocols use different codes for this.
-fn is_missing(error: &str) -> bool {
+fn is_missing_queue_error(error: &str) -> bool {
     error.contains("QueueDoesNotExist") || error.contains("NonExistentQueue")
 }
 
@@ -111,16 +111,16 @@ impl SqsQueue {
     }
 
     /// Returns the shared queue and the separate ones.
-    fn all(&self) -> impl Iterator<Item = &Self> {
+    fn all_queues(&self) -> impl Iterator<Item = &Self> {
         std::iter::once(self).chain(&self.separate)
     }
 
     fn recorded(&self, url: &str) -> MessageBatcher {
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
-        let waiting = recorded
+        let batch_sender = recorded
             .entry(url.to_owned())
             .or_insert_with(|| spawn_batcher(&self.client, &self.settings, url));
-        waiting.clone()
+        batch_sender.clone()
     }
 }
 
@@ -174,7 +174,7 @@ impl EventQueue for SqsQueue {
         message: &Message,
         lease: &Deadline,
     ) -> Result<SendResult, QueueError> {
-        if let Some(configured) = self.all().find(|configured| configured.url == queue) {
+        if let Some(configured) = self.all_queues().find(|configured| configured.url == queue) {
             return configured.send(message, lease).await;
         }
         if !queue.starts_with("http") {
@@ -186,7 +186,7 @@ impl EventQueue for SqsQueue {
             // Treat a queue that denies access as gone, so that the caller falls back to the current queue. Otherwise
             // every retry would be rejected and the event would be lost.
             Err(QueueError::Refused(reason))
-                if is_missing(&reason) || reason.contains("AccessDenied") =>
+                if is_missing_queue_error(&reason) || reason.contains("AccessDenied") =>
             {
                 Err(QueueError::Gone(reason))
             }
@@ -198,7 +198,7 @@ impl EventQueue for SqsQueue {
         &self.url
     }
 
-    fn name_of(&self, separate: Option<usize>) -> &str {
+    fn separate_queue_name(&self, separate: Option<usize>) -> &str {
         let separate = separate.and_then(|index| self.separate.get(index));
         &separate.unwrap_or(self).url
     }

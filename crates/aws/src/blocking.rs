@@ -34,8 +34,8 @@ impl BlockingReader {
             Some(runtime) => runtime,
             none => {
                 let mut builder = tokio::runtime::Builder::new_current_thread();
-                let built = builder.enable_all().build();
-                none.insert(built.map_err(|error| ReadError::Unusable(error.to_string()))?)
+                let build_result = builder.enable_all().build();
+                none.insert(build_result.map_err(|error| ReadError::Unusable(error.to_string()))?)
             }
         };
         runtime.block_on(async {

@@ -27,7 +27,7 @@ use rustls::ClientConfig;
 const LOG_TARGET: &str = "hookgate::aws";
 
 /// The resolution of the HTTP `Date` header.
-const DATE: Duration = Duration::from_secs(1);
+const DATE_RESOLUTION: Duration = Duration::from_secs(1);
 
 /// How long an idle connection is kept. AWS closes idle connections after about 20 s at the earliest. Closing them
 /// sooner makes it rare that a request is sent on a connection that AWS has just closed.
@@ -173,14 +173,16 @@ impl AwsConnector {
             .try_into_http1x()
             .map_err(|error| ConnectorError::user(error.into()))?;
         let sent_at = self.compared.as_ref().map(|(_, clock)| clock.wall_ms());
-        let sent = self.client.request(request);
-        let sent = match self.read {
-            Some(read) => tokio::time::timeout(read, sent).await.map_err(|_| {
-                ConnectorError::timeout(ResponseLost(ResponseTimeout.into()).into())
-            })?,
-            None => sent.await,
+        let response_future = self.client.request(request);
+        let response_result = match self.read {
+            Some(read) => tokio::time::timeout(read, response_future)
+                .await
+                .map_err(|_| {
+                    ConnectorError::timeout(ResponseLost(ResponseTimeout.into()).into())
+                })?,
+            None => response_future.await,
         };
-        let response = sent.map_err(|error| {
+        let response = response_result.map_err(|error| {
             if error.is_connect() {
                 ConnectorError::io(error.into()).never_connected()
             } else {
@@ -188,9 +190,9 @@ impl AwsConnector {
             }
         })?;
         if let (Some((skew, clock)), Some(sent_at)) = (&self.compared, sent_at)
-            && let Some(stamp) = date(response.headers())
+            && let Some(stamp) = parse_date_header(response.headers())
         {
-            skew.observe(sent_at, clock.wall_ms(), stamp, DATE);
+            skew.observe(sent_at, clock.wall_ms(), stamp, DATE_RESOLUTION);
         }
         HttpResponse::try_from(response.map(SdkBody::from_body_1_x))
             .map_err(|error| ConnectorError::other(ResponseLost(error.into()).into(), None))
@@ -198,7 +200,7 @@ impl AwsConnector {
 }
 
 /// Returns the `Date` header of a response, in milliseconds since the Unix epoch.
-fn date(headers: &http::HeaderMap) -> Option<u64> {
+fn parse_date_header(headers: &http::HeaderMap) -> Option<u64> {
     let text = headers.get("date")?.to_str().ok()?;
     let date = DateTime::from_str(text, DateFormat::HttpDate).ok()?;
     u64::try_from(date.to_millis().ok()?).ok()

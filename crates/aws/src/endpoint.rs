@@ -92,7 +92,7 @@ impl Service {
 
 /// Returns the host name of STS without the leading `sts`, such as `-fips.us-east-1.amazonaws.com`.
 fn sts_suffix(region: &str, is_fips: bool, is_dual_stack: bool) -> Result<String, NoEndpoint> {
-    let none = |reason: String| NoEndpoint {
+    let no_endpoint = |reason: String| NoEndpoint {
         region: region.to_owned(),
         reason,
     };
@@ -101,16 +101,16 @@ fn sts_suffix(region: &str, is_fips: bool, is_dual_stack: bool) -> Result<String
         .use_fips(is_fips)
         .use_dual_stack(is_dual_stack)
         .build()
-        .map_err(|error| none(error.to_string()))?;
+        .map_err(|error| no_endpoint(error.to_string()))?;
     let resolver = DefaultResolver::new();
     // The rules need no I/O, so the future is always ready.
     let endpoint = ResolveEndpoint::resolve_endpoint(&resolver, &params)
         .now_or_never()
-        .ok_or_else(|| none("the SDK's rules gave no result".into()))?
-        .map_err(|error| none(error.to_string()))?;
+        .ok_or_else(|| no_endpoint("the SDK's rules gave no result".into()))?
+        .map_err(|error| no_endpoint(error.to_string()))?;
     let url = endpoint.url();
     let suffix = url.strip_prefix("https://sts").map(str::to_owned);
-    suffix.ok_or_else(|| none(format!("the SDK's rules gave the unexpected URL {url}")))
+    suffix.ok_or_else(|| no_endpoint(format!("the SDK's rules gave the unexpected URL {url}")))
 }
 
 /// Returns the URL of a bucket at the S3 endpoint `host`, without a trailing slash.

@@ -114,7 +114,7 @@ where
 /// Returns whether an AWS error code means "retry later". AWS returns these codes before it applies any part of the
 /// request (see "Common errors" in the DynamoDB and SQS API references).
 pub fn is_throttle(code: &str) -> bool {
-    const CODES: [&str; 11] = [
+    const THROTTLING_CODES: [&str; 11] = [
         "OverLimit",
         "ProvisionedThroughputExceededException",
         "ReplicatedWriteConflictException",
@@ -128,5 +128,5 @@ pub fn is_throttle(code: &str) -> bool {
         "KmsThrottled",
     ];
     let code = code.rsplit(['#', '.']).next().unwrap_or(code);
-    CODES.contains(&code)
+    THROTTLING_CODES.contains(&code)
 }

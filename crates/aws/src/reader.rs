@@ -24,19 +24,19 @@ use crate::sigv4::{self, SigningScope};
 use crate::{AwsHttpClient, AwsSettings, CallFailure, configuration};
 
 /// The maximum size of a response, in MiB. This is enough for a configuration with about 100,000 sources.
-pub(crate) const MAX_MIB: usize = 16;
+pub(crate) const MAX_RESPONSE_MIB: usize = 16;
 
 /// The maximum delay before each retry, in milliseconds.
-const PAUSES: [u64; 3] = [100, 400, 1600];
+const MAX_RETRY_DELAYS_MS: [u64; 3] = [100, 400, 1600];
 
 /// Credentials are renewed when they expire within this time.
-const RENEWAL: Duration = Duration::from_mins(5);
+const RENEWAL_MARGIN: Duration = Duration::from_mins(5);
 
 /// The delay after a failed renewal of credentials that are still valid.
 const RENEWAL_RETRY: Duration = Duration::from_secs(30);
 
 /// The maximum number of characters that are quoted from an AWS error message.
-const MAX_MESSAGE: usize = 500;
+const MAX_MESSAGE_CHARS: usize = 500;
 
 /// A response whose body may contain a secret, and is therefore zeroed on drop.
 pub(crate) type SensitiveResponse = Response<Zeroizing<Vec<u8>>>;
@@ -66,7 +66,10 @@ impl ReadError {
     ) -> Self {
         // Keep only the first line. Later lines can quote the request, including its session token.
         let message = message.and_then(|text| text.lines().next());
-        let message = message.unwrap_or("no message").chars().take(MAX_MESSAGE);
+        let message = message
+            .unwrap_or("no message")
+            .chars()
+            .take(MAX_MESSAGE_CHARS);
         let code = code.unwrap_or(status.as_str());
         let text = format!("{code}: {}", message.collect::<String>());
         Self::Failed(CallFailure::from_response(status.as_u16(), code, text))
@@ -74,7 +77,7 @@ impl ReadError {
 
     pub(crate) fn too_large() -> Self {
         Self::Unusable(format!(
-            "the response is larger than {MAX_MIB} MiB\nhint: check that the name is correct"
+            "the response is larger than {MAX_RESPONSE_MIB} MiB\nhint: check that the name is correct"
         ))
     }
 
@@ -121,7 +124,9 @@ impl AwsReader {
             .clone()
             .filter(|known| is_valid_for(known, self.wait_limit));
         let credentials = match valid {
-            Some(known) if is_valid_for(&known, RENEWAL) || Some(now) < self.retry_at => known,
+            Some(known) if is_valid_for(&known, RENEWAL_MARGIN) || Some(now) < self.retry_at => {
+                known
+            }
             valid => {
                 // This is set first, because the caller's timeout may cancel the renewal.
                 self.retry_at = Some(now + RENEWAL_RETRY);
@@ -144,13 +149,15 @@ impl AwsReader {
     }
 
     async fn new_credentials(&self) -> Result<Credentials, ReadError> {
-        let none =
+        let no_credentials =
             |reason: &str| ReadError::unavailable(format!("there are no credentials: {reason}"));
         let provider = self.config.credentials_provider();
-        let provider = provider.ok_or_else(|| none("no credentials provider is configured"))?;
-        let provided = timeout(self.wait_limit, provider.provide_credentials()).await;
-        let provided = provided.map_err(|_| none("the credentials provider timed out"))?;
-        provided.map_err(|error| none(&error_chain(&error)))
+        let provider =
+            provider.ok_or_else(|| no_credentials("no credentials provider is configured"))?;
+        let provider_result = timeout(self.wait_limit, provider.provide_credentials()).await;
+        let provider_result =
+            provider_result.map_err(|_| no_credentials("the credentials provider timed out"))?;
+        provider_result.map_err(|error| no_credentials(&error_chain(&error)))
     }
 }
 
@@ -197,9 +204,9 @@ impl ReadSession<'_> {
         request: http::Result<Request<String>>,
         parse_response: impl Fn(SensitiveResponse) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
-        let request = self.signed(service, region, request);
+        let request = self.sign_request(service, region, request);
         let request = request.map_err(|error| ReadError::rejected(error_chain(error.as_ref())))?;
-        let exchange = async |host: &str| self.exchange(host, &request).await.map(&parse_response);
+        let exchange = async |host: &str| self.send_once(host, &request).await.map(&parse_response);
         self.retry(&request.uri().to_string(), exchange).await
     }
 
@@ -218,7 +225,7 @@ impl ReadSession<'_> {
             return Err(error.clone());
         }
         let tries = async {
-            for pause in PAUSES {
+            for pause in MAX_RETRY_DELAYS_MS {
                 match exchange(name).await.flatten() {
                     Err(error) if error.is_transient() => {}
                     settled => return Ok(settled),
@@ -228,13 +235,16 @@ impl ReadSession<'_> {
             exchange(name).await
         };
         let wait_limit = self.reader.wait_limit;
-        let late =
+        let timeout_error =
             |_| ReadError::unavailable(format!("{host} did not respond within {wait_limit:?}"));
-        let result = timeout(wait_limit, tries).await.map_err(late).flatten();
+        let result = timeout(wait_limit, tries)
+            .await
+            .map_err(timeout_error)
+            .flatten();
         result.inspect_err(|error| drop(self.silent.borrow_mut().insert(host, error.clone())))?
     }
 
-    fn signed(
+    fn sign_request(
         &self,
         service: Service,
         region: &str,
@@ -258,17 +268,20 @@ impl ReadSession<'_> {
         Ok(request)
     }
 
-    async fn exchange(
+    async fn send_once(
         &self,
         host: &str,
         request: &Request<String>,
     ) -> Result<SensitiveResponse, ReadError> {
-        let sent = self.reader.http.request(request.clone().map(SdkBody::from));
-        let unreached = |error| {
+        let response_future = self.reader.http.request(request.clone().map(SdkBody::from));
+        let unreachable_error = |error| {
             ReadError::unavailable(format!("{host} is unreachable: {}", error_chain(&error)))
         };
-        let (head, body) = sent.await.map_err(unreached)?.into_parts();
-        match Limited::new(body, MAX_MIB << 20).collect().await {
+        let (head, body) = response_future
+            .await
+            .map_err(unreachable_error)?
+            .into_parts();
+        match Limited::new(body, MAX_RESPONSE_MIB << 20).collect().await {
             Ok(body) => Ok(Response::from_parts(
                 head,
                 Vec::from(body.to_bytes()).into(),

@@ -16,7 +16,7 @@ use aws_credential_types::Credentials;
 use aws_smithy_types::body::SdkBody;
 use bytes::Bytes;
 pub use error::S3Error;
-use error::element;
+use error::element_text;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Request};
 use hyper_util::client::legacy::ResponseFuture;
@@ -73,7 +73,10 @@ impl Bucket {
         let mut transport = Transport::new(self);
         transport.headers = headers;
         transport.sends_checksum = true;
-        transport.store()?.put(&path(key)?, body.into()).await?;
+        transport
+            .store()?
+            .put(&object_path(key)?, body.into())
+            .await?;
         Ok(())
     }
 
@@ -90,7 +93,10 @@ impl Bucket {
             if_none_match,
             ..GetOptions::default()
         };
-        let mut object = transport.store()?.get_opts(&path(key)?, options).await?;
+        let mut object = transport
+            .store()?
+            .get_opts(&object_path(key)?, options)
+            .await?;
         let etag = object.meta.e_tag.take();
         Ok((object.bytes().await?, etag))
     }
@@ -99,13 +105,19 @@ impl Bucket {
     pub async fn copy(self, from: &str, to: &str) -> Result<(), S3Error> {
         let mut transport = Transport::new(self);
         // S3 sends status 200 before it copies, and `object_store` would take an empty body for a success.
-        transport.prepare_body = |xml| document(&xml, "CopyObjectResult").map(Bytes::from);
-        Ok(transport.store()?.copy(&path(from)?, &path(to)?).await?)
+        transport.prepare_body = |xml| xml_document(&xml, "CopyObjectResult").map(Bytes::from);
+        Ok(transport
+            .store()?
+            .copy(&object_path(from)?, &object_path(to)?)
+            .await?)
     }
 
     /// Deletes an object.
     pub async fn delete(self, key: &str) -> Result<(), S3Error> {
-        Ok(Transport::new(self).store()?.delete(&path(key)?).await?)
+        Ok(Transport::new(self)
+            .store()?
+            .delete(&object_path(key)?)
+            .await?)
     }
 
     /// Returns one page of the objects whose keys start with `prefix`.
@@ -116,7 +128,7 @@ impl Bucket {
     ) -> Result<PaginatedListResult, S3Error> {
         let mut transport = Transport::new(self);
         transport.prepare_body =
-            |xml| Ok(without_invalid_keys(&document(&xml, "ListBucketResult")?).into());
+            |xml| Ok(without_invalid_keys(&xml_document(&xml, "ListBucketResult")?).into());
         let options = PaginatedListOptions {
             page_token,
             ..PaginatedListOptions::default()
@@ -165,13 +177,13 @@ impl Bucket {
 }
 
 /// Converts a key without changing it. `Path::from` would escape characters, and `Path::parse` strips slashes.
-fn path(key: &str) -> Result<Path, S3Error> {
+fn object_path(key: &str) -> Result<Path, S3Error> {
     let path = Path::parse(key).ok().filter(|path| path.as_ref() == key);
     path.ok_or_else(|| S3Error::Invalid(format!("the key {key:?} is not supported")))
 }
 
 /// Returns a response as text, if it has the element `root`.
-fn document(xml: &[u8], root: &str) -> Result<String, S3Error> {
+fn xml_document(xml: &[u8], root: &str) -> Result<String, S3Error> {
     let xml = String::from_utf8_lossy(xml);
     if !xml.contains(&format!("<{root}")) {
         return Err(S3Error::Invalid(format!("the response is not a {root}")));
@@ -182,10 +194,10 @@ fn document(xml: &[u8], root: &str) -> Result<String, S3Error> {
 /// Removes keys that Hookgate never writes from a listing. One key such as `a//b` would fail the whole page in
 /// `object_store`, and a folder's marker would lose its slash.
 fn without_invalid_keys(xml: &str) -> String {
-    let is_valid = |key: &str| !key.contains('&') && path(key).is_ok();
+    let is_valid = |key: &str| !key.contains('&') && object_path(key).is_ok();
     xml.split_inclusive("</Contents>")
         .map(|part| match part.split_once("<Contents>") {
-            Some((before, entry)) if !element(entry, "<Key>").is_some_and(is_valid) => before,
+            Some((before, entry)) if !element_text(entry, "<Key>").is_some_and(is_valid) => before,
             _ => part,
         })
         .collect()

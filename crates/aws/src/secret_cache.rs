@@ -35,18 +35,18 @@ impl SecretCache {
             self.origin.clone_from(settings);
             self.secrets.clear();
         }
-        let wanted: BTreeSet<_> = references
+        let wanted_secrets: BTreeSet<_> = references
             .into_iter()
             .filter_map(SecretRef::at_aws)
             .collect();
-        if wanted.is_empty() {
+        if wanted_secrets.is_empty() {
             return;
         }
         let name = |secret: &'a AwsSecret| (secret.keeper, secret.name.as_str());
-        let names = wanted.iter().copied().map(name).collect();
+        let names = wanted_secrets.iter().copied().map(name).collect();
         let read = async |round: &ReadSession<'_>| secrets::read(round, names).await;
         let texts = self.reader.run(settings, wait_limit, read);
-        for secret in wanted {
+        for secret in wanted_secrets {
             let text = texts.as_ref().and_then(|all| all[&name(secret)].as_ref());
             let value = text.map_err(ReadError::clone).and_then(|text| {
                 let value = secret.value_in(text);
@@ -87,8 +87,9 @@ impl SecretCache {
 
     /// Removes every secret that `references` does not refer to.
     pub fn keep<'a>(&mut self, references: impl Iterator<Item = &'a SecretRef>) {
-        let kept: BTreeSet<_> = references.filter_map(SecretRef::at_aws).collect();
-        self.secrets.retain(|secret, _| kept.contains(secret));
+        let kept_secrets: BTreeSet<_> = references.filter_map(SecretRef::at_aws).collect();
+        self.secrets
+            .retain(|secret, _| kept_secrets.contains(secret));
     }
 
     /// Returns the secrets whose value has changed since the last call.
@@ -99,15 +100,17 @@ impl SecretCache {
     /// Returns whether any of the `needed` secrets are missing because AWS is unreachable or has rejected the requests
     /// for all of them. A problem with an individual secret does not count.
     pub fn is_cut_off<'a>(&self, needed: impl Iterator<Item = &'a SecretRef>) -> bool {
-        let needed: BTreeSet<_> = needed.filter_map(SecretRef::at_aws).collect();
-        let needed: Vec<_> = needed
+        let needed_secrets: BTreeSet<_> = needed.filter_map(SecretRef::at_aws).collect();
+        let needed_secrets: Vec<_> = needed_secrets
             .into_iter()
             .filter_map(|secret| self.secrets.get(secret))
             .collect();
-        let lacking = needed.iter().filter(|cached| cached.value.is_none());
-        let mut failures = lacking.filter_map(|cached| cached.failure.as_ref());
+        let missing_secrets = needed_secrets
+            .iter()
+            .filter(|cached| cached.value.is_none());
+        let mut failures = missing_secrets.filter_map(|cached| cached.failure.as_ref());
         let is_rejected = |failure: &&ReadError| matches!(failure, ReadError::Failed(_));
         let rejected = failures.clone().filter(is_rejected).count();
-        failures.any(ReadError::is_transient) || (rejected > 0 && rejected == needed.len())
+        failures.any(ReadError::is_transient) || (rejected > 0 && rejected == needed_secrets.len())
     }
 }

@@ -19,7 +19,7 @@ const MAX_CONCURRENT_READS: usize = 8;
 
 /// The maximum number of names in one `GetParameters` request. Batching matters because an account is limited to 40
 /// requests per second by default.
-const BATCH: usize = 10;
+const MAX_BATCH_SIZE: usize = 10;
 
 /// Identifies a secret by its service and its name or ARN.
 pub type SecretId<'a> = (SecretService, &'a str);
@@ -37,16 +37,16 @@ pub async fn read<'a>(
     let is_batched =
         |(keeper, name): &SecretId| *keeper == SecretService::Ssm && !name.contains(':');
     let (batched, single): (Vec<_>, Vec<_>) = names.into_iter().partition(is_batched);
-    let requests = stream::iter(batched.chunks(BATCH).chain(single.chunks(1)));
-    let answers = requests.map(|names| async move {
+    let requests = stream::iter(batched.chunks(MAX_BATCH_SIZE).chain(single.chunks(1)));
+    let responses = requests.map(|names| async move {
         let texts = match names {
-            [(SecretService::SecretsManager, name)] => vec![secret(round, name).await],
-            [(SecretService::Ssm, name)] => vec![parameter(round, name).await],
-            batch => parameters(round, batch).await,
+            [(SecretService::SecretsManager, name)] => vec![read_secret(round, name).await],
+            [(SecretService::Ssm, name)] => vec![read_parameter(round, name).await],
+            batch => read_parameters(round, batch).await,
         };
         stream::iter(names.iter().copied().zip(texts))
     });
-    answers
+    responses
         .buffer_unordered(MAX_CONCURRENT_READS)
         .flatten()
         .collect()
@@ -59,7 +59,7 @@ struct GetSecretValueOutput {
     secret_string: Option<String>,
 }
 
-async fn secret(round: &ReadSession<'_>, name: &str) -> SecretText {
+async fn read_secret(round: &ReadSession<'_>, name: &str) -> SecretText {
     let target = "secretsmanager.GetSecretValue";
     let body = json!({ "SecretId": name });
     let secret: GetSecretValueOutput =
@@ -90,17 +90,17 @@ struct Parameter {
     value: String,
 }
 
-async fn parameter(round: &ReadSession<'_>, name: &str) -> SecretText {
+async fn read_parameter(round: &ReadSession<'_>, name: &str) -> SecretText {
     let body = json!({ "Name": name, "WithDecryption": true });
-    let found: GetParameterOutput =
+    let output: GetParameterOutput =
         call(round, Service::Ssm, name, "AmazonSSM.GetParameter", &body).await?;
-    Ok(found.parameter.value.into())
+    Ok(output.parameter.value.into())
 }
 
-async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<SecretText> {
+async fn read_parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<SecretText> {
     let names: Vec<_> = batch.iter().map(|(_, name)| *name).collect();
     let body = json!({ "Names": names, "WithDecryption": true });
-    let found = match call(
+    let found_parameters = match call(
         round,
         Service::Ssm,
         names[0],
@@ -114,13 +114,15 @@ async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<Secr
         // One forbidden or malformed name fails the whole batch, so fall back to requesting each name separately.
         Err(_) => Vec::new(),
     };
-    let found = found.into_iter().map(|one| (one.name, one.value.into()));
-    let mut found: BTreeMap<_, _> = found.collect();
+    let found_parameters = found_parameters
+        .into_iter()
+        .map(|one| (one.name, one.value.into()));
+    let mut found_parameters: BTreeMap<_, _> = found_parameters.collect();
     let mut texts = Vec::new();
     for name in names {
-        texts.push(match found.remove(name) {
+        texts.push(match found_parameters.remove(name) {
             Some(text) => Ok(text),
-            None => parameter(round, name).await,
+            None => read_parameter(round, name).await,
         });
     }
     texts
@@ -144,42 +146,42 @@ async fn call<T: DeserializeOwned>(
         .header(CONTENT_TYPE, "application/x-amz-json-1.1")
         .header("x-amz-target", target)
         .body(body.to_string());
-    let parse_response = |response| output(&response);
+    let parse_response = |response| parse_output(&response);
     round
         .send_request(service, region, request, parse_response)
         .await
 }
 
-fn output<T: DeserializeOwned>(response: &SensitiveResponse) -> Result<T, ReadError> {
+fn parse_output<T: DeserializeOwned>(response: &SensitiveResponse) -> Result<T, ReadError> {
     let status = response.status();
     if status.is_success() {
         // Discard the parser's error, because it could quote the secret.
-        let foreign = |_| {
+        let format_error = |_| {
             ReadError::from_response(
                 status,
                 None,
                 Some("the response does not have the format of this AWS service"),
             )
         };
-        return serde_json::from_slice(response.body()).map_err(foreign);
+        return serde_json::from_slice(response.body()).map_err(format_error);
     }
     let output: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     let code = output["__type"].as_str();
     let message = output["message"].as_str().or(output["Message"].as_str());
-    let unusable = |description: &str| ReadError::Unusable(description.into());
+    let unusable_error = |description: &str| ReadError::Unusable(description.into());
     Err(match code.and_then(|code| code.rsplit('#').next()) {
         Some("ResourceNotFoundException" | "ParameterNotFound" | "ParameterVersionNotFound") => {
-            unusable(
+            unusable_error(
                 "there is no such secret, or it has no value yet\nhint: check the region, the account and \
                  the name, which is case-sensitive",
             )
         }
         Some("InvalidRequestException") if message.is_some_and(|text| text.contains("delet")) => {
-            unusable(
+            unusable_error(
                 "the secret is marked for deletion\nhint: restore it with `aws secretsmanager restore-secret`",
             )
         }
-        Some("ValidationException" | "InvalidParameterException") => unusable(
+        Some("ValidationException" | "InvalidParameterException") => unusable_error(
             "the secret's name is invalid\nhint: use the name as AWS shows it, or the full ARN",
         ),
         code => ReadError::from_response(status, code, message),

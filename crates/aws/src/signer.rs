@@ -30,14 +30,14 @@ use ring::digest::{SHA256, digest};
 use ring::hmac;
 
 /// How long a timestamp is reused. This is also its resolution.
-const LIFETIME: Duration = Duration::from_secs(1);
+const TIMESTAMP_LIFETIME: Duration = Duration::from_secs(1);
 
 /// The number of operations that can have a template at the same time. A worker alternates between several.
 const MAX_TEMPLATES: usize = 8;
 
 const LENGTH: &str = "content-length";
-const DATE: &str = "x-amz-date";
-const TOKEN: &str = "x-amz-security-token";
+const DATE_HEADER: &str = "x-amz-date";
+const TOKEN_HEADER: &str = "x-amz-security-token";
 const AUTHORIZATION: &str = "authorization";
 
 /// Signature Version 4 for one client, to be passed to `push_auth_scheme` of its configuration.
@@ -141,7 +141,7 @@ impl SignedTemplate {
             credentials: credentials.clone(),
             uri: signed.uri().to_owned(),
             headers: unsigned,
-            timestamp: headers.get(DATE)?.to_owned(),
+            timestamp: headers.get(DATE_HEADER)?.to_owned(),
             scope: scope.to_owned(),
             key: hmac::Key::new(hmac::HMAC_SHA256, key.as_ref()),
             canonical_headers: format!("\n{}\n{names}\n", lines.collect::<Option<String>>()?),
@@ -152,7 +152,7 @@ impl SignedTemplate {
 
     fn is_current(&self, now: SystemTime, identity: &Identity) -> bool {
         now.duration_since(self.created)
-            .is_ok_and(|age| age < LIFETIME)
+            .is_ok_and(|age| age < TIMESTAMP_LIFETIME)
             && identity.data() == Some(&self.credentials)
     }
 
@@ -179,11 +179,17 @@ impl SignedTemplate {
     }
 
     fn add_headers(&self, request: &mut HttpRequest, authorization: &str) -> Result<(), BoxError> {
-        let token = self.credentials.session_token().map(|token| (TOKEN, token));
-        let always = [(DATE, &*self.timestamp), (AUTHORIZATION, authorization)];
-        for (name, text) in always.into_iter().chain(token) {
+        let token = self
+            .credentials
+            .session_token()
+            .map(|token| (TOKEN_HEADER, token));
+        let required_headers = [
+            (DATE_HEADER, &*self.timestamp),
+            (AUTHORIZATION, authorization),
+        ];
+        for (name, text) in required_headers.into_iter().chain(token) {
             let mut value = HeaderValue::from_str(text)?;
-            value.set_sensitive(name != DATE);
+            value.set_sensitive(name != DATE_HEADER);
             request.headers_mut().try_insert(name, value)?;
         }
         Ok(())

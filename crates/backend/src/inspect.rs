@@ -124,7 +124,7 @@ impl Finding {
 
     /// Marks the problem as possibly temporary.
     #[must_use]
-    pub fn passing(mut self) -> Self {
+    pub fn mark_temporary(mut self) -> Self {
         self.is_transient = true;
         self
     }

@@ -82,9 +82,9 @@ pub trait EventQueue: Send + Sync + 'static {
         message: &Message,
         lease: &Deadline,
     ) -> impl Future<Output = Result<SendResult, QueueError>> + Send {
-        let is_own = queue == self.name();
+        let is_this_queue = queue == self.name();
         async move {
-            if is_own {
+            if is_this_queue {
                 return self.send(message, lease).await;
             }
             Err(QueueError::Gone(
@@ -97,7 +97,7 @@ pub trait EventQueue: Send + Sync + 'static {
     fn name(&self) -> &str;
 
     /// Returns the name of the separate queue with this index, or else of this queue, for [`Self::send_recorded`].
-    fn name_of(&self, _separate: Option<usize>) -> &str {
+    fn separate_queue_name(&self, _separate: Option<usize>) -> &str {
         self.name()
     }
 }
@@ -108,17 +108,17 @@ pub struct TenantId(u64);
 
 impl TenantId {
     /// Returns the id of the tenant with this name.
-    pub fn named(name: &str) -> Self {
+    pub fn from_name(name: &str) -> Self {
         Self(BuildHasherDefault::<DefaultHasher>::default().hash_one(name))
     }
 
     /// Returns the id of the tenant in a message's `ce-source`.
     pub fn from_message(message: &Message) -> Self {
-        Self::named(Self::name_of(message))
+        Self::from_name(Self::tenant_name_of(message))
     }
 
     /// Returns the name of a message's tenant.
-    pub fn name_of(message: &Message) -> &str {
+    pub fn tenant_name_of(message: &Message) -> &str {
         let source = message.attribute(hookgate_message::attribute::SOURCE);
         source
             .and_then(|source| source.split('/').nth(1))

@@ -118,8 +118,8 @@ impl Claim {
     /// Returns the time left on the owner's lease at `now_ms` (milliseconds since the Unix epoch), or `None` if the
     /// lease has expired.
     pub fn lease_left(&self, now_ms: u64) -> Option<Duration> {
-        let left = Duration::from_millis(self.lease_until.saturating_sub(now_ms));
-        (!left.is_zero() && left <= IMPOSSIBLE_LEASE).then_some(left)
+        let remaining = Duration::from_millis(self.lease_until.saturating_sub(now_ms));
+        (!remaining.is_zero() && remaining <= IMPOSSIBLE_LEASE).then_some(remaining)
     }
 }
 
@@ -136,11 +136,11 @@ pub struct ContentDigests {
 impl ContentDigests {
     /// Returns whether a claim record belongs to an event with this content.
     pub fn matches_claim(&self, claim: &Claim) -> bool {
-        claim.body_sha256 == self.in_version(claim.version)
+        claim.body_sha256 == self.digest_for_version(claim.version)
     }
 
     /// Returns the digest that a record of the given version stores for this content.
-    pub fn in_version(&self, version: u32) -> &str {
+    pub fn digest_for_version(&self, version: u32) -> &str {
         match &self.version_1 {
             Some(older) if version < RECORD_VERSION => older,
             _ => &self.digest,
@@ -149,7 +149,7 @@ impl ContentDigests {
 }
 
 /// Converts a timestamp from milliseconds to seconds, rounding up.
-pub fn whole_seconds_up(ms: u64) -> u64 {
+pub fn ceil_to_seconds(ms: u64) -> u64 {
     ms.div_ceil(1000)
 }
 
@@ -356,10 +356,13 @@ pub mod rules {
         now: u64,
     ) -> (ClaimResult, Option<Claim>) {
         let lease_until = now + millis(request.lease);
-        let expires_at = super::whole_seconds_up(now + millis(request.ttl));
+        let expires_at = super::ceil_to_seconds(now + millis(request.ttl));
         let Some(mut found) = found.filter(|claim| !claim.is_expired(now)) else {
-            let fresh = fresh(request, now, lease_until, expires_at);
-            return (ClaimResult::Owner(grant(&fresh, false)), Some(fresh));
+            let fresh_claim = new_claim(request, now, lease_until, expires_at);
+            return (
+                ClaimResult::Owner(grant(&fresh_claim, false)),
+                Some(fresh_claim),
+            );
         };
         if !request.any_content && !request.content.matches_claim(&found) {
             return (ClaimResult::OtherEvent, None);
@@ -387,7 +390,7 @@ pub mod rules {
         }
     }
 
-    fn fresh(request: &ClaimRequest, now: u64, lease_until: u64, expires_at: u64) -> Claim {
+    fn new_claim(request: &ClaimRequest, now: u64, lease_until: u64, expires_at: u64) -> Claim {
         Claim {
             version: RECORD_VERSION,
             state: ClaimState::Processing,
@@ -415,7 +418,7 @@ pub mod rules {
     }
 
     /// Returns whether a settlement overwrites the existing record.
-    pub fn settles(found: Option<&Claim>, settlement: &Claim, now: u64) -> bool {
+    pub fn can_settle(found: Option<&Claim>, settlement: &Claim, now: u64) -> bool {
         match found.filter(|claim| !claim.is_expired(now)) {
             None => true,
             Some(found) => {
@@ -443,7 +446,7 @@ pub mod rules {
     }
 
     /// Returns whether `token` may release the existing record.
-    pub fn releases(found: &Claim, token: ClaimToken) -> bool {
+    pub fn can_release(found: &Claim, token: ClaimToken) -> bool {
         found.state == ClaimState::Processing && found.token == token
     }
 }

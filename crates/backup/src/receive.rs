@@ -15,7 +15,7 @@ use super::table::CopiedTable;
 use super::target::create_new_directory;
 
 /// The amount of memory, in bytes, at which buffered rows are committed.
-const BATCH: usize = 16 << 20;
+const MAX_BATCH_BYTES: usize = 16 << 20;
 
 /// Writes each store of the stream to its own directory in `root`. Fails unless the stream is complete and contains
 /// exactly the `expected` stores.
@@ -28,15 +28,15 @@ pub fn receive(
     let mut table: Option<TableWriter> = None;
     let mut file: Option<(File, PathBuf)> = None;
     loop {
-        let (tag, fields) = stream::read(from).map_err(BackupError::Interrupted)?;
+        let (tag, fields) = stream::read_record(from).map_err(BackupError::Interrupted)?;
         let text = || String::from_utf8_lossy(&fields[0]).into_owned();
-        if !matches!(tag, stream::ROW | stream::BYTES) {
+        if !matches!(tag, stream::ROW_TAG | stream::BYTES_TAG) {
             table.take().map(TableWriter::finish).transpose()?;
             file = None;
         }
         match (tag, received.last().copied()) {
-            (stream::STORE, _) => {
-                let store = BackupStore::named(&text())?;
+            (stream::STORE_TAG, _) => {
+                let store = BackupStore::from_name(&text())?;
                 create_new_directory(&root.join(store.name()))?;
                 if store == BackupStore::Data && !fields[1].is_empty() {
                     let path = root.join(store.name()).join(IDENTITY);
@@ -44,17 +44,17 @@ pub fn receive(
                 }
                 received.push(store);
             }
-            (stream::TABLE, Some(store)) => {
+            (stream::TABLE_TAG, Some(store)) => {
                 table = Some(TableWriter::create(store, &text(), root)?);
             }
-            (stream::ROW, _) => table.as_mut().ok_or(BackupError::Malformed)?.add(fields)?,
-            (stream::FILE, Some(BackupStore::Data)) => file = Some(create_file(&text(), root)?),
-            (stream::BYTES, _) => {
+            (stream::ROW_TAG, _) => table.as_mut().ok_or(BackupError::Malformed)?.add(fields)?,
+            (stream::FILE_TAG, Some(BackupStore::Data)) => file = Some(create_file(&text(), root)?),
+            (stream::BYTES_TAG, _) => {
                 let (file, path) = file.as_mut().ok_or(BackupError::Malformed)?;
                 file.write_all(&fields[0]).map_err(BackupError::at(path))?;
             }
-            (stream::FAILED, _) => return Err(BackupError::Sender(text())),
-            (stream::END, _) if received == expected => break,
+            (stream::FAILED_TAG, _) => return Err(BackupError::Sender(text())),
+            (stream::END_TAG, _) if received == expected => break,
             _ => return Err(BackupError::Malformed),
         }
     }
@@ -88,8 +88,8 @@ struct TableWriter {
 
 impl TableWriter {
     fn create(store: BackupStore, name: &str, root: &Path) -> Result<Self, BackupError> {
-        let path = root.join(store.name()).join(store.file());
-        let mut builder = store::builder();
+        let path = root.join(store.name()).join(store.file_name());
+        let mut builder = store::database_builder();
         // The whole file is checked once it is complete.
         builder.set_check_integrity_on_open(false);
         Ok(Self {
@@ -103,7 +103,7 @@ impl TableWriter {
     fn add(&mut self, row: RecordFields) -> Result<(), BackupError> {
         self.bytes += size_of::<RecordFields>() + row[0].capacity() + row[1].capacity();
         self.rows.push(row);
-        if self.bytes >= BATCH {
+        if self.bytes >= MAX_BATCH_BYTES {
             self.commit()?;
         }
         Ok(())

@@ -69,9 +69,11 @@ impl StoreSnapshots {
                 parking.map_or(Ok(()), |rows| send_tables(BackupStore::Parking, &rows, to))
             });
         let result = match &sent {
-            Ok(()) => stream::write(to, stream::END, &[], &[]),
+            Ok(()) => stream::write_record(to, stream::END_TAG, &[], &[]),
             Err(BackupError::Interrupted(_)) => return sent,
-            Err(error) => stream::write(to, stream::FAILED, error.to_string().as_bytes(), &[]),
+            Err(error) => {
+                stream::write_record(to, stream::FAILED_TAG, error.to_string().as_bytes(), &[])
+            }
         };
         let flushed = result.and_then(|()| to.flush());
         sent.and(flushed.map_err(BackupError::Interrupted))
@@ -84,31 +86,32 @@ fn send_files(
     to: &mut dyn Write,
 ) -> Result<(), BackupError> {
     // Release 0.3.0 rejects an unknown file, but ignores this field.
-    stream::write(
+    stream::write_record(
         to,
-        stream::STORE,
+        stream::STORE_TAG,
         BackupStore::Data.name().as_bytes(),
         identity,
     )
     .map_err(BackupError::Interrupted)?;
-    let mut send =
-        |tag, field: &[u8]| stream::write(to, tag, field, &[]).map_err(BackupError::Interrupted);
-    send(stream::FILE, CHECKPOINT.as_bytes())?;
-    send(stream::BYTES, &snapshot.checkpoint)?;
+    let mut send = |tag, field: &[u8]| {
+        stream::write_record(to, tag, field, &[]).map_err(BackupError::Interrupted)
+    };
+    send(stream::FILE_TAG, CHECKPOINT.as_bytes())?;
+    send(stream::BYTES_TAG, &snapshot.checkpoint)?;
     let mut piece = Vec::new();
     for (name, size) in &snapshot.files {
-        send(stream::FILE, name.name().as_bytes())?;
+        send(stream::FILE_TAG, name.name().as_bytes())?;
         let path = snapshot.layout.path(*name);
         let mut file = File::open(&path)
             .map_err(BackupError::at(&path))?
             .take(*size);
         loop {
             piece.clear();
-            let read = (&mut file).take(CHUNK_SIZE).read_to_end(&mut piece);
-            if read.map_err(BackupError::at(&path))? == 0 {
+            let read_result = (&mut file).take(CHUNK_SIZE).read_to_end(&mut piece);
+            if read_result.map_err(BackupError::at(&path))? == 0 {
                 break;
             }
-            send(stream::BYTES, &piece)?;
+            send(stream::BYTES_TAG, &piece)?;
         }
     }
     Ok(())
@@ -126,11 +129,11 @@ pub(super) fn send_tables(
             name: table.name().to_owned(),
         });
     }
-    stream::write(to, stream::STORE, store.name().as_bytes(), &[])
+    stream::write_record(to, stream::STORE_TAG, store.name().as_bytes(), &[])
         .map_err(BackupError::Interrupted)?;
     for handle in snapshot.list_tables().map_err(BackupError::database)? {
         let table = store.table(handle.name())?;
-        stream::write(to, stream::TABLE, handle.name().as_bytes(), &[])
+        stream::write_record(to, stream::TABLE_TAG, handle.name().as_bytes(), &[])
             .map_err(BackupError::Interrupted)?;
         table.export(snapshot, to)?;
     }

@@ -38,14 +38,14 @@ pub struct StoppedStore {
     _redb_lock: Option<FileBackend>,
 }
 
-fn unreadable(path: &Path) -> impl Fn(io::Error) -> BackupError {
+fn source_read_error(path: &Path) -> impl Fn(io::Error) -> BackupError {
     move |reason| BackupError::Source {
         path: path.to_owned(),
         reason,
     }
 }
 
-fn unusable(error: DatabaseOpenError) -> BackupError {
+fn database_open_error(error: DatabaseOpenError) -> BackupError {
     match error {
         DatabaseOpenError::Io { path, reason } => BackupError::Source { path, reason },
         error => error.into(),
@@ -55,7 +55,7 @@ fn unusable(error: DatabaseOpenError) -> BackupError {
 fn open_existing(path: &Path) -> Result<Option<File>, BackupError> {
     match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        opened => opened.map(Some).map_err(unreadable(path)),
+        opened => opened.map(Some).map_err(source_read_error(path)),
     }
 }
 
@@ -65,9 +65,9 @@ pub fn lock(store: BackupStore, directory: &Path) -> Result<StoreLock, BackupErr
         (store == BackupStore::Data).then(|| data::DirectoryLock::acquire(directory, true));
     let directory_lock = match directory_lock.transpose() {
         Err(DatabaseOpenError::InUse { .. }) => return Ok(StoreLock::InUse),
-        locked => locked.map_err(unusable)?,
+        locked => locked.map_err(database_open_error)?,
     };
-    let redb_lock = open_existing(&directory.join(store.file()))?.map(FileBackend::new);
+    let redb_lock = open_existing(&directory.join(store.file_name()))?.map(FileBackend::new);
     let redb_lock = redb_lock.transpose().map_err(BackupError::database)?;
     if let Some(backend) = &redb_lock
         && !backend
@@ -77,8 +77,8 @@ pub fn lock(store: BackupStore, directory: &Path) -> Result<StoreLock, BackupErr
         return Ok(StoreLock::InUse);
     }
     let files = match store {
-        BackupStore::Data => data::stored_files(directory).map_err(unusable)?,
-        BackupStore::Parking => redb_lock.iter().map(|_| store.file().into()).collect(),
+        BackupStore::Data => data::stored_files(directory).map_err(database_open_error)?,
+        BackupStore::Parking => redb_lock.iter().map(|_| store.file_name().into()).collect(),
     };
     if files.is_empty() {
         return Ok(StoreLock::Absent);
@@ -98,12 +98,12 @@ impl StoppedStore {
         let copy = root.join(self.store.name());
         create_new_directory(&copy)?;
         for name in &self.files {
-            let from = self.directory.join(name);
-            let to = copy.join(name);
-            let mut file = File::open(&from).map_err(unreadable(&from))?;
-            create_private_directory(to.parent().unwrap_or(&copy))
-                .and_then(|()| io::copy(&mut file, &mut File::create_new(&to)?))
-                .map_err(BackupError::at(&to))?;
+            let source_path = self.directory.join(name);
+            let target_path = copy.join(name);
+            let mut file = File::open(&source_path).map_err(source_read_error(&source_path))?;
+            create_private_directory(target_path.parent().unwrap_or(&copy))
+                .and_then(|()| io::copy(&mut file, &mut File::create_new(&target_path)?))
+                .map_err(BackupError::at(&target_path))?;
         }
         Ok(())
     }

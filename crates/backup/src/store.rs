@@ -10,7 +10,7 @@ use super::BackupError;
 use super::table::CopiedTable;
 
 /// The size of the page cache of a copy, in bytes. The default in redb is 1 GiB.
-const CACHE: usize = 32 << 20;
+const CACHE_BYTES: usize = 32 << 20;
 
 /// The tables of format 1, which a gateway of an earlier release sends.
 const DATA_TABLES: &[&dyn CopiedTable] = &[
@@ -78,7 +78,7 @@ impl BackupStore {
     }
 
     /// Returns the store with this name.
-    pub fn named(name: &str) -> Result<Self, BackupError> {
+    pub fn from_name(name: &str) -> Result<Self, BackupError> {
         let found = Self::ALL.into_iter().find(|store| store.name() == name);
         found.ok_or_else(|| BackupError::Unknown {
             kind: "store",
@@ -87,7 +87,7 @@ impl BackupStore {
     }
 
     /// Returns the name of the redb file. The gateway's database has one only in format 1.
-    pub fn file(self) -> &'static str {
+    pub fn file_name(self) -> &'static str {
         match self {
             Self::Data => data::DATABASE,
             Self::Parking => parking::FILE,
@@ -114,13 +114,13 @@ impl BackupStore {
             store: self.name(),
             reason: reason.lines().next().unwrap_or_default().to_owned(),
         };
-        let file = directory.join(self.file());
-        let counted = match self {
+        let file = directory.join(self.file_name());
+        let counted_tables = match self {
             Self::Data => {
                 let counts =
                     data::complete_copy(directory).map_err(|error| failed(error.to_string()))?;
                 if let Some(counts) = counts {
-                    return Ok(describe(&counts, DATA_COUNTS));
+                    return Ok(describe_counts(&counts, DATA_COUNTS));
                 }
                 DATA_COUNTS
             }
@@ -129,35 +129,38 @@ impl BackupStore {
                 PARKING_COUNTS
             }
         };
-        let counts = count_rows(&file, counted).map_err(|error| failed(error.to_string()))?;
-        Ok(describe(&counts, counted))
+        let counts =
+            count_rows(&file, counted_tables).map_err(|error| failed(error.to_string()))?;
+        Ok(describe_counts(&counts, counted_tables))
     }
 }
 
 /// Returns the options with which a backup opens redb files.
-pub fn builder() -> Builder {
+pub fn database_builder() -> Builder {
     let mut builder = Builder::new();
     builder
         .set_check_integrity_on_open(true)
-        .set_cache_size(CACHE);
+        .set_cache_size(CACHE_BYTES);
     builder
 }
 
 fn check_parking(file: &Path) -> Result<(), BackupError> {
-    let database = builder().open(file).map_err(BackupError::database)?;
+    let database = database_builder()
+        .open(file)
+        .map_err(BackupError::database)?;
     parking::repair::verify(&database.begin_read().map_err(BackupError::database)?)?;
     database.close().map_err(BackupError::database)
 }
 
 fn count_rows(file: &Path, counted: &[CountedTable]) -> Result<Vec<u64>, redb::Error> {
-    let database = builder().open_read_only(file)?;
+    let database = database_builder().open_read_only(file)?;
     let transaction = database.begin_read()?;
     let count =
         |(tables, _): &CountedTable| tables.iter().map(|table| table.count(&transaction)).sum();
     counted.iter().map(count).collect()
 }
 
-fn describe(counts: &[u64], counted: &[CountedTable]) -> String {
+fn describe_counts(counts: &[u64], counted: &[CountedTable]) -> String {
     let parts = counts.iter().zip(counted).map(|(count, (_, noun))| {
         let plural = if *count == 1 { "" } else { "s" };
         format!("{count} {noun}{plural}")

@@ -46,7 +46,7 @@ impl<K: Key + 'static, V: Value + 'static> CopiedTable for TableDefinition<'_, K
             let value = value.value();
             let key = K::as_bytes(&key);
             let value = V::as_bytes(&value);
-            stream::write(to, stream::ROW, key.as_ref(), value.as_ref())
+            stream::write_record(to, stream::ROW_TAG, key.as_ref(), value.as_ref())
                 .map_err(BackupError::Interrupted)?;
         }
         Ok(())

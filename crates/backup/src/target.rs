@@ -13,7 +13,7 @@ use hookgate_process::directory::create_private_directory;
 use super::BackupError;
 
 /// The subdirectory that holds the stores until the backup is complete.
-pub const STAGING: &str = "incomplete";
+pub const STAGING_DIRECTORY: &str = "incomplete";
 
 /// A backup in progress. Dropping it removes the files that have been written.
 pub struct BackupTarget {
@@ -38,7 +38,7 @@ impl BackupTarget {
     pub fn create(directory: &Path) -> Result<Self, BackupError> {
         Self::expect_unused(directory)?;
         create_private_directory(directory).map_err(BackupError::at(directory))?;
-        let staging = directory.join(STAGING);
+        let staging = directory.join(STAGING_DIRECTORY);
         create_new_directory(&staging)?;
         Ok(Self {
             directory: directory.to_owned(),
@@ -57,10 +57,11 @@ impl BackupTarget {
         sync_tree(&self.staging).map_err(BackupError::at(&self.staging))?;
         // If a rename fails, the staging directory must remain to mark the backup as incomplete.
         self.is_published = true;
-        self.move_up().map_err(BackupError::at(&self.directory))
+        self.move_out_of_staging()
+            .map_err(BackupError::at(&self.directory))
     }
 
-    fn move_up(&self) -> io::Result<()> {
+    fn move_out_of_staging(&self) -> io::Result<()> {
         let stores = fs::read_dir(&self.staging)?.collect::<io::Result<Vec<_>>>()?;
         for store in stores {
             fs::rename(store.path(), self.directory.join(store.file_name()))?;

@@ -80,7 +80,7 @@ fn a_snapshot_does_not_keep_a_closed_database_locked() {
 }
 
 #[test]
-fn the_tables_that_an_earlier_release_sends_become_a_copy_in_its_format() {
+fn a_backup_stream_from_an_earlier_release_is_stored_in_that_releases_format() {
     let directory = tempfile::tempdir().unwrap();
     let root = tempfile::tempdir().unwrap();
     let database = Database::create(directory.path().join("file")).unwrap();
@@ -103,7 +103,7 @@ fn the_tables_that_an_earlier_release_sends_become_a_copy_in_its_format() {
         &mut sent,
     )
     .unwrap();
-    stream::write(&mut sent, stream::END, &[], &[]).unwrap();
+    stream::write_record(&mut sent, stream::END_TAG, &[], &[]).unwrap();
 
     receive(&mut sent.as_slice(), &[BackupStore::Data], root.path()).unwrap();
     let copy = root.path().join("data");
@@ -125,8 +125,8 @@ fn a_stream_cannot_name_a_file_outside_the_log() {
     ] {
         let mut sent = Vec::new();
         let root = tempfile::tempdir().unwrap();
-        stream::write(&mut sent, stream::STORE, b"data", &[]).unwrap();
-        stream::write(&mut sent, stream::FILE, name.as_bytes(), &[]).unwrap();
+        stream::write_record(&mut sent, stream::STORE_TAG, b"data", &[]).unwrap();
+        stream::write_record(&mut sent, stream::FILE_TAG, name.as_bytes(), &[]).unwrap();
         let received = receive(&mut sent.as_slice(), &[BackupStore::Data], root.path());
         assert!(
             matches!(received, Err(BackupError::Unknown { kind: "file", .. })),

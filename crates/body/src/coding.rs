@@ -12,7 +12,7 @@ use http::HeaderMap;
 use http::header::CONTENT_ENCODING;
 
 /// Maximum compression ratio. JSON with a few hundred similar items reaches a ratio of about 30.
-const MAX_RATIO: usize = 200;
+const MAX_COMPRESSION_RATIO: usize = 200;
 /// The decompressed size above which the ratio limit applies. Smaller bodies are cheap at any ratio.
 const RATIO_CHECK_THRESHOLD: usize = 64 << 10;
 
@@ -22,7 +22,7 @@ pub enum DecodeError {
     /// The decompressed body exceeds the size or ratio limit.
     #[error(
         "decoding the Content-Encoding produces more than {limit} bytes; the limits are `server.max_body` \
-         and {MAX_RATIO} times the compressed size"
+         and {MAX_COMPRESSION_RATIO} times the compressed size"
     )]
     TooLarge {
         /// The limit in bytes.
@@ -45,26 +45,31 @@ pub fn decoded(
     body: &Bytes,
     max: usize,
 ) -> Option<Result<Bytes, DecodeError>> {
-    let mut named = headers.get_all(CONTENT_ENCODING).iter();
-    let named_once = named.next()?;
+    let mut encodings = headers.get_all(CONTENT_ENCODING).iter();
+    let named_once = encodings.next()?;
     // An empty body counts as uncompressed, regardless of its headers.
     if body.is_empty() {
         return None;
     }
     let coding = named_once.to_str().unwrap_or("?").trim();
-    if named.next().is_some() {
+    if encodings.next().is_some() {
         return Some(Err(DecodeError::Unknown));
     }
-    let limit = max.min((body.len().saturating_mul(MAX_RATIO)).max(RATIO_CHECK_THRESHOLD));
-    let is = |name: &str| coding.eq_ignore_ascii_case(name);
+    let limit =
+        max.min((body.len().saturating_mul(MAX_COMPRESSION_RATIO)).max(RATIO_CHECK_THRESHOLD));
+    let is_coding = |name: &str| coding.eq_ignore_ascii_case(name);
     let read = |coding, reader: &mut dyn Read| Some(read_within(coding, reader, limit));
-    let coded = &**body;
+    let encoded = &**body;
     match coding {
         "" => None,
-        _ if is("identity") => None,
-        _ if is("gzip") || is("x-gzip") => read("gzip", &mut MultiGzDecoder::new(coded)),
-        _ if is("deflate") => read("deflate", &mut ExactZlibStream(ZlibDecoder::new(coded))),
-        _ if is("br") => Some(brotli(coded, limit)),
+        _ if is_coding("identity") => None,
+        _ if is_coding("gzip") || is_coding("x-gzip") => {
+            read("gzip", &mut MultiGzDecoder::new(encoded))
+        }
+        _ if is_coding("deflate") => {
+            read("deflate", &mut ExactZlibStream(ZlibDecoder::new(encoded)))
+        }
+        _ if is_coding("br") => Some(decode_brotli(encoded, limit)),
         _ => Some(Err(DecodeError::Unknown)),
     }
 }
@@ -74,10 +79,10 @@ pub fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> {
     read_within("gzip", &mut MultiGzDecoder::new(coded), limit).ok()
 }
 
-fn brotli(coded: &[u8], limit: usize) -> Result<Bytes, DecodeError> {
+fn decode_brotli(coded: &[u8], limit: usize) -> Result<Bytes, DecodeError> {
     let malformed = || DecodeError::Malformed { coding: "br" };
     let (first, rest) = coded.split_first().ok_or_else(malformed)?;
-    let first = [narrowed(*first, limit).ok_or_else(malformed)?];
+    let first = [shrink_brotli_window(*first, limit).ok_or_else(malformed)?];
     let mut reader = brotli_decompressor::Decompressor::new(first.chain(rest), 4096);
     read_within("br", &mut reader, limit)
 }
@@ -87,15 +92,15 @@ fn brotli(coded: &[u8], limit: usize) -> Result<Bytes, DecodeError> {
 /// The sender chooses the window size, and the decoder fills the window before it produces any output. Data that is
 /// smaller than both windows decodes identically with either. Returns `None` for the large-window extension (up to 1
 /// GiB), which HTTP's `br` does not allow.
-fn narrowed(first: u8, limit: usize) -> Option<u8> {
+fn shrink_brotli_window(first: u8, limit: usize) -> Option<u8> {
     if first & 0x7f == 0x11 {
         return None;
     }
     // If the lowest bit is set, the next three bits n > 0 specify a window of 2^(17 + n) - 16 bytes. All other windows
     // are smaller.
-    let named = if first & 1 == 1 { first >> 1 & 7 } else { 0 };
-    let enough = (1..named).find(|n| (1 << (17 + n)) - 16 > limit);
-    Some(enough.map_or(first, |n| first & 0xf1 | n << 1))
+    let window_code = if first & 1 == 1 { first >> 1 & 7 } else { 0 };
+    let sufficient_code = (1..window_code).find(|n| (1 << (17 + n)) - 16 > limit);
+    Some(sufficient_code.map_or(first, |n| first & 0xf1 | n << 1))
 }
 
 fn read_within(
@@ -140,7 +145,7 @@ mod tests {
 
     const TEXT: &[u8] = br#"{"id":"e1"}"#;
 
-    fn coded(coding: &str) -> HeaderMap {
+    fn encoding_headers(coding: &str) -> HeaderMap {
         let coding = http::HeaderValue::from_str(coding).unwrap();
         [(CONTENT_ENCODING, coding)].into_iter().collect()
     }
@@ -158,14 +163,14 @@ mod tests {
     }
 
     fn read(coding: &str, body: &Bytes) -> Option<Result<Bytes, DecodeError>> {
-        decoded(&coded(coding), body, 1 << 20)
+        decoded(&encoding_headers(coding), body, 1 << 20)
     }
 
     /// `{"id":"e1"}` as an uncompressed Brotli stream: header, length, data and end marker.
     const BROTLI: &[u8] = b"\x0b\x05\x80{\"id\":\"e1\"}\x03";
 
     #[test]
-    fn every_coding_is_read() {
+    fn every_content_encoding_is_decoded() {
         for (coding, body) in [
             ("gzip", gzip(TEXT)),
             ("GZIP", gzip(TEXT)),
@@ -191,15 +196,15 @@ mod tests {
 
     #[test]
     fn a_body_that_does_not_match_its_encoding_is_rejected() {
-        let cut = |body: Bytes| body.slice(..body.len() - 3);
-        let longer = |body: Bytes| Bytes::from([&*body, b"more"].concat());
+        let truncate = |body: Bytes| body.slice(..body.len() - 3);
+        let add_trailing_bytes = |body: Bytes| Bytes::from([&*body, b"more"].concat());
         for (coding, body) in [
             ("gzip", Bytes::from_static(TEXT)),
             ("gzip", zlib(TEXT)),
-            ("gzip", cut(gzip(TEXT))),
-            ("gzip", longer(gzip(TEXT))),
+            ("gzip", truncate(gzip(TEXT))),
+            ("gzip", add_trailing_bytes(gzip(TEXT))),
             ("deflate", gzip(TEXT)),
-            ("deflate", longer(zlib(TEXT))),
+            ("deflate", add_trailing_bytes(zlib(TEXT))),
             ("br", gzip(TEXT)),
             ("br", Bytes::from_static(&BROTLI[..8])),
         ] {
@@ -214,10 +219,10 @@ mod tests {
                 "{coding}"
             );
         }
-        let mut twice = coded("gzip");
-        twice.append(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
+        let mut double_encoding = encoding_headers("gzip");
+        double_encoding.append(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
         assert_eq!(
-            decoded(&twice, &gzip(TEXT), 100),
+            decoded(&double_encoding, &gzip(TEXT), 100),
             Some(Err(DecodeError::Unknown))
         );
     }
@@ -227,16 +232,16 @@ mod tests {
         let zeros = vec![0; 4 << 20];
         for body in [gzip(&zeros), gzip(&gzip(&zeros))] {
             let read = read("gzip", &body);
-            let bounded = match &read {
-                Some(Ok(decoded)) => decoded.len() <= body.len() * MAX_RATIO,
+            let is_bounded = match &read {
+                Some(Ok(decoded)) => decoded.len() <= body.len() * MAX_COMPRESSION_RATIO,
                 Some(Err(DecodeError::TooLarge { limit })) => *limit <= 1 << 20,
                 _ => false,
             };
-            assert!(bounded, "{read:?}");
+            assert!(is_bounded, "{read:?}");
         }
-        let exact = gzip(&zeros[..64 << 10]);
+        let body_at_limit = gzip(&zeros[..64 << 10]);
         assert_eq!(
-            decoded(&coded("gzip"), &exact, 64 << 10)
+            decoded(&encoding_headers("gzip"), &body_at_limit, 64 << 10)
                 .unwrap()
                 .unwrap()
                 .len(),
@@ -244,7 +249,7 @@ mod tests {
         );
         let too_large = DecodeError::TooLarge { limit: 65_535 };
         assert_eq!(
-            decoded(&coded("gzip"), &exact, 65_535),
+            decoded(&encoding_headers("gzip"), &body_at_limit, 65_535),
             Some(Err(too_large))
         );
     }
@@ -262,8 +267,12 @@ mod tests {
             (0xae, 1, 0xae),
             (0x81, 1, 0x81),
         ] {
-            assert_eq!(narrowed(first, limit), Some(narrow), "{first:x} {limit}");
+            assert_eq!(
+                shrink_brotli_window(first, limit),
+                Some(narrow),
+                "{first:x} {limit}"
+            );
         }
-        assert_eq!(narrowed(0x11, 1 << 20), None);
+        assert_eq!(shrink_brotli_window(0x11, 1 << 20), None);
     }
 }

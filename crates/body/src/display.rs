@@ -40,10 +40,10 @@ pub fn json_tokens(json: &[u8]) -> impl Iterator<Item = (Whitespace, Range<usize
         let start = json.len() - rest.len();
         end = start + token_length(rest)?;
         let has_opened = matches!(previous, b'{' | b'[');
-        let closes = matches!(rest[0], b'}' | b']');
-        depth = (depth + usize::from(has_opened)).saturating_sub(usize::from(closes));
+        let is_closing = matches!(rest[0], b'}' | b']');
+        depth = (depth + usize::from(has_opened)).saturating_sub(usize::from(is_closing));
         let whitespace = match previous {
-            _ if previous == b',' || has_opened != closes => Whitespace::Line(depth),
+            _ if previous == b',' || has_opened != is_closing => Whitespace::Line(depth),
             b':' => Whitespace::Space,
             _ => Whitespace::None,
         };

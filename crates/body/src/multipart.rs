@@ -31,9 +31,9 @@ pub type TypedField = (Vec<u8>, Vec<u8>, String);
 
 /// Like [`fields`], but also returns the content types.
 pub fn typed_fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<TypedField>> {
-    let whole = SizeLimit::new().whole_stream(body.len() as u64);
+    let size_limit = SizeLimit::new().whole_stream(body.len() as u64);
     let pieces = futures_util::stream::iter([Ok::<_, std::convert::Infallible>(body.clone())]);
-    let constraints = Constraints::new().size_limit(whole);
+    let constraints = Constraints::new().size_limit(size_limit);
     let mut form = Multipart::with_constraints(pieces, boundary(headers)?, constraints);
     let mut fields = Vec::new();
     let mut parts = 0;
@@ -58,7 +58,7 @@ pub fn typed_fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<TypedField>
 mod tests {
     use super::*;
 
-    fn form(content_type: &str) -> HeaderMap {
+    fn form_headers(content_type: &str) -> HeaderMap {
         let content_type = http::HeaderValue::from_str(content_type).unwrap();
         [(CONTENT_TYPE, content_type)].into_iter().collect()
     }
@@ -67,9 +67,12 @@ mod tests {
         format!("--x\r\nContent-Disposition: form-data; {head}\r\n\r\n{value}\r\n")
     }
 
-    fn texts(body: String) -> Option<Vec<(String, String)>> {
+    fn text_fields(body: String) -> Option<Vec<(String, String)>> {
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        let fields = fields(&form("multipart/form-data; boundary=\"x\""), &body.into())?;
+        let fields = fields(
+            &form_headers("multipart/form-data; boundary=\"x\""),
+            &body.into(),
+        )?;
         Some(
             fields
                 .into_iter()
@@ -87,28 +90,37 @@ mod tests {
         ];
         let expected = [("a", "1\r\n2"), ("b", "")];
         let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        assert_eq!(texts(body.concat() + "--x--\r\n").unwrap(), expected);
+        assert_eq!(text_fields(body.concat() + "--x--\r\n").unwrap(), expected);
     }
 
     #[test]
     fn a_malformed_form_has_no_fields_at_all() {
-        let good = part("name=a", "1");
+        let valid_part = part("name=a", "1");
         for body in [
             String::new(),
-            good.clone(),
-            good.clone() + "--y--\r\n",
-            format!("{good}--x\r\nno header\r\n\r\n--x--"),
-            good.repeat(MAX_PARTS + 1) + "--x--",
+            valid_part.clone(),
+            valid_part.clone() + "--y--\r\n",
+            format!("{valid_part}--x\r\nno header\r\n\r\n--x--"),
+            valid_part.repeat(MAX_PARTS + 1) + "--x--",
         ] {
-            assert_eq!(texts(body.clone()), None, "{}", &body[..body.len().min(99)]);
+            assert_eq!(
+                text_fields(body.clone()),
+                None,
+                "{}",
+                &body[..body.len().min(99)]
+            );
         }
-        let whole = Bytes::from(good + "--x--");
+        let complete_form = Bytes::from(valid_part + "--x--");
         for content_type in [
             "multipart/form-data",
             "multipart/form-data; boundary=",
             "text/plain",
         ] {
-            assert_eq!(fields(&form(content_type), &whole), None, "{content_type}");
+            assert_eq!(
+                fields(&form_headers(content_type), &complete_form),
+                None,
+                "{content_type}"
+            );
         }
     }
 
@@ -116,7 +128,7 @@ mod tests {
     fn nested_parts_are_bytes_of_the_outer_one() {
         let nested = "Content-Type: multipart/mixed; boundary=y\r\n\r\n--y\r\n".repeat(10_000);
         let body = part("name=a", &nested) + &part("name=b", "2") + "--x--";
-        let read = texts(body).unwrap();
+        let read = text_fields(body).unwrap();
         assert_eq!((read.len(), read[1].1.as_str()), (2, "2"));
     }
 }

@@ -19,7 +19,7 @@ use crate::secret::Environment;
 use keys::KeyLines;
 
 /// Maximum number of deserialization errors reported for one file. Each error costs another pass over the file.
-const MAX_MISTAKES: usize = 50;
+const MAX_REPORTED_ERRORS: usize = 50;
 
 /// Number of characters after a syntax error that are searched for a likely cause.
 const CAUSE_SEARCH_CHARS: usize = 200;
@@ -75,16 +75,16 @@ impl Document {
         };
         let mut is_toml = true;
         for error in &errors {
-            let twice = document.duplicate_key_problem(error, text, &lines);
-            is_toml &= twice.is_some();
-            problems.add(twice.unwrap_or_else(|| syntax_error(error, text, &lines)));
+            let duplicate_problem = document.duplicate_key_problem(error, text, &lines);
+            is_toml &= duplicate_problem.is_some();
+            problems.add(duplicate_problem.unwrap_or_else(|| syntax_error(error, text, &lines)));
         }
         // Duplicate keys do not prevent reading the rest of the file, but other syntax errors do.
         if !is_toml {
             return None;
         }
         quantities::check::<T>(root.get_ref(), &mut Vec::new(), problems);
-        Some((document, config(root, text, &lines, problems)))
+        Some((document, deserialize_config(root, text, &lines, problems)))
     }
 
     /// If `error` is about a duplicate key or table, returns a problem that names the line of the first definition.
@@ -95,50 +95,50 @@ impl Document {
         text: &str,
         lines: &LineIndex,
     ) -> Option<Problem> {
-        let at = error
+        let error_offset = error
             .span()
             .filter(|_| error.message().starts_with("duplicate key"))?
             .start;
-        let before = text.get(..at)?;
-        let header = |line: &str| table_of(line);
-        let line = lines.line(at);
-        let begin = before.rfind('\n').map_or(0, |end| end + 1);
-        let whole = text.get(begin..)?.lines().next()?;
-        let (path, message, hint) = if let Some(path) = header(whole) {
+        let text_before = text.get(..error_offset)?;
+        let header = |line: &str| parse_table_header(line);
+        let line = lines.line(error_offset);
+        let begin = text_before.rfind('\n').map_or(0, |end| end + 1);
+        let whole_line = text.get(begin..)?.lines().next()?;
+        let (path, message, hint) = if let Some(path) = header(whole_line) {
             (path, "this table", "merge the two tables")
         } else {
-            let above = before[..begin]
+            let parent_table = text_before[..begin]
                 .lines()
                 .rev()
                 .find_map(header)
                 .unwrap_or_default();
-            let path = above
+            let path = parent_table
                 .keys()
                 .iter()
                 .cloned()
-                .chain(keys_of(whole)?)
+                .chain(parse_dotted_keys(whole_line)?)
                 .collect();
             (path, "this key", "remove one of the definitions")
         };
         let message = match self
-            .first(&path, &before[..begin])
+            .first_definition_line(&path, &text_before[..begin])
             .filter(|first| *first < line)
         {
             Some(first) => format!("{message} is defined twice, first at line {first}"),
             None => format!("{message} is defined twice"),
         };
-        Some(Problem::error(path, message).hint(hint).at(line))
+        Some(Problem::error(path, message).hint(hint).at_line(line))
     }
 
     /// Returns the line on which a key or table is first defined: the line of its header if `before` contains one, or
     /// else the first line with a key at or under `path`.
-    fn first(&self, path: &KeyPath, before: &str) -> Option<usize> {
+    fn first_definition_line(&self, path: &KeyPath, before: &str) -> Option<usize> {
         let header = before
             .lines()
-            .position(|line| table_of(line).as_ref() == Some(path));
+            .position(|line| parse_table_header(line).as_ref() == Some(path));
         header
             .map(|before| before + 1)
-            .or_else(|| self.lines.first_under(path.keys()))
+            .or_else(|| self.lines.first_line_under(path.keys()))
     }
 
     /// Returns whether the text has no keys.
@@ -150,34 +150,34 @@ impl Document {
     /// table.
     pub fn locate(&self, problems: &mut Problems) {
         for problem in problems.iter_mut().filter(|problem| problem.line.is_none()) {
-            problem.line = self.lines.nearest(problem.path.keys());
+            problem.line = self.lines.nearest_line(problem.path.keys());
         }
     }
 }
 
 /// Returns the table's path if `line` is a table header.
-fn table_of(line: &str) -> Option<KeyPath> {
+fn parse_table_header(line: &str) -> Option<KeyPath> {
     let line = line.trim_start();
     line.starts_with('[').then_some(())?;
     let table = DeTable::parse(line).ok()?;
     let mut path = KeyPath::default();
-    innermost(table.get_ref(), &mut path);
+    push_nested_keys(table.get_ref(), &mut path);
     Some(path)
 }
 
 /// Returns the keys in a line of the form `a.b = VALUE`, in order. The value is ignored, because it may continue on
 /// later lines.
-fn keys_of(line: &str) -> Option<Vec<String>> {
+fn parse_dotted_keys(line: &str) -> Option<Vec<String>> {
     let (keys, _) = line.split_once('=')?;
     let assignment = format!("{keys} = 0");
     let table = DeTable::parse(&assignment).ok()?;
     let mut path = KeyPath::default();
-    innermost(table.get_ref(), &mut path);
+    push_nested_keys(table.get_ref(), &mut path);
     Some(path.keys().to_vec())
 }
 
 /// Descends through nested tables that have one key each, and appends the keys to `path`.
-fn innermost(table: &DeTable<'_>, path: &mut KeyPath) {
+fn push_nested_keys(table: &DeTable<'_>, path: &mut KeyPath) {
     for (key, value) in table {
         *path = path.then(key.get_ref());
         let mut value = value.get_ref();
@@ -188,7 +188,7 @@ fn innermost(table: &DeTable<'_>, path: &mut KeyPath) {
             value = first.get_ref();
         }
         if let DeValue::Table(nested) = value {
-            innermost(nested, path);
+            push_nested_keys(nested, path);
         }
     }
 }
@@ -221,12 +221,12 @@ fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
     let Some(span) = error.span() else {
         return problem;
     };
-    let problem = problem.at(lines.line(span.start));
+    let problem = problem.at_line(lines.line(span.start));
     let rest = text.get(span.start..).unwrap_or_default().chars();
     match rest
         .take(CAUSE_SEARCH_CHARS)
         .take_while(|c| *c != '\n')
-        .find_map(pasted)
+        .find_map(pasted_character_hint)
     {
         Some(hint) => problem.hint(hint),
         None => problem,
@@ -234,7 +234,7 @@ fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
 }
 
 /// Returns a hint if the character is typical of text pasted from a web page and makes invalid TOML look valid.
-fn pasted(character: char) -> Option<String> {
+fn pasted_character_hint(character: char) -> Option<String> {
     let (message, hint) = match character {
         '‘'..='‟' => ("a typographic quote", "type a plain \" instead"),
         '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
@@ -251,7 +251,7 @@ fn pasted(character: char) -> Option<String> {
 }
 
 /// Deserializes the file. Invalid entries are reported as problems and replaced by their defaults.
-fn config<T: Shape>(
+fn deserialize_config<T: Shape>(
     mut root: Spanned<DeTable<'_>>,
     text: &str,
     lines: &LineIndex,
@@ -265,25 +265,25 @@ fn config<T: Shape>(
     // saves copying them for every valid file.
     let (mut root, _) = DeTable::parse_recoverable(text);
     reject_lists::<T>(root.get_mut(), &KeyPath::default(), &mut problems.none());
-    for _ in 0..MAX_MISTAKES {
+    for _ in 0..MAX_REPORTED_ERRORS {
         let error = match T::deserialize(Deserializer::from(root.clone())) {
             Ok(config) => return config,
             Err(error) => error,
         };
         let path = error
             .span()
-            .and_then(|span| take_out(root.get_mut(), &span));
-        let known = path.is_some();
+            .and_then(|span| remove_entry_at(root.get_mut(), &span));
+        let is_path_known = path.is_some();
         let mut problem = described(path.unwrap_or_default(), error.message());
         problem.line = error.span().map(|span| lines.line(span.start));
         problems.add(problem);
-        if !known {
+        if !is_path_known {
             return T::default();
         }
     }
     T::deserialize(Deserializer::from(root)).unwrap_or_else(|_| {
         let message = format!(
-            "the file has more than {MAX_MISTAKES} invalid entries, so the rest was not checked"
+            "the file has more than {MAX_REPORTED_ERRORS} invalid entries, so the rest was not checked"
         );
         problems.add(
             Problem::error(KeyPath::default(), message)
@@ -315,7 +315,7 @@ fn reject_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &m
 }
 
 /// Removes the entry whose key or value is at `span`, and returns the entry's path.
-fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
+fn remove_entry_at(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
     let mut found = None;
     for (key, value) in table.iter_mut() {
         let name = key.get_ref().to_string();
@@ -323,7 +323,7 @@ fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<Ke
             found = Some((key.clone(), KeyPath::new(&[&name])));
             break;
         }
-        if let Some(path) = take_out_below(value.get_mut(), span) {
+        if let Some(path) = remove_nested_entry_at(value.get_mut(), span) {
             let keys = path.keys().iter().cloned();
             return Some(std::iter::once(name).chain(keys).collect());
         }
@@ -333,12 +333,15 @@ fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<Ke
     Some(path)
 }
 
-/// Applies `take_out` to a nested table, or to the tables in an array.
-fn take_out_below(value: &mut DeValue<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
+/// Applies `remove_entry_at` to a nested table, or to the tables in an array.
+fn remove_nested_entry_at(
+    value: &mut DeValue<'_>,
+    span: &std::ops::Range<usize>,
+) -> Option<KeyPath> {
     match value {
-        DeValue::Table(nested) => take_out(nested, span),
+        DeValue::Table(nested) => remove_entry_at(nested, span),
         DeValue::Array(list) => list.iter_mut().enumerate().find_map(|(index, element)| {
-            let nested = take_out_below(element.get_mut(), span)?;
+            let nested = remove_nested_entry_at(element.get_mut(), span)?;
             let element = KeyPath::default().element(index);
             Some(
                 element
@@ -359,26 +362,29 @@ fn is_element(value: &DeValue<'_>, span: &std::ops::Range<usize>) -> bool {
 
 /// Converts an error message from serde into a problem that an operator can understand.
 pub fn described(path: KeyPath, message: &str) -> Problem {
-    if let Some((name, known)) = unknown(message, "unknown field ") {
+    if let Some((name, known)) = parse_unknown_name_error(message, "unknown field ") {
         return Problem::error(path, "unknown key").hint(nearest(name, "valid keys", known));
     }
-    if let Some((name, known)) = unknown(message, "unknown variant ") {
+    if let Some((name, known)) = parse_unknown_name_error(message, "unknown variant ") {
         return Problem::error(path, "unknown value").hint(nearest(name, "valid values", known));
     }
-    Problem::error(path, withheld(message))
+    Problem::error(path, without_value(message))
 }
 
 /// Extracts the unknown name and the known names from serde's "unknown field `name`, expected one of `a`, `b`". The
 /// message is split at the last ", expected ", because the unknown name is user input. That input may contain the same
 /// words or backticks, and may be a secret that must not be listed among the known names.
-fn unknown<'a>(message: &'a str, kind: &str) -> Option<(&'a str, impl Iterator<Item = &'a str>)> {
+fn parse_unknown_name_error<'a>(
+    message: &'a str,
+    kind: &str,
+) -> Option<(&'a str, impl Iterator<Item = &'a str>)> {
     let rest = message.strip_prefix(kind)?;
     let (name, known) = rest.rsplit_once(", expected ").unwrap_or((rest, ""));
     Some((name.trim_matches('`'), known.split('`').skip(1).step_by(2)))
 }
 
 /// Rewrites a type error such as "invalid type: string \"…\", expected a map" so that it omits the value.
-fn withheld(message: &str) -> String {
+fn without_value(message: &str) -> String {
     let mistake = |kind: &str| {
         let (found, expected) = message.strip_prefix(kind)?.split_once(", expected ")?;
         // The value itself may contain ", expected ", so use the text after the last occurrence.
@@ -386,7 +392,7 @@ fn withheld(message: &str) -> String {
             .rsplit_once(", expected ")
             .map_or(expected, |(_, last)| last);
         let found = found.split([' ', '`', '"']).next().unwrap_or(found);
-        Some((in_toml(found), in_toml(expected)))
+        Some((toml_type_name(found), toml_type_name(expected)))
     };
     if let Some((found, expected)) = mistake("invalid type: ") {
         return format!("the value is {found}, but must be {expected}");
@@ -397,7 +403,7 @@ fn withheld(message: &str) -> String {
     }
 }
 
-fn in_toml(kind: &str) -> &str {
+fn toml_type_name(kind: &str) -> &str {
     match kind {
         "string" | "a string" => "a string",
         "integer" => "a number",

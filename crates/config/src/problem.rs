@@ -73,7 +73,7 @@ impl FromIterator<String> for KeyPath {
 
 impl fmt::Display for KeyPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bare = |key: &str| {
+        let is_bare_key = |key: &str| {
             !key.is_empty()
                 && key
                     .bytes()
@@ -84,7 +84,7 @@ impl fmt::Display for KeyPath {
             let index = key.strip_prefix('[').and_then(|key| key.strip_suffix(']'));
             if index.is_some_and(|index| index.parse::<usize>().is_ok()) {
                 f.write_str(key)?;
-            } else if bare(key) {
+            } else if is_bare_key(key) {
                 write!(f, "{dot}{key}")?;
             } else {
                 write!(f, "{dot}{key:?}")?;
@@ -162,7 +162,7 @@ impl Problem {
 
     /// Sets the line number.
     #[must_use]
-    pub(crate) fn at(mut self, line: usize) -> Self {
+    pub(crate) fn at_line(mut self, line: usize) -> Self {
         self.line = Some(line);
         self
     }
@@ -228,8 +228,8 @@ impl Problems {
         let errors = self.list.iter().filter(|p| p.severity == Severity::Error);
         let errors: HashSet<_> = errors.map(|problem| problem.path.clone()).collect();
         let is_new = |problem: &Problem| {
-            let mut above = std::iter::successors(Some(problem.path.clone()), KeyPath::above);
-            !above.any(|path| !path.keys().is_empty() && errors.contains(&path))
+            let mut ancestors = std::iter::successors(Some(problem.path.clone()), KeyPath::above);
+            !ancestors.any(|path| !path.keys().is_empty() && errors.contains(&path))
         };
         self.list.extend(later.list.into_iter().filter(is_new));
     }
@@ -246,12 +246,12 @@ impl Problems {
 
     /// Returns whether any of these top-level sections has an error.
     pub fn has_errors_in(&self, sections: &[&str]) -> bool {
-        let is_in = |problem: &Problem| {
+        let is_in_sections = |problem: &Problem| {
             let section = problem.path.keys().first();
             section.is_some_and(|section| sections.contains(&section.as_str()))
         };
         let mut errors = self.list.iter().filter(|p| p.severity == Severity::Error);
-        errors.any(is_in)
+        errors.any(is_in_sections)
     }
 
     /// Returns the report as JSON, for scripts.
@@ -355,16 +355,16 @@ pub fn nearest_of_few<'a>(
     known: impl IntoIterator<Item = &'a str>,
 ) -> String {
     const MAX_CANDIDATES: usize = 100;
-    let known: Vec<_> = known.into_iter().take(MAX_CANDIDATES + 1).collect();
-    if known.len() > MAX_CANDIDATES {
+    let known_names: Vec<_> = known.into_iter().take(MAX_CANDIDATES + 1).collect();
+    if known_names.len() > MAX_CANDIDATES {
         format!("compare the name with those of the {noun}")
     } else {
-        nearest(name, noun, known)
+        nearest(name, noun, known_names)
     }
 }
 
 /// The maximum number of names in a hint.
-const MAX_LISTED: usize = 500;
+const MAX_LISTED_NAMES: usize = 500;
 
 /// Returns a hint that suggests the known name most similar to `name`, or lists all known names if none is similar.
 pub fn nearest<'a>(name: &str, noun: &str, known: impl IntoIterator<Item = &'a str>) -> String {
@@ -372,12 +372,12 @@ pub fn nearest<'a>(name: &str, noun: &str, known: impl IntoIterator<Item = &'a s
     // Ignore letter case and surrounding whitespace.
     let name = name.trim().to_lowercase();
     let distance = |known: &str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
-    let near = known.iter().map(|known| (distance(known), known)).min();
-    match near {
+    let nearest_name = known.iter().map(|known| (distance(known), known)).min();
+    match nearest_name {
         None => format!("there are no {noun}"),
         // Suggest a name only if at most a third of its letters differ.
         Some((distance, near)) if distance <= near.len() / 3 => format!("did you mean `{near}`?"),
-        _ if known.len() > MAX_LISTED => {
+        _ if known.len() > MAX_LISTED_NAMES => {
             format!("none of the {} {noun} has a similar name", known.len())
         }
         _ => format!("{noun}: {}", known.join(", ")),

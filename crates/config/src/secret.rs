@@ -138,7 +138,7 @@ pub enum SecretRef {
 }
 
 /// The scheme of [`SecretRef::Stored`]. No path or URL starts with it.
-const STORED: &str = "\0";
+const STORED_SCHEME: &str = "\0";
 
 impl SecretRef {
     /// Parses `env:NAME`, `file:PATH`, `secretsmanager:NAME` or `ssm:NAME`.
@@ -150,14 +150,14 @@ impl SecretRef {
             ("file", path) => Some(Self::File(path.into())),
             ("secretsmanager", name) => aws(SecretService::SecretsManager, name),
             ("ssm", name) => aws(SecretService::Ssm, name),
-            (STORED, index) => index.parse().ok().map(Self::Stored),
+            (STORED_SCHEME, index) => index.parse().ok().map(Self::Stored),
             _ => None,
         }
     }
 
     /// Returns the text that is parsed as [`Self::Stored`].
     pub fn stored_text(index: usize) -> String {
-        format!("{STORED}:{index}")
+        format!("{STORED_SCHEME}:{index}")
     }
 
     /// Returns the AWS secret, if this refers to one.
@@ -261,8 +261,9 @@ impl<'de> Visitor<'de> for SecretRefsVisitor {
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<SecretRefs, A::Error> {
         let mut refs = Vec::new();
         while let Some(text) = list.next_element::<String>()? {
-            let wrong = || A::Error::custom(format!("an element of the list is {NO_REFERENCE}"));
-            refs.push(SecretRef::parse(&text).ok_or_else(wrong)?);
+            let invalid_element =
+                || A::Error::custom(format!("an element of the list is {NO_REFERENCE}"));
+            refs.push(SecretRef::parse(&text).ok_or_else(invalid_element)?);
         }
         if refs.is_empty() {
             return Err(A::Error::custom(

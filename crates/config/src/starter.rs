@@ -56,21 +56,21 @@ pub fn write(
     };
     let directory = config.parent().unwrap_or(Path::new(""));
     fs::create_dir_all(directory).map_err(|error| io_error(config, &error))?;
-    let mut created = Vec::new();
-    let written = secrets.iter().try_for_each(|(name, secret)| {
+    let mut created_files = Vec::new();
+    let write_result = secrets.iter().try_for_each(|(name, secret)| {
         let path = directory.join(name);
-        created.push(match store_secret(&path, secret) {
+        created_files.push(match store_secret(&path, secret) {
             Ok(()) => FileOutcome::Wrote(path),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => FileOutcome::Kept(path),
             Err(error) => return Err(io_error(&path, &error)),
         });
         Ok(())
     });
-    let written = written.and_then(|()| {
-        store(config, text.trim_end(), 0o644).map_err(|error| io_error(config, &error))
+    let write_result = write_result.and_then(|()| {
+        write_new_file(config, text.trim_end(), 0o644).map_err(|error| io_error(config, &error))
     });
-    if let Err(error) = written {
-        for created in created {
+    if let Err(error) = write_result {
+        for created in created_files {
             if let FileOutcome::Wrote(path) = created {
                 // Ignore cleanup failures, because the original error is more useful.
                 let _ = fs::remove_file(path);
@@ -78,18 +78,18 @@ pub fn write(
         }
         return Err(error);
     }
-    created.insert(0, FileOutcome::Wrote(config.to_owned()));
-    Ok(created)
+    created_files.insert(0, FileOutcome::Wrote(config.to_owned()));
+    Ok(created_files)
 }
 
 /// Writes a secret to a new file that only its owner can read.
 pub fn store_secret(path: &Path, secret: &str) -> io::Result<()> {
-    store(path, secret, 0o600)
+    write_new_file(path, secret, 0o600)
 }
 
-fn store(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+fn write_new_file(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let mut options = File::options();
     let mut file = options.write(true).create_new(true).mode(mode).open(path)?;
-    let written = writeln!(file, "{text}").and_then(|()| file.sync_all());
-    written.inspect_err(|_| drop(fs::remove_file(path)))
+    let write_result = writeln!(file, "{text}").and_then(|()| file.sync_all());
+    write_result.inspect_err(|_| drop(fs::remove_file(path)))
 }

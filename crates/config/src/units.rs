@@ -61,11 +61,11 @@ trait Quantity: Sized {
 
 /// Parses a duration such as `5m` or `2 Hours`. Units ignore case, except that `m` is minutes and `M` is months.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let lower = |word: &[u8]| match word {
+    let lowercase_unit = |word: &[u8]| match word {
         b"M" => word.to_vec(),
         _ => word.to_ascii_lowercase(),
     };
-    let text = String::from_utf8(words(text.trim()).flat_map(lower).collect()).ok()?;
+    let text = String::from_utf8(words(text.trim()).flat_map(lowercase_unit).collect()).ok()?;
     // humantime panics if a sum of several parts is exactly 2^64 seconds.
     std::panic::catch_unwind(|| humantime::parse_duration(&text).ok()).ok()?
 }
@@ -134,7 +134,7 @@ impl Quantity for Ttl {
 struct QuantityVisitor<Q>(std::marker::PhantomData<Q>);
 
 impl<Q: Quantity> QuantityVisitor<Q> {
-    fn no_unit<E: Error>(number: impl fmt::Display) -> E {
+    fn missing_unit_error<E: Error>(number: impl fmt::Display) -> E {
         let unit = Q::UNIT;
         let examples = Q::EXAMPLES;
         E::custom(format!(
@@ -152,7 +152,7 @@ impl<Q: Quantity> Visitor<'_> for QuantityVisitor<Q> {
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Q, E> {
         if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
-            return Err(Self::no_unit(text));
+            return Err(Self::missing_unit_error(text));
         }
         Q::parse(text).ok_or_else(|| {
             E::custom(format!(
@@ -164,11 +164,11 @@ impl<Q: Quantity> Visitor<'_> for QuantityVisitor<Q> {
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<Q, E> {
-        Err(Self::no_unit(number))
+        Err(Self::missing_unit_error(number))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Q, E> {
-        Err(Self::no_unit(number))
+        Err(Self::missing_unit_error(number))
     }
 }
 

@@ -55,12 +55,12 @@ pub struct WatchedFiles(BTreeMap<PathBuf, FileSnapshot>);
 /// Two snapshots are equal if they have the same paths and contents. Metadata is ignored.
 impl PartialEq for WatchedFiles {
     fn eq(&self, other: &Self) -> bool {
-        let both = self.0.iter().zip(&other.0);
-        let same =
+        let snapshot_pairs = self.0.iter().zip(&other.0);
+        let is_same =
             |((path, content), (other_path, other)): ((_, &FileSnapshot), (_, &FileSnapshot))| {
                 path == other_path && content.digest == other.digest
             };
-        self.0.len() == other.0.len() && both.into_iter().all(same)
+        self.0.len() == other.0.len() && snapshot_pairs.into_iter().all(is_same)
     }
 }
 
@@ -76,11 +76,11 @@ impl WatchedFiles {
         for path in paths {
             self.0.entry(path).or_insert_with_key(|path| {
                 let stamp = FileStamp::read(path);
-                let known = before
+                let previous_snapshot = before
                     .0
                     .get(path)
                     .filter(|known| stamp.is_some() && known.stamp == stamp);
-                let digest = match known {
+                let digest = match previous_snapshot {
                     Some(known) => known.digest,
                     None => read(path).and_then(|content| sha256(&Zeroizing::new(content))),
                 };
@@ -106,8 +106,8 @@ impl WatchedFiles {
 
     /// Returns whether both snapshots have the file at `path`, with different contents.
     pub fn has_changed(&self, path: &Path, before: &Self) -> bool {
-        let both = self.0.get(path).zip(before.0.get(path));
-        both.is_some_and(|(now, before)| now.digest != before.digest)
+        let snapshot_pairs = self.0.get(path).zip(before.0.get(path));
+        snapshot_pairs.is_some_and(|(now, before)| now.digest != before.digest)
     }
 }
 

@@ -44,11 +44,11 @@ impl Problem {
 
     /// Creates a problem with the value of one field.
     pub fn invalid(field: &str, message: &str) -> Self {
-        Self::new(StatusCode::UNPROCESSABLE_ENTITY, message).at(field)
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, message).with_field(field)
     }
 
     /// Makes this a problem of one field.
-    pub fn at(self, field: &str) -> Self {
+    pub fn with_field(self, field: &str) -> Self {
         let finding = Finding {
             field: field.to_owned(),
             message: self.detail.clone(),
@@ -103,7 +103,7 @@ impl ApiCall {
     }
 
     /// Makes the request fail if its object no longer has this entity tag. Without a tag, it fails if the object exists.
-    pub fn expecting(self, etag: Option<&str>) -> Self {
+    pub fn with_expected_etag(self, etag: Option<&str>) -> Self {
         let condition = match etag {
             Some(etag) => (header::IF_MATCH, etag.to_owned()),
             None => (header::IF_NONE_MATCH, "*".into()),

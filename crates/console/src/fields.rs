@@ -28,7 +28,7 @@ pub(crate) struct Fields {
     pub file: Option<(String, Bytes)>,
 }
 
-fn incomplete() -> Problem {
+fn incomplete_form_problem() -> Problem {
     Problem::new(
         StatusCode::BAD_REQUEST,
         "the form did not arrive completely",
@@ -46,7 +46,7 @@ impl Fields {
         check_origin(request)?;
         let text = timeout(FORM_TIMEOUT, to_bytes(body, MAX_FORM))
             .await
-            .map_err(|_| incomplete())?;
+            .map_err(|_| incomplete_form_problem())?;
         let too_large = |_| {
             Problem::new(
                 StatusCode::PAYLOAD_TOO_LARGE,
@@ -82,7 +82,7 @@ impl Fields {
                 StatusCode::PAYLOAD_TOO_LARGE,
                 "a file must have at most 64 MiB",
             )),
-            Ok(Err(_)) | Err(_) => Err(incomplete()),
+            Ok(Err(_)) | Err(_) => Err(incomplete_form_problem()),
         }
     }
 
@@ -115,7 +115,7 @@ impl Fields {
     }
 
     /// Returns the values of a field that may be repeated.
-    pub fn all(&self, name: &str) -> impl Iterator<Item = &str> {
+    pub fn get_all(&self, name: &str) -> impl Iterator<Item = &str> {
         let pairs = self.pairs.iter();
         pairs
             .filter(move |(key, _)| key == name)

@@ -99,7 +99,7 @@ impl Section {
     }
 }
 
-fn plain(value: &Value) -> String {
+fn value_to_text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -107,7 +107,7 @@ fn plain(value: &Value) -> String {
     }
 }
 
-fn headers(text: &str) -> Option<Map<String, Value>> {
+fn parse_headers(text: &str) -> Option<Map<String, Value>> {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
     lines
         .map(|line| {
@@ -118,12 +118,12 @@ fn headers(text: &str) -> Option<Map<String, Value>> {
 }
 
 /// Sets the value at `path`. `null` removes it, together with the objects that become empty.
-fn set(settings: &mut Value, path: &[String], value: Value) {
+fn set_at_path(settings: &mut Value, path: &[String], value: Value) {
     let Some((key, rest)) = path.split_first() else {
         *settings = value;
         return;
     };
-    set(&mut settings[key], rest, value);
+    set_at_path(&mut settings[key], rest, value);
     if let Value::Object(fields) = settings {
         fields.retain(|name, field| {
             name != key || !(field.is_null() || field.as_object().is_some_and(Map::is_empty))
@@ -183,7 +183,7 @@ impl Input {
     }
 
     /// Returns whether an error of the API concerns this setting, or a part of it.
-    pub fn is_concerned_by(&self, field: &str) -> bool {
+    pub fn matches_field(&self, field: &str) -> bool {
         field
             .strip_prefix(&self.name())
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
@@ -201,7 +201,7 @@ impl Input {
                 .as_array()
                 .into_iter()
                 .flatten()
-                .map(plain)
+                .map(value_to_text)
                 .collect::<Vec<_>>()
         };
         let needs_quotes = |text: &str| {
@@ -220,11 +220,12 @@ impl Input {
             | InputKind::Exact
             | InputKind::Number
             | InputKind::Rate
-            | InputKind::Select(_) => plain(value),
+            | InputKind::Select(_) => value_to_text(value),
             InputKind::List | InputKind::Statuses => items().join(", "),
             InputKind::Headers => {
-                let all = value.as_object().into_iter().flatten();
-                all.map(|(name, value)| format!("{name}: {}\n", plain(value)))
+                let entries = value.as_object().into_iter().flatten();
+                entries
+                    .map(|(name, value)| format!("{name}: {}\n", value_to_text(value)))
                     .collect()
             }
             InputKind::Switch if *value == true => "on".into(),
@@ -237,22 +238,27 @@ impl Input {
 
     fn secret(&self, is_list: bool, stored: &Value, fields: &Fields) -> Value {
         let new = fields.get(&self.name()).map(Value::from);
-        let kept = match (fields.get(&self.stored_name()), &new) {
+        let keep_count = match (fields.get(&self.stored_name()), &new) {
             (Some("all"), _) | (None, None) => usize::MAX,
             (Some("newest"), _) => 1,
             _ => 0,
         };
         if !is_list {
             return new
-                .or_else(|| (kept > 0).then(|| stored.clone()))
+                .or_else(|| (keep_count > 0).then(|| stored.clone()))
                 .unwrap_or_default();
         }
-        let kept = stored.as_array().into_iter().flatten().take(kept).cloned();
-        let all: Vec<_> = new.into_iter().chain(kept).collect();
-        if all.is_empty() {
+        let kept_values = stored
+            .as_array()
+            .into_iter()
+            .flatten()
+            .take(keep_count)
+            .cloned();
+        let secret_values: Vec<_> = new.into_iter().chain(kept_values).collect();
+        if secret_values.is_empty() {
             Value::Null
         } else {
-            all.into()
+            secret_values.into()
         }
     }
 
@@ -267,19 +273,19 @@ impl Input {
             .filter(|item| !item.is_empty());
         let invalid = |message| Problem::invalid(&name, message);
         let headers = || {
-            headers(text)
+            parse_headers(text)
                 .ok_or_else(|| invalid("write each entry on a line of its own, as `Name: value`"))
         };
         // A browser submits all line breaks alike.
-        let shown = self
+        let displayed_text = self
             .display_values(settings)
             .concat()
             .replace("\r\n", "\n")
             .replace('\r', "\n");
         Ok(match self.kind {
             InputKind::Secret(secret) => self.secret(secret.is_list, current, fields),
-            InputKind::Choices(_) => fields.all(&name).collect(),
-            _ if shown.trim() == text => current.clone(),
+            InputKind::Choices(_) => fields.get_all(&name).collect(),
+            _ if displayed_text.trim() == text => current.clone(),
             _ if text.is_empty() => Value::Null,
             InputKind::Exact => serde_json::from_str::<String>(text)
                 .unwrap_or_else(|_| text.into())
@@ -310,10 +316,11 @@ impl Input {
                 .collect(),
             InputKind::Headers => headers()?.into(),
             InputKind::SecretHeaders => {
-                let mut all = current.as_object().cloned().unwrap_or_default();
+                let mut merged_entries = current.as_object().cloned().unwrap_or_default();
                 let new = headers()?;
-                all.retain(|name, _| !new.keys().any(|other| other.eq_ignore_ascii_case(name)));
-                all.into_iter().chain(new).collect()
+                merged_entries
+                    .retain(|name, _| !new.keys().any(|other| other.eq_ignore_ascii_case(name)));
+                merged_entries.into_iter().chain(new).collect()
             }
         })
     }
@@ -324,7 +331,7 @@ pub(crate) fn apply(sections: &[Section], settings: &Value, fields: &Fields) -> 
     let mut settings = settings.clone();
     for input in sections.iter().flat_map(|section| &section.inputs) {
         let value = input.parse(&settings, fields)?;
-        set(&mut settings, &input.path, value);
+        set_at_path(&mut settings, &input.path, value);
     }
     Ok(settings)
 }

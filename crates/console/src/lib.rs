@@ -41,7 +41,7 @@ use hookgate_process::clock::SharedClock;
 use tower_service::Service as _;
 
 /// Allows only this origin's scripts, styles and requests, and no inline ones.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
     form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
 
 /// The console, together with the API that it uses.
@@ -55,7 +55,7 @@ impl Console {
     /// Creates the console.
     pub fn new(api: Arc<Api>, clock: SharedClock, metrics: ControlMetrics) -> Self {
         Self {
-            router: routes::all(&api, clock),
+            router: routes::build_router(&api, clock),
             api,
             metrics,
         }
@@ -79,7 +79,7 @@ impl Console {
             .insert(session::ConsoleUrl(self.api.console_url()));
         let Ok(mut response) = self.router.clone().call(request).await;
         for (name, value) in [
-            (header::CONTENT_SECURITY_POLICY, POLICY),
+            (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
             (header::CACHE_CONTROL, "no-store"),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
             // With `no-referrer`, a form would have the origin `null`.

@@ -34,7 +34,7 @@ mod usage;
 use crate::visit::{Visit, with_query};
 
 /// Returns the API's target for the page of a list that the visit's `after` selects.
-fn page_of(visit: &Visit, path: &str, filter: &[(&str, &str)]) -> String {
+fn page_target(visit: &Visit, path: &str, filter: &[(&str, &str)]) -> String {
     with_query(
         path,
         &[filter, &[("limit", "50")], &visit.fields.select(&["after"])].concat(),

@@ -38,100 +38,118 @@ struct PageState {
 
 type Routes = Router<Arc<PageState>>;
 
-fn edit<F: ObjectForm>() -> MethodRouter<Arc<PageState>> {
-    show(editor::show::<F>).merge(act(editor::submit::<F>))
+fn editor_route<F: ObjectForm>() -> MethodRouter<Arc<PageState>> {
+    get_route(editor::show::<F>).merge(post_route(editor::submit::<F>))
 }
 
 /// The pages that exist for all tenants, and for one.
 fn shared_pages() -> Routes {
     Router::new()
-        .route("/", show(overview::show))
-        .route("/events", show(events::list))
-        .route("/deliveries/{object}", show(event::show))
-        .route("/deliveries/{object}/payload", show(event::download))
-        .route("/rejections", show(rejections::list))
-        .route("/rejections/{object}", show(rejections::show))
-        .route("/destinations", show(destinations::list))
+        .route("/", get_route(overview::show))
+        .route("/events", get_route(events::list))
+        .route("/deliveries/{object}", get_route(event::show))
+        .route("/deliveries/{object}/payload", get_route(event::download))
+        .route("/rejections", get_route(rejections::list))
+        .route("/rejections/{object}", get_route(rejections::show))
+        .route("/destinations", get_route(destinations::list))
         .route(
             "/destinations/{object}",
-            show(destinations::show).merge(act(destinations::change)),
+            get_route(destinations::show).merge(post_route(destinations::change)),
         )
         .route(
             "/accounts",
-            show(accounts::list).merge(act(accounts::change)),
+            get_route(accounts::list).merge(post_route(accounts::change)),
         )
-        .route("/parked", show(parked_list::list))
-        .route("/tokens", show(tokens::list).merge(act(tokens::revoke)))
+        .route("/parked", get_route(parked_list::list))
+        .route(
+            "/tokens",
+            get_route(tokens::list).merge(post_route(tokens::revoke)),
+        )
         .route(
             "/new-token",
-            show(tokens::show_new).merge(act(tokens::create)),
+            get_route(tokens::show_new).merge(post_route(tokens::create)),
         )
-        .route("/audit", show(audit::list))
+        .route("/audit", get_route(audit::list))
 }
 
 /// An object may have the name `new`, so the forms that add one are beside their lists.
 fn tenant_pages() -> Routes {
     shared_pages()
-        .route("/deliveries/{object}/preview", show(preview::show))
-        .route("/sources", show(sources::list))
+        .route("/deliveries/{object}/preview", get_route(preview::show))
+        .route("/sources", get_route(sources::list))
         .route(
             "/new-source",
-            show(source_form::choose).merge(act(editor::submit::<SourceForm>)),
+            get_route(source_form::choose_provider).merge(post_route(editor::submit::<SourceForm>)),
         )
         .route(
             "/sources/{object}",
-            show(source::show).merge(act(source::send_test_event)),
+            get_route(source::show).merge(post_route(source::send_test_event)),
         )
-        .route("/sources/{object}/recovery", act(recovery::start))
-        .route("/sources/{object}/edit", edit::<SourceForm>())
+        .route("/sources/{object}/recovery", post_route(recovery::start))
+        .route("/sources/{object}/edit", editor_route::<SourceForm>())
         .route(
             "/sources/{object}/rotate",
-            show(source_form::show_rotation).merge(act(source_form::rotate)),
+            get_route(source_form::show_rotation).merge(post_route(source_form::rotate)),
         )
         .route(
             "/accounts/replay",
-            show(accounts::show_replay).merge(act(accounts::replay)),
+            get_route(accounts::show_replay).merge(post_route(accounts::replay)),
         )
-        .route("/new-destination", edit::<DestinationForm>())
-        .route("/destinations/{object}/edit", edit::<DestinationForm>())
-        .route("/routes", show(routing::list))
-        .route("/new-route", edit::<RouteForm>())
-        .route("/routes/{object}/edit", edit::<RouteForm>())
-        .route("/parked", act(parked_list::retry))
-        .route("/parked/key", show(parked::show).merge(act(parked::change)))
-        .route("/replays", show(replays::list).merge(act(replays::create)))
-        .route("/replays/new", show(replays::preview))
+        .route("/new-destination", editor_route::<DestinationForm>())
+        .route(
+            "/destinations/{object}/edit",
+            editor_route::<DestinationForm>(),
+        )
+        .route("/routes", get_route(routing::list))
+        .route("/new-route", editor_route::<RouteForm>())
+        .route("/routes/{object}/edit", editor_route::<RouteForm>())
+        .route("/parked", post_route(parked_list::retry))
+        .route(
+            "/parked/key",
+            get_route(parked::show).merge(post_route(parked::change)),
+        )
+        .route(
+            "/replays",
+            get_route(replays::list).merge(post_route(replays::create)),
+        )
+        .route("/replays/new", get_route(replays::preview))
         .route(
             "/replays/{object}",
-            show(replays::show).merge(act(replays::cancel)),
+            get_route(replays::show).merge(post_route(replays::cancel)),
         )
-        .route("/limits", show(limits::show).merge(act(limits::save)))
+        .route(
+            "/limits",
+            get_route(limits::show).merge(post_route(limits::save)),
+        )
         .route(
             "/portal-links",
-            show(portal_links::show).merge(act(portal_links::change)),
+            get_route(portal_links::show).merge(post_route(portal_links::change)),
         )
-        .route("/settings", show(tenant::show).merge(act(tenant::change)))
+        .route(
+            "/settings",
+            get_route(tenant::show).merge(post_route(tenant::change)),
+        )
 }
 
-pub(crate) fn all(api: &Arc<Api>, clock: SharedClock) -> Router {
+pub(crate) fn build_router(api: &Arc<Api>, clock: SharedClock) -> Router {
     let home = get(async || Redirect::to("/console"));
     Router::new()
         .nest("/console/tenants/{tenant}", tenant_pages())
         .nest("/console", shared_pages())
         .route("/", home.clone())
         .route("/console/", home)
-        .route("/console/tenants", show(tenants::list))
+        .route("/console/tenants", get_route(tenants::list))
         .route(
             "/console/new-tenant",
-            show(tenant::show_new).merge(act(tenant::create)),
+            get_route(tenant::show_new).merge(post_route(tenant::create)),
         )
         .route(
             "/console/plugins",
-            show(plugins::list).merge(act(plugins::upload)),
+            get_route(plugins::list).merge(post_route(plugins::upload)),
         )
         .route(
             "/console/plugins/{object}",
-            show(plugins::show).merge(act(plugins::change)),
+            get_route(plugins::show).merge(post_route(plugins::change)),
         )
         .with_state(Arc::new(PageState {
             api: Arc::clone(api),
@@ -148,24 +166,24 @@ pub(crate) fn all(api: &Arc<Api>, clock: SharedClock) -> Router {
         .with_state(Arc::clone(api))
         .route(
             "/console/assets/console.css",
-            asset("text/css", include_str!("../assets/console.css")),
+            asset_route("text/css", include_str!("../assets/console.css")),
         )
         .route(
             "/console/assets/console.js",
-            asset("text/javascript", include_str!("../assets/console.js")),
+            asset_route("text/javascript", include_str!("../assets/console.js")),
         )
         .route(
             "/console/assets/icon.svg",
-            asset("image/svg+xml", include_str!("../assets/icon.svg")),
+            asset_route("image/svg+xml", include_str!("../assets/icon.svg")),
         )
         .route(
             "/console/assets/blank.svg",
-            asset("image/svg+xml", include_str!("../assets/blank.svg")),
+            asset_route("image/svg+xml", include_str!("../assets/blank.svg")),
         )
 }
 
 /// Responds with a file that browsers revalidate, so that they notice an upgrade or a reload.
-fn file(request: &HeaderMap, media_type: &str, content: &[u8]) -> Response {
+fn file_response(request: &HeaderMap, media_type: &str, content: &[u8]) -> Response {
     let mut hasher = DefaultHasher::new();
     content.hash(&mut hasher);
     let tag = format!("\"{:x}\"", hasher.finish());
@@ -184,8 +202,8 @@ fn file(request: &HeaderMap, media_type: &str, content: &[u8]) -> Response {
     }
 }
 
-fn asset(media_type: &'static str, text: &'static str) -> MethodRouter {
-    get(async move |request: HeaderMap| file(&request, media_type, text.as_bytes()))
+fn asset_route(media_type: &'static str, text: &'static str) -> MethodRouter {
+    get(async move |request: HeaderMap| file_response(&request, media_type, text.as_bytes()))
 }
 
 async fn logo(State(api): State<Arc<Api>>, request: HeaderMap) -> Response {
@@ -197,11 +215,15 @@ async fn logo(State(api): State<Arc<Api>>, request: HeaderMap) -> Response {
         (header::CONTENT_SECURITY_POLICY, LOGO_POLICY),
         (header::CONTENT_DISPOSITION, "attachment"),
     ];
-    (headers, file(&request, logo.media_type, &logo.content)).into_response()
+    (
+        headers,
+        file_response(&request, logo.media_type, &logo.content),
+    )
+        .into_response()
 }
 
 async fn unknown_page(State(api): State<Arc<Api>>) -> Response {
-    layout::bare_problem(&Problem::not_found("page"), &api.brand())
+    layout::sessionless_problem_page(&Problem::not_found("page"), &api.brand())
 }
 
 /// A function that builds a page, or handles a form.
@@ -217,11 +239,11 @@ where
     type Future = F;
 }
 
-fn show(handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
+fn get_route(handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
     route(MethodFilter::GET, handler)
 }
 
-fn act(handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
+fn post_route(handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
     route(MethodFilter::POST, handler)
 }
 
@@ -233,9 +255,11 @@ fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Pa
             let visit = match start_visit(&state, &mut parts, body).await {
                 Ok(visit) => Arc::new(visit),
                 Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => {
-                    return to_sign_in(&parts);
+                    return redirect_to_sign_in(&parts);
                 }
-                Err(problem) => return layout::bare_problem(&problem, &state.api.brand()),
+                Err(problem) => {
+                    return layout::sessionless_problem_page(&problem, &state.api.brand());
+                }
             };
             // A nested router sees only the rest of the path.
             let rest = parts.uri.path().trim_start_matches("/console");
@@ -299,7 +323,7 @@ async fn start_visit(state: &PageState, request: &mut Parts, body: Body) -> Resu
 pub(crate) struct FullTarget(pub String);
 
 /// Also removes the cookie of a session that has ended.
-fn to_sign_in(request: &Parts) -> Response {
+fn redirect_to_sign_in(request: &Parts) -> Response {
     let target = request
         .extensions
         .get::<FullTarget>()

@@ -10,27 +10,28 @@ use hookgate_control::{Actor, Api, Session};
 use crate::client::{Problem, Result};
 
 const COOKIE: &str = "hookgate_session";
-const ATTRIBUTES: &str = "Path=/console; HttpOnly; SameSite=Lax";
+const COOKIE_ATTRIBUTES: &str = "Path=/console; HttpOnly; SameSite=Lax";
 
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
 /// Returns the `Set-Cookie` header that starts a session. `headers` are those of the sign-in form.
 pub(crate) fn cookie(Session { value, seconds }: &Session, headers: &HeaderMap) -> String {
     // Unlike the connection, the origin also shows TLS that ends at a load balancer.
-    let is_secure = text(headers, "origin").is_some_and(|origin| origin.starts_with("https:"));
+    let is_secure =
+        header_text(headers, "origin").is_some_and(|origin| origin.starts_with("https:"));
     let secure = if is_secure { "; Secure" } else { "" };
-    format!("{COOKIE}={value}; {ATTRIBUTES}; Max-Age={seconds}{secure}")
+    format!("{COOKIE}={value}; {COOKIE_ATTRIBUTES}; Max-Age={seconds}{secure}")
 }
 
 /// Returns the `Set-Cookie` header that removes the cookie.
 pub(crate) fn expired_cookie() -> String {
-    format!("{COOKIE}=; {ATTRIBUTES}; Max-Age=0")
+    format!("{COOKIE}=; {COOKIE_ATTRIBUTES}; Max-Age=0")
 }
 
 /// Returns the value of the session cookie. Other cookies need not be valid text.
-pub(crate) fn session_of(headers: &HeaderMap) -> Option<&str> {
+pub(crate) fn session_cookie_value(headers: &HeaderMap) -> Option<&str> {
     let lines = headers.get_all(header::COOKIE).iter();
     let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     pairs.find_map(|pair| {
@@ -45,7 +46,7 @@ pub(crate) fn session_of(headers: &HeaderMap) -> Option<&str> {
 /// Returns the visitor, and whether a session identifies them. A valid session takes precedence over a proxy's header.
 pub(crate) async fn identify(api: &Api, request: &Parts) -> Result<(Actor, bool)> {
     let mut reason = Problem::new(StatusCode::UNAUTHORIZED, "there is no session");
-    if let Some(session) = session_of(&request.headers) {
+    if let Some(session) = session_cookie_value(&request.headers) {
         match api.sign_in().session_actor(session).await {
             Ok(actor) => return Ok((actor, true)),
             Err(problem) => reason = problem.into(),
@@ -88,10 +89,10 @@ pub(crate) fn check_origin(request: &Parts) -> Result<()> {
         .uri
         .authority()
         .map(Authority::as_str)
-        .or_else(|| text(headers, "host"));
-    let origin = text(headers, "origin").unwrap_or_default();
+        .or_else(|| header_text(headers, "host"));
+    let origin = header_text(headers, "origin").unwrap_or_default();
     // Browsers send `Sec-Fetch-Site` only over TLS and to localhost.
-    let is_own = if let Some(site) = text(headers, "sec-fetch-site") {
+    let is_same_origin = if let Some(site) = header_text(headers, "sec-fetch-site") {
         site == "same-origin"
     } else {
         let authority = origin.split_once("://").map(|(_, authority)| authority);
@@ -109,7 +110,7 @@ pub(crate) fn check_origin(request: &Parts) -> Result<()> {
         )
         .with_hint("behind a proxy, set api.console_url to the proxy's URL")
     };
-    is_own.then_some(()).ok_or_else(rejection)
+    is_same_origin.then_some(()).ok_or_else(rejection)
 }
 
 #[cfg(test)]
@@ -124,13 +125,17 @@ mod tests {
             value: "v".into(),
             seconds: 60,
         };
-        let from = |origin: &str| {
+        let cookie_for_origin = |origin: &str| {
             let headers = HeaderMap::from_iter([(header::ORIGIN, origin.parse().unwrap())]);
             cookie(&session, &headers)
         };
-        let plain = "hookgate_session=v; Path=/console; HttpOnly; SameSite=Lax; Max-Age=60";
-        assert_eq!(from("http://console:8082"), plain);
-        assert_eq!(from("https://console"), format!("{plain}; Secure"));
+        let insecure_cookie =
+            "hookgate_session=v; Path=/console; HttpOnly; SameSite=Lax; Max-Age=60";
+        assert_eq!(cookie_for_origin("http://console:8082"), insecure_cookie);
+        assert_eq!(
+            cookie_for_origin("https://console"),
+            format!("{insecure_cookie}; Secure")
+        );
     }
 
     #[test]

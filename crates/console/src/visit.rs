@@ -23,7 +23,7 @@ pub(crate) struct Visit {
 }
 
 /// Encodes one segment of a path.
-pub(crate) fn segment(text: &str) -> impl std::fmt::Display {
+pub(crate) fn encode_path_segment(text: &str) -> impl std::fmt::Display {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
     utf8_percent_encode(text, RESERVED)
 }
@@ -36,16 +36,16 @@ pub(crate) fn with_query(path: &str, pairs: &[(&str, impl AsRef<str>)]) -> Strin
     format!("{path}{}{query}", if query.is_empty() { "" } else { "?" })
 }
 
-fn scoped(tenant: Option<&str>, target: &str) -> String {
+fn tenant_scoped_path(tenant: Option<&str>, target: &str) -> String {
     match tenant {
-        Some(tenant) => format!("/tenants/{}{target}", segment(tenant)),
+        Some(tenant) => format!("/tenants/{}{target}", encode_path_segment(tenant)),
         None => target.to_owned(),
     }
 }
 
 /// Returns the URL of a page for one tenant, or for all. `target` is empty or starts with `/` or `?`.
 pub(crate) fn link(tenant: Option<&str>, target: &str) -> String {
-    format!("/console{}", scoped(tenant, target))
+    format!("/console{}", tenant_scoped_path(tenant, target))
 }
 
 impl Visit {
@@ -55,7 +55,7 @@ impl Visit {
 
     /// Calls the API for this visit's tenant, or for all tenants. Also returns the entity tag.
     pub async fn send<T: DeserializeOwned>(&self, call: ApiCall) -> Result<(T, String)> {
-        let target = scoped(self.tenant.as_deref(), &call.target);
+        let target = tenant_scoped_path(self.tenant.as_deref(), &call.target);
         self.client.send(ApiCall { target, ..call }).await
     }
 

@@ -32,7 +32,7 @@ impl Role {
         }
     }
 
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         [Self::Admin, Self::Viewer, Self::Tenant]
             .into_iter()
             .find(|role| role.name() == name)
@@ -64,7 +64,7 @@ enum Rule {
 }
 
 /// `route` is the route's pattern, without `/api/v1`.
-fn rule(method: &Method, route: &str) -> Option<Rule> {
+fn access_rule(method: &Method, route: &str) -> Option<Rule> {
     let method = if method == Method::HEAD {
         "GET"
     } else {
@@ -105,7 +105,7 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
     })
 }
 
-/// Like [`rule`], for the segments after `/tenants/{tenant}`.
+/// Like [`access_rule`], for the segments after `/tenants/{tenant}`.
 fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
     Some(match (method, segments) {
         (
@@ -153,7 +153,7 @@ pub(crate) fn authorize(
     if actor.role == Role::Tenant && tenant.is_some() && tenant != actor.tenant.as_deref() {
         return Err(ApiError::not_found("tenant"));
     }
-    match (actor.role, rule(method, route)) {
+    match (actor.role, access_rule(method, route)) {
         (Role::Admin, Some(_))
         | (_, Some(Rule::AnyToken | Rule::ViewerOrOwner))
         | (Role::Viewer, Some(Rule::Viewer))

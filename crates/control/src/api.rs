@@ -76,7 +76,7 @@ pub struct Api {
 
 /// Returns every route that needs a token, together with its part of the OpenAPI document.
 fn routes() -> OpenApiRouter<Arc<ApiState>> {
-    let all = tenants::routes()
+    let all_routes = tenants::routes()
         .merge(queue::routes())
         .merge(accounts::routes())
         .merge(objects::routes())
@@ -96,12 +96,12 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(usage::routes())
         .merge(plugins::routes())
         .merge(platform::routes());
-    OpenApiRouter::with_openapi(schema::base()).nest(PREFIX, all)
+    OpenApiRouter::with_openapi(schema::base_document()).nest(PREFIX, all_routes)
 }
 
 /// Returns the OpenAPI document.
 pub fn openapi() -> serde_json::Value {
-    schema::complete(&routes().into_openapi())
+    schema::complete_document(&routes().into_openapi())
 }
 
 impl Api {

@@ -109,7 +109,7 @@ impl Follower {
         let (requests, received) = mpsc::channel();
         let thread = std::thread::Builder::new().name("control".into());
         let mut waiting = Vec::new();
-        thread.spawn(move || while follow(&mut replica, &received, &mut waiting) {})?;
+        thread.spawn(move || while wait_and_check(&mut replica, &received, &mut waiting) {})?;
         Ok(Self {
             requests,
             status,
@@ -144,10 +144,11 @@ impl Follower {
     /// Waits for a check that starts after this call. Returns whether the tenant, or its absence, is then up to date. While
     /// the store is known to be unreachable, returns `false` at once.
     pub async fn refresh(&self, tenant: &str) -> bool {
-        self.refresh_of(Awaited::Tenant(tenant.to_owned())).await
+        self.refresh_awaited(Awaited::Tenant(tenant.to_owned()))
+            .await
     }
 
-    pub(crate) async fn refresh_of(&self, awaited: Awaited) -> bool {
+    pub(crate) async fn refresh_awaited(&self, awaited: Awaited) -> bool {
         !self.is_unreachable() && self.check(awaited).await
     }
 
@@ -187,7 +188,7 @@ impl Follower {
 }
 
 /// Waits until a check is due, and runs it. Returns `false` if the thread must end.
-fn follow(
+fn wait_and_check(
     replica: &mut Replica,
     requests: &Receiver<FollowerRequest>,
     waiting: &mut Vec<Waiter>,

@@ -149,10 +149,10 @@ impl ExpectedStore {
         if !found.is_empty() && !is_adopted_again {
             return Ok(false);
         }
-        let mut early = store.tenant_versions()?;
-        early.retain(|(_, version)| *version <= expected.adopted_version());
+        let mut tenant_versions = store.tenant_versions()?;
+        tenant_versions.retain(|(_, version)| *version <= expected.adopted_version());
         let is_known = |name| self.tenants.is_empty() || self.tenants.contains(name);
-        Ok(!early.is_empty() && early.iter().all(|(name, _)| is_known(name)))
+        Ok(!tenant_versions.is_empty() && tenant_versions.iter().all(|(name, _)| is_known(name)))
     }
 }
 
@@ -176,7 +176,7 @@ impl ControlGuard {
         self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn expected(&self) -> Arc<ExpectedStore> {
+    fn expected_store(&self) -> Arc<ExpectedStore> {
         Arc::clone(&self.lock())
     }
 
@@ -187,7 +187,7 @@ impl ControlGuard {
 
     /// Opens the expected store, and upgrades it if necessary. Creates a store only if none is expected.
     pub fn open(&self, location: &Location) -> Result<ControlStore> {
-        let expected = self.expected();
+        let expected = self.expected_store();
         let store = match expected.find(location)? {
             Some(store) => store.upgrade()?,
             None if expected.awaits_parking && location.directory().is_none() => {
@@ -205,7 +205,7 @@ impl ControlGuard {
 
     /// Fails unless a connection still leads to the expected store.
     pub fn verify(&self, store: &ControlStore) -> Result<StoreHeader> {
-        self.expected().verify(store)
+        self.expected_store().verify(store)
     }
 
     /// Expects only this store from now on. Returns whether it is older than its records.

@@ -91,15 +91,15 @@ impl Keyring {
         let key = self.0.iter().find(|key| key.id == key_id);
         let key = key.ok_or_else(|| ControlError::UnknownKey(key_id.to_owned()))?;
         let (nonce, rest) = sealed.split_first_chunk().ok_or(ControlError::Damaged)?;
-        let mut plain = Zeroizing::new(rest.to_vec());
-        let opened = key.key.open_in_place(
+        let mut buffer = Zeroizing::new(rest.to_vec());
+        let decrypted = key.key.open_in_place(
             Nonce::assume_unique_for_key(*nonce),
             Aad::from(tenant),
-            &mut plain,
+            &mut buffer,
         );
-        let length = opened.map_err(|_| ControlError::Damaged)?.len();
-        plain.truncate(length);
-        Ok(plain)
+        let length = decrypted.map_err(|_| ControlError::Damaged)?.len();
+        buffer.truncate(length);
+        Ok(buffer)
     }
 
     /// Encrypts a value that a client keeps. The result is safe in a URL and in a cookie. `purpose` must contain a slash, so

@@ -44,14 +44,14 @@ pub(crate) fn with_fields<T: Serialize + DeserializeOwned + Default>(
 
 /// Returns the names of the fields in which two objects differ.
 pub(crate) fn changed_fields(before: &impl Serialize, after: &impl Serialize) -> Vec<String> {
-    let before = to_json(before);
-    let after = to_json(after);
-    let names = [&before, &after]
+    let old_json = to_json(before);
+    let new_json = to_json(after);
+    let names = [&old_json, &new_json]
         .into_iter()
         .filter_map(Value::as_object)
         .flat_map(|fields| fields.keys());
     let mut names: Vec<_> = names
-        .filter(|name| before.get(name) != after.get(name))
+        .filter(|name| old_json.get(name) != new_json.get(name))
         .cloned()
         .collect();
     names.sort_unstable();

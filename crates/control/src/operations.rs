@@ -65,16 +65,16 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
     clippy::disallowed_methods,
     reason = "operations run on blocking threads"
 )]
-fn once_created<T>(
+fn open_once_created<T>(
     is_opening: impl Fn() -> bool,
     open: impl Fn() -> std::result::Result<T, HistoryError>,
 ) -> std::result::Result<T, HistoryError> {
     let deadline = Instant::now() + CREATION_TIMEOUT;
     loop {
         // The creation may end during the attempt.
-        let may_appear = is_opening() && Instant::now() < deadline;
+        let should_retry = is_opening() && Instant::now() < deadline;
         match open() {
-            Err(HistoryError::Missing(_) | HistoryError::CatalogMissing) if may_appear => {
+            Err(HistoryError::Missing(_) | HistoryError::CatalogMissing) if should_retry => {
                 std::thread::sleep(Duration::from_millis(20));
             }
             result => return result,
@@ -109,8 +109,9 @@ impl Control {
             .filter(|(opened_with, _)| Arc::ptr_eq(opened_with, &settings));
         let run = |store: ControlStore| work(&store).map(|result| (result, store));
         let idle = idle.filter(|(_, store)| self.guard.verify(store).is_ok());
-        let done = idle.and_then(|(_, store)| run(store).ok());
-        let (result, store) = done.map_or_else(|| run(self.guard.open(&settings.location)?), Ok)?;
+        let idle_store_result = idle.and_then(|(_, store)| run(store).ok());
+        let (result, store) =
+            idle_store_result.map_or_else(|| run(self.guard.open(&settings.location)?), Ok)?;
         lock(&self.idle).push((settings, store));
         Ok(result)
     }
@@ -126,14 +127,14 @@ impl Control {
         let idle = idle.and_then(|(opened_with, mut store)| {
             (opened_with == version && store.start().is_ok()).then_some(store)
         });
-        let open = || {
+        let open_store = || {
             let location = location.ok_or(HistoryError::Off)?;
-            once_created(
+            open_once_created(
                 || self.host.is_opening_history(),
                 || HistoryStore::open_with_timeout(&location, HISTORY_TIMEOUT),
             )
         };
-        let mut store = idle.map_or_else(open, Ok)?;
+        let mut store = idle.map_or_else(open_store, Ok)?;
         let result = work(&mut store);
         if !matches!(result, Err(ApiError::Unavailable(..))) {
             lock(&self.idle_history).push((version, store));
@@ -187,11 +188,11 @@ mod tests {
     fn a_request_waits_for_a_missing_history_only_while_it_is_being_created() {
         for (opening_until, expected) in [(3, (true, 4)), (1, (false, 2)), (0, (false, 1))] {
             let attempts = Cell::new(0);
-            let open = || match attempts.replace(attempts.get() + 1) {
+            let open_store = || match attempts.replace(attempts.get() + 1) {
                 3 => Ok(()),
                 _ => Err(HistoryError::Missing("history".into())),
             };
-            let result = once_created(|| attempts.get() < opening_until, open);
+            let result = open_once_created(|| attempts.get() < opening_until, open_store);
             assert_eq!((result.is_ok(), attempts.get()), expected);
         }
     }

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_listed_user_whom_a_proxy_names_gets_a_role() {
+    fn only_a_listed_user_authenticated_by_a_trusted_proxy_gets_a_role() {
         let settings = SingleSignOn {
             header: HeaderName::from_static("x-user"),
             proxies: vec!["10.0.0.0/30".parse().unwrap()],

@@ -63,21 +63,21 @@ impl ControlStore {
         match location {
             Location::Directory(directory) => Self::open_existing_file(&directory.join(FILE)),
             Location::Postgres { schema, connect } => {
-                Self::existing(Database::connect(connect, schema)?)
+                Self::from_existing_database(Database::connect(connect, schema)?)
             }
         }
     }
 
     pub(crate) fn open_existing_file(path: &Path) -> Result<Option<Self>> {
         match path.metadata() {
-            Ok(file) if file.len() > 0 => Self::existing(Database::open_file(path)?),
+            Ok(file) if file.len() > 0 => Self::from_existing_database(Database::open_file(path)?),
             Err(error) if error.kind() != ErrorKind::NotFound => Err(ControlError::at(path)(error)),
             // SQLite would delete the log of an empty file.
             _ => Ok(None),
         }
     }
 
-    fn existing(database: Database) -> Result<Option<Self>> {
+    fn from_existing_database(database: Database) -> Result<Option<Self>> {
         if database.is_being_restored()? {
             return Err(ControlLoss::Restoring.into());
         }

@@ -84,10 +84,10 @@ impl Site {
     }
 
     fn postgres() -> Self {
-        Self::at(Postgres::shared().url("postgres"))
+        Self::from_url(Postgres::shared().url("postgres"))
     }
 
-    fn at(url: String) -> Self {
+    fn from_url(url: String) -> Self {
         let site = Self::sqlite();
         let is_down = Arc::clone(&site.is_down);
         let connect = move || -> Connecting {
@@ -260,23 +260,23 @@ impl Process {
     }
 
     #[track_caller]
-    fn admin(&self, line: &str, body: &Value, status: u16) -> Value {
+    fn request_as_admin(&self, line: &str, body: &Value, status: u16) -> Value {
         self.expect(ADMIN, line, body, status)
     }
 
     #[track_caller]
     fn get(&self, path: &str) -> Value {
-        self.admin(&format!("GET {path}"), &json!({}), 200)
+        self.request_as_admin(&format!("GET {path}"), &json!({}), 200)
     }
 
     /// Creates a tenant, and returns a token for it.
-    fn tenant(&self, name: &str) -> String {
-        self.admin(&format!("PUT tenants/{name}"), &json!({}), 201);
-        self.token(&json!({ "name": name, "role": "tenant", "tenant": name }))
+    fn create_tenant(&self, name: &str) -> String {
+        self.request_as_admin(&format!("PUT tenants/{name}"), &json!({}), 201);
+        self.create_token(&json!({ "name": name, "role": "tenant", "tenant": name }))
     }
 
-    fn token(&self, settings: &Value) -> String {
-        self.admin("POST tokens", settings, 201)["secret"]
+    fn create_token(&self, settings: &Value) -> String {
+        self.request_as_admin("POST tokens", settings, 201)["secret"]
             .as_str()
             .unwrap()
             .into()
@@ -287,7 +287,7 @@ impl Process {
             .block_on(self.follower.check(Awaited::Tenant(tenant.into())))
     }
 
-    fn applied(&self, tenant: &str) -> Option<Applied> {
+    fn applied_config(&self, tenant: &str) -> Option<Applied> {
         self.refresh(tenant);
         self.host.tenants.lock().unwrap().get(tenant).cloned()
     }
@@ -343,7 +343,7 @@ contract! {
     }
 
     fn a_store_of_version_1_is_upgraded_and_stays_usable_for_its_release(site) {
-        let token = site.start().tenant("acme");
+        let token = site.start().create_tenant("acme");
         let store = site.store();
         identity::remove_id(&store);
         for sql in ["DROP TABLE {sessions}", "DROP TABLE {plugins}", "DROP TABLE {plugin_parts}", "ALTER TABLE {head} DROP COLUMN plugins", "DELETE FROM {schema_versions} WHERE version > 1"] {
@@ -361,7 +361,7 @@ contract! {
     }
 
     fn a_store_of_version_2_is_upgraded(site) {
-        let token = site.start().tenant("acme");
+        let token = site.start().create_tenant("acme");
         identity::remove_id(&site.store());
         for sql in ["DROP TABLE {sessions}", "DELETE FROM {schema_versions} WHERE version = 3"] {
             ControlStore::open_existing(&site.location).unwrap().unwrap().execute(sql);
@@ -373,10 +373,10 @@ contract! {
 #[test]
 fn a_transaction_pooler_works() {
     let pooler = Postgres::shared().pooler().unwrap();
-    let process = Site::at(pooler.url("postgres")).start();
-    let token = process.tenant("acme");
+    let process = Site::from_url(pooler.url("postgres")).start();
+    let token = process.create_tenant("acme");
     process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
-    assert_eq!(process.applied("acme").unwrap().secrets, ["a"]);
+    assert_eq!(process.applied_config("acme").unwrap().secrets, ["a"]);
 }
 
 #[test]
@@ -386,7 +386,7 @@ fn a_backup_of_a_store_in_use_has_its_tenants_and_tokens() {
     let [from, to] = [&site, &restored].map(|site| site.location.directory().unwrap());
     assert_eq!(back_up(from, to).unwrap(), None);
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     assert_eq!(back_up(from, to).unwrap(), Some(1));
     restored
         .start()

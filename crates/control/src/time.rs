@@ -54,7 +54,7 @@ pub(crate) struct JobRate {
 
 impl JobRate {
     pub fn warning(self) -> Option<Finding> {
-        warning("rate", self.warning)
+        field_warning("rate", self.warning)
     }
 }
 
@@ -69,12 +69,16 @@ impl<'de> Deserialize<'de> for JobRate {
 }
 
 /// Attaches a parser's warning, if there is one, to a field of the request.
-pub(crate) fn warning(field: &str, message: Option<&str>) -> Option<Finding> {
+pub(crate) fn field_warning(field: &str, message: Option<&str>) -> Option<Finding> {
     message.map(|message| Problem::warning(KeyPath::new(&[field]), message).into())
 }
 
 /// Returns the time at which a duration such as `24h` ends. The error is a message for the client.
-pub(crate) fn after(now: u64, text: &str, max_days: u64) -> Result<Timestamp, String> {
+pub(crate) fn time_after_duration(
+    now: u64,
+    text: &str,
+    max_days: u64,
+) -> Result<Timestamp, String> {
     let note = unit_warning(text)
         .map(|warning| format!("; {warning}"))
         .unwrap_or_default();

@@ -45,8 +45,8 @@ impl Backoff {
     /// is that delay, capped at [`MOST_ASKED`], plus up to one second of jitter.
     pub fn wait(&self, attempts: u32, retry_after: Option<Duration>) -> Duration {
         let first = u64::try_from(self.first.as_millis()).unwrap_or(u64::MAX);
-        let doubled = ExponentialBackoff::from_millis(2).factor(first);
-        let mut bounds = std::iter::once(self.first).chain(doubled);
+        let exponential = ExponentialBackoff::from_millis(2).factor(first);
+        let mut bounds = std::iter::once(self.first).chain(exponential);
         let bound = bounds.nth(attempts.saturating_sub(1).min(u64::BITS) as usize);
         let jittered = bound
             .unwrap_or(self.most)
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     /// Samples many delays and returns the shortest and the longest, rounded to seconds.
-    fn range(attempts: u32, retry_after: Option<u64>) -> (u128, u128) {
+    fn delay_range(attempts: u32, retry_after: Option<u64>) -> (u128, u128) {
         let backoff = Backoff {
             attempts: 5,
             first: Duration::from_secs(1),
@@ -78,13 +78,13 @@ mod tests {
     #[test]
     fn delays_double_up_to_the_maximum_with_full_jitter() {
         for (attempts, max_delay) in [(1, 1), (2, 2), (3, 4), (4, 8), (5, 10), (u32::MAX, 10)] {
-            assert_eq!(range(attempts, None), (0, max_delay));
+            assert_eq!(delay_range(attempts, None), (0, max_delay));
         }
     }
 
     #[test]
     fn retry_after_sets_the_minimum_delay_and_is_capped() {
-        assert_eq!(range(4, Some(30)), (30, 31));
-        assert_eq!(range(1, Some(u64::MAX)), (600, 601));
+        assert_eq!(delay_range(4, Some(30)), (30, 31));
+        assert_eq!(delay_range(1, Some(u64::MAX)), (600, 601));
     }
 }

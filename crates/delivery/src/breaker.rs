@@ -113,11 +113,11 @@ impl Breaker {
     /// Creates a closed breaker whose cooldown grows from [`FIRST_COOLDOWN`] to `limits.rest`.
     #[doc(hidden)]
     pub fn with_growing_cooldown(limits: Limits) -> Self {
-        let fixed = Self::new(limits);
+        let fixed_breaker = Self::new(limits);
         Self {
-            circuit: fixed.circuit.starting_at(FIRST_COOLDOWN),
+            circuit: fixed_breaker.circuit.starting_at(FIRST_COOLDOWN),
             is_growing: true,
-            ..fixed
+            ..fixed_breaker
         }
     }
 
@@ -172,7 +172,7 @@ impl Breaker {
     /// Like [`Self::is_blocking`], for the attempts of one tenant.
     #[doc(hidden)]
     pub fn blocks(&self, tenant: &str) -> bool {
-        self.is_open() || self.throttle.holds(tenant)
+        self.is_open() || self.throttle.is_tenant_held(tenant)
     }
 
     /// Returns whether attempts wait for [`Self::resume`].
@@ -194,7 +194,7 @@ impl Breaker {
 
     /// Closes the circuit, whether it was open or paused, and stops waiting for the destination's `Retry-After`.
     pub fn resume(&self) {
-        self.throttle.lift();
+        self.throttle.end_hold();
         self.close_circuit();
     }
 
@@ -223,7 +223,7 @@ impl Breaker {
         let is_new = order.last_failure.is_none();
         loop {
             let throttle = self.throttle.admit(order.key, !is_new).await;
-            let is_probe = self.pass_circuit(order).await;
+            let is_probe = self.wait_for_circuit(order).await;
             let permit = AttemptPermit {
                 breaker: self,
                 throttle,
@@ -238,7 +238,7 @@ impl Breaker {
     }
 
     /// Waits until the circuit admits an attempt. Returns whether that attempt is its probe.
-    async fn pass_circuit(&self, order: ProbeOrder) -> bool {
+    async fn wait_for_circuit(&self, order: ProbeOrder) -> bool {
         let is_new = order.last_failure.is_none();
         if !self.circuit.is_open() {
             return false;
@@ -401,11 +401,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_ignores_late_results_and_ends_only_on_resume() {
         let breaker = breaker();
-        let succeeding = breaker.acquire().await;
-        let failing = breaker.acquire().await;
+        let succeeding_permit = breaker.acquire().await;
+        let failing_permit = breaker.acquire().await;
         breaker.acquire().await.pause();
-        succeeding.succeeded();
-        failing.failed();
+        succeeding_permit.succeeded();
+        failing_permit.failed();
         let next = tokio::time::timeout(Duration::from_hours(99), breaker.acquire());
         assert!(next.await.is_err() && breaker.is_open());
         tokio::join!(biased; breaker.acquire(), async { breaker.resume() });

@@ -13,7 +13,7 @@ pub fn wall_ms() -> u64 {
 #[cfg(any(test, feature = "testing"))]
 thread_local! {
     /// The time to which a test has set this thread's wall clock, and when it did so.
-    static SETTING: std::cell::Cell<Option<(u64, std::time::Instant)>> = const { std::cell::Cell::new(None) };
+    static WALL_CLOCK_OVERRIDE: std::cell::Cell<Option<(u64, std::time::Instant)>> = const { std::cell::Cell::new(None) };
 }
 
 /// Returns the time in milliseconds since the Unix epoch. It advances with tokio's clock if a test has paused that.
@@ -26,14 +26,14 @@ pub fn wall_ms() -> u64 {
     if !matches!(flavor, Ok(tokio::runtime::RuntimeFlavor::CurrentThread)) {
         return SystemClock.wall_ms();
     }
-    let (wall, since) = SETTING.get().unwrap_or(*START);
+    let (wall, since) = WALL_CLOCK_OVERRIDE.get().unwrap_or(*START);
     wall + milliseconds(tokio::time::Instant::from_std(since).elapsed())
 }
 
 /// Sets the wall clock of the current thread.
 #[cfg(any(test, feature = "testing"))]
 pub fn set_wall_ms(now: u64) {
-    SETTING.set(Some((now, tokio::time::Instant::now().into_std())));
+    WALL_CLOCK_OVERRIDE.set(Some((now, tokio::time::Instant::now().into_std())));
 }
 
 /// Converts a duration to milliseconds, saturating at `u64::MAX`.

@@ -14,7 +14,7 @@ use pace::Pace;
 use tokio::sync::SemaphorePermit;
 
 use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
-use crate::item::disambiguate;
+use crate::item::disambiguate_error;
 use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::processed::Processed;
 
@@ -153,7 +153,7 @@ impl<D: Deliver> Destination<D> {
             self.call
                 .try_deliver_templated(event, head, response)
                 .await
-                .map_err(disambiguate)
+                .map_err(disambiguate_error)
         });
         let outcome = attempt.catch_unwind().await.unwrap_or_else(|panic| {
             let message = panic.downcast_ref::<String>().map(String::as_str);
@@ -162,7 +162,7 @@ impl<D: Deliver> Destination<D> {
                 .unwrap_or("no message");
             Err(Failure::Permanent(format!("the handler panicked: {message}")).into())
         });
-        outcome.map_err(FailedAttempt::masked)
+        outcome.map_err(FailedAttempt::with_urls_masked)
     }
 
     /// Makes one attempt and reports its result to the circuit breaker.

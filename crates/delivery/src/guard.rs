@@ -28,8 +28,8 @@ pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
 
 /// Returns the sequence number that the provider assigned to the event within its ordering key.
 pub fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
-    let written = event.context.sequence.as_deref();
-    let message = match written.map(|text| text.trim().parse()) {
+    let sequence_text = event.context.sequence.as_deref();
+    let message = match sequence_text.map(|text| text.trim().parse()) {
         _ if event.subject.is_none() => "the event has no ordering key",
         Some(Ok(number @ 0..)) => return Ok(number),
         Some(_) => "the event's sequence is not an integer from 0 to 2^63 - 1",
@@ -58,7 +58,7 @@ mod tests {
     use crate::testing::{numbered, sample};
 
     #[test]
-    fn only_the_next_version_passes() {
+    fn the_sequence_guard_accepts_only_the_next_version() {
         assert_eq!(expect_next(1, 2), Ok(()));
         for (current, incoming) in [(1, 3), (1, 1), (2, 1), (i64::MAX, i64::MIN)] {
             let message = format!("version {incoming} does not follow version {current}");

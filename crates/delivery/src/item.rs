@@ -66,7 +66,7 @@ impl ItemPosition {
 }
 
 /// Keeps a destination's own error from being mistaken for the failure of an item.
-pub(crate) fn disambiguate(failed: FailedAttempt) -> FailedAttempt {
+pub(crate) fn disambiguate_error(failed: FailedAttempt) -> FailedAttempt {
     if ItemPosition::parse_from_error(&failed.failure.to_string()).is_some() {
         failed.prefixed("the destination reported: ")
     } else {

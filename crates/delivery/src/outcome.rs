@@ -138,7 +138,7 @@ impl FailedAttempt {
     }
 
     /// Masks the URLs that a database, a broker, a handler or a script may have quoted.
-    pub(crate) fn masked(mut self) -> Self {
+    pub(crate) fn with_urls_masked(mut self) -> Self {
         let reason = self.reason_mut();
         *reason = MaskedText::new(reason).into();
         self
@@ -163,7 +163,7 @@ impl FailedAttempt {
             step: Some(step),
             is_from_destination: false,
             ..self
-                .masked()
+                .with_urls_masked()
                 .prefixed(&format!("the {} failed: ", step.name()))
         }
     }

@@ -14,7 +14,7 @@ use crate::parking::ParkingError;
 /// The SQLSTATE classes that indicate a problem with the server, the role or the deployed code. In order: connection,
 /// authorization, database name, schema name, privileges and undefined names, resources, shutdown, I/O, configuration,
 /// and internal errors.
-const OUTAGES: [&str; 10] = ["08", "28", "3D", "3F", "42", "53", "57", "58", "F0", "XX"];
+const OUTAGE_CLASSES: [&str; 10] = ["08", "28", "3D", "3F", "42", "53", "57", "58", "F0", "XX"];
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -32,7 +32,7 @@ impl From<Error> for Failure {
             }
             // The transaction is read-only, for example on a standby, or a pooler has lost a prepared statement.
             Some("25006" | "26000") => Self::unavailable(reason),
-            Some(code) if OUTAGES.iter().any(|class| code.starts_with(class)) => {
+            Some(code) if OUTAGE_CLASSES.iter().any(|class| code.starts_with(class)) => {
                 Self::unavailable(reason)
             }
             None if is_connection_error(&error) => Self::unavailable(reason),
@@ -66,7 +66,7 @@ pub fn describe(error: &Error) -> String {
     for (label, extra) in [
         ("detail", db_error.detail()),
         ("in", location),
-        ("hint", hint(code).or(db_error.hint())),
+        ("hint", sqlstate_hint(code).or(db_error.hint())),
     ] {
         if let Some(extra) = extra {
             let _ = write!(text, "\n{label}: {extra}");
@@ -75,7 +75,7 @@ pub fn describe(error: &Error) -> String {
     text
 }
 
-const PASSWORD: &str = "check the URL's user, and `password` or PGPASSWORD";
+const PASSWORD_HINT: &str = "check the URL's user, and `password` or PGPASSWORD";
 const READ_ONLY: &str =
     "use the primary's host in the URL, or list all hosts that can become the primary";
 
@@ -90,7 +90,7 @@ const CONNECTION_HINTS: [(&str, &str); 5] = [
         "use the host name from the server's certificate, and add its certificate authority to the URL as \
          `sslrootcert=FILE`",
     ),
-    ("password missing", PASSWORD),
+    ("password missing", PASSWORD_HINT),
     ("does not allow writes", READ_ONLY),
     (
         "error connecting",
@@ -98,13 +98,13 @@ const CONNECTION_HINTS: [(&str, &str); 5] = [
     ),
 ];
 
-fn hint(code: &str) -> Option<&'static str> {
+fn sqlstate_hint(code: &str) -> Option<&'static str> {
     Some(match code {
         "25006" => READ_ONLY,
         "26000" => {
             "behind a transaction pooler, use `query_typed` and `execute_typed`, which prepare no statements"
         }
-        "28P01" => PASSWORD,
+        "28P01" => PASSWORD_HINT,
         "3D000" => "create the database, or correct its name in the URL",
         "42501" => "grant this privilege to the role in the URL",
         "53100" => "free up space on the database's disk",

@@ -78,21 +78,21 @@ impl Horizon {
     /// Returns an error message that lists the durations if `ttl` is not longer than their sum.
     #[doc(hidden)]
     pub fn ttl_error(&self, ttl: Duration) -> Option<String> {
-        let [queue, dead, parking, provider] = self.parts().map(in_days);
+        let [queue, dead, parking, provider] = self.parts().map(format_in_days);
         (ttl <= self.sum()).then(|| {
             format!(
                 "{} is not longer than the {} during which an event can be redelivered: {queue} in the queue + \
                  {dead} in the dead-letter queue + {parking} parked + {provider} of a provider's retries\n\
                  hint: raise `processed_ttl`, or lower the durations in `horizon` that are shorter in your setup",
-                in_days(ttl),
-                in_days(self.sum()),
+                format_in_days(ttl),
+                format_in_days(self.sum()),
             )
         })
     }
 }
 
 /// Formats a duration with days as the largest unit, so that readers can check the sum.
-fn in_days(time: Duration) -> String {
+fn format_in_days(time: Duration) -> String {
     let days = time.as_secs() / 86_400;
     let rest = Duration::from_secs(time.as_secs() % 86_400);
     let days = format!("{days}day{}", if days == 1 { "" } else { "s" });

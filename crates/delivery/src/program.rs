@@ -2,14 +2,14 @@
 
 use std::sync::OnceLock;
 
-static NAME: OnceLock<&str> = OnceLock::new();
+static PROGRAM_NAME: OnceLock<&str> = OnceLock::new();
 
 /// Sets the name. Only the first call has an effect.
 pub fn set_program_name(name: &'static str) {
-    let _ = NAME.set(name);
+    let _ = PROGRAM_NAME.set(name);
 }
 
 /// Returns the name of the running program.
 pub fn name() -> &'static str {
-    NAME.get().unwrap_or(&"hookgate-worker")
+    PROGRAM_NAME.get().unwrap_or(&"hookgate-worker")
 }

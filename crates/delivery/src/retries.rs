@@ -82,10 +82,10 @@ impl Retries {
         if saved.breaker == breaker.id() {
             retries.deliveries = saved.deliveries;
         }
-        let running = now
+        let unpaused_ms = now
             .saturating_sub(saved.saved_at)
             .saturating_sub(paused.saturating_sub(saved.paused));
-        retries.start_clock(Duration::from_millis(saved.age + running), breaker);
+        retries.start_clock(Duration::from_millis(saved.age + unpaused_ms), breaker);
         retries
     }
 
@@ -157,16 +157,16 @@ impl Retries {
     ) -> NextStep {
         let breaker = &destination.breaker;
         let max_age = destination.call.max_age();
-        let after = failed.failure.after();
+        let retry_after = failed.failure.after();
         if matches!(failed.failure, Failure::Gone(_)) {
-            return NextStep::Retry(backoff.wait(1, after));
+            return NextStep::Retry(backoff.wait(1, retry_after));
         }
-        let before = std::mem::replace(&mut self.deliveries, breaker.deliveries());
+        let previous_deliveries = std::mem::replace(&mut self.deliveries, breaker.deliveries());
         let counts = match failed.counting {
             _ if self.is_replay && max_age.is_some() => true,
             Counting::Always => true,
             Counting::WhileCircuitIsClosed => !breaker.is_open(),
-            Counting::WhileOthersSucceed => self.deliveries != before,
+            Counting::WhileOthersSucceed => self.deliveries != previous_deliveries,
             Counting::Never => false,
         };
         self.last_failure = Some(Instant::now());
@@ -183,10 +183,10 @@ impl Retries {
             return NextStep::Expire;
         }
         NextStep::Retry(if counts || max_age.is_none() {
-            backoff.wait(self.counted, after)
+            backoff.wait(self.counted, retry_after)
         } else if breaker.is_open() {
             // The circuit breaker spaces the attempts.
-            backoff.wait(1, after)
+            backoff.wait(1, retry_after)
         } else {
             // Grow the delay as slowly as the interval between probes, so that delivery resumes soon after an outage.
             let max = backoff
@@ -196,7 +196,7 @@ impl Retries {
                 most: max,
                 ..*backoff
             }
-            .wait(self.failures, after)
+            .wait(self.failures, retry_after)
         })
     }
 

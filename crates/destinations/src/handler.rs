@@ -69,11 +69,11 @@ where
 {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         let time_limit = self.timeout;
-        let late =
+        let timeout_error =
             |_| Failure::transient(format!("the handler did not finish within {time_limit:?}"));
         timeout(time_limit, (self.handle)(event.into()))
             .await
-            .map_err(late)?
+            .map_err(timeout_error)?
     }
 }
 

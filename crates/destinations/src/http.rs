@@ -230,7 +230,7 @@ impl Http {
         self.loops.check(event)?;
         let deadline = Instant::now() + self.settings.timeout;
         let (response, token) = self
-            .authorized(|| self.request(event, head), deadline)
+            .send_authorized(|| self.request(event, head), deadline)
             .await?;
         self.classify_response(response, token.as_deref(), Some(event), capture)
             .await
@@ -240,8 +240,9 @@ impl Http {
     #[doc(hidden)]
     pub async fn get(&self, path: &str, limit: usize) -> Result<Response<Bytes>, FailedAttempt> {
         let request = || {
-            let mut request = Request::get(self.url_with(append_target(&self.base(), path)?)?)
-                .body(Full::default())?;
+            let mut request =
+                Request::get(self.url_with(append_target(&self.base_target(), path)?)?)
+                    .body(Full::default())?;
             let headers = request.headers_mut();
             headers.extend([
                 (USER_AGENT, AGENT),
@@ -254,7 +255,7 @@ impl Http {
             Ok(request)
         };
         let deadline = Instant::now() + self.settings.timeout;
-        let (response, token) = self.authorized(request, deadline).await?;
+        let (response, token) = self.send_authorized(request, deadline).await?;
         if response.status().is_success() {
             response::read_whole(response, limit, deadline, &self.statuses).await
         } else {
@@ -270,20 +271,20 @@ impl Http {
     }
 
     /// Sends a request, with an access token if the destination needs one.
-    async fn authorized(
+    async fn send_authorized(
         &self,
         request: impl Fn() -> BuiltRequest,
         deadline: Instant,
     ) -> Result<(Response<Incoming>, Option<Arc<Token>>), FailedAttempt> {
         let Some(tokens) = &self.tokens else {
-            return Ok((self.exchange(request(), None, deadline).await?, None));
+            return Ok((self.send_request(request(), None, deadline).await?, None));
         };
         let mut token = Box::pin(tokens.current(deadline)).await?;
-        let mut response = self.exchange(request(), Some(&token), deadline).await?;
+        let mut response = self.send_request(request(), Some(&token), deadline).await?;
         // The token may have been revoked before its expiry.
         if response.status() == StatusCode::UNAUTHORIZED {
             token = Box::pin(tokens.replace(&token, deadline)).await?;
-            response = self.exchange(request(), Some(&token), deadline).await?;
+            response = self.send_request(request(), Some(&token), deadline).await?;
         }
         Ok((response, Some(token)))
     }
@@ -317,7 +318,7 @@ impl Http {
         response::classify_response(response, &self.statuses, masker, now(), capture).await
     }
 
-    async fn exchange(
+    async fn send_request(
         &self,
         request: BuiltRequest,
         token: Option<&Token>,
@@ -346,7 +347,7 @@ impl Http {
         Err(self.statuses.without_response(cause, reason))
     }
 
-    fn base(&self) -> PathAndQuery {
+    fn base_target(&self) -> PathAndQuery {
         self.settings
             .url
             .path_and_query()
@@ -364,17 +365,18 @@ impl Http {
     #[doc(hidden)]
     pub fn request(&self, event: &Received<'_>, templated: &TemplatedHead) -> BuiltRequest {
         let base = match &templated.path {
-            Some(path) => append_target(&self.base(), path)?,
-            None => self.base(),
+            Some(path) => append_target(&self.base_target(), path)?,
+            None => self.base_target(),
         };
         let mut head = self.forwarding.request(event, &base)?;
         replace_headers(&mut head.headers, &templated.headers)?;
         replace_headers(&mut head.headers, &self.headers)?;
         head.headers
             .try_insert(header::VIA, self.loops.via(event).try_into()?)?;
-        let shared = &templated.shared_body;
-        let body = if !self.copies_body() && shared.as_ptr_range() == event.body.as_ptr_range() {
-            shared.clone()
+        let shared_body = &templated.shared_body;
+        let body = if !self.copies_body() && shared_body.as_ptr_range() == event.body.as_ptr_range()
+        {
+            shared_body.clone()
         } else {
             with_fields(&event.body, &self.secret_fields)
                 .ok_or("`template.secret_fields` needs a JSON object")?
@@ -400,14 +402,14 @@ fn replace_headers(
     if own_headers.is_empty() {
         return Ok(());
     }
-    let is_own = |name: &str| {
+    let is_own_header = |name: &str| {
         own_headers
             .keys()
             .any(|own_headers| is_same_name(own_headers.as_str(), name))
     };
     let imitations: Vec<_> = headers
         .keys()
-        .filter(|name| is_own(name.as_str()))
+        .filter(|name| is_own_header(name.as_str()))
         .cloned()
         .collect();
     for name in imitations {

@@ -136,25 +136,29 @@ mod tests {
 
     #[test]
     fn only_a_wrapped_cloudevent_gets_a_plain_content_type() {
-        const STRUCTURED: &str = "application/cloudevents+json; charset=utf-8";
+        const STRUCTURED_CONTENT_TYPE: &str = "application/cloudevents+json; charset=utf-8";
         let queued = sample("g", "e1", 1);
         let mut event = Received::read(&queued.message).unwrap();
         for (content_type, wraps, expected) in [
             (
-                STRUCTURED,
+                STRUCTURED_CONTENT_TYPE,
                 true,
-                [Some("application/json"), Some(STRUCTURED)],
+                [Some("application/json"), Some(STRUCTURED_CONTENT_TYPE)],
             ),
-            (STRUCTURED, false, [Some(STRUCTURED), None]),
+            (
+                STRUCTURED_CONTENT_TYPE,
+                false,
+                [Some(STRUCTURED_CONTENT_TYPE), None],
+            ),
             ("text/plain", true, [Some("text/plain"), None]),
         ] {
             event.content_type = Some(content_type);
             let headers = record(&event, wraps).headers;
-            let found = ["content-type", "ce_hookgatecontenttype"].map(|wanted| {
+            let header_values = ["content-type", "ce_hookgatecontenttype"].map(|wanted| {
                 let header = headers.iter().find(|(name, _)| *name == wanted);
                 header.map(|(_, value)| std::str::from_utf8(value).unwrap())
             });
-            assert_eq!(found, expected);
+            assert_eq!(header_values, expected);
         }
     }
 }

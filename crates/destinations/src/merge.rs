@@ -120,11 +120,11 @@ impl Deliver for Merge {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         let waiting = self.waiting.get_or_init(|| {
             let (waiting, entries) = mpsc::unbounded_channel();
-            tokio::spawn(Arc::clone(&self.settings).batches(entries));
+            tokio::spawn(Arc::clone(&self.settings).write_batches(entries));
             waiting
         });
         let (attempt, receiver) = oneshot::channel();
-        let _ = waiting.send((line(event, wall_ms())?, attempt));
+        let _ = waiting.send((json_line(event, wall_ms())?, attempt));
         receiver
             .await
             .unwrap_or_else(|_| Err(Failure::unavailable("the event's batch was not written")))
@@ -142,7 +142,7 @@ impl Deliver for Merge {
 }
 
 impl MergeSettings {
-    async fn batches(self: Arc<Self>, mut entries: mpsc::UnboundedReceiver<PendingRow>) {
+    async fn write_batches(self: Arc<Self>, mut entries: mpsc::UnboundedReceiver<PendingRow>) {
         while let Some(first) = entries.recv().await {
             let mut batch = vec![first];
             let mut linger_timer = std::pin::pin!(sleep(self.linger));
@@ -196,12 +196,15 @@ async fn with_timeout(
     limit: Duration,
     work: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
-    let late = |_| {
+    let timeout_error = |_| {
         Failure::unavailable(format!(
             "the batch was not written within {limit:?}\nhint: raise `timeout`, or lower `merge.max_events`"
         ))
     };
-    match timeout(limit, Box::pin(work)).await.map_err(late)? {
+    match timeout(limit, Box::pin(work))
+        .await
+        .map_err(timeout_error)?
+    {
         Err(Failure::Transient { reason, after }) => Err(Failure::Unavailable { reason, after }),
         result => result,
     }
@@ -224,7 +227,7 @@ struct JsonRow<'a> {
     seen_at: String,
 }
 
-fn line(event: &Received<'_>, now: u64) -> Result<String, Failure> {
+fn json_line(event: &Received<'_>, now: u64) -> Result<String, Failure> {
     let seen_at = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(now));
     let line = JsonRow {
         effect: &event.effect(),
@@ -236,7 +239,7 @@ fn line(event: &Received<'_>, now: u64) -> Result<String, Failure> {
         time: event.time,
         subject: event.subject,
         content_type: event.content_type,
-        context: crate::postgres::json(&event.context)?,
+        context: crate::postgres::context_json(&event.context)?,
         body: BASE64.encode(&event.body),
         seen_at: seen_at.to_string(),
     };

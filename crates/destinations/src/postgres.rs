@@ -64,7 +64,7 @@ impl Postgres {
         let concurrency = settings
             .max_concurrent
             .min(settings.database.max_connections);
-        let database = guarded(settings.database, settings.first_sequence);
+        let database = connection_pool(settings.database, settings.first_sequence);
         let guard = settings.first_sequence.map_or(String::new(), |first| {
             format!("WHERE {{schema}}.take_sequence($1, event.key, $14, {first})")
         });
@@ -121,9 +121,13 @@ impl Postgres {
         };
         let signature = database.sql(&format!("{function}({{schema}}.webhook_events)"));
         let connection = database.connection().await?;
-        let allowed = "SELECT has_function_privilege(to_regprocedure($1), 'EXECUTE')";
+        let privilege_query = "SELECT has_function_privilege(to_regprocedure($1), 'EXECUTE')";
         let parameters = [(&signature as _, Type::TEXT)];
-        let row = with_timeout(STATEMENT, connection.query_typed_one(allowed, &parameters)).await;
+        let row = with_timeout(
+            STATEMENT,
+            connection.query_typed_one(privilege_query, &parameters),
+        )
+        .await;
         let message = match connection.end(row)?.try_get(0)? {
             Some(true) => return Ok(()),
             Some(false) => format!("the role may not call {signature}\nhint: grant EXECUTE on it"),
@@ -154,7 +158,7 @@ impl Deliver for Postgres {
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
         let effect = event.effect();
-        let context = json(&event.context).map_err(FailedAttempt::unsent)?;
+        let context = context_json(&event.context).map_err(FailedAttempt::unsent)?;
         if let Some(batched) = &self.batched
             && let Some(is_repeat) = batched.insert(event, &context).await
         {
@@ -204,7 +208,7 @@ impl Deliver for Postgres {
 }
 
 /// Creates a destination's connection pool. Schema version 2 is required only if `first_sequence` is set.
-pub(crate) fn guarded(settings: DatabaseSettings, first_sequence: Option<u32>) -> Database {
+pub(crate) fn connection_pool(settings: DatabaseSettings, first_sequence: Option<u32>) -> Database {
     match first_sequence {
         Some(_) => Database::needing(settings, RequiredVersion::Outbox),
         None => Database::new(settings),
@@ -213,7 +217,7 @@ pub(crate) fn guarded(settings: DatabaseSettings, first_sequence: Option<u32>) -
 
 /// Serializes the context for a `jsonb` column. A provider's id may contain U+0000, which `jsonb` rejects, so that
 /// character is replaced with U+FFFD.
-pub(crate) fn json(context: &Context<'_>) -> Result<String, Failure> {
+pub(crate) fn context_json(context: &Context<'_>) -> Result<String, Failure> {
     let text = serde_json::to_string(context);
     let text = text.map_err(|error| Failure::Permanent(error.to_string()))?;
     Ok(if text.contains(r"\u0000") {

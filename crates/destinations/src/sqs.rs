@@ -59,13 +59,13 @@ impl QueueRole {
         let idempotency_key = event.effect();
         let generation = event.context.generation;
         match self {
-            Self::Relay => id(&idempotency_key),
+            Self::Relay => valid_sqs_id(&idempotency_key),
             // The event does not identify its replay job, and a copy is better than a discarded replay.
             Self::Worker { .. } if event.context.has_flag(REPLAYED) => {
                 uuid::Uuid::new_v4().to_string()
             }
             // A refetch or a changed transform can put another item under the same key.
-            Self::Worker { destination } => id(&format!(
+            Self::Worker { destination } => valid_sqs_id(&format!(
                 "{destination}:{generation}:{idempotency_key}:{}",
                 hookgate_payloads::sha256_hex(&event.body)
             )),
@@ -133,8 +133,8 @@ impl Queue {
         };
         self.config
             .get_or_init(|| async {
-                let shared = Box::pin(calls.config_with_proxy(self.proxy.clone())).await;
-                self.settings.client_config(&shared)
+                let sdk_config = Box::pin(calls.config_with_proxy(self.proxy.clone())).await;
+                self.settings.client_config(&sdk_config)
             })
             .await
     }
@@ -174,7 +174,7 @@ impl Deliver for Queue {
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
-        let message = message(event, &self.role).map_err(FailedAttempt::unsent)?;
+        let message = build_message(event, &self.role).map_err(FailedAttempt::unsent)?;
         let attributes = message.attributes.into_iter().filter_map(|(name, value)| {
             let value = MessageAttributeValue::builder()
                 .data_type("String")
@@ -220,7 +220,7 @@ impl Deliver for Queue {
 }
 
 /// Builds a message that contains the body. It is never a pointer, because the receiver may not share the payload store.
-fn message(event: &Received<'_>, role: &QueueRole) -> Result<Message, Failure> {
+fn build_message(event: &Received<'_>, role: &QueueRole) -> Result<Message, Failure> {
     let (body, encoding) = Encoding::encode(Bytes::copy_from_slice(&event.body));
     let mut context = Context {
         v: CONTEXT_VERSION,
@@ -249,7 +249,7 @@ fn message(event: &Received<'_>, role: &QueueRole) -> Result<Message, Failure> {
         .filter_map(|(name, value)| Some((name.into(), value?.to_owned())));
     let message = Message {
         deduplication_id: role.deduplication_id(event),
-        group_id: id(event.group),
+        group_id: valid_sqs_id(event.group),
         attributes: attributes.collect(),
         body,
     };
@@ -263,7 +263,7 @@ fn message(event: &Received<'_>, role: &QueueRole) -> Result<Message, Failure> {
 }
 
 /// Returns `text` if SQS accepts it as a group or deduplication id, and otherwise its SHA-256 hash in hex.
-fn id(text: &str) -> String {
+fn valid_sqs_id(text: &str) -> String {
     if text.len() <= MAX_BROKER_ID && text.bytes().all(|byte| byte.is_ascii_graphic()) {
         text.to_owned()
     } else {
@@ -281,7 +281,7 @@ mod tests {
 
     use super::*;
 
-    fn worker(name: &str) -> QueueRole {
+    fn worker_role(name: &str) -> QueueRole {
         QueueRole::Worker {
             destination: name.to_owned(),
         }
@@ -291,22 +291,22 @@ mod tests {
     fn only_attempts_at_the_same_delivery_share_a_deduplication_id() {
         let message = sample("a", "e1", 1).whole();
         let mut event = Event::read(&message).unwrap();
-        let first = worker("a").deduplication_id(&event);
-        assert_eq!(worker("a").deduplication_id(&event), first);
-        assert_ne!(worker("b").deduplication_id(&event), first);
-        let changed = Received {
+        let first = worker_role("a").deduplication_id(&event);
+        assert_eq!(worker_role("a").deduplication_id(&event), first);
+        assert_ne!(worker_role("b").deduplication_id(&event), first);
+        let changed_event = Received {
             body: b"other".into(),
             ..event.clone()
         };
-        assert_ne!(worker("a").deduplication_id(&changed), first);
+        assert_ne!(worker_role("a").deduplication_id(&changed_event), first);
         assert_eq!(
             QueueRole::Relay.deduplication_id(&event),
-            id("effect of e1")
+            valid_sqs_id("effect of e1")
         );
         event.context.flags.push(REPLAYED.into());
-        let replay = worker("a").deduplication_id(&event);
+        let replay = worker_role("a").deduplication_id(&event);
         assert_ne!(replay, first);
-        assert_ne!(replay, worker("a").deduplication_id(&event));
+        assert_ne!(replay, worker_role("a").deduplication_id(&event));
     }
 
     #[test]
@@ -317,8 +317,8 @@ mod tests {
             event.body = body.into();
             event.context.v = hookgate_message::POINTER_VERSION;
             event.context.flags.push(REPLAYED.into());
-            let sent = message(&event, &worker("a")).unwrap();
-            let received = Event::read(&sent).unwrap();
+            let sent_message = build_message(&event, &worker_role("a")).unwrap();
+            let received = Event::read(&sent_message).unwrap();
             assert_eq!((&*received.body, received.effect()), (body, event.effect()));
             assert!(received.context.flags.is_empty());
         }
@@ -326,7 +326,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_message_that_is_too_large_to_send_does_not_reset_the_circuit_breaker() {
-        let to = Destination {
+        let destination = Destination {
             call: Queue::new(
                 "http://127.0.0.1:1/0/a.fifo",
                 Duration::from_secs(1),
@@ -343,11 +343,11 @@ mod tests {
             ..sample("a", "e1", 1)
         }
         .whole();
-        to.breaker.acquire().await.failed();
-        let turn = to
-            .turn(Retries::new(&to.breaker, false).probe_order("acme", "a"))
+        destination.breaker.acquire().await.failed();
+        let turn = destination
+            .turn(Retries::new(&destination.breaker, false).probe_order("acme", "a"))
             .await;
-        let rejected = to
+        let rejected = destination
             .attempt(
                 &Event::read(&large).unwrap(),
                 turn,
@@ -355,8 +355,8 @@ mod tests {
             )
             .await;
         assert!(!rejected.unwrap_err().failure.may_pass());
-        to.breaker.acquire().await.failed();
-        assert!(to.breaker.is_open());
+        destination.breaker.acquire().await.failed();
+        assert!(destination.breaker.is_open());
     }
 
     #[tokio::test(start_paused = true)]

@@ -21,7 +21,7 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Transaction};
 
 use crate::handler::Webhook;
-use crate::postgres::guarded;
+use crate::postgres::connection_pool;
 
 /// The future that a transactional handler returns. Create it with `Box::pin(async move { … })`.
 pub type Handling<'a> = BoxFuture<'a, Result<(), Failure>>;
@@ -52,7 +52,7 @@ where
         handle: H,
     ) -> Self {
         let pace = Pace::new(database.max_connections, 0);
-        let database = guarded(database, first_sequence);
+        let database = connection_pool(database, first_sequence);
         // Let the server abort the transaction of a frozen or disconnected worker. Otherwise its locks would be held
         // for hours.
         let first = format!(

@@ -91,9 +91,9 @@ impl<'request> WriteBatch<'_, 'request> {
         }
         let id = &acceptance.message.deduplication_id;
         let is_first = *id == acceptance.key;
-        if !self.is_remembered(id, slot.claim.as_ref().filter(|_| is_first))? {
+        if !self.was_recently_sent(id, slot.claim.as_ref().filter(|_| is_first))? {
             if !is_first {
-                self.remember(id, self.now);
+                self.record_sent_id(id, self.now);
             }
             self.enqueue(QueueId::Events, &acceptance.message, self.now);
         }
@@ -106,7 +106,7 @@ impl<'request> WriteBatch<'_, 'request> {
         let found = self
             .processing
             .find(&settlement.key, slot.claim.take(), self.now);
-        if rules::settles(found.as_ref(), &settlement.claim, self.now) {
+        if rules::can_settle(found.as_ref(), &settlement.claim, self.now) {
             self.record(&settlement.key, slot, &settlement.claim);
         }
         Ok(())
@@ -120,7 +120,7 @@ impl<'request> WriteBatch<'_, 'request> {
         // The accepted claim was the only record of when generation 0 was sent.
         let sent_at = slot.claim.as_ref().and_then(|claim| claim.accepted_at);
         if let Some(sent_at) = sent_at.filter(|_| request.generation == 0) {
-            self.remember(key, sent_at);
+            self.record_sent_id(key, sent_at);
         }
         self.record(key, slot, &next);
         Ok(true)
@@ -133,20 +133,20 @@ impl<'request> WriteBatch<'_, 'request> {
             return Ok(WriteResult::LeaseEnded);
         }
         let id = &message.deduplication_id;
-        if self.is_remembered(id, self.find_claim(id)?.claim.as_ref())? {
+        if self.was_recently_sent(id, self.find_claim(id)?.claim.as_ref())? {
             return Ok(WriteResult::Sent(SendResult::Deduplicated));
         }
         if self.index.is_disk_full {
             return Ok(WriteResult::DiskFull);
         }
-        self.remember(id, self.now);
+        self.record_sent_id(id, self.now);
         self.enqueue(QueueId::Events, message, self.now);
         Ok(WriteResult::Sent(SendResult::New))
     }
 
     /// Returns whether a deduplication id was sent within the deduplication window. `first` is the claim whose key
     /// equals that id, if any.
-    fn is_remembered(&self, id: &str, first: Option<&Claim>) -> Result<bool, RecordError> {
+    fn was_recently_sent(&self, id: &str, first: Option<&Claim>) -> Result<bool, RecordError> {
         let accepted =
             first.filter(|claim| claim.state == ClaimState::Accepted && claim.generation == 0);
         let accepted_at = accepted.and_then(|claim| claim.accepted_at);
@@ -158,7 +158,7 @@ impl<'request> WriteBatch<'_, 'request> {
         Ok(sent_at.is_some_and(is_inside) || accepted_at.is_some_and(is_inside))
     }
 
-    fn remember(&mut self, id: &str, sent_at: u64) {
+    fn record_sent_id(&mut self, id: &str, sent_at: u64) {
         let (key, value) = sent_record(id, sent_at, self.window);
         self.log.put(key, value);
     }

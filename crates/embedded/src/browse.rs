@@ -110,7 +110,7 @@ impl Browse for Embedded {
             in_flight: events.depth.in_flight,
             oldest_seconds: events.oldest.as_secs(),
             dead_letters: dead.depth.total(),
-            limits: index.limits(),
+            limits: index.limits_status(),
             disk_full: index.is_disk_full,
         })
     }

@@ -31,7 +31,7 @@ pub(super) fn bytes_by_tenant(records: &Records) -> HashMap<Option<TenantId>, u6
     let mut totals = HashMap::<Option<TenantId>, u64>::new();
     for (tenant, bytes) in files.iter().filter_map(|file| estimate(file)).flatten() {
         *totals
-            .entry(tenant.as_deref().map(TenantId::named))
+            .entry(tenant.as_deref().map(TenantId::from_name))
             .or_default() += bytes;
     }
     totals

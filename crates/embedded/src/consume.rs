@@ -27,7 +27,7 @@ use super::record::{Receipt, RecordError, decode_message};
 use super::retention::RetentionClock;
 use super::storage::entry::{Counters, LogEntry};
 use super::storage::frame::decode;
-use super::{Embedded, WriteOperation, WriteResult, writer_stopped};
+use super::{Embedded, WriteOperation, WriteResult, writer_stopped_error};
 
 const LOG_TARGET: &str = "hookgate::embedded::consume";
 
@@ -132,7 +132,7 @@ impl SharedQueues {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn waiting(&self) -> MutexGuard<'_, WaitingReceives> {
+    pub(super) fn lock_waiting(&self) -> MutexGuard<'_, WaitingReceives> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -164,15 +164,15 @@ impl WriteBatch<'_, '_> {
                 self.receive(receive).map(ConsumeResult::Received)
             }
             ConsumeOperation::Delete(handles) => {
-                let each = handles.iter().map(|handle| self.delete(*handle, true));
-                each.collect::<Result<_, _>>().map(ConsumeResult::Each)
+                let results = handles.iter().map(|handle| self.delete(*handle, true));
+                results.collect::<Result<_, _>>().map(ConsumeResult::Each)
             }
             ConsumeOperation::DeleteOnce(handle) => {
                 Ok(ConsumeResult::Each(vec![self.delete(*handle, false)?]))
             }
             ConsumeOperation::Hide(handles) => {
-                let each = handles.iter().map(|(handle, ms)| self.hide(*handle, *ms));
-                Ok(ConsumeResult::Each(each.collect()))
+                let results = handles.iter().map(|(handle, ms)| self.hide(*handle, *ms));
+                Ok(ConsumeResult::Each(results.collect()))
             }
             ConsumeOperation::Purge(queue, before) => {
                 let purged = self.index.purge(*queue, *before, MAX_PER_TRANSACTION);
@@ -183,9 +183,11 @@ impl WriteBatch<'_, '_> {
             }
             ConsumeOperation::Redrive(before, limit) => {
                 let limit = (*limit).min(MAX_PER_TRANSACTION);
-                let leaving = self.index.leave(QueueId::Dead, *before, limit, self.now);
-                let moved = leaving.len();
-                for (sequence, entry) in leaving {
+                let messages_to_move =
+                    self.index
+                        .take_for_move(QueueId::Dead, *before, limit, self.now);
+                let moved = messages_to_move.len();
+                for (sequence, entry) in messages_to_move {
                     self.move_to(QueueId::Events, sequence, entry)?;
                 }
                 Ok(ConsumeResult::Removed(moved))
@@ -212,7 +214,7 @@ impl WriteBatch<'_, '_> {
             hide_ms,
             attempt,
         } = operation;
-        if self.index.limits() == LimitsStatus::Pending {
+        if self.index.limits_status() == LimitsStatus::Pending {
             self.log.counters.limited_from = Some(self.log.counters.next);
             self.index.begin_limits(self.log.counters.next);
         }
@@ -221,7 +223,7 @@ impl WriteBatch<'_, '_> {
         let ReceiveSelection {
             messages: selected,
             dead,
-        } = self.index.pick(
+        } = self.index.select_messages(
             *queue,
             (*max, *capacity, skipped),
             *hide_ms,
@@ -421,11 +423,11 @@ impl Embedded {
 
     /// Returns the queue depth to compare with the backpressure water marks, or `None` while the marks are not in
     /// effect.
-    pub async fn pressing(&self) -> Option<Result<QueueDepth, QueueError>> {
-        if self.queues.index().limits() != LimitsStatus::On {
+    pub async fn backpressure_depth(&self) -> Option<Result<QueueDepth, QueueError>> {
+        if self.queues.index().limits_status() != LimitsStatus::On {
             return None;
         }
-        let state = self.swept_state(QueueId::Events).await;
+        let state = self.state_after_sweep(QueueId::Events).await;
         Some(state.map(|state| state.depth))
     }
 
@@ -435,7 +437,7 @@ impl Embedded {
     }
 
     /// Deletes the messages that have exceeded their retention period, and then returns the queue's state.
-    pub async fn swept_state(&self, queue: QueueId) -> Result<QueueState, QueueError> {
+    pub async fn state_after_sweep(&self, queue: QueueId) -> Result<QueueState, QueueError> {
         self.queues.index().tick(self.clock.monotonic());
         if self.queues.index().has_expired(self.clock.wall_ms()) {
             while let ConsumeResult::Removed(MAX_PER_TRANSACTION..) =
@@ -451,7 +453,7 @@ pub(super) fn consume_result(
 ) -> Result<ConsumeResult, QueueError> {
     match done.map_err(to_queue_error)? {
         WriteResult::Consumed(result) => Ok(result),
-        _ => Err(to_queue_error(writer_stopped())),
+        _ => Err(to_queue_error(writer_stopped_error())),
     }
 }
 
@@ -476,16 +478,16 @@ impl Consume for Embedded {
         queue: QueueId,
         request: &ReceiveRequest,
     ) -> Result<Vec<ReceivedMessage>, QueueError> {
-        let ends = Instant::now() + request.wait;
+        let deadline = Instant::now() + request.wait;
         loop {
             let operation = ReceiveOperation::new(queue, request);
             if let Some(ConsumeResult::Received(selected)) =
-                self.receive_or_wait(operation, request, ends).await?
+                self.receive_or_wait(operation, request, deadline).await?
                 && !selected.is_empty()
             {
                 return self.read(queue, selected).await;
             }
-            if Instant::now() >= ends || request.stop.is_cancelled() {
+            if Instant::now() >= deadline || request.stop.is_cancelled() {
                 return Ok(Vec::new());
             }
         }
@@ -518,9 +520,10 @@ impl Consume for Embedded {
         if !self.queues.index().may_purge(queue, now) {
             return Ok(false);
         }
-        let before = self.next_sequence().await?;
-        while let ConsumeResult::Removed(MAX_PER_TRANSACTION) =
-            self.consume(ConsumeOperation::Purge(queue, before)).await?
+        let end_sequence = self.next_sequence().await?;
+        while let ConsumeResult::Removed(MAX_PER_TRANSACTION) = self
+            .consume(ConsumeOperation::Purge(queue, end_sequence))
+            .await?
         {}
         Ok(true)
     }
@@ -537,7 +540,7 @@ impl Consume for Embedded {
         self.begin_move(per_second)
     }
 
-    fn moves(&self) -> Vec<MoveTask> {
+    fn move_tasks(&self) -> Vec<MoveTask> {
         self.moves.list()
     }
 

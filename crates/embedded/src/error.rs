@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::reserve::lacks_space;
+use super::reserve::is_out_of_space;
 use super::storage::error::FileError;
 
 /// The text of the file `FORMAT` before the version.
@@ -161,7 +161,7 @@ fn hint(reason: &io::Error) -> &'static str {
         _ if is_unreadable(reason) => {
             "check the disk; `hookgate repair` keeps the events that it can still read"
         }
-        _ if lacks_space(reason) => "free some disk space; acknowledged events are safe",
+        _ if is_out_of_space(reason) => "free some disk space; acknowledged events are safe",
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
             "`store.path` must name a directory, not a file"
         }

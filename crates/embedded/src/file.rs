@@ -20,7 +20,7 @@ use super::index::StoredQueues;
 use super::lock::DirectoryLock;
 use super::migration;
 use super::recovery::{self, RecoveredDatabase};
-use super::reserve::lacks_space;
+use super::reserve::is_out_of_space;
 use super::sequence::SequenceFile;
 use super::storage::checkpoint::CHECKPOINT;
 use super::storage::error::FileError;
@@ -34,7 +34,7 @@ pub(crate) const MARKER: &str = "FORMAT";
 pub const IDENTITY: &str = "IDENTITY";
 /// The directory of format 2. Nothing in it is named "log", which would invite its deletion when the disk is full.
 pub const LOG: &str = "segments";
-pub(super) const MIGRATING: &str = "MIGRATING";
+pub(super) const MIGRATION_MARKER: &str = "MIGRATING";
 
 /// A version of the embedded format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,10 +70,10 @@ impl Format {
             // All files have been emptied, which is a loss and not another format.
             Ok(found) if found.is_empty() && !has_redb && !has_log => Self::Log,
             Ok(found) => {
-                let known = [Self::Redb, Self::Log]
+                let known_format = [Self::Redb, Self::Log]
                     .into_iter()
                     .find(|format| format.marker() == found);
-                known.ok_or(DatabaseOpenError::Format { marker, found })?
+                known_format.ok_or(DatabaseOpenError::Format { marker, found })?
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(FileError::at(&marker)(error).into());
@@ -86,7 +86,7 @@ impl Format {
         let directory = directory.to_owned();
         if !has_contents(&path)? {
             Err(DatabaseOpenError::Missing { path, directory })
-        } else if has_redb && has_log && !directory.join(MIGRATING).exists() {
+        } else if has_redb && has_log && !directory.join(MIGRATION_MARKER).exists() {
             Err(DatabaseOpenError::Mixed(directory))
         } else {
             Ok(Some(format))
@@ -128,7 +128,7 @@ impl DataDirectory {
     /// Opens the database, after creating or migrating it if necessary. `window` is the deduplication window in
     /// milliseconds.
     pub(super) fn open(&self, window: u64) -> Result<OpenDatabase, DatabaseOpenError> {
-        let opened = match Format::detect(&self.path)? {
+        let open_database = match Format::detect(&self.path)? {
             Some(Format::Redb) => self.resume(self.migrate(window)?)?,
             Some(Format::Log) => self.reopen()?,
             None => {
@@ -145,10 +145,10 @@ impl DataDirectory {
         if !self.path.join(MARKER).exists() {
             self.write_marker(Format::Log)?;
         }
-        if self.path.join(MIGRATING).exists() {
+        if self.path.join(MIGRATION_MARKER).exists() {
             self.finish_migration()?;
         }
-        Ok(opened)
+        Ok(open_database)
     }
 
     /// Opens an existing database of the current format.
@@ -175,22 +175,22 @@ impl DataDirectory {
     }
 
     fn migrate(&self, window: u64) -> Result<RecoveredDatabase, DatabaseOpenError> {
-        let from = self.path.join(DATABASE);
-        let to = self.path.join(LOG);
-        let flag = self.path.join(MIGRATING);
-        tracing::info!(target: LOG_TARGET, path = %from.display(), "checking the database before its migration to format 2");
+        let old_path = self.path.join(DATABASE);
+        let new_path = self.path.join(LOG);
+        let flag = self.path.join(MIGRATION_MARKER);
+        tracing::info!(target: LOG_TARGET, path = %old_path.display(), "checking the database before its migration to format 2");
         // An interrupted copy may have filled the disk, and opening the old database can need space.
         self.remove_copy()?;
         // This also locks out earlier releases, which do not know the file `LOCK`.
         let old = format1::open(&self.path)?;
         File::create(&flag).map_err(FileError::at(&flag))?;
         sync_directory(&self.path)?;
-        let copy = migration::copy(&old, &from, &to, window).or_else(|error| {
+        let copy = migration::copy(&old, &old_path, &new_path, window).or_else(|error| {
             self.remove_copy()?;
-            let _ = sync_directory(&to).and_then(|()| remove_file(&flag));
+            let _ = sync_directory(&new_path).and_then(|()| remove_file(&flag));
             match error {
-                DatabaseOpenError::Io { reason, .. } if lacks_space(&reason) => {
-                    Err(DatabaseOpenError::NoSpaceToMigrate(from))
+                DatabaseOpenError::Io { reason, .. } if is_out_of_space(&reason) => {
+                    Err(DatabaseOpenError::NoSpaceToMigrate(old_path))
                 }
                 error => Err(error),
             }
@@ -223,7 +223,7 @@ impl DataDirectory {
     fn finish_migration(&self) -> Result<(), FileError> {
         // A killed process may have replaced the marker without making that durable.
         sync_directory(&self.path)?;
-        for name in [DATABASE, MIGRATING] {
+        for name in [DATABASE, MIGRATION_MARKER] {
             remove_file(&self.path.join(name))?;
             sync_directory(&self.path)?;
             failpoint::here(failpoint::INSIDE_MIGRATION);
@@ -248,7 +248,7 @@ pub fn needs_migration(directory: &Path) -> bool {
 /// Checks whether the database in `directory` could be opened, without changing anything, because a running gateway may
 /// be using it or it may not exist yet. Damage inside the files and a lock held by another process are detected only by
 /// actually opening the database.
-pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
+pub fn probe_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
     let unusable = |path: &Path, reason: io::Error| DatabaseOpenError::Io {
         path: path.to_owned(),
         reason,
@@ -278,8 +278,10 @@ pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
         return Ok(());
     };
     let path = format.main_file(directory);
-    let opened = File::options().read(true).write(true).open(&path);
-    opened.map(drop).map_err(|error| unusable(&path, error))
+    let open_result = File::options().read(true).write(true).open(&path);
+    open_result
+        .map(drop)
+        .map_err(|error| unusable(&path, error))
 }
 
 #[cfg(test)]

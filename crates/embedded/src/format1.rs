@@ -11,7 +11,7 @@ use super::error::DatabaseOpenError;
 use super::progress;
 use super::sequence::SequenceFile;
 use super::storage::entry::Counters;
-use super::storage::error::{FileError, damage};
+use super::storage::error::{FileError, damage_error};
 
 /// The name of the database file.
 pub const DATABASE: &str = "hookgate.redb";
@@ -40,7 +40,7 @@ pub const NUMBERS: TableDefinition<'_, &str, u64> = TableDefinition::new("number
 /// Opens and locks the database in `directory`, and checks every page.
 pub(super) fn open(directory: &Path) -> Result<(Database, Counters), DatabaseOpenError> {
     let path = directory.join(DATABASE);
-    let open = || -> Result<_, redb::Error> {
+    let open_database = || -> Result<_, redb::Error> {
         // Without the integrity check, damage inside a cleanly closed file would cause wrong results instead of an error.
         let database = Builder::new()
             .set_check_integrity_on_open(true)
@@ -66,7 +66,7 @@ pub(super) fn open(directory: &Path) -> Result<(Database, Counters), DatabaseOpe
         };
         Ok((database, counters))
     };
-    let (database, counters) = progress::log_while("checking the database", open)
+    let (database, counters) = progress::log_while("checking the database", open_database)
         .map_err(|error| open_error(&path, error))?;
     SequenceFile::open(directory, &path, counters)?;
     Ok((database, counters))
@@ -99,7 +99,8 @@ impl MessageRow {
         let parts = row.split_first_chunk();
         let parts = parts
             .and_then(|(length, rest)| rest.split_at_checked(u32::from_be_bytes(*length) as usize));
-        let (head, body) = parts.ok_or_else(|| damage("a message is shorter than its header"))?;
+        let (head, body) =
+            parts.ok_or_else(|| damage_error("a message is shorter than its header"))?;
         let mut row: Self = serde_json::from_slice(head)?;
         row.message.body = Bytes::copy_from_slice(body);
         Ok(row)

@@ -52,7 +52,7 @@ impl QueueIdentity {
         if Format::detect(directory).ok()? != Some(Format::Log) {
             return None;
         }
-        Self::stored(directory).or_else(|| {
+        Self::read_file_only(directory).or_else(|| {
             let salt = Checkpoint::read(&directory.join(LOG)).ok()?.salt;
             // The salt itself stays secret, so that no payload can imitate a frame.
             let hash = digest(&SHA256, &salt.to_be_bytes());
@@ -64,14 +64,14 @@ impl QueueIdentity {
     }
 
     /// Reads only the file.
-    pub fn stored(directory: &Path) -> Option<Self> {
+    pub fn read_file_only(directory: &Path) -> Option<Self> {
         let bytes = fs::read(directory.join(IDENTITY)).ok()?;
         serde_json::from_slice(Seed::default().parse(&bytes, 0)?).ok()
     }
 
     /// Returns whether the file exists, but cannot be used.
     pub fn is_damaged(directory: &Path) -> bool {
-        directory.join(IDENTITY).exists() && Self::stored(directory).is_none()
+        directory.join(IDENTITY).exists() && Self::read_file_only(directory).is_none()
     }
 
     /// Changes the file durably. Does nothing if `directory` has no database. This function blocks.
@@ -87,7 +87,7 @@ impl QueueIdentity {
             return Ok(());
         };
         change(&mut identity);
-        if Self::stored(directory).as_ref() == Some(&identity) {
+        if Self::read_file_only(directory).as_ref() == Some(&identity) {
             return Ok(());
         }
         let mut bytes = Vec::new();

@@ -32,15 +32,15 @@ pub(super) use map::split;
 pub(super) use message::{IndexEntry, MessageState};
 
 /// The size of the dead letters after which a receive selects no more messages, because its commit must copy them.
-const MAX_MOVED: u64 = 4 << 20;
+const MAX_MOVED_BYTES: u64 = 4 << 20;
 
 /// The number of messages of one group that a consumer with a capacity gets at most. They wait for each other, and would occupy
 /// the capacity that other groups may soon need.
-const MAX_SHARE: usize = 10;
+const MAX_MESSAGES_PER_GROUP: usize = 10;
 
 /// The size at which a receive selects no further group once it has as many messages as one in SQS, because the consumer's
 /// thread must read them all.
-const MAX_SELECTED: u64 = 1 << 20;
+const MAX_SELECTED_BYTES: u64 = 1 << 20;
 
 /// The messages of both queues as they are read from the files, before they are indexed.
 #[derive(Default)]
@@ -124,7 +124,7 @@ impl MessageIndex {
         index
     }
 
-    fn line(&mut self, queue: QueueId) -> &mut QueueIndex {
+    fn queue_index_mut(&mut self, queue: QueueId) -> &mut QueueIndex {
         &mut self.lines[queue as usize]
     }
 
@@ -132,7 +132,7 @@ impl MessageIndex {
     /// `from` onward count toward the backpressure water marks.
     pub(super) fn begin_limits(&mut self, from: u64) {
         self.has_begun_limits = true;
-        let line = self.line(QueueId::Events);
+        let line = self.queue_index_mut(QueueId::Events);
         line.counts_from = from;
         line.exempt = line.entries.count();
         line.depths.clear();
@@ -142,8 +142,8 @@ impl MessageIndex {
         }
     }
 
-    pub(super) fn limits(&self) -> LimitsStatus {
-        match (self.policy.limited(), self.has_begun_limits) {
+    pub(super) fn limits_status(&self) -> LimitsStatus {
+        match (self.policy.effective_retention(), self.has_begun_limits) {
             (None, _) => LimitsStatus::Off,
             (Some(_), false) => LimitsStatus::Pending,
             (Some(_), true) => LimitsStatus::On,
@@ -152,22 +152,22 @@ impl MessageIndex {
 
     /// Advances the retention clock to the given monotonic time, if the limits are in effect.
     pub(super) fn tick(&mut self, monotonic: Duration) {
-        let is_running = self.limits() == LimitsStatus::On;
+        let is_running = self.limits_status() == LimitsStatus::On;
         self.retention.update(monotonic, is_running);
     }
 
     /// Returns whether a message has exceeded the queue's retention period. The period must also have passed on the wall
     /// clock, because consumers calculate the earliest deletion from `SentTimestamp`.
     fn is_expired(&self, queue: QueueId, state: &MessageState, now: u64) -> bool {
-        let kept = millis(self.policy.retention_for(queue));
-        self.limits() == LimitsStatus::On
-            && state.entry.retained_from.saturating_add(kept) <= self.retention.reading()
-            && state.since().saturating_add(kept) <= now
+        let retention_ms = millis(self.policy.retention_for(queue));
+        self.limits_status() == LimitsStatus::On
+            && state.entry.retained_from.saturating_add(retention_ms) <= self.retention.reading()
+            && state.since().saturating_add(retention_ms) <= now
     }
 
     /// Adds a message to the end of a queue.
     pub(super) fn add(&mut self, queue: QueueId, sequence: u64, entry: IndexEntry) {
-        self.line(queue).add(sequence, entry);
+        self.queue_index_mut(queue).add(sequence, entry);
     }
 
     pub(super) fn set_receive_state(&mut self, sequence: u64, state: ReceiveState, now: u64) {
@@ -185,7 +185,7 @@ impl MessageIndex {
         skipped: &[TenantId],
         now: u64,
     ) -> (bool, Option<u64>) {
-        let line = self.line(queue);
+        let line = self.queue_index_mut(queue);
         line.wake(now);
         let next = line.deadlines.first().map(|(until, _)| *until);
         let is_repeated =
@@ -199,7 +199,7 @@ impl MessageIndex {
     /// Selects up to `max` messages in order and hides them. All available messages of one group are taken before the
     /// next group is considered, but with a `capacity` no more than the group's share of it. Tenants take turns, one
     /// group each.
-    pub(super) fn pick(
+    pub(super) fn select_messages(
         &mut self,
         queue: QueueId,
         (max, capacity, skipped): (usize, Option<usize>, &[TenantId]),
@@ -211,7 +211,7 @@ impl MessageIndex {
             QueueId::Events if !self.is_disk_full => self.policy.max_receives,
             QueueId::Events | QueueId::Dead => u32::MAX,
         };
-        let line = self.line(queue);
+        let line = self.queue_index_mut(queue);
         line.wake(now);
         // Hide the messages for at least 1 ms, because otherwise they would never count as in flight.
         let until = now.saturating_add(hide_ms.max(1));
@@ -227,14 +227,15 @@ impl MessageIndex {
             };
         }
         let share = capacity.map_or(max, |capacity| {
-            (capacity / line.group_count.max(1)).clamp(1, MAX_SHARE)
+            (capacity / line.group_count.max(1)).clamp(1, MAX_MESSAGES_PER_GROUP)
         });
-        let mut picked = ReceiveSelection::default();
+        let mut selection = ReceiveSelection::default();
         let mut moved = 0;
         let mut selected_bytes = 0;
-        while let available @ 1.. = max - picked.messages.len()
-            && moved < MAX_MOVED
-            && (selected_bytes < MAX_SELECTED || picked.messages.len() < MAX_SHARE)
+        while let available @ 1.. = max - selection.messages.len()
+            && moved < MAX_MOVED_BYTES
+            && (selected_bytes < MAX_SELECTED_BYTES
+                || selection.messages.len() < MAX_MESSAGES_PER_GROUP)
             && let Some(free) = line.next_group(available.min(share), skipped)
         {
             let is_dead = |sequence: &&u64| line.receive_state(**sequence).receives >= max_receives;
@@ -242,7 +243,7 @@ impl MessageIndex {
                 && let Some(state) = line.remove(sequence)
             {
                 moved += u64::from(state.entry.location.length);
-                picked.dead.push((sequence, state));
+                selection.dead.push((sequence, state));
                 continue;
             }
             for sequence in free {
@@ -257,15 +258,15 @@ impl MessageIndex {
                 });
                 selected_bytes +=
                     selected.map_or(0, |state| u64::from(state.entry.location.length));
-                picked
+                selection
                     .messages
                     .extend(selected.map(|entry| (sequence, entry)));
             }
         }
         if let Some(attempt) = attempt {
-            line.remember(attempt, &picked.messages, now);
+            line.record_attempt(attempt, &selection.messages, now);
         }
-        picked
+        selection
     }
 
     /// Removes the in-flight message that `handle` refers to. Returns `None` if the message is no longer in the queue.
@@ -274,7 +275,7 @@ impl MessageIndex {
         handle: ReceiptHandle,
         now: u64,
     ) -> Result<Option<MessageState>, HandleError> {
-        let line = self.line(handle.queue);
+        let line = self.queue_index_mut(handle.queue);
         line.wake(now);
         line.state_for_handle(handle)?;
         Ok(line.remove(handle.sequence))
@@ -287,7 +288,7 @@ impl MessageIndex {
         hide_ms: u64,
         now: u64,
     ) -> Result<MessageState, HandleError> {
-        let line = self.line(handle.queue);
+        let line = self.queue_index_mut(handle.queue);
         line.wake(now);
         let entry = line.state_for_handle(handle)?.ok_or(HandleError::Expired)?;
         let until = now.saturating_add(hide_ms);
@@ -305,13 +306,13 @@ impl MessageIndex {
 
     /// Removes up to `limit` messages that have exceeded the retention period and are not in flight.
     pub(super) fn expire(&mut self, queue: QueueId, limit: usize, now: u64) -> Vec<u64> {
-        self.line(queue).wake(now);
+        self.queue_index_mut(queue).wake(now);
         let entries = self.lines[queue as usize].starting_at(0);
         let expired = entries.take_while(|(_, entry)| self.is_expired(queue, entry, now));
         let expired = expired.filter(|(_, entry)| !entry.is_hidden());
         let expired: Vec<u64> = expired.map(|(sequence, _)| sequence).take(limit).collect();
         for sequence in &expired {
-            self.line(queue).remove(*sequence);
+            self.queue_index_mut(queue).remove(*sequence);
         }
         expired
     }
@@ -332,8 +333,8 @@ impl MessageIndex {
         queue: QueueId,
         sequences: Range<u64>,
     ) -> impl Iterator<Item = (u64, MessageState)> {
-        let later = self.lines[queue as usize].starting_at(sequences.start);
-        later.take_while(move |(sequence, _)| *sequence < sequences.end)
+        let messages = self.lines[queue as usize].starting_at(sequences.start);
+        messages.take_while(move |(sequence, _)| *sequence < sequences.end)
     }
 
     /// Removes and returns up to `limit` messages with a sequence number below `before`, including in-flight messages.
@@ -345,7 +346,7 @@ impl MessageIndex {
     ) -> Vec<(u64, MessageState)> {
         let found: Vec<_> = self.range(queue, 0..before).take(limit).collect();
         for (sequence, _) in &found {
-            self.line(queue).remove(*sequence);
+            self.queue_index_mut(queue).remove(*sequence);
         }
         found
     }
@@ -354,7 +355,7 @@ impl MessageIndex {
     /// purge.
     pub(super) fn may_purge(&mut self, queue: QueueId, now: u64) -> bool {
         const PURGE_COOLDOWN: Duration = Duration::from_mins(1);
-        let line = self.line(queue);
+        let line = self.queue_index_mut(queue);
         let is_cooling_down = |at: u64| now.abs_diff(at) < millis(PURGE_COOLDOWN);
         let is_allowed = !line.purged_at.is_some_and(is_cooling_down);
         if is_allowed {
@@ -365,20 +366,20 @@ impl MessageIndex {
 
     /// Removes and returns up to `limit` messages that have a sequence number below `before` and are not in flight, so
     /// that the caller can move them to the other queue.
-    pub(super) fn leave(
+    pub(super) fn take_for_move(
         &mut self,
         queue: QueueId,
         before: u64,
         limit: usize,
         now: u64,
     ) -> Vec<(u64, MessageState)> {
-        self.line(queue).wake(now);
+        self.queue_index_mut(queue).wake(now);
         let waiting = self
             .range(queue, 0..before)
             .filter(|(_, state)| !state.is_hidden());
         let waiting: Vec<_> = waiting.take(limit).collect();
         for (sequence, _) in &waiting {
-            self.line(queue).remove(*sequence);
+            self.queue_index_mut(queue).remove(*sequence);
         }
         waiting
     }
@@ -459,7 +460,7 @@ impl MessageIndex {
     }
 
     /// Returns the highest sequence number in a queue.
-    pub(super) fn last(&self, queue: QueueId) -> Option<u64> {
+    pub(super) fn last_sequence(&self, queue: QueueId) -> Option<u64> {
         self.lines[queue as usize].entries.last_key()
     }
 

@@ -62,18 +62,18 @@ use file::DataDirectory;
 use processing::InFlightClaims;
 use record::{RecordError, claim_key, decode_claim};
 use redrive::MoveTasks;
-use reserve::{DiskReserve, lacks_space};
+use reserve::{DiskReserve, is_out_of_space};
 use storage::database::Database;
 use writer::{Writer, WriterContext};
 
 pub use error::DatabaseOpenError;
-pub use file::{needs_migration, try_directory};
+pub use file::{needs_migration, probe_directory};
 pub use sequence::last_sequence;
 
 const LOG_TARGET: &str = "hookgate::embedded";
 
 /// The capacity of the channel to the writer thread. When it is full, callers wait in their own tasks.
-const WAITING: usize = 1024;
+const WRITER_CHANNEL_CAPACITY: usize = 1024;
 
 /// The name that identifies the embedded queue in claim records.
 pub const QUEUE_NAME: &str = "embedded";
@@ -181,10 +181,10 @@ impl Embedded {
         let locked = DataDirectory::lock(directory)?;
         let window = millis(window);
         let needs_space = |error: &DatabaseOpenError| match error {
-            DatabaseOpenError::Io { reason, .. } => lacks_space(reason),
+            DatabaseOpenError::Io { reason, .. } => is_out_of_space(reason),
             other => matches!(other, DatabaseOpenError::NoSpaceToMigrate(_)),
         };
-        let opened = match locked.open(window) {
+        let open_database = match locked.open(window) {
             Err(error) if needs_space(&error) && DiskReserve::remove(directory) => {
                 locked.open(window)?
             }
@@ -198,7 +198,7 @@ impl Embedded {
             tracing::warn!(target: LOG_TARGET, %error, "disk space could not be reserved: a full disk will stop consumers too");
             None
         });
-        let (writer, requests) = mpsc::channel(WAITING);
+        let (writer, requests) = mpsc::channel(WRITER_CHANNEL_CAPACITY);
         let context = WriterContext {
             database: Arc::default(),
             processing: Arc::new(InFlightClaims::new(window)),
@@ -215,7 +215,7 @@ impl Embedded {
             moves: Arc::default(),
             clock,
             writer,
-            thread: Some(Writer::new(context, opened).start(requests)),
+            thread: Some(Writer::new(context, open_database).start(requests)),
         })
     }
 
@@ -250,7 +250,7 @@ impl Embedded {
     }
 
     /// Returns the size of the database's files, and the number of failed attempts to free space.
-    pub fn storage_figures(&self) -> (u64, u64) {
+    pub fn storage_statistics(&self) -> (u64, u64) {
         let queues = &self.queues;
         (
             queues.stored_bytes.load(Relaxed),
@@ -264,8 +264,8 @@ impl Embedded {
         self.writer
             .send(request)
             .await
-            .map_err(|_| writer_stopped())?;
-        receiver.await.map_err(|_| writer_stopped())?
+            .map_err(|_| writer_stopped_error())?;
+        receiver.await.map_err(|_| writer_stopped_error())?
     }
 
     /// Returns the database handle. Waits for the writer if the database was closed after an error.
@@ -279,7 +279,7 @@ impl Embedded {
     }
 }
 
-fn writer_stopped() -> StoreError {
+fn writer_stopped_error() -> StoreError {
     StoreError::Ambiguous("the database writer thread has stopped".into())
 }
 
@@ -318,7 +318,7 @@ impl AtomicAccept for Embedded {
         let operation = WriteOperation::Accept(Box::new(acceptance));
         match self.submit(operation).await? {
             WriteResult::Accepted(accepted) => Ok(accepted),
-            _ => Err(writer_stopped()),
+            _ => Err(writer_stopped_error()),
         }
     }
 
@@ -343,10 +343,14 @@ impl Inspect for Embedded {
             findings: Vec::new(),
             // If retention never takes effect, messages never expire, so there is no retention period for the claim TTL
             // to exceed.
-            queue: self.queues.policy.limited().map(|retention| QueueFacts {
-                retention,
-                max_message: usize::MAX,
-            }),
+            queue: self
+                .queues
+                .policy
+                .effective_retention()
+                .map(|retention| QueueFacts {
+                    retention,
+                    max_message: usize::MAX,
+                }),
         }
     }
 }
@@ -363,7 +367,7 @@ impl ClaimStore for Embedded {
         let operation = WriteOperation::Settle(Box::new(settlement.clone()));
         match self.submit(operation).await? {
             WriteResult::Settled => Ok(Replication::Durable),
-            _ => Err(writer_stopped()),
+            _ => Err(writer_stopped_error()),
         }
     }
 
@@ -378,7 +382,7 @@ impl ClaimStore for Embedded {
             .await?
         {
             WriteResult::Forgotten(forgotten) => Ok(forgotten),
-            _ => Err(writer_stopped()),
+            _ => Err(writer_stopped_error()),
         }
     }
 
@@ -403,7 +407,7 @@ impl EventQueue for Embedded {
         match self.submit(operation).await {
             Ok(WriteResult::Sent(sent)) => Ok(sent),
             Ok(WriteResult::LeaseEnded) => Err(QueueError::LeaseEnded),
-            Ok(_) => Err(QueueError::Ambiguous(writer_stopped().to_string())),
+            Ok(_) => Err(QueueError::Ambiguous(writer_stopped_error().to_string())),
             Err(StoreError::Refused(reason)) => Err(QueueError::Refused(reason)),
             Err(StoreError::Busy(reason)) => Err(QueueError::Busy(reason)),
             Err(StoreError::Ambiguous(reason)) => Err(QueueError::Ambiguous(reason)),

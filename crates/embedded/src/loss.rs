@@ -9,7 +9,7 @@ use super::error::DatabaseOpenError;
 use super::file::{DataDirectory, Format, IDENTITY, LOG, MARKER};
 use super::format1::DATABASE;
 use super::identity::QueueIdentity;
-use super::sequence::MARK;
+use super::sequence::SEQUENCE_FILE;
 use super::storage::error::FileError;
 
 /// Returns whether `directory` has no trace of a database.
@@ -28,14 +28,14 @@ pub fn recreate_if_lost(
         Err(DatabaseOpenError::Missing { .. }) => {}
         opened => return opened.map(|_| None),
     }
-    let recorded = QueueIdentity::stored(directory);
-    let remains = directory.join(format!("lost-{:08x}", fastrand::u32(..)));
-    create_private_directory(&remains).map_err(FileError::at(&remains))?;
+    let recorded = QueueIdentity::read_file_only(directory);
+    let lost_directory = directory.join(format!("lost-{:08x}", fastrand::u32(..)));
+    create_private_directory(&lost_directory).map_err(FileError::at(&lost_directory))?;
     // The marker moves last, so that the database still counts as lost after an interruption.
-    for name in [LOG, DATABASE, MARK, IDENTITY, MARKER] {
+    for name in [LOG, DATABASE, SEQUENCE_FILE, IDENTITY, MARKER] {
         let path = directory.join(name);
         if path.exists() {
-            fs::rename(&path, remains.join(name)).map_err(FileError::at(&path))?;
+            fs::rename(&path, lost_directory.join(name)).map_err(FileError::at(&path))?;
         }
     }
     locked.open(window)?;
@@ -43,5 +43,5 @@ pub fn recreate_if_lost(
     if let Some(recorded) = recorded {
         QueueIdentity::update(directory, |identity| *identity = recorded)?;
     }
-    Ok(Some(remains))
+    Ok(Some(lost_directory))
 }

@@ -41,7 +41,7 @@ impl From<FileError> for CopyError {
     }
 }
 
-fn unreadable(error: impl Into<redb::Error>) -> CopyError {
+fn read_error(error: impl Into<redb::Error>) -> CopyError {
     CopyError::Read(error.into())
 }
 
@@ -56,7 +56,7 @@ pub(super) fn copy(
     recovery::create(to)?;
     let (mut log, _) = RecoveredDatabase::read(to)?.resume()?;
     log.counters = *counters;
-    let copied = old.begin_read().map_err(unreadable).and_then(|old| {
+    let copied = old.begin_read().map_err(read_error).and_then(|old| {
         copy_records(&old, &mut log, window)?;
         copy_messages(&old, &mut log)
     });
@@ -81,12 +81,12 @@ fn for_each_row<K: Key + 'static, V: Value + 'static>(
 ) -> Result<u64, CopyError> {
     let table: ReadOnlyTable<K, V> = match old.open_table(table) {
         Err(redb::TableError::TableDoesNotExist(_)) => return Ok(0),
-        table => table.map_err(unreadable)?,
+        table => table.map_err(read_error)?,
     };
-    let rows = table.len().map_err(unreadable)?;
+    let rows = table.len().map_err(read_error)?;
     let mut progress = Progress::new(task, rows);
-    for row in table.iter().map_err(unreadable)? {
-        let (key, value) = row.map_err(unreadable)?;
+    for row in table.iter().map_err(read_error)? {
+        let (key, value) = row.map_err(read_error)?;
         visit(key.value(), value.value())?;
         progress.advance(1);
     }
@@ -105,7 +105,7 @@ fn copy_records(old: &ReadTransaction, log: &mut Log, window: u64) -> Result<(),
     };
     for_each_row(old, format1::CLAIMS, "migrating the claims", |key, json| {
         let claim =
-            serde_json::from_slice(json).map_err(|error| unreadable(io::Error::from(error)))?;
+            serde_json::from_slice(json).map_err(|error| read_error(io::Error::from(error)))?;
         insert((claim_key(key), encode_claim(&claim)))
     })?;
     for_each_row(
@@ -123,8 +123,8 @@ pub(super) fn save_records(log: &mut Log) -> Result<(), FileError> {
     database.checkpoint(pending)?;
     // Merging bounds the number of open files. At time 0, it discards nothing.
     let available = DiskSpace::for_path(&database.layout.directory).free / 2;
-    let due = merge::choose(&database.records.files(), 0, available);
-    due.map_or(Ok(()), |range| {
+    let merge_range = merge::choose_files_to_merge(&database.records.files(), 0, available);
+    merge_range.map_or(Ok(()), |range| {
         database.merge(range, 0, &AtomicBool::new(false))
     })
 }
@@ -158,7 +158,7 @@ fn copy_messages(old: &ReadTransaction, log: &mut Log) -> Result<[u64; 2], CopyE
                 sent_at,
                 retained_from,
                 message,
-            } = MessageRow::decode(row).map_err(unreadable)?;
+            } = MessageRow::decode(row).map_err(read_error)?;
             append_message(
                 log,
                 MessageHeader {
@@ -195,7 +195,7 @@ fn copy_messages(old: &ReadTransaction, log: &mut Log) -> Result<[u64; 2], CopyE
 }
 
 pub(super) fn commit_if_due(log: &mut Log) -> Result<(), FileError> {
-    if log.uncommitted() >= COMMIT_SIZE {
+    if log.uncommitted_bytes() >= COMMIT_SIZE {
         log.commit()?;
         log.begin()?;
     }

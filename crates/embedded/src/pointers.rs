@@ -60,21 +60,26 @@ impl PointerScan {
     /// gives it a new number.
     fn next_page(&self, queue: &Embedded, first_new: u64) -> Vec<(u64, MessageState)> {
         let index = queue.queues.index();
-        let unread = |end| QueueId::ALL.map(|id| index.range(id, self.next..end));
-        let end =
-            if self.next < first_new && unread(first_new).into_iter().flatten().next().is_some() {
-                first_new
-            } else {
-                let moved = unread(u64::MAX)
-                    .into_iter()
-                    .flatten()
-                    .filter(|(_, state)| state.receive.moved_at != 0);
-                moved
-                    .map(|(sequence, _)| sequence + 1)
-                    .max()
-                    .unwrap_or(self.next)
-            };
-        let mut page: Vec<_> = unread(end)
+        let unread_messages = |end| QueueId::ALL.map(|id| index.range(id, self.next..end));
+        let end = if self.next < first_new
+            && unread_messages(first_new)
+                .into_iter()
+                .flatten()
+                .next()
+                .is_some()
+        {
+            first_new
+        } else {
+            let moved = unread_messages(u64::MAX)
+                .into_iter()
+                .flatten()
+                .filter(|(_, state)| state.receive.moved_at != 0);
+            moved
+                .map(|(sequence, _)| sequence + 1)
+                .max()
+                .unwrap_or(self.next)
+        };
+        let mut page: Vec<_> = unread_messages(end)
             .into_iter()
             .flat_map(|messages| messages.take(PAGE))
             .collect();

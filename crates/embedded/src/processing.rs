@@ -15,10 +15,10 @@ use hookgate_backend::store::{
 };
 
 /// The table size at which expired claims are first removed.
-const SWEEP_FROM: usize = 1024;
+const MIN_SWEEP_SIZE: usize = 1024;
 /// The table size from which claims are also removed if their lease has expired and the queue's deduplication window
 /// has passed. A later owner of such an event sends a second message without the `possible-duplicate` flag.
-const LAPSED_FROM: usize = 16_384;
+const LEASE_SWEEP_SIZE: usize = 16_384;
 
 /// The claims that are being processed, by key.
 pub(super) struct InFlightClaims {
@@ -59,7 +59,7 @@ impl InFlightClaims {
         durable: impl FnOnce() -> Result<Option<Claim>, E>,
     ) -> Result<ClaimResult, E> {
         let mut table = self.table();
-        let found = current(durable()?, table.claims.get(&request.key), now);
+        let found = current_claim(durable()?, table.claims.get(&request.key), now);
         let (claimed, write) = rules::claim(found, request, now);
         if let Some(record) = write {
             table.sweep(now);
@@ -70,7 +70,7 @@ impl InFlightClaims {
 
     /// Returns the current claim of an event, given its record in the database, if any.
     pub(super) fn find(&self, key: &str, durable: Option<Claim>, now: u64) -> Option<Claim> {
-        current(durable, self.table().claims.get(key), now)
+        current_claim(durable, self.table().claims.get(key), now)
     }
 
     /// Like [`Self::find`], but reads the database under the table's lock, for callers that may race with a commit.
@@ -81,14 +81,14 @@ impl InFlightClaims {
         durable: impl FnOnce() -> Result<Option<Claim>, E>,
     ) -> Result<Option<Claim>, E> {
         let table = self.table();
-        Ok(current(durable()?, table.claims.get(key), now))
+        Ok(current_claim(durable()?, table.claims.get(key), now))
     }
 
     /// Releases a claim if `token` still owns it.
     pub(super) fn release(&self, key: &str, token: ClaimToken, mode: Release) {
         let mut table = self.table();
         let claim = table.claims.get_mut(key);
-        match (mode, claim.filter(|claim| rules::releases(claim, token))) {
+        match (mode, claim.filter(|claim| rules::can_release(claim, token))) {
             (Release::Delete, Some(_)) => drop(table.claims.remove(key)),
             (Release::EndLease, Some(claim)) => claim.lease_until = 0,
             (_, None) => {}
@@ -105,14 +105,14 @@ impl ClaimTable {
     /// Removes old claims to bound memory use, at an amortized constant cost per claim. The claim rules check expiry
     /// themselves and do not rely on this.
     fn sweep(&mut self, now: u64) {
-        if self.claims.len() >= self.sweep_at.max(SWEEP_FROM) {
+        if self.claims.len() >= self.sweep_at.max(MIN_SWEEP_SIZE) {
             let window = self.window;
-            let may_be_known = |claim: &Claim| now < claim.first_at.saturating_add(window);
+            let is_in_dedup_window = |claim: &Claim| now < claim.first_at.saturating_add(window);
             self.claims.retain(|_, claim| !claim.is_expired(now));
-            if self.claims.len() >= LAPSED_FROM {
+            if self.claims.len() >= LEASE_SWEEP_SIZE {
                 let is_in_flight = |claim: &Claim| claim.lease_left(now).is_some();
                 self.claims
-                    .retain(|_, claim| is_in_flight(claim) || may_be_known(claim));
+                    .retain(|_, claim| is_in_flight(claim) || is_in_dedup_window(claim));
             }
             self.sweep_at = 2 * self.claims.len();
         }
@@ -121,7 +121,7 @@ impl ClaimTable {
 
 /// Returns the current claim of an event. An accepted record in the database takes precedence, followed by the
 /// in-memory claim, followed by a record that was reopened by `forget`, whose lease counts as expired.
-fn current(durable: Option<Claim>, in_flight: Option<&Claim>, now: u64) -> Option<Claim> {
+fn current_claim(durable: Option<Claim>, in_flight: Option<&Claim>, now: u64) -> Option<Claim> {
     let durable = durable.filter(|claim| !claim.is_expired(now));
     match durable {
         Some(claim) if claim.state == ClaimState::Accepted => Some(claim),
@@ -166,16 +166,17 @@ mod tests {
     }
 
     #[test]
-    fn expired_claims_that_the_queue_knows_no_copy_of_do_not_pile_up() {
+    fn expired_claims_outside_the_deduplication_window_do_not_accumulate() {
         let processing = InFlightClaims::new(WINDOW);
-        for n in 0..10 * LAPSED_FROM {
+        for n in 0..10 * LEASE_SWEEP_SIZE {
             // Simulate 100 abandoned claims per second, with a deduplication window of five minutes.
             claim(&processing, n, NOON + 10 * n as u64);
         }
-        let kept = processing.table().claims.len();
-        assert!(kept <= 4 * LAPSED_FROM, "{kept}");
-        let now = NOON + 100 * LAPSED_FROM as u64;
-        let young = processing.find(&format!("t.s.e{}", 10 * LAPSED_FROM - 1), None, now);
-        assert!(young.is_some(), "what the queue may know is kept");
+        let claim_count = processing.table().claims.len();
+        assert!(claim_count <= 4 * LEASE_SWEEP_SIZE, "{claim_count}");
+        let now = NOON + 100 * LEASE_SWEEP_SIZE as u64;
+        let newest_claim =
+            processing.find(&format!("t.s.e{}", 10 * LEASE_SWEEP_SIZE - 1), None, now);
+        assert!(newest_claim.is_some(), "what the queue may know is kept");
     }
 }

@@ -7,11 +7,11 @@ use std::io;
 use bytes::Bytes;
 use hookgate_backend::delivery::{Message, Response};
 use hookgate_backend::queue::{StoredMessage, TenantId};
-use hookgate_backend::store::{Claim, ClaimState, ClaimToken, whole_seconds_up};
+use hookgate_backend::store::{Claim, ClaimState, ClaimToken, ceil_to_seconds};
 use serde::{Deserialize, Serialize};
 
 use super::storage::entry::{Location, LogEntry, MessageHeader};
-use super::storage::error::{FileError, REPAIR_HINT, damage};
+use super::storage::error::{FileError, REPAIR_HINT, damage_error};
 use super::storage::frame::{decode, encode};
 use super::storage::log::Log;
 use super::storage::records::record::{Record, RecordKey, RecordKind, RecordValue};
@@ -107,15 +107,15 @@ pub(super) fn decode_claim(value: &RecordValue) -> io::Result<Claim> {
 pub(super) fn sent_record(id: &str, sent_at: u64, window: u64) -> Record {
     (
         RecordKey::new(RecordKind::Sent, id),
-        value_of(&sent_at, sent_at.saturating_add(window)),
+        encode_value(&sent_at, sent_at.saturating_add(window)),
     )
 }
 
-fn value_of(value: &impl Serialize, until_ms: u64) -> RecordValue {
+fn encode_value(value: &impl Serialize, until_ms: u64) -> RecordValue {
     let mut bytes = Vec::with_capacity(16);
     encode(value, &mut bytes);
     RecordValue {
-        keep_until: whole_seconds_up(until_ms),
+        keep_until: ceil_to_seconds(until_ms),
         bytes,
     }
 }
@@ -134,7 +134,7 @@ impl Receipt {
     }
 
     pub(super) fn to_value(&self) -> RecordValue {
-        value_of(self, self.until)
+        encode_value(self, self.until)
     }
 }
 
@@ -149,7 +149,7 @@ pub(super) struct MessageOwner<'a> {
 impl<'a> MessageOwner<'a> {
     pub(super) fn from_message(message: &'a Message) -> Self {
         Self {
-            tenant: TenantId::name_of(message),
+            tenant: TenantId::tenant_name_of(message),
             group: &message.group_id,
         }
     }
@@ -172,7 +172,7 @@ pub(super) fn append_message(log: &mut Log, header: MessageHeader, message: &Mes
 /// Decodes a message as one that has not been received. The body is not copied.
 pub(super) fn decode_message(payload: &Bytes) -> io::Result<StoredMessage> {
     let (LogEntry::Message(header), content) = decode(payload)? else {
-        return Err(damage("the entry is not a message"));
+        return Err(damage_error("the entry is not a message"));
     };
     let ((owner, deduplication_id, attributes), body) =
         decode::<(MessageOwner<'_>, _, _)>(content)?;

@@ -15,8 +15,8 @@ use super::progress::Progress;
 use super::storage::checkpoint::{CHECKPOINT, Checkpoint, LogEnd, LogState};
 use super::storage::database::Database;
 use super::storage::entry::{Location, LogEntry, MessageHeader, ReceiveState};
-use super::storage::error::{FileError, damage};
-use super::storage::frame::{HEADER, Seed, decode, invalid};
+use super::storage::error::{FileError, damage_error};
+use super::storage::frame::{HEADER, Seed, decode, invalid_frame_error};
 use super::storage::layout::{DataFile, Layout, remove_file, replace_file, sync_directory};
 use super::storage::log::Log;
 use super::storage::records::Records;
@@ -152,12 +152,12 @@ impl RecoveredDatabase {
                     (self.end.offset, self.end.counters) = (frames.offset(), counters);
                 }
                 LogEntry::Commit(_) => {
-                    return Err(damage("the commits before this file are incomplete"));
+                    return Err(damage_error("the commits before this file are incomplete"));
                 }
             }
         }
         let offset = frames.offset();
-        let rest = frames.rest()?;
+        let rest = frames.read_to_end()?;
         let is_intact = if is_last {
             !has_commit_after(
                 self.end.counters.commit + 1,
@@ -168,7 +168,9 @@ impl RecoveredDatabase {
         } else {
             changes.is_empty() && self.end.offset > 0 && rest.iter().all(|byte| *byte == 0)
         };
-        is_intact.then_some(()).ok_or_else(|| invalid(offset))
+        is_intact
+            .then_some(())
+            .ok_or_else(|| invalid_frame_error(offset))
     }
 
     fn apply(&mut self, change: Change) {
@@ -202,9 +204,9 @@ impl RecoveredDatabase {
             .files
             .iter()
             .map(|(number, _)| DataFile::Records(*number));
-        let needed: HashSet<_> = segments.chain(files).collect();
+        let needed_files: HashSet<_> = segments.chain(files).collect();
         for file in DataFile::list(&layout.directory)? {
-            if !needed.contains(&file) {
+            if !needed_files.contains(&file) {
                 remove_file(&layout.path(file))?;
             }
         }
@@ -230,12 +232,12 @@ fn read_queues(
     log: &LogState,
     progress: &mut Progress,
 ) -> Result<StoredQueues, FileError> {
-    let mut listed = BTreeMap::<u64, u64>::new();
+    let mut listed_bitmaps = BTreeMap::<u64, u64>::new();
     for (number, bits) in &log.messages.sequences {
-        *listed.entry(*number).or_default() |= bits;
+        *listed_bitmaps.entry(*number).or_default() |= bits;
     }
-    let read = |&(&number, &size): &(&u32, &u64)| {
-        read_messages(layout, number, size, &listed)
+    let read_segment = |&(&number, &size): &(&u32, &u64)| {
+        read_messages(layout, number, size, &listed_bitmaps)
             .map_err(layout.error(DataFile::Segment(number)))
     };
     let mut queues = StoredQueues::default();
@@ -248,14 +250,14 @@ fn read_queues(
         .chain([(&log.end.segment, &log.end.offset)])
         .collect();
     for segments in segments.chunks(PARALLEL_SEGMENTS) {
-        let found: Result<Vec<_>, _> = segments.par_iter().map(read).collect();
+        let found: Result<Vec<_>, _> = segments.par_iter().map(read_segment).collect();
         // A message that was relocated can occur twice. The later copy replaces the earlier one.
         for (header, entry) in found?.into_iter().flatten() {
             queues.insert(header, entry);
         }
         progress.advance(segments.iter().map(|(_, size)| *size).sum());
     }
-    let expected: u64 = listed
+    let expected: u64 = listed_bitmaps
         .values()
         .map(|bits| u64::from(bits.count_ones()))
         .sum();

@@ -21,7 +21,7 @@ const LOG_TARGET: &str = "hookgate::embedded::moves";
 const MAX_PER_SECOND: u32 = 500;
 
 /// The interval between the steps of a move task.
-const STEP: Duration = Duration::from_millis(100);
+const STEP_INTERVAL: Duration = Duration::from_millis(100);
 const STEPS_PER_SECOND: u32 = 10;
 
 /// The number of move tasks that are kept for listing (SQS API reference, ListMessageMoveTasks: 10).
@@ -32,17 +32,17 @@ const MAX_MOVE_HISTORY: usize = 10;
 pub(super) struct MoveTasks(Mutex<Vec<MoveTask>>);
 
 impl MoveTasks {
-    fn all(&self) -> MutexGuard<'_, Vec<MoveTask>> {
+    fn lock_tasks(&self) -> MutexGuard<'_, Vec<MoveTask>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn list(&self) -> Vec<MoveTask> {
-        self.all().clone()
+        self.lock_tasks().clone()
     }
 
     pub(super) fn cancel(&self, handle: &str) -> Option<u64> {
-        let mut all = self.all();
-        let task = all.iter_mut().find(|task| task.handle == handle)?;
+        let mut tasks = self.lock_tasks();
+        let task = tasks.iter_mut().find(|task| task.handle == handle)?;
         (task.state == MoveStatus::Running).then(|| {
             task.state = MoveStatus::Cancelled;
             task.moved
@@ -50,31 +50,35 @@ impl MoveTasks {
     }
 
     fn begin(&self, task: MoveTask) -> Option<String> {
-        let mut all = self.all();
-        if all.iter().any(|task| task.state == MoveStatus::Running) {
+        let mut tasks = self.lock_tasks();
+        if tasks.iter().any(|task| task.state == MoveStatus::Running) {
             return None;
         }
         let handle = task.handle.clone();
-        all.insert(0, task);
-        all.truncate(MAX_MOVE_HISTORY);
+        tasks.insert(0, task);
+        tasks.truncate(MAX_MOVE_HISTORY);
         Some(handle)
     }
 
     fn is_running(&self, handle: &str) -> bool {
-        self.all()
+        self.lock_tasks()
             .iter()
             .any(|task| task.handle == handle && task.state == MoveStatus::Running)
     }
 
     fn count(&self, handle: &str, moved: u64) {
-        if let Some(task) = self.all().iter_mut().find(|task| task.handle == handle) {
+        if let Some(task) = self
+            .lock_tasks()
+            .iter_mut()
+            .find(|task| task.handle == handle)
+        {
             task.moved += moved;
         }
     }
 
     fn end(&self, handle: &str, state: MoveStatus) {
-        let mut all = self.all();
-        let task = all.iter_mut().find(|task| task.handle == handle);
+        let mut tasks = self.lock_tasks();
+        let task = tasks.iter_mut().find(|task| task.handle == handle);
         if let Some(task) = task.filter(|task| task.state == MoveStatus::Running) {
             task.state = state;
         }
@@ -93,20 +97,20 @@ impl Embedded {
             moved: 0,
             state: MoveStatus::Running,
         })?;
-        let move_on = RunningMove {
+        let running_move = RunningMove {
             moves: Arc::clone(&self.moves),
             writer: self.writer.downgrade(),
             handle: handle.clone(),
             per_second,
         };
-        tokio::spawn(move_on.run(self.last_dead()));
+        tokio::spawn(running_move.run(self.last_dead_letter()));
         Some(handle)
     }
 
     /// Returns the sequence number that follows the last dead letter. The move task ignores dead letters that arrive
     /// later.
-    fn last_dead(&self) -> u64 {
-        let last = self.queues.index().last(QueueId::Dead);
+    fn last_dead_letter(&self) -> u64 {
+        let last = self.queues.index().last_sequence(QueueId::Dead);
         last.map_or(0, |last| last + 1)
     }
 }
@@ -121,19 +125,19 @@ struct RunningMove {
 
 impl RunningMove {
     async fn run(self, before: u64) {
-        let mut steps = interval(STEP);
+        let mut steps = interval(STEP_INTERVAL);
         steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // At low rates a step is entitled to a fraction of a message. `due` carries the remainder over to the next
         // step.
-        let mut due = 0;
+        let mut allowance = 0;
         loop {
             steps.tick().await;
             if !self.moves.is_running(&self.handle) {
                 return;
             }
-            due += self.per_second;
-            let limit = due / STEPS_PER_SECOND;
-            due %= STEPS_PER_SECOND;
+            allowance += self.per_second;
+            let limit = allowance / STEPS_PER_SECOND;
+            allowance %= STEPS_PER_SECOND;
             if limit == 0 {
                 continue;
             }

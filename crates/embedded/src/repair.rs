@@ -10,11 +10,11 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use super::error::DatabaseOpenError;
-use super::file::{Format, IDENTITY, LOG, MARKER, MIGRATING};
+use super::file::{Format, IDENTITY, LOG, MARKER, MIGRATION_MARKER};
 use super::format1::DATABASE;
 use super::migration::{RECORD_MEMORY, commit_if_due, save_records};
 use super::recovery::{self, RecoveredDatabase};
-use super::sequence::{MARK, SequenceMark};
+use super::sequence::{SEQUENCE_FILE, SequenceMark};
 use super::storage::checkpoint::{CHECKPOINT, Checkpoint};
 use super::storage::entry::{Counters, LogEntry};
 use super::storage::error::FileError;
@@ -29,7 +29,14 @@ use survey::LogSurvey;
 pub use scan::read_or_zero;
 
 /// The names in a data directory that belong to the database. Other stores may be beside them.
-pub const NAMES: [&str; 6] = [LOG, MARKER, MARK, DATABASE, MIGRATING, IDENTITY];
+pub const NAMES: [&str; 6] = [
+    LOG,
+    MARKER,
+    SEQUENCE_FILE,
+    DATABASE,
+    MIGRATION_MARKER,
+    IDENTITY,
+];
 
 /// Checks a database as a start would, without locking or changing it. The pages of format 1 are not checked.
 pub fn verify(directory: &Path) -> Result<(), DatabaseOpenError> {
@@ -44,7 +51,7 @@ pub fn verify(directory: &Path) -> Result<(), DatabaseOpenError> {
             let directory = directory.to_owned();
             Err(DatabaseOpenError::Missing { path, directory })
         }
-        read => mark.expect_reached(directory, &log, read?.end.counters),
+        read => mark.check_counters_reached(directory, &log, read?.end.counters),
     }
 }
 
@@ -116,8 +123,8 @@ pub fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Result<bool,
 
 /// Finds the salt of a database without a valid checkpoint: the copy in `SEQUENCE`, or what is left of the original.
 fn find_salt(directory: &Path, files: &[DataFile], mark: &SequenceMark) -> Option<u64> {
-    let remains = fs::read(directory.join(CHECKPOINT)).unwrap_or_default();
-    let original = decode::<u64>(remains.get(HEADER..).unwrap_or_default()).ok();
+    let checkpoint_bytes = fs::read(directory.join(CHECKPOINT)).unwrap_or_default();
+    let original = decode::<u64>(checkpoint_bytes.get(HEADER..).unwrap_or_default()).ok();
     let matches = |salt: &u64| {
         let layout = Layout {
             directory: directory.to_owned(),

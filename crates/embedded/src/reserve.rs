@@ -27,7 +27,7 @@ const RECEIVED_SIZE: u64 = 64;
 
 /// How long the disk counts as full after a write failed for lack of space. This is needed because the reported free
 /// space does not reflect quotas.
-const REFUSED: Duration = Duration::from_secs(5);
+const DISK_FULL_PERIOD: Duration = Duration::from_secs(5);
 
 /// A file that occupies the reserved disk space.
 pub(super) struct DiskReserve {
@@ -59,7 +59,7 @@ impl DiskReserve {
     }
 
     /// Makes the reserve large enough for a checkpoint with this many received messages and dead letters.
-    pub(super) fn cover(&mut self, received: usize) {
+    pub(super) fn grow_for_checkpoint(&mut self, received: usize) {
         self.size = (SIZE + received as u64 * RECEIVED_SIZE).clamp(self.size, self.max_size);
     }
 
@@ -72,13 +72,13 @@ impl DiskReserve {
     /// reports no size is treated as unlimited.
     fn available_space(&self) -> u64 {
         let disk = fstatvfs(&self.file).ok().filter(|disk| disk.f_blocks > 0);
-        let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-        free.saturating_add(self.reserved_bytes)
+        let free_bytes = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        free_bytes.saturating_add(self.reserved_bytes)
     }
 
     /// Returns whether the disk is too full to store `bytes` more bytes. If so, releases the reserve for the next
     /// transaction.
-    pub(super) fn lend_if_full(&mut self, bytes: u64) -> bool {
+    pub(super) fn release_if_disk_full(&mut self, bytes: u64) -> bool {
         // Leaving the full state requires a larger margin than entering it. Otherwise the state could flip with every
         // transaction.
         let margin = if self.is_full {
@@ -122,12 +122,12 @@ impl DiskReserve {
 
     /// Records that a write failed for lack of space.
     pub(super) fn record_write_failure(&mut self, clock: &SharedClock) {
-        self.refused = Some(Deadline::start(clock, REFUSED));
+        self.refused = Some(Deadline::start(clock, DISK_FULL_PERIOD));
     }
 }
 
 /// Returns whether an I/O error was caused by a full disk, a quota or a file size limit.
-pub(super) fn lacks_space(error: &io::Error) -> bool {
+pub(super) fn is_out_of_space(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }

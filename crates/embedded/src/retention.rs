@@ -43,10 +43,10 @@ impl RetentionClock {
     /// Adds the time since the last update if `is_running`, and otherwise discards that time.
     pub(super) fn update(&mut self, monotonic: Duration, is_running: bool) {
         // Another thread may have read the monotonic clock later, but updated this clock first.
-        let passed = millis(monotonic).saturating_sub(self.updated_at);
-        self.updated_at += passed;
+        let elapsed_ms = millis(monotonic).saturating_sub(self.updated_at);
+        self.updated_at += elapsed_ms;
         if is_running {
-            self.reading = self.reading.saturating_add(passed);
+            self.reading = self.reading.saturating_add(elapsed_ms);
         }
     }
 

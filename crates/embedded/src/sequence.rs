@@ -16,7 +16,7 @@ use super::error::DatabaseOpenError;
 use super::storage::entry::Counters;
 use super::storage::error::FileError;
 
-pub(crate) const MARK: &str = "SEQUENCE";
+pub(crate) const SEQUENCE_FILE: &str = "SEQUENCE";
 
 /// The contents of the file. Missing numbers are 0.
 #[derive(Default)]
@@ -28,7 +28,7 @@ pub(super) struct SequenceMark {
 
 impl SequenceMark {
     pub(super) fn read(directory: &Path) -> Result<Self, FileError> {
-        let path = directory.join(MARK);
+        let path = directory.join(SEQUENCE_FILE);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read.map_err(FileError::at(&path))?,
@@ -40,14 +40,14 @@ impl SequenceMark {
     }
 
     /// Fails if the database at `path`, which has `counters`, is behind the mark.
-    pub(super) fn expect_reached(
+    pub(super) fn check_counters_reached(
         &self,
         directory: &Path,
         path: &Path,
         counters: Counters,
     ) -> Result<(), DatabaseOpenError> {
         let path = path.to_owned();
-        let mark = directory.join(MARK);
+        let mark = directory.join(SEQUENCE_FILE);
         if self.next > counters.next {
             Err(DatabaseOpenError::Behind {
                 path,
@@ -72,14 +72,14 @@ impl SequenceFile {
         path: &Path,
         counters: Counters,
     ) -> Result<Self, DatabaseOpenError> {
-        let mark = directory.join(MARK);
+        let mark = directory.join(SEQUENCE_FILE);
         let file = File::options()
             .write(true)
             .create(true)
             .truncate(false)
             .open(&mark);
         let file = file.map_err(FileError::at(&mark))?;
-        SequenceMark::read(directory)?.expect_reached(directory, path, counters)?;
+        SequenceMark::read(directory)?.check_counters_reached(directory, path, counters)?;
         Ok(Self(file))
     }
 
@@ -100,7 +100,7 @@ impl SequenceFile {
 
 /// Returns the sequence number of the last message, or `None` if there has been none. Does not open the database.
 pub fn last_sequence(directory: &Path) -> Option<u64> {
-    let next = fs::read(directory.join(MARK)).ok()?;
+    let next = fs::read(directory.join(SEQUENCE_FILE)).ok()?;
     u64::from_be_bytes(*next.first_chunk()?)
         .checked_sub(1)
         .filter(|last| *last > 0)

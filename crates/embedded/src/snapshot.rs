@@ -9,7 +9,7 @@ use hookgate_backend::queue::QueueError;
 use super::Embedded;
 use super::error::DatabaseOpenError;
 use super::file::{DataDirectory, Format, MARKER};
-use super::sequence::MARK;
+use super::sequence::SEQUENCE_FILE;
 use super::storage::records::record::RecordKind;
 
 pub use super::file::{IDENTITY, LOG};
@@ -42,8 +42,10 @@ pub fn stored_files(directory: &Path) -> Result<Vec<PathBuf>, DatabaseOpenError>
             names.map(|name| Path::new(LOG).join(name)).collect()
         }
     };
-    let small = [MARKER, MARK, IDENTITY].map(PathBuf::from).into_iter();
-    files.extend(small.filter(|name| directory.join(name).exists()));
+    let metadata_files = [MARKER, SEQUENCE_FILE, IDENTITY]
+        .map(PathBuf::from)
+        .into_iter();
+    files.extend(metadata_files.filter(|name| directory.join(name).exists()));
     Ok(files)
 }
 
@@ -58,14 +60,14 @@ pub fn complete_copy(directory: &Path) -> Result<Option<[u64; 3]>, DatabaseOpenE
         locked.write_marker(Format::Redb)?;
         return Ok(None);
     }
-    let opened = locked.reopen()?;
+    let open_database = locked.reopen()?;
     locked.write_marker(Format::Log)?;
-    let mut records = opened.log.database.records.scan();
+    let mut records = open_database.log.database.records.scan();
     let mut claims = 0;
     while let Some((key, _)) = records.read()? {
         claims += u64::from(key.kind == RecordKind::Claim);
     }
-    let [events, dead] = opened.queues.counts();
+    let [events, dead] = open_database.queues.counts();
     Ok(Some([events, dead, claims]))
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use hookgate_backend::delivery::{Message, Response};
 use hookgate_backend::queue::Browse as _;
 use hookgate_backend::store::{
-    ClaimState, ClaimToken, ContentDigests, RECORD_VERSION, whole_seconds_up,
+    ClaimState, ClaimToken, ContentDigests, RECORD_VERSION, ceil_to_seconds,
 };
 use hookgate_process::clock::ManualClock;
 
@@ -26,7 +26,7 @@ pub(super) fn open(
     Embedded::open(directory, clock, WINDOW)
 }
 
-pub(super) fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
+pub(super) fn accept_request(key: &str, body: &str, now: u64) -> AcceptRequest {
     let response = Response {
         status: None,
         headers: vec![],
@@ -46,7 +46,7 @@ pub(super) fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
             queue: QUEUE_NAME.into(),
             body_sha256: "00".repeat(32),
             response: Some(response),
-            expires_at: whole_seconds_up(now + TTL_MS),
+            expires_at: ceil_to_seconds(now + TTL_MS),
         },
         message: Message {
             deduplication_id: key.to_owned(),
@@ -73,7 +73,7 @@ async fn accepted_messages_survive_reopening_in_order() {
     let embedded = open(directory.path(), &clock).unwrap();
     for n in 0..10 {
         let accepted = embedded
-            .accept(acceptance(&format!("k{n}"), &format!("b{n}"), NOON))
+            .accept(accept_request(&format!("k{n}"), &format!("b{n}"), NOON))
             .await;
         assert_eq!(accepted.unwrap(), AcceptResult::New);
     }
@@ -84,7 +84,7 @@ async fn accepted_messages_survive_reopening_in_order() {
         (0..10).map(|n| format!("b{n}")).collect::<Vec<_>>()
     );
     let repeated = embedded
-        .accept(acceptance("k3", "other", NOON))
+        .accept(accept_request("k3", "other", NOON))
         .await
         .unwrap();
     let AcceptResult::Duplicate(claim) = repeated else {
@@ -92,7 +92,7 @@ async fn accepted_messages_survive_reopening_in_order() {
     };
     assert_eq!(claim.response.unwrap().body, "k3");
     let next = embedded
-        .accept(acceptance("k10", "b10", NOON))
+        .accept(accept_request("k10", "b10", NOON))
         .await
         .unwrap();
     assert_eq!(next, AcceptResult::New);
@@ -109,7 +109,7 @@ async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
         let embedded = Arc::clone(&embedded);
         tokio::spawn(async move {
             embedded
-                .accept(acceptance("k", &format!("b{n}"), NOON))
+                .accept(accept_request("k", &format!("b{n}"), NOON))
                 .await
         })
     });
@@ -125,17 +125,20 @@ async fn an_expired_claim_counts_as_absent() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
-    embedded.accept(acceptance("old", "b", NOON)).await.unwrap();
-    clock.advance(Duration::from_millis(TTL_MS));
-    let later = NOON + TTL_MS;
     embedded
-        .accept(acceptance("other", "b", later))
+        .accept(accept_request("old", "b", NOON))
+        .await
+        .unwrap();
+    clock.advance(Duration::from_millis(TTL_MS));
+    let expiry_time = NOON + TTL_MS;
+    embedded
+        .accept(accept_request("other", "b", expiry_time))
         .await
         .unwrap();
     assert_eq!(ClaimStore::get_claim(&embedded, "old").await.unwrap(), None);
     assert_eq!(
         embedded
-            .accept(acceptance("old", "b", later))
+            .accept(accept_request("old", "b", expiry_time))
             .await
             .unwrap(),
         AcceptResult::New
@@ -154,26 +157,29 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
-    let mut open_record = acceptance("k", "b", NOON);
+    let mut open_record = accept_request("k", "b", NOON);
     open_record.claim.state = ClaimState::Processing;
     open_record.claim.generation = 1;
     let token = open_record.claim.token;
     embedded.accept(open_record.clone()).await.unwrap();
 
-    let found = embedded.accept(acceptance("k", "b", NOON)).await.unwrap();
+    let found = embedded
+        .accept(accept_request("k", "b", NOON))
+        .await
+        .unwrap();
     assert!(matches!(found, AcceptResult::Open(claim) if claim.token == token));
-    let mut closing = acceptance("k", "b", NOON);
-    closing.closes = Some(token);
-    closing.claim.generation = 1;
-    closing.message.deduplication_id = "k~1".into();
+    let mut closing_request = accept_request("k", "b", NOON);
+    closing_request.closes = Some(token);
+    closing_request.claim.generation = 1;
+    closing_request.message.deduplication_id = "k~1".into();
     assert_eq!(
-        embedded.accept(closing.clone()).await.unwrap(),
+        embedded.accept(closing_request.clone()).await.unwrap(),
         AcceptResult::New
     );
     assert_eq!(bodies(&embedded).len(), 2);
 
     // Simulate a lost claim, which can happen with other stores. The queue still remembers the deduplication id.
-    let mut repeated = closing.clone();
+    let mut repeated = closing_request.clone();
     repeated.key = "k2".into();
     repeated.closes = None;
     embedded.accept(repeated.clone()).await.unwrap();
@@ -185,35 +191,39 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
 }
 
 #[tokio::test]
-async fn a_second_opener_is_rejected_while_the_first_lives() {
+async fn opening_a_database_that_is_already_open_fails() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let first = open(directory.path(), &clock).unwrap();
-    let refused = open(directory.path(), &clock).err().unwrap();
+    let open_error = open(directory.path(), &clock).err().unwrap();
     assert!(
-        matches!(refused, DatabaseOpenError::InUse { .. }),
-        "{refused}"
+        matches!(open_error, DatabaseOpenError::InUse { .. }),
+        "{open_error}"
     );
-    assert!(refused.to_string().contains("hint: stop the other gateway"));
-    fs::remove_file(directory.path().join("LOCK")).unwrap();
-    let refused = open(directory.path(), &clock).err();
     assert!(
-        matches!(refused, Some(DatabaseOpenError::InUse { .. })),
-        "{refused:?}"
+        open_error
+            .to_string()
+            .contains("hint: stop the other gateway")
+    );
+    fs::remove_file(directory.path().join("LOCK")).unwrap();
+    let open_error = open(directory.path(), &clock).err();
+    assert!(
+        matches!(open_error, Some(DatabaseOpenError::InUse { .. })),
+        "{open_error:?}"
     );
     drop(first);
     assert!(open(directory.path(), &clock).is_ok());
 }
 
 /// Returns a closed database with a hundred messages.
-async fn filled() -> (tempfile::TempDir, PathBuf) {
+async fn database_with_messages() -> (tempfile::TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     for n in 0..100 {
         let body = format!("b{n}").repeat(100);
         embedded
-            .accept(acceptance(&format!("k{n}"), &body, NOON))
+            .accept(accept_request(&format!("k{n}"), &body, NOON))
             .await
             .unwrap();
     }
@@ -224,28 +234,33 @@ async fn filled() -> (tempfile::TempDir, PathBuf) {
 
 #[tokio::test]
 async fn a_file_that_is_gone_is_an_error_and_never_a_new_database() {
-    let (directory, segment) = filled().await;
+    let (directory, segment) = database_with_messages().await;
     let clock = ManualClock::at(NOON);
     for path in [segment.with_file_name("CHECKPOINT"), segment] {
-        let whole = fs::read(&path).unwrap();
+        let intact_bytes = fs::read(&path).unwrap();
         fs::remove_file(&path).unwrap();
-        let gone = open(directory.path(), &clock).err().unwrap();
-        assert!(matches!(gone, DatabaseOpenError::Missing { .. }), "{gone}");
+        let missing_error = open(directory.path(), &clock).err().unwrap();
+        assert!(
+            matches!(missing_error, DatabaseOpenError::Missing { .. }),
+            "{missing_error}"
+        );
         assert!(!path.exists(), "nothing was made");
-        fs::write(&path, whole).unwrap();
+        fs::write(&path, intact_bytes).unwrap();
     }
 }
 
 #[tokio::test]
 async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
-    let (directory, path) = filled().await;
+    let (directory, path) = database_with_messages().await;
     let clock = ManualClock::at(NOON);
     // Opening the database removes the zeros after the last commit.
     drop(open(directory.path(), &clock).unwrap());
-    let whole = fs::read(&path).unwrap();
-    let offsets = (0..whole.len()).step_by(211).chain([whole.len() - 1]);
+    let intact_bytes = fs::read(&path).unwrap();
+    let offsets = (0..intact_bytes.len())
+        .step_by(211)
+        .chain([intact_bytes.len() - 1]);
     for (at, is_truncated) in offsets.flat_map(|at| [(at, false), (at, true)]) {
-        let mut damaged = whole.clone();
+        let mut damaged = intact_bytes.clone();
         if is_truncated {
             damaged.truncate(at);
         } else {
@@ -258,22 +273,22 @@ async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
         }
         assert!(fs::read(&path).unwrap() == damaged, "byte {at}");
     }
-    fs::write(&path, whole).unwrap();
+    fs::write(&path, intact_bytes).unwrap();
     assert_eq!(bodies(&open(directory.path(), &clock).unwrap()).len(), 100);
 }
 
 #[tokio::test]
 async fn a_directory_of_another_format_or_that_is_a_file_is_rejected() {
-    let (directory, _) = filled().await;
+    let (directory, _) = database_with_messages().await;
     let clock = ManualClock::at(NOON);
     fs::write(directory.path().join("FORMAT"), "something else").unwrap();
     let other = open(directory.path(), &clock).err().unwrap();
     assert!(other.to_string().contains("does not read"), "{other}");
     let file = directory.path().join("FORMAT");
-    let refused = open(&file, &clock).err().unwrap().to_string();
+    let error_message = open(&file, &clock).err().unwrap().to_string();
     assert!(
-        refused.contains("must name a directory, not a file"),
-        "{refused}"
+        error_message.contains("must name a directory, not a file"),
+        "{error_message}"
     );
 }
 
@@ -283,15 +298,18 @@ async fn after_a_failed_sync_nothing_is_acknowledged_and_a_retry_is_not_a_duplic
         let directory = tempfile::tempdir().unwrap();
         let clock = ManualClock::at(NOON);
         let embedded = open(directory.path(), &clock).unwrap();
-        let accept = |key: &str| embedded.accept(acceptance(key, key, NOON));
+        let accept = |key: &str| embedded.accept(accept_request(key, key, NOON));
         accept("before").await.unwrap();
 
         fail_syncs(directory.path(), Some(error));
         let failed = accept("during").await.unwrap_err();
         assert!(matches!(failed, StoreError::Ambiguous(_)), "{failed}");
         for _ in 0..2 {
-            let refused = accept("during").await.unwrap_err();
-            assert!(matches!(refused, StoreError::Refused(_)), "{refused}");
+            let accept_error = accept("during").await.unwrap_err();
+            assert!(
+                matches!(accept_error, StoreError::Refused(_)),
+                "{accept_error}"
+            );
             clock.advance(Duration::from_secs(10));
         }
 
@@ -328,13 +346,13 @@ fn request(key: &str) -> ClaimRequest {
 }
 
 async fn send(embedded: &Embedded, key: &str) -> SendResult {
-    let message = acceptance(key, "b", NOON).message;
+    let message = accept_request(key, "b", NOON).message;
     let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
     embedded.send(&message, &lease).await.unwrap()
 }
 
 #[tokio::test]
-async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not() {
+async fn a_restart_drops_in_flight_claims_but_keeps_settled_claims_and_sent_ids() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
@@ -344,7 +362,7 @@ async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not(
     }
     send(&embedded, "settled").await;
     send(&embedded, "sent").await;
-    let claim = acceptance("settled", "b", NOON).claim;
+    let claim = accept_request("settled", "b", NOON).claim;
     let key = "settled".to_owned();
     embedded.settle(&Settlement { key, claim }).await.unwrap();
     drop(embedded);
@@ -362,15 +380,18 @@ async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not(
 }
 
 #[tokio::test]
-async fn a_claim_opens_a_database_again_that_an_error_closed() {
+async fn a_claim_request_reopens_a_database_that_an_error_closed() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     fail_syncs(directory.path(), Some(ErrorKind::Other));
-    let failed = embedded.accept(acceptance("k", "b", NOON)).await;
+    let failed = embedded.accept(accept_request("k", "b", NOON)).await;
     assert!(matches!(failed, Err(StoreError::Ambiguous(_))));
-    let refused = embedded.claim(&request("k")).await.unwrap_err();
-    assert!(matches!(refused, StoreError::Refused(_)), "{refused}");
+    let claim_error = embedded.claim(&request("k")).await.unwrap_err();
+    assert!(
+        matches!(claim_error, StoreError::Refused(_)),
+        "{claim_error}"
+    );
     fail_syncs(directory.path(), None);
     clock.advance(Duration::from_secs(2));
     embedded.claim(&request("k")).await.unwrap();
@@ -378,24 +399,28 @@ async fn a_claim_opens_a_database_again_that_an_error_closed() {
 
 #[test]
 fn probing_a_directory_leaves_no_files() {
-    let at = tempfile::tempdir().unwrap();
-    let tried = |path: &Path| try_directory(path).map_err(|error| error.to_string());
-    let fresh = at.path().join("a/b");
-    assert_eq!(tried(&fresh), Ok(()));
-    assert!(!at.path().join("a").exists(), "nothing was made");
-    let file = at.path().join("file");
+    let directory = tempfile::tempdir().unwrap();
+    let probe = |path: &Path| probe_directory(path).map_err(|error| error.to_string());
+    let new_path = directory.path().join("a/b");
+    assert_eq!(probe(&new_path), Ok(()));
+    assert!(!directory.path().join("a").exists(), "nothing was made");
+    let file = directory.path().join("file");
     fs::write(&file, "").unwrap();
     for path in [file.clone(), file.join("below")] {
-        let refused = tried(&path).unwrap_err();
+        let probe_error = probe(&path).unwrap_err();
         let hint = "hint: `store.path` must name a directory, not a file";
-        assert!(refused.contains(hint), "{refused}");
+        assert!(probe_error.contains(hint), "{probe_error}");
     }
-    drop(open(&fresh, &ManualClock::at(NOON)).unwrap());
-    assert_eq!(tried(&fresh), Ok(()));
-    fs::write(fresh.join("segments/CHECKPOINT"), "").unwrap();
-    assert!(tried(&fresh).unwrap_err().contains("is missing, although"));
-    fs::write(fresh.join("FORMAT"), "another").unwrap();
-    assert!(tried(&fresh).unwrap_err().contains("does not read"));
+    drop(open(&new_path, &ManualClock::at(NOON)).unwrap());
+    assert_eq!(probe(&new_path), Ok(()));
+    fs::write(new_path.join("segments/CHECKPOINT"), "").unwrap();
+    assert!(
+        probe(&new_path)
+            .unwrap_err()
+            .contains("is missing, although")
+    );
+    fs::write(new_path.join("FORMAT"), "another").unwrap();
+    assert!(probe(&new_path).unwrap_err().contains("does not read"));
 }
 
 #[test]

@@ -27,7 +27,7 @@ use super::error::DatabaseOpenError;
 use super::file::{DataDirectory, OpenDatabase};
 use super::processing::InFlightClaims;
 use super::record::RecordError;
-use super::reserve::{DiskReserve, lacks_space};
+use super::reserve::{DiskReserve, is_out_of_space};
 use super::sequence::SequenceFile;
 use super::storage::log::Log;
 use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult, WriteResultSender};
@@ -36,7 +36,7 @@ use space::Maintenance;
 const LOG_TARGET: &str = "hookgate::embedded::writer";
 
 /// The maximum number of requests in one commit, and the size of its messages after which it takes no more.
-const BATCH: usize = 256;
+const MAX_BATCH_SIZE: usize = 256;
 const BATCH_BYTES: u64 = 2 << 20;
 /// The cooldown before an unusable database is reopened.
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
@@ -98,7 +98,7 @@ impl Writer {
             cleaned_up_at: Instant::now(),
             context,
         };
-        writer.turn(Vec::new(), 0, true);
+        writer.run_iteration(Vec::new(), 0, true);
         writer
     }
 
@@ -130,37 +130,37 @@ impl Writer {
                     request => request,
                 },
             };
-            let mut batch = Vec::with_capacity(BATCH.min(requests.len() + 1));
+            let mut batch = Vec::with_capacity(MAX_BATCH_SIZE.min(requests.len() + 1));
             let mut bytes = 0;
-            let mut cleans_up = self.cleaned_up_at.elapsed() >= CLEAN_UP_AFTER;
+            let mut is_cleanup_due = self.cleaned_up_at.elapsed() >= CLEAN_UP_AFTER;
             while let Some(request) = next.take() {
                 bytes += request.operation.disk_space();
                 match request.operation {
-                    WriteOperation::Maintain => cleans_up = true,
+                    WriteOperation::Maintain => is_cleanup_due = true,
                     _ => batch.push(request),
                 }
-                if batch.len() < BATCH && bytes < BATCH_BYTES {
+                if batch.len() < MAX_BATCH_SIZE && bytes < BATCH_BYTES {
                     next = requests.try_recv().ok();
                 }
             }
-            self.turn(batch, bytes, cleans_up);
+            self.run_iteration(batch, bytes, is_cleanup_due);
         }
     }
 
     /// Serves a batch that needs `bytes` of disk space, and does some maintenance. If the disk is too full, the reserved
     /// space is available meanwhile.
-    fn turn(&mut self, batch: Vec<WriteRequest>, bytes: u64, cleans_up: bool) {
+    fn run_iteration(&mut self, batch: Vec<WriteRequest>, bytes: u64, cleans_up: bool) {
         let is_full = self
             .context
             .reserve
             .as_mut()
-            .is_some_and(|reserve| reserve.lend_if_full(bytes));
+            .is_some_and(|reserve| reserve.release_if_disk_full(bytes));
         self.log.preallocates = !is_full;
         if cleans_up {
             self.cleaned_up_at = Instant::now();
             self.context.queues.index().is_disk_full = is_full;
             if let Some(reserve) = &mut self.context.reserve {
-                reserve.cover(self.context.queues.index().received_count());
+                reserve.grow_for_checkpoint(self.context.queues.index().received_count());
             }
             self.save_counters(false);
             self.maintenance.request_cleanup();
@@ -170,7 +170,7 @@ impl Writer {
                 .store(self.log.stored_bytes(), Relaxed);
         }
         if !batch.is_empty() {
-            self.serve(batch, is_full);
+            self.serve_batch(batch, is_full);
         }
         let WriterContext { queues, clock, .. } = &self.context;
         if self.closed.is_none()
@@ -201,7 +201,7 @@ impl Writer {
         }
     }
 
-    fn serve(&mut self, batch: Vec<WriteRequest>, is_full: bool) {
+    fn serve_batch(&mut self, batch: Vec<WriteRequest>, is_full: bool) {
         if let Err(reason) = self.ensure_open() {
             return send_errors(batch, || StoreError::Refused(reason.clone()));
         }
@@ -230,11 +230,11 @@ impl Writer {
         }
         let reopen = || -> Result<_, DatabaseOpenError> {
             self.log.truncate()?;
-            let mut opened = self.context.directory.reopen()?;
+            let mut open_database = self.context.directory.reopen()?;
             if closed.needs_new_segment {
-                opened.log.seal()?;
+                open_database.log.seal()?;
             }
-            Ok(opened)
+            Ok(open_database)
         };
         match reopen() {
             Ok(opened) => {
@@ -274,7 +274,7 @@ impl Writer {
             closed.needs_new_segment = error.reason.kind() == io::ErrorKind::FileTooLarge;
             if let Some(reserve) = reserve
                 .as_mut()
-                .filter(|_| lacks_space(&error.reason) && !is_full)
+                .filter(|_| is_out_of_space(&error.reason) && !is_full)
             {
                 // Reject new events for a while. That makes it safe to skip the cooldown, so that consumers do not wait.
                 reserve.record_write_failure(clock);
@@ -292,7 +292,7 @@ impl Writer {
         failpoint::here(failpoint::BEFORE_COMMIT);
         self.log.begin()?;
         let context = &self.context;
-        let before = self.log.end().counters;
+        let counters_before = self.log.end().counters;
         let mut index = context.queues.index();
         index.is_disk_full = is_full;
         index.tick(context.clock.monotonic());
@@ -313,10 +313,13 @@ impl Writer {
         if !self.swept.as_ref().is_some_and(Deadline::is_running) && !batch.sweep() {
             self.swept = Some(Deadline::start(&context.clock, SWEEP_AFTER));
         }
-        let receives = context.queues.waiting().serve(&mut batch)?;
+        let receives = context.queues.lock_waiting().serve(&mut batch)?;
         let accepted = batch.accepted;
         // A new message is saved together with the clock, so that its reading is never ahead of the saved one.
-        if let Some(reading) = index.retention.take_unsaved(self.log.uncommitted() > 0) {
+        if let Some(reading) = index
+            .retention
+            .take_unsaved(self.log.uncommitted_bytes() > 0)
+        {
             self.log.counters.retention_clock = reading;
         }
         drop(index);
@@ -327,7 +330,7 @@ impl Writer {
         for key in accepted {
             context.processing.remove(key);
         }
-        if self.log.counters != before
+        if self.log.counters != counters_before
             && let Err(error) = self.mark.set(self.log.counters)
         {
             tracing::warn!(target: LOG_TARGET, %error, "the last sequence number could not be written to the SEQUENCE file");

@@ -30,7 +30,7 @@ use crate::processing::backlog::entry::RoutedEvent;
 use crate::reshape::input::InputCache;
 use crate::routing::Routing;
 use crate::routing::changes::without;
-use crate::routing::health::MAX_GAP;
+use crate::routing::health::MAX_FAILURE_GAP;
 use crate::routing::route::SYSTEM;
 use crate::routing::tenant::TenantMode;
 
@@ -38,7 +38,7 @@ use crate::routing::tenant::TenantMode;
 const NOTIFY_AFTER: Duration = Duration::from_mins(1);
 
 /// How long other workers leave a pending notification to the one that has taken it, in milliseconds.
-const LEASE: u64 = 30_000;
+const LEASE_MS: u64 = 30_000;
 
 /// A recovery is not reported sooner than this after the failure, so that every worker has learned of a pause.
 const MIN_RECOVERY_DELAY_MS: u64 = 2000;
@@ -47,11 +47,11 @@ const MIN_RECOVERY_DELAY_MS: u64 = 2000;
 const DAY: u64 = 86_400_000;
 
 /// How far another worker's clock may be ahead, in milliseconds.
-const MAX_SKEW: u64 = 10_000;
+const MAX_CLOCK_SKEW_MS: u64 = 10_000;
 
 /// The maximum numbers of incidents and of parked keys in one poll.
 const MAX_INCIDENTS: usize = 20_000;
-const MAX_PARKED: usize = 500;
+const MAX_PARKED_KEYS: usize = 500;
 
 pub(crate) struct Notifier<'a, D, P> {
     worker: &'a BacklogWorker<D, P>,
@@ -62,7 +62,7 @@ pub(crate) struct Notifier<'a, D, P> {
 }
 
 /// Returns the tenant that owns a destination.
-fn owner<'a>(routing: &Routing<impl Deliver>, destination: &'a str) -> Option<&'a str> {
+fn owning_tenant<'a>(routing: &Routing<impl Deliver>, destination: &'a str) -> Option<&'a str> {
     let is_owned = routing
         .get(destination)
         .is_some_and(|to| to.declaration.is_owned);
@@ -77,13 +77,15 @@ async fn limit_due_time(mut incident: Incident<'_>) -> Result<(), ParkingError> 
     let now = wall_ms();
     let is_recovery = notification.kind == NotificationKind::Recovered;
     let latest = match stage {
-        IncidentStage::Pending => now + LEASE,
+        IncidentStage::Pending => now + LEASE_MS,
         IncidentStage::Open => now,
         // The due time no longer shows whether a source's incident has ended. Assuming so can only repeat a notification.
-        IncidentStage::Reported if is_recovery || notification.at > now + MAX_SKEW => now + MAX_GAP,
+        IncidentStage::Reported if is_recovery || notification.at > now + MAX_CLOCK_SKEW_MS => {
+            now + MAX_FAILURE_GAP
+        }
         IncidentStage::Reported => now + DAY,
     };
-    if incident.due() > latest + MAX_SKEW {
+    if incident.due_at() > latest + MAX_CLOCK_SKEW_MS {
         incident.write(stage, &notification, latest).await?;
     }
     Ok(())
@@ -119,21 +121,21 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             self.polled_at = u64::MAX;
             return work.telemetry.notifications.with_parked(VecDeque::clear);
         }
-        let polled = Box::pin(async {
-            self.follow_clock(&routing).await?;
+        let poll_future = Box::pin(async {
+            self.adjust_to_clock_change(&routing).await?;
             self.open_incidents(&routing).await?;
             self.advance_incidents(&routing).await?;
             self.report_parked_keys(&routing).await
         });
-        if let Some(Err(error)) = runtime.grace_expired.run_until_cancelled(polled).await
-            && let Some(line) = work.telemetry.parking_line("notifications")
+        if let Some(Err(error)) = runtime.grace_expired.run_until_cancelled(poll_future).await
+            && let Some(line) = work.telemetry.parking_error_permit("notifications")
         {
             tracing::warn!(target: "hookgate_consumer::work", %error, left_out = line.suppressed, "notifications wait until the parking store recovers");
         }
     }
 
     /// If the clock may have been set back, limits each incident's due time to the latest that could be written now.
-    async fn follow_clock(&mut self, routing: &Routing<D>) -> Result<(), ParkingError> {
+    async fn adjust_to_clock_change(&mut self, routing: &Routing<D>) -> Result<(), ParkingError> {
         let now = wall_ms();
         if now < self.polled_at {
             for (_, active) in routing.iter() {
@@ -141,7 +143,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             }
             let store = &*self.worker.runtime.backlog.store;
             for (due, key) in due_incidents(store).await? {
-                if due > now + MAX_SKEW {
+                if due > now + MAX_CLOCK_SKEW_MS {
                     limit_due_time(Incident::read(store, &key).await?).await?;
                 }
             }
@@ -163,7 +165,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             else {
                 continue;
             };
-            let tenant = owner(routing, name);
+            let tenant = owning_tenant(routing, name);
             let is_wanted = |kind: NotificationKind| {
                 routing
                     .route_of(tenant.unwrap_or(SYSTEM), SYSTEM, kind.name())
@@ -178,7 +180,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             match &incident.state {
                 Some((IncidentStage::Reported, recovery)) => {
                     // The report is earlier than the recovery only if the clock was set back.
-                    let reported_at = incident.due().saturating_sub(MAX_GAP);
+                    let reported_at = incident.due_at().saturating_sub(MAX_FAILURE_GAP);
                     active
                         .health
                         .recovered_elsewhere(recovery.at.min(reported_at));
@@ -224,9 +226,9 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 continue;
             }
             let mut incident = Incident::read(store, &key).await?;
-            match incident.state.take().filter(|_| incident.due() == due) {
+            match incident.state.take().filter(|_| incident.due_at() == due) {
                 Some((IncidentStage::Pending, end))
-                    if silence::awaits_its_start(store, &end).await? => {}
+                    if silence::is_start_unsent(store, &end).await? => {}
                 // A gateway reports a source even if nobody subscribes yet.
                 Some((IncidentStage::Pending, notification))
                     if notification.at + DAY > now || active.is_some() =>
@@ -260,13 +262,15 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         notification: &Notification,
     ) -> Result<(), ParkingError> {
         if incident
-            .write(IncidentStage::Pending, notification, wall_ms() + LEASE)
+            .write(IncidentStage::Pending, notification, wall_ms() + LEASE_MS)
             .await?
         {
             self.emit(routing, notification, &[]).await?;
             let (stage, due) = match notification.kind {
                 NotificationKind::Failing => (IncidentStage::Open, notification.at.min(wall_ms())),
-                NotificationKind::Recovered => (IncidentStage::Reported, wall_ms() + MAX_GAP),
+                NotificationKind::Recovered => {
+                    (IncidentStage::Reported, wall_ms() + MAX_FAILURE_GAP)
+                }
                 NotificationKind::Rejecting
                 | NotificationKind::Parked
                 | NotificationKind::Approaching
@@ -281,13 +285,13 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
     /// Only one worker parks a key, so these notifications need no incident in the store.
     async fn report_parked_keys(&self, routing: &Routing<D>) -> Result<(), ParkingError> {
         let feed = &self.worker.work.telemetry.notifications;
-        for _ in 0..MAX_PARKED {
+        for _ in 0..MAX_PARKED_KEYS {
             let Some(parked) = feed.with_parked(|waiting| waiting.front().cloned()) else {
                 break;
             };
             let notification = Notification {
                 kind: NotificationKind::Parked,
-                owner: owner(routing, &parked.destination)
+                owner: owning_tenant(routing, &parked.destination)
                     .unwrap_or(SYSTEM)
                     .to_owned(),
                 since: parked.at,
@@ -346,7 +350,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             return Ok(subscribers);
         }
         work.telemetry.history.event(&event);
-        work.telemetry.filtered(&received, &routed.excluded);
+        work.telemetry.record_filtered(&received, &routed.excluded);
         let source = RoutedEvent {
             routing,
             received: &received,

@@ -31,8 +31,8 @@ impl PendingReload {
 
     /// Returns whether the saved file has been applied or rejected.
     pub async fn wait(&self) -> bool {
-        let mut polled = self.polled.subscribe();
-        let finished = polled.wait_for(|polled| {
+        let mut polled_receiver = self.polled.subscribe();
+        let finished = polled_receiver.wait_for(|polled| {
             let now = FileStamp::read(&self.path);
             let is_pending = now.is_some() && now != *polled;
             if is_pending {

@@ -228,8 +228,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             active.share_rates(name, &self.rates);
         }
         let routing = Arc::new(routing);
-        let before = self.routing.current.swap(Arc::clone(&routing));
-        for (name, old) in before.iter() {
+        let old_routing = self.routing.current.swap(Arc::clone(&routing));
+        for (name, old) in old_routing.iter() {
             match routing.get(name) {
                 Some(new) if std::ptr::eq(old, &raw const **new) => {}
                 Some(_) => {
@@ -250,18 +250,18 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Replaces or removes one tenant of the management API. Calls must overlap neither each other nor reloads.
     pub fn replace_tenant(&self, name: &str, tenant: Option<TenantRouting<D>>) {
         if let Some(backlog) = &self.backlog {
-            backlog.note_hold(name, is_held(tenant.as_ref()));
+            backlog.record_tenant_hold(name, is_held(tenant.as_ref()));
         }
         for (name, active) in tenant.iter().flat_map(|tenant| &tenant.destinations) {
             active.share_rates(name, &self.rates);
         }
         let routing = Arc::new(self.routing.load().with_tenant(name, tenant));
-        let before = self.routing.current.swap(Arc::clone(&routing));
-        let known = before
+        let old_routing = self.routing.current.swap(Arc::clone(&routing));
+        let known_names = old_routing
             .tenant(name)
             .into_iter()
             .flat_map(|old| old.destinations.keys());
-        for removed in known.filter(|name| routing.get(name).is_none()) {
+        for removed in known_names.filter(|name| routing.get(name).is_none()) {
             self.telemetry.remove_destination(removed);
         }
         self.routing.reloaded.notify_waiters();

@@ -40,21 +40,21 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
 
     /// Prunes every table. Returns whether the whole round succeeded.
     async fn run_once(&self) -> bool {
-        let processed = self.processed();
+        let processed = self.processed_tables();
         if processed.is_empty() {
             return true;
         }
-        let seen = match self.seen().await {
+        let horizon = match self.observed_horizon().await {
             Ok(seen) => seen,
             Err(error) => {
                 tracing::warn!(target: LOG_TARGET, error, "processed events are not pruned yet");
                 return false;
             }
         };
-        tables(&processed, &seen).await
+        tables(&processed, &horizon).await
     }
 
-    fn processed(&self) -> Vec<Processed> {
+    fn processed_tables(&self) -> Vec<Processed> {
         let routing = self.work.routing.load();
         routing
             .iter()
@@ -62,7 +62,7 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
             .collect()
     }
 
-    async fn seen(&self) -> Result<Horizon, String> {
+    async fn observed_horizon(&self) -> Result<Horizon, String> {
         let queues = retentions(&self.queues).await;
         Ok(Horizon {
             parking_age: self
@@ -86,7 +86,7 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
                 .map(|(name, _)| name)
                 .collect();
             for table in self
-                .processed()
+                .processed_tables()
                 .iter()
                 .filter(|table| waiting.contains(&table.destination))
             {

@@ -179,7 +179,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     async fn run_and_drain(self: &Arc<Self>, others: &[Arc<Self>]) {
         let stop = &self.work.stop;
         let queues = join_all(std::iter::once(self).chain(others).map(Self::consume));
-        let retries = self.grace_expired.run_until_cancelled(self.retries());
+        let retries = self
+            .grace_expired
+            .run_until_cancelled(self.retry_parked_keys());
         let backlog = self.work.backlog_worker();
         let monitor = async {
             if let Some(backlog) = &backlog {
@@ -189,15 +191,16 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 let moves = MoveWatcher::new(&self.work.routing, store, &self.limits);
                 let rates = Arc::clone(&self.work.rates);
                 let mut reports = ReportExchange::new(rates, ProcessGroup::Workers);
-                let share_rates =
-                    reports.run(store, |status| self.work.telemetry.rate_sharing(status));
-                let all =
+                let share_rates = reports.run(store, |status| {
+                    self.work.telemetry.record_rate_sharing(status);
+                });
+                let background_tasks =
                     async { tokio::join!(backlog.monitor(), moves.run(&queues), share_rates) };
-                stop.run_until_cancelled(Box::pin(all)).await;
+                stop.run_until_cancelled(Box::pin(background_tasks)).await;
                 reports.leave(store).await;
             }
         };
-        let mut all = Box::pin(async {
+        let mut all_tasks = Box::pin(async {
             let mut notifier = backlog.as_ref().map(Notifier::new);
             tokio::join!(
                 queues,
@@ -217,7 +220,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         };
         tokio::select! {
             biased;
-            () = &mut all => return,
+            () = &mut all_tasks => return,
             () = too_late => self.grace_expired.cancel(),
         }
         tracing::warn!(
@@ -225,7 +228,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             "the shutdown grace period expired: unfinished messages will be redelivered"
         );
         // Releasing messages must not delay shutdown if the queue is unresponsive.
-        let _ = timeout(RETRY_DELAY, all).await;
+        let _ = timeout(RETRY_DELAY, all_tasks).await;
     }
 
     /// Processes the messages of the queue and its dead-letter queue until the worker stops.
@@ -239,7 +242,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             if self.broker.interrupt_pulls() {
                 // A lease that starts after the stop only releases its messages.
                 while let Some(Ok((_, (pulled, since)))) = keys.pulls.join_next().await {
-                    self.admit(pulled, since, &mut keys);
+                    self.spawn_key_tasks(pulled, since, &mut keys);
                 }
             }
             keys.pulls.abort_all();
@@ -247,12 +250,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         };
         tokio::join!(
             queue,
-            self.grace_expired.run_until_cancelled(self.dead_letters())
+            self.grace_expired
+                .run_until_cancelled(self.park_dead_letters())
         );
     }
 
     async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks<B>) {
-        let mut allowed = 1;
+        let mut allowed_pulls = 1;
         let mut requested = 0;
         let mut reserve_at = Instant::now();
         loop {
@@ -267,18 +271,18 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     let (max, (pulled, since)) = ended.expect("a pull does not panic");
                     requested -= max;
                     if max > 0 {
-                        allowed = if pulled.len() == max { MAX_CONCURRENT_PULLS.min(allowed + 1) } else { 1 };
+                        allowed_pulls = if pulled.len() == max { MAX_CONCURRENT_PULLS.min(allowed_pulls + 1) } else { 1 };
                     }
-                    self.admit(pulled, since, keys);
+                    self.spawn_key_tasks(pulled, since, keys);
                 }
-                max = self.budget.for_pull(requested, self.broker.max_batch_size()), if keys.pulls.len() < allowed => {
+                max = self.budget.wait_for_pull_capacity(requested, self.broker.max_batch_size()), if keys.pulls.len() < allowed_pulls => {
                     requested += max;
                     let engine = Arc::clone(self);
                     keys.pulls.spawn(async move { (max, engine.pull(max, None).await) });
                 }
                 () = sleep_until(reserve_at), if keys.pulls.is_empty() && self.broker.can_skip_tenants() => {
                     reserve_at = Instant::now() + RESERVE_INTERVAL;
-                    if let Some((max, skipped)) = self.budget.for_reserve() {
+                    if let Some((max, skipped)) = self.budget.reserve_capacity_left() {
                         let engine = Arc::clone(self);
                         keys.pulls.spawn(async move { (0, engine.pull(max, Some(&skipped)).await) });
                     }
@@ -290,7 +294,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Receives messages. Also returns the start time of the request, because the messages are certain to be invisible
     /// for one visibility timeout from that time.
     async fn pull(&self, max: usize, skipped: Option<&[String]>) -> (Vec<Pulled>, Instant) {
-        let since = Instant::now();
+        let started_at = Instant::now();
         let pulled = match skipped {
             Some(tenants) => self.broker.pull_except(max, tenants).await,
             None => self.broker.pull(max).await,
@@ -308,18 +312,23 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         } else if let Some(failures) = telemetry.queue_outage.succeeded() {
             tracing::info!(target: LOG_TARGET, failures, "the queue works again");
         }
-        (pulled.unwrap_or_default(), since)
+        (pulled.unwrap_or_default(), started_at)
     }
 
     /// Groups received messages by ordering key and spawns a task for each key.
-    fn admit(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut KeyTasks<B>) {
+    fn spawn_key_tasks(
+        self: &Arc<Self>,
+        pulled: Vec<Pulled>,
+        since: Instant,
+        keys: &mut KeyTasks<B>,
+    ) {
         if !pulled.is_empty() {
             failpoint::here(failpoint::AFTER_RECEIVE);
         }
         let mut by_key: BTreeMap<String, (Vec<InFlightEvent>, Vec<Receipt>)> = BTreeMap::new();
         for Pulled { event, receipt } in pulled {
             let (events, receipts) = by_key.entry(event.group().to_owned()).or_default();
-            events.push(self.budget.hold(event));
+            events.push(self.budget.track_in_flight(event));
             receipts.push(receipt);
         }
         for (key, (events, receipts)) in by_key {
@@ -334,18 +343,18 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 &self.work.stop,
                 Arc::clone(&self.work.telemetry),
             );
-            let before = keys.latest.insert(key.clone(), end.clone());
+            let previous_task = keys.latest.insert(key.clone(), end.clone());
             keys.tasks.spawn(async move {
                 let _end = end.drop_guard();
                 if lease.needs_confirmation() {
                     let confirmation = Box::pin(lease.confirm());
                     engine.grace_expired.run_until_cancelled(confirmation).await;
                 }
-                let renewal = heartbeats.keep(Arc::clone(&lease));
-                if let Some(before) = before {
+                let renewal = heartbeats.register(Arc::clone(&lease));
+                if let Some(before) = previous_task {
                     before.cancelled().await;
                 }
-                Box::pin(engine.in_order(events, &lease)).await;
+                Box::pin(engine.process_in_order(events, &lease)).await;
                 drop(renewal);
                 lease.release().await;
                 key
@@ -354,7 +363,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Processes a lease's events in order. Stops at the first event that is not acknowledged.
-    async fn in_order(&self, events: Vec<InFlightEvent>, lease: &Arc<Lease<B>>) {
+    async fn process_in_order(&self, events: Vec<InFlightEvent>, lease: &Arc<Lease<B>>) {
         let is_key_busy = events.len() > 1;
         let mut pending = PendingMessages {
             count: events.len(),
@@ -362,7 +371,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         };
         lease
             .over()
-            .run_until_cancelled(self.settings_loaded())
+            .run_until_cancelled(self.wait_for_settings())
             .await;
         for mut in_flight in events {
             let work = &self.work;
@@ -373,7 +382,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 // Passing the future by value would store it three times.
                 let processing = pin!(async move {
                     work.telemetry.history.event(event);
-                    let last_receive = self.last_receive(event).await;
+                    let last_receive = self.last_receive_failure(event).await;
                     let delivery = Delivery { work, event, lease };
                     delivery.run(last_receive, pending).await
                 });

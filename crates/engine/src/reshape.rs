@@ -109,7 +109,7 @@ impl Reshaper {
         // A transform parses the body itself, so it has nothing to share.
         let replaced = fetched.as_ref().map(|item| with_item(event, Some(item)));
         let mut output = transform
-            .output(replaced.as_ref().unwrap_or(event), &InputCache::default())
+            .run_with_memory_limit(replaced.as_ref().unwrap_or(event), &InputCache::default())
             .await?;
         if output.items.len() > 1 {
             for (index, item) in output.items.iter_mut().enumerate() {

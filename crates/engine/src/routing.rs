@@ -168,7 +168,7 @@ pub fn activate<D>(
     destinations: Destinations<D>,
     mut declarations: BTreeMap<String, Declaration>,
 ) -> ActiveDestinations<D> {
-    let all = destinations.into_iter().map(|(name, destination)| {
+    let active_destinations = destinations.into_iter().map(|(name, destination)| {
         let declaration = declarations.remove(&name).unwrap_or_else(|| Declaration {
             at: KeyPath::new(&["destinations", &name]),
             ..Declaration::default()
@@ -185,14 +185,16 @@ pub fn activate<D>(
         };
         (name, Arc::new(active))
     });
-    all.collect()
+    active_destinations.collect()
 }
 
 /// Replaces `new` by its predecessor if it is unchanged, which keeps its connections, limits and circuit breaker.
 fn take_over<D>(new: &mut Arc<ActiveDestination<D>>, old: &Arc<ActiveDestination<D>>) {
-    let was = &old.declaration;
-    let is = &new.declaration;
-    if was.error == is.error && was.fingerprint == is.fingerprint {
+    let old_declaration = &old.declaration;
+    let new_declaration = &new.declaration;
+    if old_declaration.error == new_declaration.error
+        && old_declaration.fingerprint == new_declaration.fingerprint
+    {
         *new = Arc::clone(old);
     } else {
         new.has_activity.fetch_or(old.has_activity(), Relaxed);
@@ -247,13 +249,15 @@ impl<D: Deliver> Routing<D> {
     pub fn get(&self, name: &str) -> Option<&Arc<ActiveDestination<D>>> {
         self.destinations
             .get(name)
-            .or_else(|| self.owner(name)?.destinations.get(name))
+            .or_else(|| self.owning_tenant(name)?.destinations.get(name))
     }
 
     /// Returns whether a destination exists, has been removed while this worker was running, or would belong to a tenant of
     /// the management API, whose routes are refreshed before any entry is parked.
     pub(crate) fn is_known_destination(&self, name: &str) -> bool {
-        self.get(name).is_some() || self.removed.contains(name) || self.owner(name).is_some()
+        self.get(name).is_some()
+            || self.removed.contains(name)
+            || self.owning_tenant(name).is_some()
     }
 
     /// Returns a tenant of the management API.
@@ -262,7 +266,7 @@ impl<D: Deliver> Routing<D> {
     }
 
     /// Returns the tenant of the management API to which a destination's name belongs, whether or not the destination exists.
-    pub(crate) fn owner(&self, destination: &str) -> Option<&TenantRouting<D>> {
+    pub(crate) fn owning_tenant(&self, destination: &str) -> Option<&TenantRouting<D>> {
         self.tenant(destination.split_once('/')?.0)
             .filter(|_| !self.destinations.contains_key(destination))
     }
@@ -273,14 +277,14 @@ impl<D: Deliver> Routing<D> {
             Some(mut tenant) => {
                 for (name, new) in &mut tenant.destinations {
                     if let Some(old) = self
-                        .owner(name)
+                        .owning_tenant(name)
                         .and_then(|owner| owner.destinations.get(name))
                     {
                         take_over(new, old);
                     }
                 }
-                let before = self.tenant(name).unwrap_or(&tenant);
-                tenant.history = before
+                let old_tenant = self.tenant(name).unwrap_or(&tenant);
+                tenant.history = old_tenant
                     .history
                     .with_version(&tenant.routes, self.version + 1);
                 self.tenants.insert(name.to_owned(), tenant)
@@ -302,21 +306,21 @@ impl<D: Deliver> Routing<D> {
 
     /// Returns the destinations with their names, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &ActiveDestination<D>)> {
-        let owned = self
+        let tenant_destinations = self
             .tenants
             .values()
             .flat_map(|tenant| &tenant.destinations);
         self.destinations
             .iter()
-            .chain(owned)
+            .chain(tenant_destinations)
             .map(|(name, active)| (name.as_str(), &**active))
     }
 
     /// Returns the destinations in the order of their names.
     pub fn sorted(&self) -> Vec<(&str, &ActiveDestination<D>)> {
-        let mut all: Vec<_> = self.iter().collect();
-        all.sort_unstable_by_key(|(name, _)| *name);
-        all
+        let mut all_destinations: Vec<_> = self.iter().collect();
+        all_destinations.sort_unstable_by_key(|(name, _)| *name);
+        all_destinations
     }
 
     /// Returns the names of an event's destinations before filters apply, or `None` if no route matches.
@@ -326,43 +330,49 @@ impl<D: Deliver> Routing<D> {
 
     /// Routes an event with these attributes.
     pub fn route_of(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
-        route::select(self.matching(tenant, source, kind).map(|(route, _)| route))
+        route::select(
+            self.matching_routes(tenant, source, kind)
+                .map(|(route, _)| route),
+        )
     }
 
     pub(crate) fn has_route(&self, tenant: &str, source: &str, kind: &str) -> bool {
-        self.matching(tenant, source, kind).next().is_some()
+        self.matching_routes(tenant, source, kind).next().is_some()
     }
 
     /// Returns whether no route matches an event, and `unmatched = "skip"` applies to it.
-    pub(crate) fn skips(&self, tenant: &str, source: &str, kind: &str) -> bool {
+    pub(crate) fn should_skip(&self, tenant: &str, source: &str, kind: &str) -> bool {
         // A tenant of the file may have the name of a deleted one.
-        let own = || {
+        let api_tenant = || {
             self.tenant(tenant)
                 .filter(|own| own.mode != TenantMode::Discard)
         };
         !self.has_route(tenant, source, kind)
-            && self
-                .routes
-                .skips_unmatched(own().map(|own| &*own.routes), tenant, source, kind)
+            && self.routes.skips_unmatched(
+                api_tenant().map(|own| &*own.routes),
+                tenant,
+                source,
+                kind,
+            )
     }
 
-    fn matching<'a>(
+    fn matching_routes<'a>(
         &'a self,
         tenant: &str,
         source: &str,
         kind: &str,
     ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
-        let own = self
+        let tenant_routes = self
             .tenant(tenant)
             .map(|own| own.routes.matching(tenant, source, kind));
         self.routes
             .matching(tenant, source, kind)
-            .chain(own.into_iter().flatten())
+            .chain(tenant_routes.into_iter().flatten())
     }
 
     /// Returns whether the configuration file names more than one tenant.
     pub fn names_several_tenants(&self) -> bool {
-        self.file_tenants.len() > 1 || self.routes.named_tenants() > 1
+        self.file_tenants.len() > 1 || self.routes.named_tenant_count() > 1
     }
 
     /// Returns whether any route can match notifications.
@@ -392,9 +402,11 @@ impl<D: Deliver> Routing<D> {
                 .and_then(|before| before.get(name))
                 .is_some_and(|old| has_error(old))
         };
-        let all = self.sorted().into_iter();
-        let all = all.filter(|(name, active)| has_error(active) && !had_error(name));
-        all.map(|(name, active)| (name, &active.declaration))
+        let all_destinations = self.sorted().into_iter();
+        let all_destinations =
+            all_destinations.filter(|(name, active)| has_error(active) && !had_error(name));
+        all_destinations
+            .map(|(name, active)| (name, &active.declaration))
             .collect()
     }
 
@@ -403,9 +415,9 @@ impl<D: Deliver> Routing<D> {
     pub(crate) fn inherit(&mut self, before: &Self) {
         (self.version, self.tenants) = (before.version + 1, before.tenants.clone());
         self.history = before.history.with_version(&self.routes, self.version);
-        let known = before.removed.iter().chain(before.destinations.keys());
+        let known_names = before.removed.iter().chain(before.destinations.keys());
         self.removed = Arc::new(
-            known
+            known_names
                 .filter(|name| !self.destinations.contains_key(*name))
                 .cloned()
                 .collect(),

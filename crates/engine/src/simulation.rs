@@ -52,7 +52,7 @@ fn simulate(scenario: &Scenario) -> Vec<Observation> {
 }
 
 /// Returns the report of a seed that fails.
-fn failure(seed: u64, is_verbose: bool) -> Option<String> {
+fn failure_report(seed: u64, is_verbose: bool) -> Option<String> {
     let scenario = Scenario::new(seed);
     let Ok(trace) = std::panic::catch_unwind(|| simulate(&scenario)) else {
         return Some(format!("seed {seed}: the simulation panicked"));
@@ -103,7 +103,7 @@ fn every_accepted_event_is_accounted_for() {
                     println!("simulating seed {seed} of {seeds:?}");
                 }
             })
-            .filter_map(|seed| failure(seed, seeds.end == seeds.start + 1))
+            .filter_map(|seed| failure_report(seed, seeds.end == seeds.start + 1))
             .take(MAX_FAILURES)
             .collect::<Vec<_>>()
     };

@@ -21,8 +21,8 @@ use hookgate_process::clock::SystemClock;
 use hookgate_process::log::LogPermit;
 use hookgate_process::outage::OutageLog;
 use labels::{
-    AttemptLabels, CAUSES, CauseLabels, DestinationLabels, OutcomeLabels, RESULTS, ResultLabels,
-    StepLabels,
+    AttemptLabels, CAUSE_LABELS, CauseLabels, DestinationLabels, OutcomeLabels, RESULT_LABELS,
+    ResultLabels, StepLabels,
 };
 pub use labels::{cause_label, result_label};
 use metrics::Metrics;
@@ -86,10 +86,10 @@ impl Telemetry {
     /// Creates the telemetry of a worker that also serves the metrics of its history and its traces.
     #[doc(hidden)]
     pub fn standalone(history: Arc<dyn HistorySink>, metrics: RecorderMetrics) -> Self {
-        let mut all = Self::with_history(history);
-        metrics.register(&mut all.registry);
-        hookgate_interfaces::trace_metrics::register_metrics(&mut all.registry);
-        all
+        let mut telemetry = Self::with_history(history);
+        metrics.register(&mut telemetry.registry);
+        hookgate_interfaces::trace_metrics::register_metrics(&mut telemetry.registry);
+        telemetry
     }
 
     /// Creates the telemetry of a worker that shares its process's recorder, whose metrics are served elsewhere.
@@ -172,7 +172,7 @@ impl Telemetry {
     }
 
     /// Records the delivery of an event that the gateway received at this time, in milliseconds since the Unix epoch.
-    pub(crate) fn delivered(&self, received_at: u64) {
+    pub(crate) fn record_delivery(&self, received_at: u64) {
         let elapsed = std::time::Duration::from_millis(
             hookgate_delivery::clock::wall_ms().saturating_sub(received_at),
         );
@@ -214,13 +214,13 @@ impl Telemetry {
     /// Removes the series of a destination that no longer exists.
     pub(crate) fn remove_destination(&self, name: &str) {
         let destination = || name.to_owned();
-        for result in RESULTS {
+        for result in RESULT_LABELS {
             self.metrics.attempts.remove(&AttemptLabels {
                 destination: destination(),
                 result,
             });
         }
-        for cause in CAUSES {
+        for cause in CAUSE_LABELS {
             self.metrics.http_failures.remove(&CauseLabels {
                 destination: destination(),
                 cause,
@@ -275,7 +275,7 @@ impl Telemetry {
     }
 
     /// Records the result of an exchange of rate reports.
-    pub(crate) fn rate_sharing(&self, status: SharingStatus) {
+    pub(crate) fn record_rate_sharing(&self, status: SharingStatus) {
         let processes = i64::try_from(status.processes).unwrap_or(i64::MAX);
         self.metrics.rate_sharing_processes.set(processes);
         self.metrics
@@ -289,13 +289,13 @@ impl Telemetry {
     }
 
     /// Counts a failed call to the parking store. Returns a permit if a log line of this kind is due.
-    pub(crate) fn parking_line(&self, kind: &'static str) -> Option<LogPermit> {
+    pub(crate) fn parking_error_permit(&self, kind: &'static str) -> Option<LogPermit> {
         self.parking_failed();
         self.parking_outage.failed(kind)
     }
 
     /// Records a successful call to the parking store. Returns the number of failures if it ends an outage.
-    pub(crate) fn parking_succeeded(&self) -> Option<u64> {
+    pub(crate) fn record_parking_success(&self) -> Option<u64> {
         self.parking_outage.succeeded()
     }
 
@@ -380,7 +380,7 @@ impl Telemetry {
     }
 
     /// Like [`Self::parked`], for the keys that only an operator can retry.
-    pub(crate) fn operator_parked(&self, amount: ParkedTotals, now: u64) {
+    pub(crate) fn set_operator_parked(&self, amount: ParkedTotals, now: u64) {
         let metrics = &self.metrics;
         set_parked(
             [
@@ -395,7 +395,12 @@ impl Telemetry {
 
     /// Sets the gauges of the backlog. `before` is the previous snapshot, and `now` the time in milliseconds since the
     /// Unix epoch.
-    pub(crate) fn backlog(&self, snapshot: &BacklogSnapshot, before: &BacklogSnapshot, now: u64) {
+    pub(crate) fn set_backlog_gauges(
+        &self,
+        snapshot: &BacklogSnapshot,
+        before: &BacklogSnapshot,
+        now: u64,
+    ) {
         let metrics = &self.metrics;
         metrics
             .backlog_enabled
@@ -437,17 +442,17 @@ impl Telemetry {
             .inc();
     }
 
-    pub(crate) fn filtered(&self, event: &Received<'_>, destinations: &[&str]) {
+    pub(crate) fn record_filtered(&self, event: &Received<'_>, destinations: &[&str]) {
         for name in destinations {
-            self.excluded(event, name, "`when` is false");
+            self.record_excluded(event, name, "`when` is false");
         }
     }
 
-    pub(crate) fn dropped_by_transform(&self, event: &Received<'_>, destination: &str) {
-        self.excluded(event, destination, "the transform returned no items");
+    pub(crate) fn record_transform_drop(&self, event: &Received<'_>, destination: &str) {
+        self.record_excluded(event, destination, "the transform returned no items");
     }
 
-    fn excluded(&self, event: &Received<'_>, destination: &str, reason: &str) {
+    fn record_excluded(&self, event: &Received<'_>, destination: &str, reason: &str) {
         self.metrics
             .events_filtered
             .get_or_create(&DestinationLabels::new(destination))

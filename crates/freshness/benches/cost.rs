@@ -91,7 +91,7 @@ async fn main() -> anyhow::Result<()> {
     last_writes.remember("ann", token).await?;
     let cookie = format!("theme=dark; {}={token}", Token::NAME);
     let mut times = Times::default();
-    let choose = async |token| {
+    let choose_route = async |token| {
         let route = replicas.read([token]).await?;
         anyhow::ensure!(route.server() == "a", "the replica did not serve a read");
         Ok(route.pool())
@@ -111,19 +111,21 @@ async fn main() -> anyhow::Result<()> {
             .await?;
         times
             .measure("a read with a cookie's token", async {
-                run(choose(in_cookie()).await?, read).await.map(drop)
+                run(choose_route(in_cookie()).await?, read).await.map(drop)
             })
             .await?;
         times
             .measure("of that, the choice of a server", async {
-                choose(in_cookie()).await.map(drop)
+                choose_route(in_cookie()).await.map(drop)
             })
             .await?;
     }
     for _ in 0..ITERATIONS {
         times
             .measure("a read with a token from Redis", async {
-                run(choose(in_redis().await).await?, read).await.map(drop)
+                run(choose_route(in_redis().await).await?, read)
+                    .await
+                    .map(drop)
             })
             .await?;
     }

@@ -43,7 +43,7 @@ impl Budget {
 
     /// Counts a read. Call this only after the read has been routed: if the reads of a burst were counted before they
     /// wait for a replica, their credit would overflow the bucket and be lost.
-    pub fn count(&self) {
+    pub fn count_read(&self) {
         self.reads.fetch_add(1, Relaxed);
     }
 
@@ -54,7 +54,7 @@ impl Budget {
 
     /// Like [`Self::take`], but for a read with an untrusted token. Any client can send such tokens, so these reads
     /// must leave half of the bucket for the others.
-    pub fn take_spare(&self, now: Instant) -> bool {
+    pub fn take_for_untrusted(&self, now: Instant) -> bool {
         self.take_above(BURST / 2.0, now)
     }
 
@@ -62,9 +62,9 @@ impl Budget {
     fn take_above(&self, reserve: f64, now: Instant) -> bool {
         let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
         let reads = self.reads.load(Relaxed);
-        let earned = (reads - bucket.reads) as f64 * self.share
+        let earned_tokens = (reads - bucket.reads) as f64 * self.share
             + now.duration_since(bucket.at).as_secs_f64() * self.rate;
-        let credit = (bucket.credit + earned).min(BURST);
+        let credit = (bucket.credit + earned_tokens).min(BURST);
         let is_allowed = credit >= reserve + 1.0;
         *bucket = Bucket {
             credit: credit - f64::from(is_allowed),
@@ -83,12 +83,12 @@ mod tests {
 
     /// Attempts `reads` reads and returns how many of them the budget allowed.
     fn count_allowed(budget: &Budget, reads: usize, take: impl Fn(&Budget) -> bool) -> usize {
-        let allowed = (0..reads).filter(|_| {
+        let allowed_reads = (0..reads).filter(|_| {
             let is_allowed = take(budget);
-            budget.count();
+            budget.count_read();
             is_allowed
         });
-        allowed.count()
+        allowed_reads.count()
     }
 
     #[test]
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_of_one_rejects_no_read() {
+    fn a_primary_share_of_one_rejects_no_read() {
         let now = Instant::now();
         assert_eq!(
             count_allowed(&Budget::new(1.0, 0, now), 10_000, |b| b.take(now)),
@@ -115,7 +115,10 @@ mod tests {
     fn unverifiable_tokens_use_at_most_half_of_the_burst() {
         let now = Instant::now();
         let budget = Budget::new(0.0, 0, now);
-        assert_eq!(count_allowed(&budget, 1000, |b| b.take_spare(now)), 50);
+        assert_eq!(
+            count_allowed(&budget, 1000, |b| b.take_for_untrusted(now)),
+            50
+        );
         assert_eq!(count_allowed(&budget, 1000, |b| b.take(now)), 50);
     }
 }

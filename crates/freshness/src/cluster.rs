@@ -14,10 +14,10 @@ use crate::position::{Position, PrimaryPosition};
 
 /// How long a replica that exceeded `max_lag` must keep up before it serves reads again. Without this delay, a replica
 /// close to the limit would be removed and added again with every poll.
-const PROBATION: Duration = Duration::from_secs(1);
+const PROBATION_PERIOD: Duration = Duration::from_secs(1);
 
 /// The name of the primary in logs and metrics.
-pub(crate) const PRIMARY: &str = "primary";
+pub(crate) const PRIMARY_NAME: &str = "primary";
 
 /// The reason why a server is not serving reads.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -148,8 +148,8 @@ impl Cluster {
         }
     }
 
-    pub fn primary_answered(&mut self, result: PollResult<PrimaryPosition>) {
-        let before = history(self.written.position);
+    pub fn record_primary_poll(&mut self, result: PollResult<PrimaryPosition>) {
+        let old_history = cluster_and_timeline(self.written.position);
         match result.found {
             Ok(written) => {
                 (self.written, self.polled_at, self.problem) = (written, result.polled_at, None);
@@ -157,20 +157,23 @@ impl Cluster {
             Err(problem) => self.problem = Some(problem),
         }
         for replica in &mut self.replicas {
-            if history(self.written.position) != before {
+            if cluster_and_timeline(self.written.position) != old_history {
                 replica.lag = Lag::default();
             }
             replica.lag.record_write(self.written.sent, result.answered);
         }
     }
 
-    pub fn replica_answered(&mut self, number: usize, result: PollResult<Position>) {
+    pub fn record_replica_poll(&mut self, number: usize, result: PollResult<Position>) {
         let replica = &mut self.replicas[number];
         (replica.replayed, replica.polled_at) = (result.found, result.polled_at);
         match replica.replayed {
-            Ok(position) if history(position) == history(self.written.position) => {
-                replica.lag.replayed(position.lsn);
-                if replica.lag.at(result.polled_at) > self.max_lag {
+            Ok(position)
+                if cluster_and_timeline(position)
+                    == cluster_and_timeline(self.written.position) =>
+            {
+                replica.lag.record_replay(position.lsn);
+                if replica.lag.lag_at(result.polled_at) > self.max_lag {
                     replica.lagged = Some(result.polled_at);
                 }
             }
@@ -183,12 +186,12 @@ impl Cluster {
         let mut pool = Vec::new();
         let mut replicas = Vec::new();
         for (number, replica) in self.replicas.iter().enumerate() {
-            let admitted = self.admit(replica);
-            pool.extend(admitted.iter().map(|position| (number, *position)));
+            let admission = self.check_replica(replica);
+            pool.extend(admission.iter().map(|position| (number, *position)));
             replicas.push(Status {
                 name: Arc::clone(&replica.name),
-                trouble: admitted.err(),
-                lag: replica.lag.at(replica.polled_at),
+                trouble: admission.err(),
+                lag: replica.lag.lag_at(replica.polled_at),
             });
         }
         ClusterView {
@@ -196,7 +199,7 @@ impl Cluster {
             polled_at: self.polled_at,
             pool,
             primary: Status {
-                name: PRIMARY.into(),
+                name: PRIMARY_NAME.into(),
                 trouble: self.problem.clone(),
                 lag: Duration::ZERO,
             },
@@ -205,7 +208,7 @@ impl Cluster {
     }
 
     /// Returns the replica's position if it may serve reads, or the reason why it may not.
-    fn admit(&self, replica: &Replica) -> Result<Position, Trouble> {
+    fn check_replica(&self, replica: &Replica) -> Result<Position, Trouble> {
         let position = replica.replayed.clone()?;
         let primary = self.written.position;
         if position.cluster != primary.cluster {
@@ -217,7 +220,7 @@ impl Cluster {
             })
         } else if replica
             .lagged
-            .is_some_and(|at| replica.polled_at < at + PROBATION)
+            .is_some_and(|at| replica.polled_at < at + PROBATION_PERIOD)
         {
             Err(Trouble::Lagging(self.max_lag))
         } else if !replica.lag.is_known {
@@ -229,7 +232,7 @@ impl Cluster {
 }
 
 /// Returns the cluster and the timeline. The LSNs of two positions are comparable only if both of these match.
-fn history(position: Position) -> (u64, u32) {
+fn cluster_and_timeline(position: Position) -> (u64, u32) {
     (position.cluster, position.timeline)
 }
 

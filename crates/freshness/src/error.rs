@@ -38,7 +38,7 @@ pub enum StartError {
     /// The secret is shorter than 16 bytes.
     #[error(
         "the secret has fewer than {} bytes\nhint: generate a secret with `openssl rand -hex 32`",
-        Key::MIN_SECRET
+        Key::MIN_SECRET_BYTES
     )]
     Secret,
     /// A replica's name is already in use or is not a valid metric label value.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The maximum number of primary positions that are remembered for one replica.
-const MARKS: usize = 4096;
+const MAX_TRACKED_POSITIONS: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Lag {
@@ -22,7 +22,7 @@ pub(crate) struct Lag {
 impl Lag {
     /// Records that the primary had written up to `lsn` at time `at`.
     pub fn record_write(&mut self, lsn: u64, at: Instant) {
-        let is_full = self.marks.len() == MARKS;
+        let is_full = self.marks.len() == MAX_TRACKED_POSITIONS;
         match self.marks.back_mut() {
             Some((last, _)) if *last >= lsn => {}
             // Keep the older timestamp, so that the lag is never underestimated.
@@ -32,14 +32,14 @@ impl Lag {
     }
 
     /// Records that the replica has replayed up to `lsn`.
-    pub fn replayed(&mut self, lsn: u64) {
+    pub fn record_replay(&mut self, lsn: u64) {
         while self.marks.pop_front_if(|(mark, _)| *mark <= lsn).is_some() {
             self.is_known = true;
         }
     }
 
     /// Returns the lag at `time`, assuming that the replica had made no further progress by then.
-    pub fn at(&self, time: Instant) -> Duration {
+    pub fn lag_at(&self, time: Instant) -> Duration {
         let oldest = self.marks.front();
         oldest.map_or(Duration::ZERO, |(_, seen)| time.duration_since(*seen))
     }
@@ -53,16 +53,22 @@ mod tests {
     fn a_full_day_of_lag_is_reported_in_bounded_memory() {
         let mut lag = Lag::default();
         let started = Instant::now();
-        let at = |second| started + Duration::from_secs(second);
+        let at_second = |second| started + Duration::from_secs(second);
         for second in 0..86_400 {
-            lag.record_write(second * 10, at(second));
+            lag.record_write(second * 10, at_second(second));
         }
-        assert_eq!((lag.marks.len(), lag.is_known), (MARKS, false));
-        lag.replayed(15);
-        assert_eq!((lag.at(at(86_400)).as_secs(), lag.is_known), (86_398, true));
-        lag.replayed(500_000);
-        assert!(lag.at(at(86_400)).as_secs() >= 36_399);
-        lag.replayed(863_990);
-        assert_eq!(lag.at(at(200_000)), Duration::ZERO);
+        assert_eq!(
+            (lag.marks.len(), lag.is_known),
+            (MAX_TRACKED_POSITIONS, false)
+        );
+        lag.record_replay(15);
+        assert_eq!(
+            (lag.lag_at(at_second(86_400)).as_secs(), lag.is_known),
+            (86_398, true)
+        );
+        lag.record_replay(500_000);
+        assert!(lag.lag_at(at_second(86_400)).as_secs() >= 36_399);
+        lag.record_replay(863_990);
+        assert_eq!(lag.lag_at(at_second(200_000)), Duration::ZERO);
     }
 }

@@ -90,8 +90,8 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
 
     async fn with_timeout<T>(&self, call: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
         timeout(self.timeout, call).await.unwrap_or_else(|_| {
-            let silent = format!("Redis did not respond within {:?}", self.timeout);
-            Err(io::Error::new(io::ErrorKind::TimedOut, silent).into())
+            let timeout_message = format!("Redis did not respond within {:?}", self.timeout);
+            Err(io::Error::new(io::ErrorKind::TimedOut, timeout_message).into())
         })
     }
 }

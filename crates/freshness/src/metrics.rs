@@ -27,7 +27,7 @@ pub(crate) enum ReadPath {
 const READ_PATHS: [&str; 4] = ["replica", "replica-after-wait", "primary", "come-again"];
 
 /// The metric labels for [`Doubt`], in the order of its variants.
-const DOUBTS: [&str; 5] = [
+const DOUBT_LABELS: [&str; 5] = [
     "unreadable",
     "forged",
     "other-cluster",
@@ -37,15 +37,15 @@ const DOUBTS: [&str; 5] = [
 
 /// Returns whether `name` is safe to use as a label value. The metrics encoder does not escape label values.
 pub(crate) fn is_label(name: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
-    !name.is_empty() && name.chars().all(is_plain)
+    let is_allowed_char = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    !name.is_empty() && name.chars().all(is_allowed_char)
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Metrics {
     board: Arc<SharedStatus>,
     reads: [Counter; READ_PATHS.len()],
-    doubts: [Counter; DOUBTS.len()],
+    doubts: [Counter; DOUBT_LABELS.len()],
 }
 
 impl Metrics {
@@ -81,15 +81,15 @@ impl Collector for Metrics {
             "Reads whose token could not be used to determine which replicas have the write.";
         let mut family =
             encoder.encode_descriptor("hookgate_freshness_doubts", help, None, counter)?;
-        for (doubt, count) in DOUBTS.into_iter().zip(&self.doubts) {
+        for (doubt, count) in DOUBT_LABELS.into_iter().zip(&self.doubts) {
             count.encode(family.encode_family(&[("reason", doubt)])?)?;
         }
         let help = "1 while a server is available for reads.";
         let mut family =
             encoder.encode_descriptor("hookgate_freshness_in_pool", help, None, gauge)?;
         for server in [&view.primary].into_iter().chain(&view.replicas) {
-            let is_in = ConstGauge::new(i64::from(server.trouble.is_none()));
-            is_in.encode(family.encode_family(&[("server", &*server.name)])?)?;
+            let in_pool_gauge = ConstGauge::new(i64::from(server.trouble.is_none()));
+            in_pool_gauge.encode(family.encode_family(&[("server", &*server.name)])?)?;
         }
         let help = "The age of the oldest write that a replica is not known to have.";
         let mut family =

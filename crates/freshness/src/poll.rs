@@ -18,14 +18,14 @@ use crate::position::{self, Position, PrimaryPosition};
 use crate::settings::Settings;
 
 /// The timeout for opening a connection.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The age at which a polling connection is replaced. The new connection resolves the host name again, as the pool's
 /// connections do.
-const LIFETIME: Duration = Duration::from_mins(1);
+const CONNECTION_LIFETIME: Duration = Duration::from_mins(1);
 
 /// The interval between failed connection attempts.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The shared state through which the polling tasks publish their results to readers.
 #[derive(Debug)]
@@ -55,9 +55,9 @@ impl SharedStatus {
         loop {
             // Register for the notification before loading the view, so that an update in between is not missed.
             let changed = self.changed.notified();
-            let decided = decide(&self.view.load());
-            if decided.is_some() || Instant::now() >= deadline {
-                return decided;
+            let decision = decide(&self.view.load());
+            if decision.is_some() || Instant::now() >= deadline {
+                return decision;
             }
             let _ = timeout_at(deadline, changed).await;
         }
@@ -66,20 +66,20 @@ impl SharedStatus {
     fn publish(&self, change: impl FnOnce(&mut Cluster)) {
         let mut cluster = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut cluster);
-        let after = Arc::new(cluster.view());
-        let before = self.view.swap(Arc::clone(&after));
+        let new_view = Arc::new(cluster.view());
+        let old_view = self.view.swap(Arc::clone(&new_view));
         drop(cluster);
         self.changed.notify_waiters();
 
-        let previous = before.written;
-        let current = after.written;
+        let previous = old_view.written;
+        let current = new_view.written;
         if (previous.cluster, previous.timeline) != (current.cluster, current.timeline) {
             let cluster = current.cluster;
             let timeline = current.timeline;
             tracing::warn!(cluster, timeline, "another server is the primary now");
         }
-        log_status_change(&before.primary, &after.primary);
-        for (before, after) in before.replicas.iter().zip(&after.replicas) {
+        log_status_change(&old_view.primary, &new_view.primary);
+        for (before, after) in old_view.replicas.iter().zip(&new_view.replicas) {
             log_status_change(before, after);
         }
     }
@@ -116,21 +116,21 @@ impl<P: Pool> Poller<P> {
         }
     }
 
-    pub async fn follow_primary(mut self, board: Arc<SharedStatus>) {
+    pub async fn monitor_primary(mut self, board: Arc<SharedStatus>) {
         loop {
-            let result = self.primary().await;
-            board.publish(|cluster| cluster.primary_answered(result));
+            let result = self.poll_primary().await;
+            board.publish(|cluster| cluster.record_primary_poll(result));
         }
     }
 
-    pub async fn follow_replica(mut self, board: Arc<SharedStatus>, number: usize) {
+    pub async fn monitor_replica(mut self, board: Arc<SharedStatus>, number: usize) {
         loop {
-            let result = self.replica().await;
-            board.publish(|cluster| cluster.replica_answered(number, result));
+            let result = self.poll_replica().await;
+            board.publish(|cluster| cluster.record_replica_poll(number, result));
         }
     }
 
-    pub async fn primary(&mut self) -> PollResult<PrimaryPosition> {
+    pub async fn poll_primary(&mut self) -> PollResult<PrimaryPosition> {
         let query = |mut connection| async move {
             Ok((
                 position::primary_position::<P>(&mut connection).await?,
@@ -140,9 +140,12 @@ impl<P: Pool> Poller<P> {
         self.poll(query, Trouble::NotPrimary).await
     }
 
-    async fn replica(&mut self) -> PollResult<Position> {
+    async fn poll_replica(&mut self) -> PollResult<Position> {
         let query = |mut connection| async move {
-            Ok((position::replayed::<P>(&mut connection).await?, connection))
+            Ok((
+                position::replayed_position::<P>(&mut connection).await?,
+                connection,
+            ))
         };
         self.poll(query, Trouble::NotReplica).await
     }
@@ -160,21 +163,21 @@ impl<P: Pool> Poller<P> {
         sleep_until(self.next).await;
         let started = Instant::now();
         let was_connected = self.cached_connection.is_some();
-        let found = async {
+        let poll_outcome = async {
             let (connection, until) = self.connection().await?;
             let (found, connection) = with_timeout(self.timeout, query(connection)).await?;
-            let found = found.ok_or(wrong_role)?;
+            let poll_outcome = found.ok_or(wrong_role)?;
             self.cached_connection = Some((connection, until));
-            Ok(found)
+            Ok(poll_outcome)
         };
-        let found = found.await;
-        self.next = if found.is_ok() || was_connected {
+        let poll_outcome = poll_outcome.await;
+        self.next = if poll_outcome.is_ok() || was_connected {
             started + self.interval
         } else {
-            started + RETRY
+            started + RETRY_DELAY
         };
         PollResult {
-            found,
+            found: poll_outcome,
             polled_at: started,
             answered: Instant::now(),
         }
@@ -189,9 +192,9 @@ impl<P: Pool> Poller<P> {
             Some((kept, _)) => with_timeout(self.timeout, self.pool.connect())
                 .await
                 .unwrap_or(kept),
-            None => with_timeout(CONNECT, self.pool.connect()).await?,
+            None => with_timeout(CONNECT_TIMEOUT, self.pool.connect()).await?,
         };
-        Ok((connection, now + LIFETIME))
+        Ok((connection, now + CONNECTION_LIFETIME))
     }
 }
 

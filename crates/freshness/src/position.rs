@@ -7,14 +7,14 @@ use crate::pool::{DriverError, Pool};
 
 /// Reads the primary's position. The timeline is taken from the WAL file name, because after a promotion the control
 /// file keeps the old timeline until the next checkpoint.
-const PRIMARY: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN '' ELSE concat_ws(' ', system_identifier, \
+const PRIMARY_POSITION_SQL: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN '' ELSE concat_ws(' ', system_identifier, \
     ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint, \
     pg_current_wal_insert_lsn() - '0/0', pg_current_wal_flush_lsn() - '0/0', current_setting('wal_block_size'), \
     (pg_current_xact_id_if_assigned() IS NOT NULL)::int) END FROM pg_control_system()";
 
 /// Reads a replica's position. `received_tli` is visible only to members of `pg_read_all_stats`. Other roles get the
 /// timeline from the control file, which may report a new timeline late, but never early.
-const REPLICA: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN concat_ws(' ', system_identifier, \
+const REPLICA_POSITION_SQL: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN concat_ws(' ', system_identifier, \
     greatest(timeline_id, min_recovery_end_timeline, (SELECT received_tli FROM pg_stat_wal_receiver)), \
     pg_last_wal_replay_lsn() - '0/0') ELSE '' END \
     FROM pg_control_system(), pg_control_checkpoint(), pg_control_recovery()";
@@ -24,7 +24,7 @@ const REPLICA: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN concat_ws(' ', 
 const PAGE_HEADER: u64 = 40;
 
 /// An upper bound on the size of almost every WAL record, in bytes.
-const RECORD: u64 = 64 * 1024;
+const MAX_RECORD_BYTES: u64 = 64 * 1024;
 
 /// A position in the WAL. Within one cluster, a greater position includes every write of a lesser position that was not
 /// lost in a failover.
@@ -68,20 +68,21 @@ pub(crate) struct PrimaryPosition {
 pub(crate) async fn primary_position<P: Pool>(
     connection: &mut P::Connection,
 ) -> Result<Option<PrimaryPosition>, DriverError> {
-    read_written(&P::ask(connection, PRIMARY).await?)
+    read_written(&P::ask(connection, PRIMARY_POSITION_SQL).await?)
 }
 
 /// Queries how far a replica has replayed. Returns `None` if the server is a primary.
-pub(crate) async fn replayed<P: Pool>(
+pub(crate) async fn replayed_position<P: Pool>(
     connection: &mut P::Connection,
 ) -> Result<Option<Position>, DriverError> {
-    let numbers = numbers(&P::ask(connection, REPLICA).await?)?;
+    let numbers = parse_numbers(&P::ask(connection, REPLICA_POSITION_SQL).await?)?;
     let position = numbers.map(|[cluster, timeline, lsn]| Position::new(cluster, timeline, lsn));
     position.transpose()
 }
 
 fn read_written(response: &str) -> Result<Option<PrimaryPosition>, DriverError> {
-    let Some([cluster, timeline, inserted, flushed, page, uncommitted]) = numbers(response)? else {
+    let Some([cluster, timeline, inserted, flushed, page, uncommitted]) = parse_numbers(response)?
+    else {
         return Ok(None);
     };
     let mut position = Position::new(cluster, timeline, inserted)?;
@@ -94,18 +95,18 @@ fn read_written(response: &str) -> Result<Option<PrimaryPosition>, DriverError> 
     }
     // The WAL of an open transaction is flushed in whole pages, so the flush position may fall in the middle of a
     // record. A replica cannot replay that record until the rest arrives, so do not count it as lag.
-    let sent = match flushed % page {
-        0 => flushed.saturating_sub(RECORD),
+    let sent_lsn = match flushed % page {
+        0 => flushed.saturating_sub(MAX_RECORD_BYTES),
         _ => flushed,
     };
     Ok(Some(PrimaryPosition {
         position,
-        sent,
+        sent: sent_lsn,
         is_uncommitted: uncommitted != 0,
     }))
 }
 
-fn numbers<const N: usize>(response: &str) -> Result<Option<[i128; N]>, DriverError> {
+fn parse_numbers<const N: usize>(response: &str) -> Result<Option<[i128; N]>, DriverError> {
     if response.is_empty() {
         return Ok(None);
     }
@@ -123,14 +124,14 @@ mod tests {
     fn a_replica_need_not_replay_a_page_header_or_a_partial_record() {
         let read = |inserted: u64, flushed: u64| {
             let response = format!("-2 1 {inserted} {flushed} 8192 0");
-            let written = read_written(&response).unwrap().unwrap();
-            assert_eq!(written.position.cluster, u64::MAX - 1);
-            (written.position.lsn, written.sent)
+            let primary_position = read_written(&response).unwrap().unwrap();
+            assert_eq!(primary_position.position.cluster, u64::MAX - 1);
+            (primary_position.position.lsn, primary_position.sent)
         };
         let page = 100 * 8192;
         assert_eq!(read(page + 24, page - 8), (page, page - 8));
         assert_eq!(read(page + 40, page + 40), (page, page + 40));
-        assert_eq!(read(page + 48, page), (page + 48, page - RECORD));
+        assert_eq!(read(page + 48, page), (page + 48, page - MAX_RECORD_BYTES));
     }
 
     #[test]

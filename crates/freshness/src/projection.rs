@@ -82,7 +82,7 @@ impl<M: Model> Projection<M> {
         let series = metrics.series_for(name).ok_or(StartError::ProjectionName)?;
         let model = Arc::new(model);
         let mut polls = JoinSet::new();
-        polls.spawn(Alarm::new(&series, &settings).follow(Arc::clone(&model)));
+        polls.spawn(Alarm::new(&series, &settings).monitor_lag(Arc::clone(&model)));
         Ok(Self {
             model,
             budget: Budget::new(settings.merge_share, settings.merge_rate, Instant::now()),
@@ -111,11 +111,13 @@ impl<M: Model> Projection<M> {
         user: &M::User,
         min_version: i64,
     ) -> Result<Reading<M::View>, M::Error> {
-        let seen = self.model.projected(user).await?;
-        if seen.version >= min_version {
-            return Ok(self.count(ProjectionReadPath::Projection, seen, min_version));
+        let projected_view = self.model.projected(user).await?;
+        if projected_view.version >= min_version {
+            return Ok(self.count(ProjectionReadPath::Projection, projected_view, min_version));
         }
-        Ok(self.wait(user, seen, min_version, Instant::now()).await)
+        Ok(self
+            .wait(user, projected_view, min_version, Instant::now())
+            .await)
     }
 
     /// Reads a user's view. If the view is older than `min_version`, merges in the newer writes from the write model.
@@ -130,24 +132,24 @@ impl<M: Model> Projection<M> {
     where
         M: Merge,
     {
-        let seen = self.model.projected(user).await?;
-        if seen.version >= min_version {
-            return Ok(self.count(ProjectionReadPath::Projection, seen, min_version));
+        let projected_view = self.model.projected(user).await?;
+        if projected_view.version >= min_version {
+            return Ok(self.count(ProjectionReadPath::Projection, projected_view, min_version));
         }
         let started = Instant::now();
         let limit = self.settings.timeout;
         if self.budget.take(started) {
-            match timeout(limit, self.model.merged(user, &seen)).await {
+            match timeout(limit, self.model.merged(user, &projected_view)).await {
                 // Do not wait even if the merged view is still too old. The projection cannot receive a write that the
                 // write model does not have.
                 Ok(Ok(merged)) => {
                     return Ok(self.count(ProjectionReadPath::Merged, merged, min_version));
                 }
                 Ok(Err(error)) => self.series.failed_merges.record(error),
-                Err(_) => self.series.failed_merges.note_silence(limit),
+                Err(_) => self.series.failed_merges.record_timeout(limit),
             }
         }
-        Ok(self.wait(user, seen, min_version, started).await)
+        Ok(self.wait(user, projected_view, min_version, started).await)
     }
 
     /// Returns the lag if it exceeds `max_lag`, so that a page can show how old its data may be.
@@ -195,7 +197,7 @@ impl<M: Model> Projection<M> {
         } else {
             (ProjectionReadPath::Behind, Reading::Behind(seen))
         };
-        self.budget.count();
+        self.budget.count_read();
         self.series.read(read_path);
         reading
     }

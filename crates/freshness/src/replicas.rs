@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::budget::Budget;
-use crate::cluster::{Cluster, ClusterView, PRIMARY, Status, Trouble};
+use crate::cluster::{Cluster, ClusterView, PRIMARY_NAME, Status, Trouble};
 use crate::error::{ComeAgain, StartError, TokenError};
 use crate::metrics::{Metrics, ReadPath, is_label};
 use crate::poll::{Poller, SharedStatus};
@@ -64,31 +64,34 @@ impl<P: Pool> Replicas<P> {
     ) -> Result<Self, StartError> {
         settings.check()?;
         let key = Key::new(secret).ok_or(StartError::Secret)?;
-        let named = |(name, pool): (_, P)| (Arc::from(AsRef::<str>::as_ref(&name)), Arc::new(pool));
-        let replicas: Vec<_> = replicas.into_iter().map(named).collect();
+        let named_pool =
+            |(name, pool): (_, P)| (Arc::from(AsRef::<str>::as_ref(&name)), Arc::new(pool));
+        let replicas: Vec<_> = replicas.into_iter().map(named_pool).collect();
         let names: Vec<_> = replicas.iter().map(|(name, _)| Arc::clone(name)).collect();
         check_names(&names)?;
 
         let primary = Arc::new(primary);
         let mut poller = Poller::new(&primary, &settings);
-        let first = poller.primary().await;
-        let written = first.found.map_err(StartError::Primary)?;
+        let first = poller.poll_primary().await;
+        let primary_position = first.found.map_err(StartError::Primary)?;
         let now = first.answered;
-        let board = Arc::new(SharedStatus::new(Cluster::new(
+        let shared_status = Arc::new(SharedStatus::new(Cluster::new(
             &names,
             settings.max_lag,
-            written,
+            primary_position,
             now,
         )));
         let mut polls = JoinSet::new();
-        polls.spawn(poller.follow_primary(Arc::clone(&board)));
+        polls.spawn(poller.monitor_primary(Arc::clone(&shared_status)));
         for (number, (_, pool)) in replicas.iter().enumerate() {
-            polls.spawn(Poller::new(pool, &settings).follow_replica(Arc::clone(&board), number));
+            polls.spawn(
+                Poller::new(pool, &settings).monitor_replica(Arc::clone(&shared_status), number),
+            );
         }
         let is_catching_up = |replica: &Status| replica.trouble == Some(Trouble::CatchingUp);
         let is_settled =
             |view: &ClusterView| !view.pool.is_empty() || !view.replicas.iter().any(is_catching_up);
-        board
+        shared_status
             .wait(now + settings.max_lag, |view| {
                 is_settled(view).then_some(())
             })
@@ -99,8 +102,8 @@ impl<P: Pool> Replicas<P> {
             key,
             max_wait: settings.max_wait,
             budget: Budget::new(settings.primary_share, settings.primary_rate, now),
-            metrics: Metrics::new(Arc::clone(&board)),
-            board,
+            metrics: Metrics::new(Arc::clone(&shared_status)),
+            board: shared_status,
             next_replica: AtomicUsize::new(0),
             _polls: polls,
         })
@@ -145,12 +148,12 @@ impl<P: Pool> Replicas<P> {
         &self,
         tokens: impl IntoIterator<Item = Token>,
     ) -> Result<Route<'_, P>, ComeAgain> {
-        let (write, mut doubt) = self.latest(tokens);
+        let (write, mut doubt) = self.latest_position(tokens);
         let mut read_path = ReadPath::Replica;
-        if doubt.is_some() && self.primary_admits(Budget::take_spare) {
+        if doubt.is_some() && self.try_admit_to_primary(Budget::take_for_untrusted) {
             return Ok(self.route(None, ReadPath::Primary, doubt));
         }
-        let mut replica = self.replica_with(write, &self.board.view.load());
+        let mut replica = self.pick_replica(write, &self.board.view.load());
         if let (None, Some(write)) = (replica, write) {
             read_path = ReadPath::ReplicaAfterWait;
             match self.wait_for(write).await {
@@ -158,17 +161,17 @@ impl<P: Pool> Replicas<P> {
                 WaitResult::NoReplica => {}
                 WaitResult::ForFuture => {
                     doubt = Some(Doubt::Future);
-                    if self.primary_admits(Budget::take_spare) {
+                    if self.try_admit_to_primary(Budget::take_for_untrusted) {
                         return Ok(self.route(None, ReadPath::Primary, doubt));
                     }
-                    replica = self.replica_with(None, &self.board.view.load());
+                    replica = self.pick_replica(None, &self.board.view.load());
                 }
             }
         }
         if replica.is_some() {
             return Ok(self.route(replica, read_path, doubt));
         }
-        if self.primary_admits(Budget::take) {
+        if self.try_admit_to_primary(Budget::take) {
             return Ok(self.route(None, ReadPath::Primary, doubt));
         }
         self.count(ReadPath::RetryLater, doubt);
@@ -192,7 +195,10 @@ impl<P: Pool> Replicas<P> {
     }
 
     /// Returns the latest position among the trusted tokens and, if any token cannot be trusted, the reason.
-    fn latest(&self, tokens: impl IntoIterator<Item = Token>) -> (Option<Position>, Option<Doubt>) {
+    fn latest_position(
+        &self,
+        tokens: impl IntoIterator<Item = Token>,
+    ) -> (Option<Position>, Option<Doubt>) {
         let mut latest = None;
         let mut doubt = None;
         for token in tokens {
@@ -208,15 +214,15 @@ impl<P: Pool> Replicas<P> {
     }
 
     /// Returns the index of a replica that has replayed `write`, rotating among the replicas that qualify.
-    fn replica_with(&self, write: Option<Position>, view: &ClusterView) -> Option<usize> {
-        let has_it =
+    fn pick_replica(&self, write: Option<Position>, view: &ClusterView) -> Option<usize> {
+        let has_write =
             |(_, replayed): &&(_, Position)| write.is_none_or(|write| replayed.covers(write));
-        let mut eligible = view.pool.iter().filter(has_it);
-        let nth = match eligible.clone().count() {
+        let mut eligible_replicas = view.pool.iter().filter(has_write);
+        let nth = match eligible_replicas.clone().count() {
             0 | 1 => 0,
             count => self.next_replica.fetch_add(1, Relaxed) % count,
         };
-        eligible.nth(nth).map(|(number, _)| *number)
+        eligible_replicas.nth(nth).map(|(number, _)| *number)
     }
 
     async fn wait_for(&self, write: Position) -> WaitResult {
@@ -227,7 +233,7 @@ impl<P: Pool> Replicas<P> {
             let is_lost = view.polled_at > started
                 && write.timeline <= view.written.timeline
                 && write.lsn > view.written.lsn;
-            match self.replica_with(Some(write), view) {
+            match self.pick_replica(Some(write), view) {
                 Some(number) => Some(WaitResult::Replica(number)),
                 None if is_lost => Some(WaitResult::ForFuture),
                 None => view.pool.is_empty().then_some(WaitResult::NoReplica),
@@ -236,7 +242,7 @@ impl<P: Pool> Replicas<P> {
         result.await.unwrap_or(WaitResult::NoReplica)
     }
 
-    fn primary_admits(&self, take: fn(&Budget, Instant) -> bool) -> bool {
+    fn try_admit_to_primary(&self, take: fn(&Budget, Instant) -> bool) -> bool {
         self.board.view.load().primary.trouble.is_none() && take(&self.budget, Instant::now())
     }
 
@@ -249,7 +255,8 @@ impl<P: Pool> Replicas<P> {
     ) -> Route<'_, P> {
         self.count(read_path, doubt);
         let replica = replica.map(|number| &self.pools[number]);
-        let (server, pool) = replica.map_or((PRIMARY, &self.primary), |(name, pool)| (name, pool));
+        let (server, pool) =
+            replica.map_or((PRIMARY_NAME, &self.primary), |(name, pool)| (name, pool));
         Route {
             pool,
             server,
@@ -258,7 +265,7 @@ impl<P: Pool> Replicas<P> {
     }
 
     fn count(&self, read_path: ReadPath, doubt: Option<Doubt>) {
-        self.budget.count();
+        self.budget.count_read();
         self.metrics.read(read_path, doubt);
     }
 }
@@ -272,7 +279,7 @@ enum WaitResult {
 
 fn check_names(names: &[Arc<str>]) -> Result<(), StartError> {
     let invalid = names.iter().enumerate().position(|(number, name)| {
-        !is_label(name) || &**name == PRIMARY || names[..number].contains(name)
+        !is_label(name) || &**name == PRIMARY_NAME || names[..number].contains(name)
     });
     invalid.map_or(Ok(()), |number| Err(StartError::Name(number + 1)))
 }

@@ -87,7 +87,7 @@ mod tests {
             change(&mut settings);
             settings.check().unwrap_err().to_string()
         };
-        let refusals = [
+        let error_messages = [
             error_for(|settings| settings.poll_interval = Duration::ZERO),
             error_for(|settings| settings.poll_timeout = Duration::from_secs(11)),
             error_for(|settings| settings.max_wait = Duration::from_secs(200)),
@@ -103,6 +103,6 @@ mod tests {
             "`primary_share` is 10.0\nhint: choose a value from 0.0 to 1.0",
             "`primary_share` is NaN\nhint: choose a value from 0.0 to 1.0",
         ];
-        assert_eq!(refusals, expected);
+        assert_eq!(error_messages, expected);
     }
 }

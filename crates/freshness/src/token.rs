@@ -14,7 +14,7 @@ use crate::position::Position;
 
 /// A domain separator for key derivation. It keeps a token's tag from being valid for anything else that the
 /// application signs with the same secret.
-const PURPOSE: &[u8] = b"hookgate-freshness 1";
+const KEY_DERIVATION_LABEL: &[u8] = b"hookgate-freshness 1";
 
 /// A signed record of a write's position. A later read presents the token to make sure that it sees the write.
 ///
@@ -125,15 +125,18 @@ pub(crate) struct Key(hmac::Key);
 
 impl Key {
     /// The minimum length of the secret, in bytes.
-    pub const MIN_SECRET: usize = 16;
+    pub const MIN_SECRET_BYTES: usize = 16;
 
     /// Derives the key from a secret. Returns `None` if the secret is too short after removing surrounding whitespace
     /// and a byte order mark, which a secret read from a file may have.
     pub fn new(secret: &str) -> Option<Self> {
         let secret = secret.trim_start_matches('\u{feff}').trim().as_bytes();
-        let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), PURPOSE);
-        let key = hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref());
-        (secret.len() >= Self::MIN_SECRET).then_some(Self(key))
+        let derived_key = hmac::sign(
+            &hmac::Key::new(hmac::HMAC_SHA256, secret),
+            KEY_DERIVATION_LABEL,
+        );
+        let key = hmac::Key::new(hmac::HMAC_SHA256, derived_key.as_ref());
+        (secret.len() >= Self::MIN_SECRET_BYTES).then_some(Self(key))
     }
 
     pub fn sign(&self, position: Position) -> Token {
@@ -173,12 +176,12 @@ mod tests {
     /// valid in future versions.
     const TEXT: &str = "1.6a00000000000007.00000002.00000001016b3748.31d63118eb1657c70477f9de86180f6977b983b5def5b7b469efe88d7ace404e";
 
-    fn verified(token: Token) -> Result<Position, Doubt> {
+    fn verify_token(token: Token) -> Result<Position, Doubt> {
         Key::new(SECRET).unwrap().verify(token)
     }
 
     #[test]
-    fn the_text_is_the_same_however_the_secret_was_saved() {
+    fn the_token_text_is_the_same_however_the_secret_was_saved() {
         for secret in [SECRET, &format!("\u{feff}{SECRET}\r\n")] {
             assert_eq!(Key::new(secret).unwrap().sign(POSITION).to_string(), TEXT);
         }
@@ -186,55 +189,62 @@ mod tests {
     }
 
     #[test]
-    fn whitespace_quotes_and_case_are_ignored() {
+    fn token_parsing_ignores_whitespace_quotes_and_case() {
         for text in [
             format!(" {TEXT}\r\n"),
             format!("\"{TEXT}\""),
             TEXT.to_uppercase(),
         ] {
-            assert_eq!(verified(Token::parse(&text)), Ok(POSITION), "{text}");
+            assert_eq!(verify_token(Token::parse(&text)), Ok(POSITION), "{text}");
         }
     }
 
     #[test]
     fn a_truncated_or_altered_token_is_rejected() {
         for (at, digit) in TEXT.char_indices() {
-            assert_eq!(verified(Token::parse(&TEXT[..at])), Err(Doubt::Unreadable));
-            let other = if digit == '0' { '1' } else { '0' };
-            let changed = format!("{}{other}{}", &TEXT[..at], &TEXT[at + 1..]);
+            assert_eq!(
+                verify_token(Token::parse(&TEXT[..at])),
+                Err(Doubt::Unreadable)
+            );
+            let other_digit = if digit == '0' { '1' } else { '0' };
+            let altered_text = format!("{}{other_digit}{}", &TEXT[..at], &TEXT[at + 1..]);
             let doubt = if at == 0 || digit == '.' {
                 Doubt::Unreadable
             } else {
                 Doubt::Forged
             };
-            assert_eq!(verified(Token::parse(&changed)), Err(doubt), "{changed}");
+            assert_eq!(
+                verify_token(Token::parse(&altered_text)),
+                Err(doubt),
+                "{altered_text}"
+            );
         }
     }
 
     #[test]
-    fn the_cookie_is_found_among_others_of_any_bytes() {
+    fn the_token_cookie_is_found_among_cookies_with_arbitrary_bytes() {
         let token = Token::parse(TEXT);
         let attributes = "Max-Age=300; Path=/; HttpOnly; SameSite=Lax; Secure";
         assert_eq!(
             token.cookie(),
             format!("hookgate-freshness={TEXT}; {attributes}")
         );
-        let ours =
+        let cookie_header =
             format!("hookgate-freshness-2=x;hookgate-freshness = {TEXT} ; x-hookgate-freshness=y");
-        let header = [b"name=Zo\xeb; ", ours.as_bytes()].concat();
+        let header = [b"name=Zo\xeb; ", cookie_header.as_bytes()].concat();
         assert_eq!(Token::in_cookies(&header).collect::<Vec<_>>(), [token]);
     }
 
     proptest! {
         #[test]
-        fn every_position_comes_back(cluster: u64, timeline: u32, lsn: u64) {
+        fn every_position_round_trips_through_a_token(cluster: u64, timeline: u32, lsn: u64) {
             let position = Position { cluster, timeline, lsn };
             let text = Key::new(SECRET).unwrap().sign(position).to_string();
-            prop_assert_eq!(verified(Token::parse(text)), Ok(position));
+            prop_assert_eq!(verify_token(Token::parse(text)), Ok(position));
         }
 
         #[test]
-        fn nothing_of_a_text_that_is_no_token_is_written_back(at in 0..TEXT.len(), rest: Vec<u8>) {
+        fn an_invalid_token_is_never_echoed(at in 0..TEXT.len(), rest: Vec<u8>) {
             let text = [&TEXT.as_bytes()[..at], b"\r\n<", &rest].concat();
             prop_assert_eq!(Token::parse(text).to_string(), "unknown");
         }

@@ -21,7 +21,7 @@ pub(crate) mod measure {
     /// The first of the delivered events' buckets. Bucket `n` has the latencies that need `n` bits as milliseconds.
     pub const DELIVERED: u32 = 10;
     /// Added to the measure of an attempt at a global destination, which a tenant must not see.
-    pub const GLOBAL: u32 = 100;
+    pub const GLOBAL_MEASURE_OFFSET: u32 = 100;
 }
 
 /// The counts of one period.
@@ -41,7 +41,7 @@ pub struct Counts {
 
 impl Counts {
     pub(crate) fn add(&mut self, stored_measure: u32, count: u64) {
-        *match stored_measure % measure::GLOBAL {
+        *match stored_measure % measure::GLOBAL_MEASURE_OFFSET {
             measure::ACCEPTED => &mut self.accepted,
             measure::DUPLICATE => &mut self.duplicate,
             measure::REJECTED => &mut self.rejected,
@@ -65,9 +65,9 @@ impl Counts {
         for (bits, count) in &self.latencies {
             if rank <= *count {
                 let low = (1_u64 << bits.min(&40)) / 2;
-                let within = u128::from(low) * u128::from((2 * rank).saturating_sub(1))
+                let offset_in_bucket = u128::from(low) * u128::from((2 * rank).saturating_sub(1))
                     / u128::from(2 * count).max(1);
-                return Some(low + u64::try_from(within).unwrap_or(low));
+                return Some(low + u64::try_from(offset_in_bucket).unwrap_or(low));
             }
             rank -= count;
         }
@@ -111,7 +111,7 @@ impl Health {
 
     // These two keep the order of results within one millisecond.
 
-    fn succeed(&mut self, at: u64) {
+    fn record_success(&mut self, at: u64) {
         // An accepted event is counted after its record has been written, and so possibly after a later rejection.
         let is_latest = at + 1 >= self.failed_at;
         self.succeeded_at = self.succeeded_at.max(if is_latest {
@@ -121,7 +121,7 @@ impl Health {
         });
     }
 
-    fn fail(&mut self, at: u64) {
+    fn record_failure(&mut self, at: u64) {
         self.failed_at = at.max(self.succeeded_at + 1);
     }
 }
@@ -156,28 +156,30 @@ fn update<T: Default>(map: &mut BTreeMap<String, T>, name: &str, change: impl Fn
 
 impl Tally {
     /// Counts a delivery that was accepted or was a duplicate.
-    pub fn received(&mut self, (tenant, source): (&str, &str), measure: u32, at: u64) {
+    pub fn count_received(&mut self, (tenant, source): (&str, &str), measure: u32, at: u64) {
         update(&mut self.0, tenant, |tally| {
             update(&mut tally.count(at, measure).sources, source, |health| {
-                health.succeed(at);
+                health.record_success(at);
             });
         });
         // The owner of a shared source has its rejections, so it must also know that later deliveries have succeeded.
         if let Some((owner, source)) = source.split_once('_') {
             update(&mut self.0, owner, |tally| {
-                update(&mut tally.sources, source, |health| health.succeed(at));
+                update(&mut tally.sources, source, |health| {
+                    health.record_success(at);
+                });
             });
         }
     }
 
     /// `source` is `TENANT/SOURCE`, or nothing.
-    pub fn rejected(&mut self, source: &str, kind: &str, at: u64) {
+    pub fn count_rejected(&mut self, source: &str, kind: &str, at: u64) {
         let (tenant, source) = source.split_once('/').unwrap_or_default();
         update(&mut self.0, tenant, |tally| {
             tally.count(at, measure::REJECTED);
             if !tenant.is_empty() {
                 update(&mut tally.sources, source, |health| {
-                    health.fail(at);
+                    health.record_failure(at);
                     kind.clone_into(&mut health.cause);
                 });
             }
@@ -194,8 +196,8 @@ impl Tally {
                     .attribute(attribute::SOURCE)
                     .unwrap_or_default();
                 if let Some(source) = source.trim_start_matches('/').split_once('/') {
-                    self.received(source, measure::ACCEPTED, event.queued_at);
-                    self.note_account(source, event);
+                    self.count_received(source, measure::ACCEPTED, event.queued_at);
+                    self.record_account(source, event);
                 }
             }
             Record::Step {
@@ -205,14 +207,14 @@ impl Tally {
                 step,
                 ..
             } if step.replay.is_none() => {
-                self.attempted(tenant, *event, *at, step);
+                self.count_attempt(tenant, *event, *at, step);
             }
             Record::Event(_) | Record::Step { .. } | Record::Delivery(_) => {}
         }
     }
 
     /// Notes the account of an event that has stayed with its source's owner.
-    fn note_account(&mut self, (tenant, source): (&str, &str), event: &EventRecord) {
+    fn record_account(&mut self, (tenant, source): (&str, &str), event: &EventRecord) {
         // Few events have an account, and searching is much faster than parsing.
         let context = event.message.attribute(attribute::HOOKGATE);
         let context =
@@ -225,14 +227,14 @@ impl Tally {
                     &mut tally.accounts,
                     &format!("{source}/{account}"),
                     |health| {
-                        health.succeed(event.queued_at);
+                        health.record_success(event.queued_at);
                     },
                 );
             });
         }
     }
 
-    fn attempted(&mut self, tenant: &str, event: Uuid, at: u64, step: &Step) {
+    fn count_attempt(&mut self, tenant: &str, event: Uuid, at: u64, step: &Step) {
         let bits = u64::BITS - at.saturating_sub(key::time(event)).leading_zeros();
         let measure = match step.kind {
             StepKind::Delivered | StepKind::Skipped => measure::DELIVERED + bits,
@@ -246,7 +248,7 @@ impl Tally {
         let (owner, offset) = if step.is_owned {
             (tenant, 0)
         } else {
-            ("", measure::GLOBAL)
+            ("", measure::GLOBAL_MEASURE_OFFSET)
         };
         update(&mut self.0, tenant, |tally| {
             tally.count(at, measure + offset);
@@ -254,9 +256,9 @@ impl Tally {
         update(&mut self.0, owner, |tally| {
             update(&mut tally.destinations, &step.destination, |health| {
                 if step.kind != StepKind::Failed {
-                    return health.succeed(at);
+                    return health.record_success(at);
                 }
-                health.fail(at);
+                health.record_failure(at);
                 (health.status, health.event) = (step.status.unwrap_or(0), event);
                 health.is_circuit_open = step.is_circuit_open;
             });

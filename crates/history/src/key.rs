@@ -18,7 +18,7 @@ pub(crate) fn from_context(context: &Context<'_>) -> Uuid {
         return context.delivery;
     }
     let rest = context.delivery.as_u128() & ((1 << TIME_SHIFT) - 1);
-    Uuid::from_u128(first_at(context.received_at).as_u128() | rest)
+    Uuid::from_u128(first_key_at(context.received_at).as_u128() | rest)
 }
 
 /// Returns a key's time in milliseconds since the Unix epoch.
@@ -27,16 +27,16 @@ pub(crate) fn time(key: Uuid) -> u64 {
 }
 
 /// Returns the lowest key of a millisecond.
-pub(crate) fn first_at(time: u64) -> Uuid {
+pub(crate) fn first_key_at(time: u64) -> Uuid {
     Uuid::from_u128(u128::from(time.min(LAST_TIME)) << TIME_SHIFT)
 }
 
 /// Returns the highest key before a millisecond.
-pub(crate) fn last_before(time: u64) -> Uuid {
-    Uuid::from_u128(first_at(time).as_u128().saturating_sub(1))
+pub(crate) fn last_key_before(time: u64) -> Uuid {
+    Uuid::from_u128(first_key_at(time).as_u128().saturating_sub(1))
 }
 
-fn term(parts: &[&str]) -> i64 {
+fn search_term(parts: &[&str]) -> i64 {
     let mut digest = Digest::new(&SHA256);
     for part in parts {
         digest.update(&(part.len() as u64).to_be_bytes());
@@ -65,21 +65,21 @@ pub(crate) fn base_id(id: &str) -> &str {
 
 /// Returns the term that a `ce-id` shares with its [`base_id`].
 pub(crate) fn id_term(id: &str) -> i64 {
-    term(&["id", base_id(id)])
+    search_term(&["id", base_id(id)])
 }
 
 /// Returns the term of a provider's id that is not the [`base_id`] of its event.
 pub(crate) fn provider_id_term(id: &str) -> i64 {
-    term(&["provider id", id])
+    search_term(&["provider id", id])
 }
 
 /// Returns the term of an ordering key or a message group.
 pub(crate) fn key_term(key: &str) -> i64 {
-    term(&["key", key])
+    search_term(&["key", key])
 }
 
 pub(crate) fn field_term(pointer: &str, value: &str) -> i64 {
-    term(&["field", pointer, value])
+    search_term(&["field", pointer, value])
 }
 
 /// Returns the ordering key or the id in a message group of the form `TENANT.SOURCE.VALUE`.
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terms_are_those_of_format_version_1() {
+    fn search_terms_match_format_version_1() {
         let terms = [
             id_term("a"),
             provider_id_term("a"),

@@ -11,7 +11,7 @@ use crate::recorder::Recorder;
 use crate::store_thread::StoreThread;
 
 /// The delay before each attempt to copy a body, in seconds.
-const DELAYS: [u64; 3] = [0, 1, 5];
+const ATTEMPT_DELAYS_SECS: [u64; 3] = [0, 1, 5];
 
 async fn copy(
     history: &StoreThread,
@@ -46,7 +46,7 @@ impl Recorder {
             while let Some(Ok(history)) = &history
                 && let Some((key, pointer)) = self.next_pointer().await
             {
-                let mut delays = DELAYS.into_iter();
+                let mut delays = ATTEMPT_DELAYS_SECS.into_iter();
                 let mut is_stored = false;
                 while !is_stored && let Some(delay) = delays.next() {
                     tokio::time::sleep(Duration::from_secs(delay)).await;

@@ -52,12 +52,14 @@ impl Encoder {
     }
 
     pub fn encode(&mut self, message: &Message, body: &[u8]) -> Result<Vec<u8>> {
-        let mut plain = Vec::with_capacity(2048 + body.len());
+        let mut uncompressed = Vec::with_capacity(2048 + body.len());
         // Writing strings to a `Vec` cannot fail.
-        let _ = serde_json::to_writer(&mut plain, message);
-        plain.push(b'\n');
-        plain.extend_from_slice(body);
-        self.0.compress(&plain).map_err(HistoryError::Compression)
+        let _ = serde_json::to_writer(&mut uncompressed, message);
+        uncompressed.push(b'\n');
+        uncompressed.extend_from_slice(body);
+        self.0
+            .compress(&uncompressed)
+            .map_err(HistoryError::Compression)
     }
 }
 
@@ -77,25 +79,25 @@ pub struct Payload {
 }
 
 fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
-    let mut plain = Vec::new();
-    zstd::Decoder::with_dictionary(frame, DICTIONARY.as_bytes())?.read_to_end(&mut plain)?;
-    Ok(plain)
+    let mut decompressed = Vec::new();
+    zstd::Decoder::with_dictionary(frame, DICTIONARY.as_bytes())?.read_to_end(&mut decompressed)?;
+    Ok(decompressed)
 }
 
 /// Returns the message without its body, and the request's body.
 pub(crate) fn split(stored: &[u8]) -> Result<(Message, Vec<u8>)> {
-    let plain = if stored.starts_with(&ZSTD_MAGIC) {
+    let decompressed = if stored.starts_with(&ZSTD_MAGIC) {
         decompress(stored).ok()
     } else {
         lz4_flex::block::decompress_size_prepended(stored).ok()
     };
-    let mut plain = plain.ok_or(HistoryError::Damaged)?;
-    let end = plain
+    let mut decompressed = decompressed.ok_or(HistoryError::Damaged)?;
+    let end = decompressed
         .iter()
         .position(|byte| *byte == b'\n')
         .ok_or(HistoryError::Damaged)?;
-    let body = plain.split_off(end + 1);
-    let message = serde_json::from_slice(&plain).map_err(|_| HistoryError::Damaged)?;
+    let body = decompressed.split_off(end + 1);
+    let message = serde_json::from_slice(&decompressed).map_err(|_| HistoryError::Damaged)?;
     Ok((message, body))
 }
 
@@ -119,7 +121,7 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
     let (message, body) = split(stored)?;
     let event = Received::read(&message).map_err(|_| HistoryError::Damaged)?;
     let context = &event.context;
-    let kept = KeptNames::of(&message);
+    let kept_names = KeptNames::of(&message);
     let mut signatures = Masker::default();
     // A token can be shorter than a signature.
     let pairs = context.query.as_deref().unwrap_or_default().split('&');
@@ -128,8 +130,8 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
             signatures.add_possible_secret(value.as_bytes());
         }
     }
-    let mut shown = |name: &str, value: &str| {
-        if kept.is_signature(name) || is_credential_name(name) {
+    let mut display_header = |name: &str, value: &str| {
+        if kept_names.is_signature(name) || is_credential_name(name) {
             signatures.add_signature(value);
             return MASK.to_owned();
         }
@@ -153,17 +155,19 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
             Some((name, value)) => request.extend([
                 name,
                 "=",
-                &shown(&percent_decode_str(name).decode_utf8_lossy(), value),
+                &display_header(&percent_decode_str(name).decode_utf8_lossy(), value),
             ]),
             None => request.push_str(pair),
         }
     }
-    let own = [attribute::CONTENT_TYPE, attribute::TRACEPARENT]
+    let attribute_names = [attribute::CONTENT_TYPE, attribute::TRACEPARENT]
         .into_iter()
         .filter(|name| context.header(name).is_none());
-    let own = own.filter_map(|name| Some((name, message.attribute(name)?)));
+    let attribute_headers =
+        attribute_names.filter_map(|name| Some((name, message.attribute(name)?)));
     // The gateway's own trace is named after the delivery, and was not in the request.
-    let own = own.filter(|(_, value)| !value.contains(&context.delivery.simple().to_string()));
+    let attribute_headers = attribute_headers
+        .filter(|(_, value)| !value.contains(&context.delivery.simple().to_string()));
     let forwarded = context
         .headers
         .iter()
@@ -171,9 +175,9 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
     let payload = Payload {
         sender: hookgate_message::sender(&message),
         request,
-        headers: own
+        headers: attribute_headers
             .chain(forwarded)
-            .map(|(name, value)| (name.to_owned(), shown(name, value)))
+            .map(|(name, value)| (name.to_owned(), display_header(name, value)))
             .collect(),
         flags: context.flags.iter().map(ToString::to_string).collect(),
         body,
@@ -201,7 +205,7 @@ mod tests {
     use super::DICTIONARY;
 
     #[test]
-    fn the_dictionary_is_that_of_schema_version_3() {
+    fn the_compression_dictionary_matches_schema_version_3() {
         let digest = ring::digest::digest(&ring::digest::SHA256, DICTIONARY.as_bytes());
         assert_eq!(
             data_encoding::HEXLOWER.encode(digest.as_ref()),

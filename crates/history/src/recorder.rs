@@ -41,7 +41,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A smaller body is copied, because it may be part of a much larger read buffer, which it would keep alive.
-const SHARED_BODY: usize = 64 << 10;
+const MIN_SHARED_BODY_SIZE: usize = 64 << 10;
 
 /// How far the writer has come.
 #[derive(Debug, Clone, Copy, Default)]
@@ -161,8 +161,8 @@ impl Recorder {
     /// Turns recording on or off, or changes its settings. The writer opens the store, and logs any error.
     pub fn configure(&self, settings: Option<HistorySettings>) {
         if let Some(HistorySettings { retention, .. }) = settings {
-            self.0.duplicates.limit(retention);
-            self.0.rejections.limit(retention);
+            self.0.duplicates.set_retention(retention);
+            self.0.rejections.set_retention(retention);
         }
         self.set_target(settings.map(|settings| (settings.location, Some(settings.retention))));
     }
@@ -174,10 +174,10 @@ impl Recorder {
 
     /// Sets or removes the retention of a tenant of the management API.
     pub fn set_tenant_retention(&self, tenant: &str, retention: Option<Duration>) {
-        let all = &mut self.0.shared.retentions().in_api;
+        let api_retentions = &mut self.0.shared.retentions().in_api;
         match retention {
-            Some(retention) => all.insert(tenant.to_owned(), retention),
-            None => all.remove(tenant),
+            Some(retention) => api_retentions.insert(tenant.to_owned(), retention),
+            None => api_retentions.remove(tenant),
         };
     }
 
@@ -200,8 +200,9 @@ impl Recorder {
     /// Waits up to a second until [`Self::is_opening`] ends, so that a command finds the store of a process that is ready.
     pub async fn wait_until_open(&self) {
         let mut progress = self.0.shared.progress.subscribe();
-        let opened = async { while self.is_opening() && progress.changed().await.is_ok() {} };
-        let _ = timeout(FLUSH_TIMEOUT, opened).await;
+        let opening_finished =
+            async { while self.is_opening() && progress.changed().await.is_ok() {} };
+        let _ = timeout(FLUSH_TIMEOUT, opening_finished).await;
     }
 
     /// Records to an existing store without creating anything in it. This is for commands, which may run as another user.
@@ -271,8 +272,8 @@ impl Recorder {
     }
 
     /// Records an event.
-    pub fn event(&self, mut record: EventRecord) {
-        if record.message.body.len() < SHARED_BODY && !record.message.body.is_unique() {
+    pub fn record_event(&self, mut record: EventRecord) {
+        if record.message.body.len() < MIN_SHARED_BODY_SIZE && !record.message.body.is_unique() {
             record.message.body = record.message.body.to_vec().into();
         }
         let pointer = record.message.object().map(|_| record.message.clone());
@@ -289,7 +290,7 @@ impl Recorder {
     }
 
     /// Records what has just happened to an event.
-    pub fn step(&self, event: &Received<'_>, step: Step) {
+    pub fn record_step(&self, event: &Received<'_>, step: Step) {
         self.push(Record::Step {
             event: key::from_context(&event.context),
             tenant: event.tenant.to_owned(),
@@ -300,25 +301,25 @@ impl Recorder {
     }
 
     /// Counts a duplicate of an event, and returns whether to record it. Anyone who has captured a delivery can repeat it.
-    pub fn samples_duplicate(&self, source: (&str, &str), id: &str) -> bool {
-        self.samples(&self.0.duplicates, source.0, (source, id), |tally, now| {
-            tally.received(source, measure::DUPLICATE, now);
+    pub fn should_sample_duplicate(&self, source: (&str, &str), id: &str) -> bool {
+        self.should_sample(&self.0.duplicates, source.0, (source, id), |tally, now| {
+            tally.count_received(source, measure::DUPLICATE, now);
         })
     }
 
     /// Counts a rejection, and returns whether to record another one of this kind for the source.
-    pub fn samples_rejection(&self, source: &str, kind: &str) -> bool {
-        self.samples(
+    pub fn should_sample_rejection(&self, source: &str, kind: &str) -> bool {
+        self.should_sample(
             &self.0.rejections,
             tenant_of(source),
             (source, kind),
             |tally, now| {
-                tally.rejected(source, kind, now);
+                tally.count_rejected(source, kind, now);
             },
         )
     }
 
-    fn samples(
+    fn should_sample(
         &self,
         sampler: &Sampler,
         tenant: &str,
@@ -338,7 +339,7 @@ impl Recorder {
     }
 
     /// Records a duplicate or a rejection that has been sampled.
-    pub fn delivery(&self, record: DeliveryRecord) {
+    pub fn record_delivery(&self, record: DeliveryRecord) {
         let sampler = if record.status == 0 {
             &self.0.duplicates
         } else {
@@ -396,8 +397,8 @@ impl Recorder {
         let stored =
             progress.wait_for(|progress| progress.finished >= target && !progress.is_behind);
         if timeout_at(deadline, stored).await.is_ok() {
-            let counted = progress.wait_for(|progress| progress.count_flushes > flushes);
-            if timeout_at(deadline, counted).await.is_err() {
+            let counts_flushed = progress.wait_for(|progress| progress.count_flushes > flushes);
+            if timeout_at(deadline, counts_flushed).await.is_err() {
                 tracing::warn!(
                     "the counts of the last seconds were not written to the history in time"
                 );
@@ -430,7 +431,7 @@ impl HistorySink for Recorder {
     }
 
     fn message(&self, message: Message) {
-        self.event(EventRecord {
+        self.record_event(EventRecord {
             message,
             queued_at: 0,
             fields: Vec::new(),
@@ -438,7 +439,7 @@ impl HistorySink for Recorder {
     }
 
     fn step(&self, event: &Received<'_>, step: Step) {
-        Self::step(self, event, step);
+        Self::record_step(self, event, step);
     }
 
     async fn flush(&self, message: Option<&Message>) {

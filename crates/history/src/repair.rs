@@ -10,17 +10,17 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_sql::sqlite;
 use rusqlite::{Connection, params_from_iter};
 
-use crate::database::sqlite::{CATALOG, NEW_FILE, file_name, translate};
+use crate::database::sqlite::{CATALOG, NEW_FILE_PRAGMAS, file_name, translate};
 use crate::database::{Scope, parameter_list};
 use crate::error::{HistoryError, Result};
 use crate::{HistoryStore, Location, key};
 use rows::TableShape;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const FIRST_CATALOG: &str = include_str!("store/catalog.sql");
-const REPLAYS: &str = include_str!("store/replays.sql");
-const PARTITION: &str = include_str!("store/partition.sql");
-const ACTIVITY: &str = include_str!("store/activity.sql");
+const FIRST_CATALOG_SCHEMA: &str = include_str!("store/catalog.sql");
+const REPLAYS_SCHEMA: &str = include_str!("store/replays.sql");
+const PARTITION_SCHEMA: &str = include_str!("store/partition.sql");
+const ACTIVITY_SCHEMA: &str = include_str!("store/activity.sql");
 
 fn partition_id(name: &str) -> Option<i64> {
     name.strip_suffix(".sqlite")?.parse().ok()
@@ -98,13 +98,13 @@ fn find_damage_in(directory: &Path, scope: Scope) -> Result<Option<String>> {
         return Ok(Some(found));
     }
     let connection = sqlite::open(&path, TIMEOUT)?;
-    let tables = TableShape::all(&connection)?;
+    let tables = TableShape::list_tables(&connection)?;
     let expected = Connection::open_in_memory()?;
     expected.execute_batch(&translate(
         if scope == Scope::Catalog {
-            FIRST_CATALOG
+            FIRST_CATALOG_SCHEMA
         } else {
-            PARTITION
+            PARTITION_SCHEMA
         },
         0,
     ))?;
@@ -113,20 +113,20 @@ fn find_damage_in(directory: &Path, scope: Scope) -> Result<Option<String>> {
             .iter()
             .any(|table| table.name == wanted.name && table.columns.starts_with(&wanted.columns))
     };
-    if let Some(table) = TableShape::all(&expected)?
+    if let Some(table) = TableShape::list_tables(&expected)?
         .iter()
         .find(|wanted| !exists(wanted))
     {
         return Ok(Some(format!("{name} has lost its table `{}`", table.name)));
     }
     for table in tables {
-        let read = table.read(&connection, &mut |row| {
+        let read_result = table.read(&connection, &mut |row| {
             table
                 .is_valid(row)
                 .then_some(())
                 .ok_or(HistoryError::Damaged)
         });
-        if !matches!(read, Ok(true)) {
+        if !matches!(read_result, Ok(true)) {
             return Ok(Some(format!(
                 "{name} has a damaged row in `{}`",
                 table.name
@@ -168,7 +168,9 @@ pub fn find_damage(directory: &Path, time_limit: Option<Duration>) -> Result<Opt
 /// Writes a new catalog, and a replacement for each damaged or missing partition, to the directory `to`. Adds a line to
 /// `report` for each loss, and records it as a gap.
 pub fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Result<()> {
-    let schema = format!("{FIRST_CATALOG}{REPLAYS}{ACTIVITY}DELETE FROM schema_versions");
+    let schema = format!(
+        "{FIRST_CATALOG_SCHEMA}{REPLAYS_SCHEMA}{ACTIVITY_SCHEMA}DELETE FROM schema_versions"
+    );
     let (catalog, _) = copy_file(from, to, Scope::Catalog, &schema, report)?;
     // The copy has the tables of version 2 in any case. Later versions read all that this one does.
     catalog.execute_batch("INSERT OR IGNORE INTO schema_versions VALUES (1, 1), (2, 1)")?;
@@ -186,7 +188,7 @@ pub fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Result<()> {
         let scope = Scope::Partition(id);
         let name = file_name(scope);
         let partition = if find_damage_in(from, scope)?.is_some() {
-            let (copy, lost) = copy_file(from, to, scope, PARTITION, report)?;
+            let (copy, lost) = copy_file(from, to, scope, PARTITION_SCHEMA, report)?;
             let events: i64 =
                 copy.query_row("SELECT count(*) FROM events", [], |row| row.get(0))?;
             report.push(format!("kept {events} of the events in {name}"));
@@ -230,14 +232,14 @@ fn copy_file(
     sqlite::create_private_file(&path).map_err(HistoryError::at(&path))?;
     let copy = sqlite::open(&path, TIMEOUT)?;
     // Without a journal, the copy needs its space only once. It is discarded if it is not completed.
-    copy.execute_batch(NEW_FILE)?;
+    copy.execute_batch(NEW_FILE_PRAGMAS)?;
     copy.execute_batch(&format!(
         "PRAGMA journal_mode = OFF; BEGIN; {}",
         translate(schema, 0)
     ))?;
     let mut lost = 0;
     if let Some(original) = open_damaged(&from.join(&name)) {
-        for table in TableShape::all(&copy)? {
+        for table in TableShape::list_tables(&copy)? {
             // The catalog gets some tables only when they are needed.
             if scope == Scope::Catalog
                 && matches!(original.table_exists(None, &*table.name), Ok(false))
@@ -273,7 +275,7 @@ fn copy_file(
         report.push(format!("lost all records in {name}"));
         lost = 1;
     }
-    copy.execute_batch(&format!("COMMIT; {NEW_FILE}"))?;
+    copy.execute_batch(&format!("COMMIT; {NEW_FILE_PRAGMAS}"))?;
     Ok((copy, lost))
 }
 

@@ -141,10 +141,10 @@ impl HistoryStore {
                 .query(Scope::Catalog, sql, &[])?
                 .pop()
                 .ok_or(HistoryError::Damaged)?;
-            let needed = versions.int(1)?;
-            if needed > VERSION {
+            let required_version = versions.int(1)?;
+            if required_version > VERSION {
                 return Err(HistoryError::Version {
-                    needed,
+                    needed: required_version,
                     supported: VERSION,
                 });
             }
@@ -221,8 +221,8 @@ impl HistoryStore {
             .unwrap();
         database.commit().unwrap();
         store.write(std::slice::from_ref(record)).unwrap();
-        let plain = zstd::decode_all(&*store.stored_payloads()[0]).unwrap();
-        let payload = lz4_flex::block::compress_prepend_size(&plain);
+        let decompressed = zstd::decode_all(&*store.stored_payloads()[0]).unwrap();
+        let payload = lz4_flex::block::compress_prepend_size(&decompressed);
         store
             .database
             .query(

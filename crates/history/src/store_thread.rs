@@ -23,12 +23,12 @@ struct Connection {
 impl Connection {
     fn run<T>(&mut self, mut work: impl FnMut(&mut HistoryStore) -> Result<T>) -> Result<T> {
         let (version, location) = self.recorder.location();
-        let open = self
+        let open_store = self
             .open
             .take()
             .filter(|(opened_with, _)| *opened_with == version);
         // An error is ignored here, because the server may have closed an idle connection.
-        if let Some((_, mut store)) = open
+        if let Some((_, mut store)) = open_store
             && let Ok(result) = work(&mut store)
         {
             self.open = Some((version, store));

@@ -46,10 +46,10 @@ impl Site {
     }
 
     fn postgres() -> Self {
-        Self::at(Postgres::shared().url("postgres"))
+        Self::from_url(Postgres::shared().url("postgres"))
     }
 
-    fn at(url: String) -> Self {
+    fn from_url(url: String) -> Self {
         let connect = move || -> Connecting {
             let url = url.clone();
             Box::pin(async move {
@@ -254,7 +254,7 @@ contract! {
 #[test]
 fn a_transaction_pooler_works() {
     let pooler = Postgres::shared().pooler().unwrap();
-    let mut store = Site::at(pooler.url("postgres")).store();
+    let mut store = Site::from_url(pooler.url("postgres")).store();
     for n in 0..5 {
         store.write(&[Sample::new("a", n).record()]).unwrap();
     }
@@ -277,10 +277,10 @@ fn a_database_needs_utf8_and_may_publish_all_of_its_tables() {
             .block_on(database.client.batch_execute(sql))
             .unwrap();
     }
-    let mut store = Site::at(database.url.clone()).store();
+    let mut store = Site::from_url(database.url.clone()).store();
     store.write(&[Sample::new("a", 0).record()]).unwrap();
     assert_eq!(store.erase_tenant("acme", START, drop).unwrap(), 1);
-    let error = HistoryStore::create(&Site::at(Postgres::shared().url(&latin)).location)
+    let error = HistoryStore::create(&Site::from_url(Postgres::shared().url(&latin)).location)
         .err()
         .unwrap();
     assert!(error.to_string().contains("ENCODING 'UTF8'"), "{error}");

@@ -119,7 +119,7 @@ impl Outcome {
 
     /// Returns the outcome for another delivery of the same event that was waiting for this one.
     #[must_use]
-    pub fn shared(self) -> Self {
+    pub fn for_follower(self) -> Self {
         match self {
             Self::Accepted(response) => Self::Duplicate(response),
             other => other,
@@ -139,16 +139,16 @@ impl Outcome {
                 .unwrap_or(503)
         };
         match self {
-            Self::Accepted(response) => replay(response, 202),
+            Self::Accepted(response) => replay_response(response, 202),
             Self::Duplicate(response) => {
-                let mut reply = replay(response, 200);
+                let mut reply = replay_response(response, 200);
                 reply
                     .headers
                     .push(("hookgate-duplicate".into(), "true".into()));
                 reply
             }
             Self::Handshake(response) => {
-                let mut reply = replay(response, 200);
+                let mut reply = replay_response(response, 200);
                 reply
                     .headers
                     .push(("x-content-type-options".into(), "nosniff".into()));
@@ -162,10 +162,10 @@ impl Outcome {
             {
                 HttpResponse {
                     status: temporary(503),
-                    ..rejected(kind)
+                    ..rejection_response(kind)
                 }
             }
-            Self::Rejected(kind) => match rejected(kind) {
+            Self::Rejected(kind) => match rejection_response(kind) {
                 HttpResponse { status: 401, .. } if manifest.is_some_and(|it| it.empty_401) => {
                     HttpResponse {
                         status: 401,
@@ -175,18 +175,18 @@ impl Outcome {
                 }
                 reply => reply,
             },
-            Self::UnknownSource => error(404, "no such source"),
-            Self::Forbidden => error(403, "sender not allowed"),
+            Self::UnknownSource => error_response(404, "no such source"),
+            Self::Forbidden => error_response(403, "sender not allowed"),
             Self::Method => {
-                let mut reply = error(405, "method not allowed");
+                let mut reply = error_response(405, "method not allowed");
                 reply.headers.push((
                     "allow".into(),
                     "POST, PUT, PATCH, GET, HEAD, OPTIONS".into(),
                 ));
                 reply
             }
-            Self::TooLarge => error(413, "too large"),
-            Self::TooSlow => error(temporary(408), "the body did not arrive in time"),
+            Self::TooLarge => error_response(413, "too large"),
+            Self::TooSlow => error_response(temporary(408), "the body did not arrive in time"),
             Self::Overloaded {
                 retry_after,
                 limit: OverloadLimit::Rate,
@@ -197,7 +197,9 @@ impl Outcome {
             Self::Unavailable | Self::PluginSlow => {
                 retry_later_response(temporary(503), "try again later", 5)
             }
-            Self::PluginFault => error(temporary(500), "the delivery could not be processed"),
+            Self::PluginFault => {
+                error_response(temporary(500), "the delivery could not be processed")
+            }
         }
     }
 }
@@ -216,21 +218,21 @@ impl HttpResponse {
     }
 }
 
-fn rejected(kind: RejectKind) -> HttpResponse {
+fn rejection_response(kind: RejectKind) -> HttpResponse {
     match kind {
-        RejectKind::MissingSignature => error(401, "signature missing"),
-        RejectKind::BadSignature => error(401, "signature does not match"),
-        RejectKind::Stale => error(401, "signature outside the time tolerance"),
-        RejectKind::Malformed => error(400, "malformed delivery"),
-        RejectKind::NoEventId => error(400, "event id missing"),
-        RejectKind::Method => error(405, "method not allowed"),
-        RejectKind::Media => error(415, "unsupported media type"),
+        RejectKind::MissingSignature => error_response(401, "signature missing"),
+        RejectKind::BadSignature => error_response(401, "signature does not match"),
+        RejectKind::Stale => error_response(401, "signature outside the time tolerance"),
+        RejectKind::Malformed => error_response(400, "malformed delivery"),
+        RejectKind::NoEventId => error_response(400, "event id missing"),
+        RejectKind::Method => error_response(405, "method not allowed"),
+        RejectKind::Media => error_response(415, "unsupported media type"),
     }
 }
 
 /// Converts a plugin's or a stored response into an HTTP response. `status` applies only if the response has no status
 /// of its own, even for a duplicate. The body is dropped for status 204.
-fn replay(response: Response, status: u16) -> HttpResponse {
+fn replay_response(response: Response, status: u16) -> HttpResponse {
     let status = response.status.unwrap_or(status);
     let body = if status == 204 {
         Bytes::new()
@@ -244,7 +246,7 @@ fn replay(response: Response, status: u16) -> HttpResponse {
     }
 }
 
-fn error(status: u16, text: &str) -> HttpResponse {
+fn error_response(status: u16, text: &str) -> HttpResponse {
     HttpResponse {
         status,
         headers: vec![("content-type".into(), "application/json".into())],
@@ -253,7 +255,7 @@ fn error(status: u16, text: &str) -> HttpResponse {
 }
 
 fn retry_later_response(status: u16, text: &str, seconds: u64) -> HttpResponse {
-    let mut response = error(status, text);
+    let mut response = error_response(status, text);
     response
         .headers
         .push(("retry-after".into(), seconds.to_string()));

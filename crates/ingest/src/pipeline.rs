@@ -214,7 +214,7 @@ impl<B: Backend> Gateway<B> {
         // A sender that has disconnected will not send the event again.
         let gateway = Arc::clone(self);
         let source = Arc::clone(source);
-        let outcome = self.acceptor.detached(async move {
+        let outcome = self.acceptor.run_detached(async move {
             gateway
                 .process(&source, None, delivery, arrived, resource)
                 .await
@@ -305,10 +305,10 @@ impl<B: Backend> Gateway<B> {
             Ok(pending) => pending,
             Err(outcome) => return outcome,
         };
-        let binding = pending.binding();
+        let binding = pending.binding_label();
         let outcome = self.queue_or_spill(source, pending).await;
         if is_shared && matches!(outcome, Outcome::Accepted(_)) {
-            self.telemetry.account_event(&source.metrics, binding);
+            self.telemetry.count_account_event(&source.metrics, binding);
         }
         outcome
     }
@@ -320,7 +320,7 @@ impl<B: Backend> Gateway<B> {
         source: &Source,
         mut pending: PendingEvent,
     ) -> Outcome {
-        let is_blocked = self.spill.index.blocks(
+        let is_blocked = self.spill.index.must_spill(
             pending.names(),
             &pending.group,
             pending.delivery.received_at,
@@ -340,7 +340,7 @@ impl<B: Backend> Gateway<B> {
         }
         let spill = Box::pin(Arc::clone(self).spill(pending, is_blocked));
         self.acceptor
-            .detached(spill)
+            .run_detached(spill)
             .await
             .unwrap_or(Outcome::Unavailable)
     }

@@ -113,7 +113,7 @@ impl LocalLoad {
     }
 
     /// Returns the number of events in flight.
-    pub fn running(&self) -> usize {
+    pub fn events_in_flight(&self) -> usize {
         self.running.load(Ordering::Relaxed)
     }
 
@@ -171,7 +171,7 @@ impl Pressure {
     }
 
     /// Replaces the limits.
-    pub fn limit(&mut self, limits: PressureLimits) {
+    pub fn set_limits(&mut self, limits: PressureLimits) {
         self.limits = limits;
     }
 
@@ -187,8 +187,9 @@ impl Pressure {
     }
 
     /// Updates the load metrics. Call this before the metrics are read.
-    pub fn export(&self) {
-        self.telemetry.load(self.load.running(), self.load.bytes());
+    pub fn export_metrics(&self) {
+        self.telemetry
+            .set_in_flight(self.load.events_in_flight(), self.load.bytes());
     }
 
     /// Returns the interval at which [`Self::poll`] should be called.
@@ -200,8 +201,9 @@ impl Pressure {
     /// share.
     pub fn admits(&self, tenant: &Name) -> bool {
         let (gate, shares) = self.queue_of(tenant);
-        let level = self.with_load(gate.level(Some(tenant.as_str()), &self.limits, || self.now()));
-        level != PressureLevel::Full && shares.take(tenant, level == PressureLevel::Shared)
+        let level =
+            self.level_with_load(gate.level(Some(tenant.as_str()), &self.limits, || self.now()));
+        level != PressureLevel::Full && shares.try_acquire(tenant, level == PressureLevel::Shared)
     }
 
     /// Removes an event that was rejected for another reason from the tenant's share.
@@ -219,17 +221,17 @@ impl Pressure {
 
     /// Returns the current level of backpressure.
     pub fn level(&self) -> PressureLevel {
-        self.with_load(self.depth.level(None, &self.limits, || self.now()))
+        self.level_with_load(self.depth.level(None, &self.limits, || self.now()))
     }
 
     /// Combines the level that a queue's depth calls for with this process's own load.
-    fn with_load(&self, by_depth: PressureLevel) -> PressureLevel {
-        let running = self.load.running();
+    fn level_with_load(&self, by_depth: PressureLevel) -> PressureLevel {
+        let running = self.load.events_in_flight();
         if running >= self.limits.max_running {
             return PressureLevel::Full;
         }
-        let is_crowded = running >= self.limits.max_running / 4 * 3;
-        by_depth.max(if is_crowded || self.is_under_pressure() {
+        let is_near_limit = running >= self.limits.max_running / 4 * 3;
+        by_depth.max(if is_near_limit || self.is_under_pressure() {
             PressureLevel::Shared
         } else {
             PressureLevel::Open
@@ -260,7 +262,7 @@ impl Pressure {
     }
 
     /// Records the duration of a send attempt, successful or not, and whether the queue throttled it.
-    pub fn sent(&self, elapsed: Duration, is_throttled: bool) {
+    pub fn record_send(&self, elapsed: Duration, is_throttled: bool) {
         const WEIGHT: u64 = 16;
         let elapsed = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX / WEIGHT);
         self.sends.fetch_add(1, Ordering::Relaxed);
@@ -299,15 +301,15 @@ impl Pressure {
                         "the queue's pressure changed"
                     );
                 }
-                self.telemetry.queue_depth(depth);
+                self.telemetry.set_queue_depth(depth);
             }
             Some(Err(error)) => {
                 tracing::warn!(target: LOG_TARGET, %error, "the queue's depth could not be read");
             }
-            None => self.depth.observe_nothing(self.now()),
+            None => self.depth.record_missing_reading(self.now()),
         }
         self.telemetry
-            .pressure(self.level() as i64, self.is_stale());
+            .set_backpressure(self.level() as i64, self.is_stale());
     }
 
     /// Records a depth reading of each separate queue, in the order in which they were added.
@@ -325,7 +327,7 @@ impl Pressure {
                             "the queue's pressure changed"
                         );
                     }
-                    self.telemetry.separate_queue_depth(queue, depth);
+                    self.telemetry.set_separate_queue_depth(queue, depth);
                 }
                 Err(error) => {
                     tracing::warn!(target: LOG_TARGET, queue, %error, "the queue's depth could not be read");
@@ -339,13 +341,13 @@ impl Pressure {
         for (_, shares) in &self.separate {
             shares.end_interval();
         }
-        let sends = self.sends.swap(0, Ordering::Relaxed);
+        let send_count = self.sends.swap(0, Ordering::Relaxed);
         let throttled = self.throttled.swap(0, Ordering::Relaxed);
         // Require at least 10% of the sends, because any busy queue throttles a few.
-        let is_throttled = throttled > 0 && throttled * 10 >= sends;
+        let is_throttled = throttled > 0 && throttled * 10 >= send_count;
         self.is_throttled
             .store(u8::from(is_throttled), Ordering::Relaxed);
-        if sends == 0 {
+        if send_count == 0 {
             self.send_us.store(0, Ordering::Relaxed);
         }
     }

@@ -38,7 +38,7 @@ impl QueueDirectory {
     }
 
     /// Returns the name of the separate queue to which the file assigns a tenant.
-    pub fn in_file(&self, tenant: &str) -> Option<&str> {
+    pub fn queue_in_file(&self, tenant: &str) -> Option<&str> {
         Some(&self.names[*self.of_file.get(tenant)?])
     }
 
@@ -63,8 +63,10 @@ impl QueueDirectory {
         tenant: &str,
         read: impl FnOnce(&QueueAssignment) -> T,
     ) -> Option<T> {
-        let all = self.of_api.load();
-        (!all.is_empty()).then(|| all.get(tenant))?.map(read)
+        let assignments = self.of_api.load();
+        (!assignments.is_empty())
+            .then(|| assignments.get(tenant))?
+            .map(read)
     }
 
     /// Returns the queue for a tenant's new event, and how long the event must wait before it is sent there.

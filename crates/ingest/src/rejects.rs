@@ -36,14 +36,14 @@ const MAX_REASON: usize = 1024;
 
 /// The rate and burst size at which request details are stored for rejections that were not diagnosed. Redacting and
 /// hashing every request of a flood would take CPU time from other sources.
-const DETAILED: Quota = match (NonZeroU32::new(1000), NonZeroU32::new(5000)) {
+const DETAILS_QUOTA: Quota = match (NonZeroU32::new(1000), NonZeroU32::new(5000)) {
     (Some(rate), Some(burst)) => Quota::per_second(rate).allow_burst(burst),
     _ => unreachable!(),
 };
 /// The maximum size of a body that is hashed before the response is sent, in bytes.
 const SMALL_BODY: usize = 16 << 10;
 /// The rate and burst size for hashing bodies larger than `SMALL_BODY`, in KiB per second.
-const HASHED: Quota = match NonZeroU32::new(16 << 10) {
+const BODY_HASH_QUOTA: Quota = match NonZeroU32::new(16 << 10) {
     Some(kib) => Quota::per_second(kib),
     None => unreachable!(),
 };
@@ -90,11 +90,15 @@ pub struct RejectCause {
 impl RejectCause {
     /// Creates a cause whose reason needs no further diagnosis.
     pub fn new(kind: &'static str, reason: &str) -> Self {
-        Self::explained(kind, reason, Some(RejectHints::default()))
+        Self::with_explanation(kind, reason, Some(RejectHints::default()))
     }
 
     /// Creates a cause with diagnostic hints. `explanation` is `None` if the diagnosis was skipped.
-    pub fn explained(kind: &'static str, reason: &str, explanation: Option<RejectHints>) -> Self {
+    pub fn with_explanation(
+        kind: &'static str,
+        reason: &str,
+        explanation: Option<RejectHints>,
+    ) -> Self {
         Self {
             kind,
             reason: MaskedText::new(&request::truncate(reason, MAX_REASON)),
@@ -169,7 +173,7 @@ impl RejectedDelivery {
             if self.metadata_only {
                 rejection["request"].take();
             }
-            history.delivery(DeliveryRecord {
+            history.record_delivery(DeliveryRecord {
                 delivery: self.delivery,
                 source: self.source.clone().unwrap_or_default(),
                 id: self.cause.event.clone(),
@@ -206,15 +210,15 @@ impl RejectLog {
     pub fn new(history: Recorder) -> Self {
         Self {
             buffers: Mutex::default(),
-            detailed: RateLimiter::direct(DETAILED),
-            hashed: RateLimiter::direct(HASHED),
+            detailed: RateLimiter::direct(DETAILS_QUOTA),
+            hashed: RateLimiter::direct(BODY_HASH_QUOTA),
             history,
         }
     }
 
     /// Records the rejection of a delivery whose body was fully read.
     #[cold]
-    pub fn keep_read(
+    pub fn record_with_body(
         &self,
         source: &Source,
         delivery: &Delivery,
@@ -223,7 +227,7 @@ impl RejectLog {
     ) {
         let arrival = (delivery.id, delivery.received_at);
         if cause.explanation.is_none() && self.detailed.check().is_err() {
-            return self.keep(RejectedDelivery::new(
+            return self.record_without_body(RejectedDelivery::new(
                 arrival,
                 Some(source),
                 outcome,
@@ -240,14 +244,14 @@ impl RejectLog {
 
     /// Records a rejection for which the request body is not available.
     #[cold]
-    pub fn keep(&self, reject: RejectedDelivery) {
+    pub fn record_without_body(&self, reject: RejectedDelivery) {
         let reject = self.sample(reject);
         reject.record(&self.history);
         self.lock().add(reject);
     }
 
     fn sample(&self, mut reject: RejectedDelivery) -> Arc<RejectedDelivery> {
-        reject.in_history = self.history.samples_rejection(
+        reject.in_history = self.history.should_sample_rejection(
             reject.source.as_deref().unwrap_or_default(),
             reject.cause.kind,
         );
@@ -267,10 +271,10 @@ impl RejectLog {
     }
 
     /// Returns all records, newest first.
-    pub fn newest(&self) -> Vec<Arc<RejectedDelivery>> {
-        let mut all: Vec<_> = self.lock().by_source.values().flatten().cloned().collect();
-        all.sort_by_key(|reject| reject.age());
-        all
+    pub fn newest_first(&self) -> Vec<Arc<RejectedDelivery>> {
+        let mut records: Vec<_> = self.lock().by_source.values().flatten().cloned().collect();
+        records.sort_by_key(|reject| reject.age());
+        records
     }
 
     /// Adds the body's digest to a record, and then passes the record to the history. A large body is hashed on another
@@ -307,17 +311,17 @@ impl RejectBuffers {
         let source_rejects = self.by_source.entry(reject.source.clone()).or_default();
         source_rejects.push_back(reject);
         if source_rejects.len() > MAX_PER_SOURCE {
-            return make_room(source_rejects);
+            return evict_one(source_rejects);
         }
         if self.count < MAX_TOTAL {
             self.count += 1;
             return;
         }
         let sources = self.by_source.values_mut();
-        let fullest =
+        let fullest_source =
             sources.max_by_key(|kept| (kept.len(), kept.front().map(|first| first.age())));
-        if let Some(fullest) = fullest {
-            make_room(fullest);
+        if let Some(fullest) = fullest_source {
+            evict_one(fullest);
         }
         self.by_source.retain(|_, kept| !kept.is_empty());
     }
@@ -325,7 +329,7 @@ impl RejectBuffers {
 
 /// Evicts the oldest record of the most common class. Diagnosed rejections form separate classes, so some of them
 /// survive a flood.
-fn make_room(kept: &mut VecDeque<Arc<RejectedDelivery>>) {
+fn evict_one(kept: &mut VecDeque<Arc<RejectedDelivery>>) {
     // Each entry has a class, the index of its oldest record, and its number of records.
     let mut classes = Vec::new();
     for (index, reject) in kept.iter().enumerate() {
@@ -335,10 +339,10 @@ fn make_room(kept: &mut VecDeque<Arc<RejectedDelivery>>) {
             None => classes.push((class, index, 1)),
         }
     }
-    let commonest = classes
+    let largest_class = classes
         .into_iter()
         .max_by_key(|(_, oldest, count)| (*count, Reverse(*oldest)));
-    if let Some((_, oldest, _)) = commonest {
+    if let Some((_, oldest, _)) = largest_class {
         kept.remove(oldest);
     }
 }
@@ -361,43 +365,44 @@ mod tests {
         }
     }
 
-    fn times(rejects: &RejectLog, is: impl Fn(&RejectedDelivery) -> bool) -> Vec<u64> {
-        let all = rejects.newest().into_iter();
-        let fitting = all.filter(|reject| is(reject));
-        fitting.map(|reject| reject.received_at).collect()
+    fn matching_times(rejects: &RejectLog, is: impl Fn(&RejectedDelivery) -> bool) -> Vec<u64> {
+        let records = rejects.newest_first().into_iter();
+        let matching = records.filter(|reject| is(reject));
+        matching.map(|reject| reject.received_at).collect()
     }
 
     #[test]
     fn a_flood_does_not_evict_other_kinds_diagnosed_rejections_or_other_sources() {
         let rejects = RejectLog::new(Recorder::default());
-        rejects.keep(reject("t/other", 0, RejectCause::new("bad-signature", "")));
-        rejects.keep(reject("t/s", 1, RejectCause::new("stale", "")));
-        rejects.keep(reject("t/s", 2, RejectCause::new("bad-signature", "")));
+        rejects.record_without_body(reject("t/other", 0, RejectCause::new("bad-signature", "")));
+        rejects.record_without_body(reject("t/s", 1, RejectCause::new("stale", "")));
+        rejects.record_without_body(reject("t/s", 2, RejectCause::new("bad-signature", "")));
         for at in 3..10_000 {
-            let cause = RejectCause::explained("bad-signature", "", None);
-            rejects.keep(reject("t/s", at, cause));
+            let cause = RejectCause::with_explanation("bad-signature", "", None);
+            rejects.record_without_body(reject("t/s", at, cause));
         }
         let expected: Vec<_> = (9952..10_000).rev().chain([2, 1, 0]).collect();
-        assert_eq!(times(&rejects, |_| true), expected);
+        assert_eq!(matching_times(&rejects, |_| true), expected);
     }
 
     #[test]
     fn eviction_prefers_the_fullest_source_and_then_the_oldest_record() {
         let rejects = RejectLog::new(Recorder::default());
-        let keep =
-            |source: &str, at| rejects.keep(reject(source, at, RejectCause::new("stale", "")));
+        let keep = |source: &str, at| {
+            rejects.record_without_body(reject(source, at, RejectCause::new("stale", "")));
+        };
         keep("t/quiet", 0);
         for at in 1..5000 {
             keep(&format!("t/loud-{}", at % 100), at);
         }
         let is_quiet = |reject: &RejectedDelivery| reject.source.as_deref() == Some("t/quiet");
-        assert_eq!(times(&rejects, is_quiet), [0]);
-        assert_eq!(rejects.newest().len(), MAX_TOTAL);
+        assert_eq!(matching_times(&rejects, is_quiet), [0]);
+        assert_eq!(rejects.newest_first().len(), MAX_TOTAL);
         for at in 5000..8000 {
             keep(&format!("t/one-{at}"), at);
         }
         let expected: Vec<_> = (6000..8000).rev().collect();
-        assert_eq!(times(&rejects, |_| true), expected);
+        assert_eq!(matching_times(&rejects, |_| true), expected);
         assert_eq!(rejects.lock().by_source.len(), MAX_TOTAL);
     }
 }

@@ -16,13 +16,13 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 /// The ending of an object that cannot be read and has been set aside.
-pub const DAMAGED: &str = ".damaged";
+pub const DAMAGED_SUFFIX: &str = ".damaged";
 
 /// The minimum size with which an event counts against `max_spill`, which therefore also bounds the index.
 const MIN_CHARGE: u64 = 4 << 10;
 
 /// The age of a source's oldest event, in milliseconds, below which its drain has caught up.
-const CAUGHT_UP: u64 = 1000;
+const CAUGHT_UP_AGE_MS: u64 = 1000;
 
 /// The time in milliseconds after which a listed object is added even if its time of receipt is still in the future, as it is
 /// after the clock was set back.
@@ -77,7 +77,7 @@ impl SpillEntry {
         self.delivery.as_u64_pair().0 >> 16
     }
 
-    fn charge(&self) -> u64 {
+    fn charged_bytes(&self) -> u64 {
         self.size.max(MIN_CHARGE)
     }
 }
@@ -142,7 +142,11 @@ struct IndexState {
 
 impl IndexState {
     fn release(&mut self, tenant: &Name, entry: SpillEntry) {
-        if let Some(left @ 1..) = self.used.remove(tenant).map(|used| used - entry.charge()) {
+        if let Some(left @ 1..) = self
+            .used
+            .remove(tenant)
+            .map(|used| used - entry.charged_bytes())
+        {
             self.used.insert(tenant.clone(), left);
         }
     }
@@ -166,7 +170,7 @@ impl SpillIndex {
     ///
     /// Under steady load some event is always in the spill, which would therefore never end. Once the drain has caught up,
     /// an event waits only behind those of its own group.
-    pub fn blocks(&self, (tenant, source): (&Name, &Name), group: &str, now: u64) -> bool {
+    pub fn must_spill(&self, (tenant, source): (&Name, &Name), group: &str, now: u64) -> bool {
         self.local_count.load(SeqCst) > 0
             && self
                 .state()
@@ -175,7 +179,7 @@ impl SpillIndex {
                 .is_some_and(|spill| {
                     !spill.own_groups.is_empty()
                         && (!spill.is_draining
-                            || spill.age(now) >= CAUGHT_UP
+                            || spill.age(now) >= CAUGHT_UP_AGE_MS
                             || spill.own_groups.contains_key(&group_digest(group)))
                 })
     }
@@ -190,7 +194,7 @@ impl SpillIndex {
     /// Reserves room for an entry unless its tenant would exceed `limit` bytes. [`Self::finish_write`] must follow.
     pub fn reserve(&self, tenant: &Name, entry: SpillEntry, limit: u64) -> bool {
         let mut state = self.state();
-        let used = state.used.get(tenant).unwrap_or(&0) + entry.charge();
+        let used = state.used.get(tenant).unwrap_or(&0) + entry.charged_bytes();
         if used <= limit {
             state.used.insert(tenant.clone(), used);
         }
@@ -213,7 +217,7 @@ impl SpillIndex {
             SourceSpill::default()
         });
         let (_, was_own) = spill.entries.entry(entry.delivery).or_insert_with(|| {
-            *state.used.entry(names.0).or_default() += entry.charge();
+            *state.used.entry(names.0).or_default() += entry.charged_bytes();
             (entry, false)
         });
         if is_own && !std::mem::replace(was_own, true) {
@@ -246,7 +250,7 @@ impl SpillIndex {
         }
         self.state().damaged = objects
             .iter()
-            .filter(|object| object.key.ends_with(DAMAGED))
+            .filter(|object| object.key.ends_with(DAMAGED_SUFFIX))
             .count() as u64;
     }
 
@@ -277,7 +281,7 @@ impl SpillIndex {
     /// Returns up to `limit` of a source's oldest entries. If there are none, the source's task must end.
     ///
     /// `stuck` has entries that keep failing. Those behind them in their groups are left out, to make room for other groups.
-    pub fn oldest(
+    pub fn oldest_entries(
         &self,
         names: &SourceNames,
         limit: usize,
@@ -369,49 +373,63 @@ mod tests {
     #[test]
     fn a_source_spills_until_its_drain_has_caught_up_and_a_group_until_it_is_empty() {
         let index = SpillIndex::default();
-        let t = names("t");
-        let blocked = |now| ["a", "b"].map(|group| index.blocks((&t.0, &t.1), group, now));
+        let source_names = names("t");
+        let blocked = |now| {
+            ["a", "b"].map(|group| index.must_spill((&source_names.0, &source_names.1), group, now))
+        };
         assert!(write(&index, "other", entry(1, "a")));
         assert_eq!(blocked(10), [false, false]);
         assert!(write(&index, "t", entry(10, "a")));
         assert_eq!(blocked(10), [true, true]);
-        index.set_draining(&t, true);
+        index.set_draining(&source_names, true);
         assert_eq!(
             [blocked(1009), blocked(1010)],
             [[true, false], [true, true]]
         );
-        index.remove(&t, entry(10, "a").delivery);
+        index.remove(&source_names, entry(10, "a").delivery);
         assert_eq!(blocked(1010), [false, false]);
     }
 
     #[test]
     fn a_stuck_group_leaves_capacity_for_the_others_until_its_first_entry_is_gone() {
         let index = SpillIndex::default();
-        let t = names("t");
-        let all = [entry(1, "a"), entry(2, "a"), entry(3, "a"), entry(4, "b")];
-        let listed = all.map(|entry| ListedObject {
-            key: entry.key(&t),
+        let source_names = names("t");
+        let entries = [entry(1, "a"), entry(2, "a"), entry(3, "a"), entry(4, "b")];
+        let listed_objects = entries.map(|entry| ListedObject {
+            key: entry.key(&source_names),
             size: 1,
         });
-        index.add_listed(&listed, 9, true);
-        assert_eq!(index.oldest(&t, 2, &all[..1]), [all[0], all[3]]);
-        index.remove(&t, all[0].delivery);
-        assert_eq!(index.oldest(&t, 2, &all[..1]), all[1..3]);
+        index.add_listed(&listed_objects, 9, true);
+        assert_eq!(
+            index.oldest_entries(&source_names, 2, &entries[..1]),
+            [entries[0], entries[3]]
+        );
+        index.remove(&source_names, entries[0].delivery);
+        assert_eq!(
+            index.oldest_entries(&source_names, 2, &entries[..1]),
+            entries[1..3]
+        );
     }
 
     #[test]
     fn the_entries_of_other_gateways_count_once_against_the_limit_and_block_nothing() {
         let index = SpillIndex::default();
-        let t = names("t");
+        let source_names = names("t");
         let keys = [20, 10, 30]
-            .map(|at| entry(at, "a").key(&t))
+            .map(|at| entry(at, "a").key(&source_names))
             .into_iter()
-            .chain([entry(5, "a").key(&t) + DAMAGED, "spill/check".into()]);
-        let listed: Vec<_> = keys.map(|key| ListedObject { key, size: 1 }).collect();
+            .chain([
+                entry(5, "a").key(&source_names) + DAMAGED_SUFFIX,
+                "spill/check".into(),
+            ]);
+        let listed_objects: Vec<_> = keys.map(|key| ListedObject { key, size: 1 }).collect();
         for _ in 0..2 {
-            index.add_listed(&listed, 30, false);
+            index.add_listed(&listed_objects, 30, false);
         }
-        assert_eq!(index.oldest(&t, 9, &[]), [entry(10, "a"), entry(20, "a")]);
+        assert_eq!(
+            index.oldest_entries(&source_names, 9, &[]),
+            [entry(10, "a"), entry(20, "a")]
+        );
         assert_eq!(
             index.status(2010),
             SpillStatus {
@@ -422,8 +440,8 @@ mod tests {
             }
         );
         assert!(write(&index, "other", entry(40, "a")) && !write(&index, "t", entry(40, "a")));
-        assert!(!index.blocks((&t.0, &t.1), "a", 2010));
-        index.remove(&t, entry(10, "a").delivery);
+        assert!(!index.must_spill((&source_names.0, &source_names.1), "a", 2010));
+        index.remove(&source_names, entry(10, "a").delivery);
         assert!(write(&index, "t", entry(40, "a")));
     }
 
@@ -431,17 +449,17 @@ mod tests {
     fn the_entries_of_other_gateways_are_found_after_the_clock_was_set_back() {
         let index = SpillIndex::default();
         let source = names("t");
-        let all = [entry(3_600_000, "a"), entry(3_600_001, "a")];
-        let listed = all.map(|entry| ListedObject {
+        let entries = [entry(3_600_000, "a"), entry(3_600_001, "a")];
+        let listed_objects = entries.map(|entry| ListedObject {
             key: entry.key(&source),
             size: 1,
         });
-        index.add_listed(&listed[..1], 0, false);
-        index.add_listed(&listed, MAX_DEFERRAL - 1, false);
-        assert!(index.oldest(&source, 9, &[]).is_empty());
-        index.add_listed(&listed, MAX_DEFERRAL, false);
-        assert_eq!(index.oldest(&source, 9, &[]), all[..1]);
-        index.add_listed(&listed, 2 * MAX_DEFERRAL, false);
-        assert_eq!(index.oldest(&source, 9, &[]), all);
+        index.add_listed(&listed_objects[..1], 0, false);
+        index.add_listed(&listed_objects, MAX_DEFERRAL - 1, false);
+        assert!(index.oldest_entries(&source, 9, &[]).is_empty());
+        index.add_listed(&listed_objects, MAX_DEFERRAL, false);
+        assert_eq!(index.oldest_entries(&source, 9, &[]), entries[..1]);
+        index.add_listed(&listed_objects, 2 * MAX_DEFERRAL, false);
+        assert_eq!(index.oldest_entries(&source, 9, &[]), entries);
     }
 }

@@ -28,10 +28,10 @@ use crate::tenants::TenantLimits;
 const PARKING_GROWTH: u64 = 2;
 
 /// The free space from which the stores begin to reject all events, in bytes. On a small disk it is a tenth of the size.
-const UNUSABLE: u64 = 32 << 20;
+const MIN_FREE_BYTES: u64 = 32 << 20;
 
 /// The same for a disk with the payload store, which stops earlier.
-const UNUSABLE_WITH_PAYLOADS: u64 = 256 << 20;
+const MIN_FREE_WITH_PAYLOADS: u64 = 256 << 20;
 
 /// The usage up to which a tenant is not the cause of a full disk, in bytes. On a small disk it is 1/128 of the size.
 const MIN_SHARE: u64 = 4 << 20;
@@ -67,24 +67,26 @@ pub struct Disk {
 
 impl Disk {
     /// Returns the space that is free, unreserved and above the level at which the stores stop.
-    fn usable(self, reserved: u64) -> u64 {
+    fn usable_bytes(self, reserved: u64) -> u64 {
         let unusable = if self.has_payloads {
-            UNUSABLE_WITH_PAYLOADS
+            MIN_FREE_WITH_PAYLOADS
         } else {
-            UNUSABLE
+            MIN_FREE_BYTES
         };
         self.free
             .saturating_sub(reserved + unusable.min(self.total / 10))
     }
 
     /// Returns the space that can be used before shares apply.
-    fn unshared(self, reserved: u64) -> u64 {
+    fn bytes_before_shares(self, reserved: u64) -> u64 {
         self.free.saturating_sub(reserved + self.total / 4)
     }
 
     /// Returns the share of any tenant, even if others have reserved the whole disk.
     fn min_share(self) -> u64 {
-        MIN_SHARE.min(self.total / 128).max(self.usable(0) / 32)
+        MIN_SHARE
+            .min(self.total / 128)
+            .max(self.usable_bytes(0) / 32)
     }
 }
 
@@ -122,11 +124,11 @@ pub struct MeasuredUsage {
 
 impl MeasuredUsage {
     /// Returns the bytes that count against `max_stored`.
-    pub fn stored(&self) -> u64 {
+    pub fn stored_bytes(&self) -> u64 {
         self.parking_bytes + self.local.queued_bodies + self.local.spilled
     }
 
-    fn on(&self, disk: Disk) -> u64 {
+    fn bytes_on_disk(&self, disk: Disk) -> u64 {
         let LocalUsage {
             queued,
             claims,
@@ -281,43 +283,47 @@ impl StorageLedger {
         limits: &TenantLimits,
         request: SpaceRequest,
     ) -> Result<(), OverloadLimit> {
-        let id = TenantId::named(tenant);
+        let id = TenantId::from_name(tenant);
         let LedgerState { accounts, disks } = &mut *self.state();
         let account = accounts.entry(id).or_default();
         let fan_out = *account
             .current_fan_out
             .get_or_insert_with(|| self.facts.get().map_or(1, |facts| facts.fan_out(tenant)));
-        let mut after = TenantAccount {
+        let mut updated_account = TenantAccount {
             fan_out,
             ..*account
         };
-        after.recent.messages += request.message;
-        after.recent.payloads += request.payload;
-        let mut measured = after.measured;
+        updated_account.recent.messages += request.message;
+        updated_account.recent.payloads += request.payload;
+        let mut measured_usage = updated_account.measured;
         if request.is_from_spill {
-            measured.local.spilled = 0;
+            measured_usage.local.spilled = 0;
         }
         if let Some(max) = limits.max_stored
-            && measured.stored() + after.expected_entries() + after.unmeasured_payloads() >= max
+            && measured_usage.stored_bytes()
+                + updated_account.expected_entries()
+                + updated_account.unmeasured_payloads()
+                >= max
         {
             self.near_limit.notify_waiters();
-            if measured.stored() >= max {
+            if measured_usage.stored_bytes() >= max {
                 return Err(OverloadLimit::Stored);
             }
         }
         let previous = *account;
         let reserved_after = |disk, reserved: u64| {
-            (reserved + after.reserved_on(disk)).saturating_sub(previous.reserved_on(disk))
+            (reserved + updated_account.reserved_on(disk))
+                .saturating_sub(previous.reserved_on(disk))
         };
         for &(disk, before) in &*disks {
             let reserved = reserved_after(disk, before);
-            let used = measured.on(disk) + after.reserved_on(disk);
-            if used <= disk.usable(reserved) / 2 || !self.shares_disks() {
+            let used = measured_usage.bytes_on_disk(disk) + updated_account.reserved_on(disk);
+            if used <= disk.usable_bytes(reserved) / 2 || !self.shares_disks() {
                 continue;
             }
             self.near_limit.notify_waiters();
-            let share = disk.usable(reserved).max(disk.min_share());
-            if reserved > before && disk.unshared(reserved) == 0 && used > share {
+            let share = disk.usable_bytes(reserved).max(disk.min_share());
+            if reserved > before && disk.bytes_before_shares(reserved) == 0 && used > share {
                 account.exceeded = Some(ExceededShare::now(used, share));
                 return Err(OverloadLimit::Disk);
             }
@@ -325,23 +331,23 @@ impl StorageLedger {
         for (disk, reserved) in disks {
             *reserved = reserved_after(*disk, *reserved);
         }
-        *account = after;
+        *account = updated_account;
         Ok(())
     }
 
     /// Releases the reservation of an event that was then rejected for another reason.
     pub(crate) fn release(&self, tenant: &str, request: SpaceRequest) {
-        let id = TenantId::named(tenant);
+        let id = TenantId::from_name(tenant);
         let LedgerState { accounts, disks } = &mut *self.state();
         let Some(account) = accounts.get_mut(&id) else {
             return;
         };
-        let before = *account;
+        let old_account = *account;
         account.recent.messages = account.recent.messages.saturating_sub(request.message);
         account.recent.payloads = account.recent.payloads.saturating_sub(request.payload);
         for (disk, reserved) in disks {
-            *reserved =
-                reserved.saturating_sub(before.reserved_on(*disk) - account.reserved_on(*disk));
+            *reserved = reserved
+                .saturating_sub(old_account.reserved_on(*disk) - account.reserved_on(*disk));
         }
     }
 
@@ -352,21 +358,24 @@ impl StorageLedger {
     /// routed entries do not count either, because they may be parked for good.
     pub fn admit_copies(&self, tenant: &str, bytes: u64) -> bool {
         let LedgerState { accounts, disks } = &mut *self.state();
-        let account = accounts.entry(TenantId::named(tenant)).or_default();
+        let account = accounts.entry(TenantId::from_name(tenant)).or_default();
         if let Some((disk, reserved)) = disks.iter_mut().find(|(disk, _)| disk.has_parking) {
             let usage = account.measured;
             let routed = usage.parking_bytes.saturating_sub(usage.unrouted_bytes)
                 + account.unmeasured_copies() * PARKING_GROWTH;
             let added = bytes * PARKING_GROWTH;
-            let after = *reserved + added;
-            let share = disk.usable(after).max(disk.min_share());
-            let counted = if routed > disk.min_share() { routed } else { 0 };
-            if disk.unshared(after) == 0 && counted + added > share && self.shares_disks() {
+            let new_reserved = *reserved + added;
+            let share = disk.usable_bytes(new_reserved).max(disk.min_share());
+            let counted_bytes = if routed > disk.min_share() { routed } else { 0 };
+            if disk.bytes_before_shares(new_reserved) == 0
+                && counted_bytes + added > share
+                && self.shares_disks()
+            {
                 self.near_limit.notify_waiters();
                 account.exceeded = Some(ExceededShare::now(routed + added, share));
                 return false;
             }
-            *reserved = after;
+            *reserved = new_reserved;
         }
         account.copying += bytes;
         true
@@ -375,7 +384,7 @@ impl StorageLedger {
     /// Records that admitted copies are no longer being written. Their space stays reserved until it has been measured.
     pub fn finish_copies(&self, tenant: &str, bytes: u64) {
         let accounts = &mut self.state().accounts;
-        let account = accounts.entry(TenantId::named(tenant)).or_default();
+        let account = accounts.entry(TenantId::from_name(tenant)).or_default();
         account.copying = account.copying.saturating_sub(bytes);
         account.recent.copies += bytes;
     }
@@ -399,7 +408,7 @@ impl StorageLedger {
         let max_spill = limits.max_spill.unwrap_or(u64::MAX);
         let remaining = limits
             .max_stored
-            .map(|max| max.saturating_sub(usage.stored() - usage.local.spilled));
+            .map(|max| max.saturating_sub(usage.stored_bytes() - usage.local.spilled));
         Ok(match remaining {
             Some(remaining) if remaining < max_spill => (remaining, OverloadLimit::Stored),
             _ => (max_spill, OverloadLimit::Spill),
@@ -410,7 +419,7 @@ impl StorageLedger {
     pub fn usage(&self, tenant: &str) -> MeasuredUsage {
         self.state()
             .accounts
-            .get(&TenantId::named(tenant))
+            .get(&TenantId::from_name(tenant))
             .map(|account| account.measured)
             .unwrap_or_default()
     }
@@ -420,26 +429,26 @@ impl StorageLedger {
     pub fn disk_share(&self, tenant: &str) -> Option<(u64, u64)> {
         let usage = self.usage(tenant);
         let share = |&(disk, _): &(Disk, u64)| {
-            let used = usage.on(disk);
-            let room = disk
-                .unshared(0)
-                .max(disk.usable(0).saturating_sub(used) / 2);
-            (used, (used + room).max(disk.min_share()))
+            let used = usage.bytes_on_disk(disk);
+            let available_bytes = disk
+                .bytes_before_shares(0)
+                .max(disk.usable_bytes(0).saturating_sub(used) / 2);
+            (used, (used + available_bytes).max(disk.min_share()))
         };
         let state = self.state();
         let exceeded = state
             .accounts
-            .get(&TenantId::named(tenant))
+            .get(&TenantId::from_name(tenant))
             .and_then(|account| account.exceeded)
             .filter(ExceededShare::is_recent)
             .map(|exceeded| (exceeded.used, exceeded.share));
-        let nearest = state
+        let closest_to_limit = state
             .disks
             .iter()
             .map(share)
             .chain(exceeded)
             .max_by_key(|(used, max)| used * 100 / max.max(&1));
-        nearest.filter(|_| self.shares_disks())
+        closest_to_limit.filter(|_| self.shares_disks())
     }
 
     /// Replaces one part of every tenant's usage. `set` gets the default for a tenant that `values` lacks.
@@ -455,7 +464,7 @@ impl StorageLedger {
         for (tenant, value) in values {
             set(
                 &mut accounts
-                    .entry(TenantId::named(tenant))
+                    .entry(TenantId::from_name(tenant))
                     .or_default()
                     .measured,
                 *value,

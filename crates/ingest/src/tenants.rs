@@ -63,7 +63,7 @@ fn count_client_certificates<'a>(sources: impl IntoIterator<Item = &'a Arc<Sourc
 impl Tenants {
     /// Returns only the tenants of the configuration file.
     #[must_use]
-    pub fn of_file(&self) -> Self {
+    pub fn only_file_tenants(&self) -> Self {
         Self {
             by_tenant: Arc::clone(&self.by_tenant),
             with_client_certificate: (self.with_client_certificate.0, 0),
@@ -126,7 +126,7 @@ impl Tenants {
             with_client_certificate: (
                 self.with_client_certificate.0,
                 self.with_client_certificate.1 + count_client_certificates(sources)
-                    - count_client_certificates(self.managed(tenant)),
+                    - count_client_certificates(self.managed_sources(tenant)),
             ),
             file_bindings: self.file_bindings.clone(),
             managed_bindings,
@@ -139,7 +139,7 @@ impl Tenants {
     }
 
     /// Returns the sources of a tenant of the management API.
-    pub fn managed(&self, tenant: &Name) -> impl Iterator<Item = &Arc<Source>> {
+    pub fn managed_sources(&self, tenant: &Name) -> impl Iterator<Item = &Arc<Source>> {
         self.managed
             .get(tenant)
             .into_iter()
@@ -166,7 +166,7 @@ impl Tenants {
     }
 
     /// Returns the number of unavailable sources.
-    pub fn unavailable(&self) -> usize {
+    pub fn unavailable_count(&self) -> usize {
         self.sources()
             .filter(|source| source.state.is_err())
             .count()
@@ -174,7 +174,7 @@ impl Tenants {
 
     /// Returns the number of sources that would also accept deliveries from someone other than the intended customer of
     /// the provider, because an option is not set.
-    pub fn forgeable(&self) -> usize {
+    pub fn forgeable_count(&self) -> usize {
         let ready = self
             .sources()
             .filter_map(|source| source.state.as_ref().ok());
@@ -183,12 +183,12 @@ impl Tenants {
 
     /// Returns each tenant that has a source or an account, with its quota.
     pub fn quotas(&self) -> impl Iterator<Item = (&Name, &TenantQuota)> {
-        let bound = self.file_bindings.tenant_names();
-        let bound = bound.chain(self.managed_bindings.tenant_names());
+        let bound_names = self.file_bindings.tenant_names();
+        let bound_names = bound_names.chain(self.managed_bindings.tenant_names());
         self.by_tenant
             .keys()
             .chain(self.managed.keys())
-            .chain(bound.filter(|tenant| self.tenant(tenant.as_str()).is_none()))
+            .chain(bound_names.filter(|tenant| self.tenant(tenant.as_str()).is_none()))
             .filter_map(|tenant| Some((tenant, &**self.quota(tenant)?)))
     }
 
@@ -198,9 +198,9 @@ impl Tenants {
         if let Some(sources) = self.tenant(name) {
             return Some(&sources.values().next()?.quota);
         }
-        let in_file = self.file_bindings.tenant(name);
+        let file_tenant = self.file_bindings.tenant(name);
         Some(
-            &in_file
+            &file_tenant
                 .or_else(|| self.managed_bindings.tenant(name))?
                 .quota,
         )
@@ -208,16 +208,16 @@ impl Tenants {
 
     /// Copies from the previous snapshot which sources have slow plugin calls and how much of each quota is used, so that
     /// a configuration reload does not reset this information.
-    pub fn follow(&self, before: &Self) {
+    pub fn inherit_state(&self, before: &Self) {
         for (tenant, quota) in self.quotas() {
             if let Some(before) = before.quota(tenant) {
-                quota.follow(before);
+                quota.inherit_state(before);
             }
         }
         for source in self.sources() {
             let (tenant, name) = source.names();
-            let known = before.find(tenant, name).map(|known| &known.state);
-            if let (Ok(ready), Some(Ok(known))) = (&source.state, known) {
+            let old_state = before.find(tenant, name).map(|known| &known.state);
+            if let (Ok(ready), Some(Ok(known))) = (&source.state, old_state) {
                 let until = known.long_until.load(Relaxed);
                 ready.long_until.store(until, Relaxed);
             }
@@ -279,11 +279,11 @@ pub struct Source {
 impl Source {
     /// Returns the maximum size of a body, given that of the server.
     pub fn max_body(&self, default: usize) -> usize {
-        let own = self.policy.max_body.unwrap_or(default);
+        let source_limit = self.policy.max_body.unwrap_or(default);
         self.quota
             .limits
             .max_body
-            .map_or(own, |of_tenant| own.min(of_tenant))
+            .map_or(source_limit, |of_tenant| source_limit.min(of_tenant))
     }
 }
 

@@ -24,7 +24,7 @@ use crate::sasl::Credentials;
 use crate::settings::{BrokerAddress, ProducerSettings};
 
 /// The maximum size of a response. It holds the metadata of more than 50,000 partitions.
-const MAX_RESPONSE: usize = 4 << 20;
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -113,7 +113,7 @@ impl Connection {
             )
         };
         let length = self.stream.read_u32().await? as usize;
-        if length > MAX_RESPONSE {
+        if length > MAX_RESPONSE_BYTES {
             return Err(invalid());
         }
         let mut frame = vec![0; length];

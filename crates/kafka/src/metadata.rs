@@ -51,7 +51,7 @@ impl MetadataClient {
             match with_timeout(
                 settings.connect_timeout,
                 &address,
-                request(&address, settings),
+                request_metadata(&address, settings),
             )
             .await
             {
@@ -75,7 +75,7 @@ impl MetadataClient {
     }
 }
 
-async fn request(
+async fn request_metadata(
     address: &BrokerAddress,
     settings: &ProducerSettings,
 ) -> io::Result<MetadataResponse> {

@@ -48,7 +48,7 @@ impl Producer {
     /// If the future is dropped, a record that is already in flight may be stored. A queued record is discarded.
     pub async fn send(&self, record: Record) -> Result<(), ProduceError> {
         let record = Arc::new(record);
-        self.bounded(async {
+        self.with_call_timeout(async {
             match self.send_to(&self.leaders().await?, &record).await {
                 Err(ProduceError::Unavailable(_)) => {
                     self.send_to(&self.refresh().await?, &record).await
@@ -62,12 +62,12 @@ impl Producer {
     /// Checks that the topic exists and that the leaders of its partitions accept a connection. This writes nothing, so it
     /// does not check the permission to write.
     pub async fn check(&self) -> Result<(), ProduceError> {
-        self.bounded(async {
+        self.with_call_timeout(async {
             let leaders = self.refresh().await?;
-            let mut checked = HashSet::new();
+            let mut checked_brokers = HashSet::new();
             for index in 0..leaders.len() {
                 let address = self.leader(&leaders, index)?;
-                if checked.insert(address) {
+                if checked_brokers.insert(address) {
                     let open = Box::pin(Connection::open(address, &self.settings));
                     with_timeout(self.settings.connect_timeout, address, open).await?;
                 }
@@ -77,7 +77,7 @@ impl Producer {
         .await
     }
 
-    async fn bounded(
+    async fn with_call_timeout(
         &self,
         call: impl Future<Output = Result<(), ProduceError>>,
     ) -> Result<(), ProduceError> {
@@ -108,9 +108,9 @@ impl Producer {
     }
 
     async fn refresh(&self) -> Result<Leaders, ProduceError> {
-        let since = Instant::now();
+        let started_at = Instant::now();
         let mut metadata = self.metadata.lock().await;
-        let leaders = metadata.leaders(since, &self.settings).await?;
+        let leaders = metadata.leaders(started_at, &self.settings).await?;
         self.routes().leaders = Some(Arc::clone(&leaders));
         Ok(leaders)
     }
@@ -123,12 +123,12 @@ impl Producer {
             partition: index.try_into().unwrap_or(i32::MAX),
             reply,
         };
-        let stopped = || ProduceError::Unavailable("the Kafka producer has stopped".into());
+        let stopped_error = || ProduceError::Unavailable("the Kafka producer has stopped".into());
         self.sender(self.leader(leaders, index)?)
             .send(queued)
             .await
-            .map_err(|_| stopped())?;
-        result.await.map_err(|_| stopped())?
+            .map_err(|_| stopped_error())?;
+        result.await.map_err(|_| stopped_error())?
     }
 
     fn leader<'a>(

@@ -117,15 +117,15 @@ impl Scram<'_> {
         let sign =
             |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(self.mac, key), text.as_bytes());
         // `biws` is the base64 of `n,,`, which means that there is no channel binding.
-        let unproven = format!("c=biws,r={nonce}");
-        let transcript = format!("{},{challenge},{unproven}", self.first_bare);
+        let final_without_proof = format!("c=biws,r={nonce}");
+        let transcript = format!("{},{challenge},{final_without_proof}", self.first_bare);
         let client_key = sign(&salted, "Client Key");
         let signature = sign(digest(hash, client_key.as_ref()).as_ref(), &transcript);
         let pairs = client_key.as_ref().iter().zip(signature.as_ref());
         let proof: Vec<u8> = pairs.map(|(key, signature)| key ^ signature).collect();
         let key = hmac::Key::new(self.mac, sign(&salted, "Server Key").as_ref());
         Some((
-            format!("{unproven},p={}", BASE64.encode(&proof)),
+            format!("{final_without_proof},p={}", BASE64.encode(&proof)),
             ServerVerifier { key, transcript },
         ))
     }

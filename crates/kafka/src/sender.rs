@@ -22,7 +22,7 @@ const BATCH_BYTES: usize = 256 << 10;
 /// The number of records that can be queued. Further callers wait.
 const QUEUE_LENGTH: usize = 1024;
 /// How long a request may outlive the timeout that it gives the broker, before the connection is considered dead.
-const GRACE: Duration = Duration::from_secs(10);
+const TIMEOUT_GRACE: Duration = Duration::from_secs(10);
 /// Idle connections are closed before a NAT gateway or a load balancer silently drops them.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The age at which a connection is replaced, so that a change of DNS takes effect.
@@ -114,7 +114,7 @@ impl BrokerSender {
     /// Sends one request and replies to the callers. A broker rejects a whole batch because of one record, so the records
     /// of such a batch are returned instead, to be sent one by one.
     async fn send(&mut self, batches: Batches) -> Vec<QueuedRecord> {
-        let response = self.exchange(&batches).await;
+        let response = self.send_produce_request(&batches).await;
         let mut undecided = Vec::new();
         for (partition, batch) in batches {
             let result = match &response {
@@ -133,7 +133,10 @@ impl BrokerSender {
     }
 
     /// `throttle_time_ms` is ignored: the records are stored, and the broker itself delays the connection's next request.
-    async fn exchange(&mut self, batches: &Batches) -> Result<ProduceResponse, ProduceError> {
+    async fn send_produce_request(
+        &mut self,
+        batches: &Batches,
+    ) -> Result<ProduceResponse, ProduceError> {
         let address = &self.address;
         let settings = &*self.settings;
         let (mut connection, expiry) = match self.connection.take() {
@@ -148,12 +151,17 @@ impl BrokerSender {
         };
         let call = async {
             let version = connection.version(ApiKey::Produce, 3, 8)?;
-            match request(batches, settings)? {
+            match build_request(batches, settings)? {
                 Some(request) => connection.call(ApiKey::Produce, version, &request).await,
                 None => Ok(ProduceResponse::default()),
             }
         };
-        let response = with_timeout(settings.timeout.saturating_add(GRACE), address, call).await?;
+        let response = with_timeout(
+            settings.timeout.saturating_add(TIMEOUT_GRACE),
+            address,
+            call,
+        )
+        .await?;
         // A broker that serves none of the partitions may no longer be the one that has this name.
         let is_unavailable = |partition: &i32| {
             matches!(
@@ -182,7 +190,10 @@ fn result_of(response: &ProduceResponse, partition: i32, topic: &str) -> Result<
 }
 
 /// Builds the request, or returns `None` if all callers have given up.
-fn request(batches: &Batches, settings: &ProducerSettings) -> io::Result<Option<ProduceRequest>> {
+fn build_request(
+    batches: &Batches,
+    settings: &ProducerSettings,
+) -> io::Result<Option<ProduceRequest>> {
     const ALL_REPLICAS: i16 = -1;
     let options = RecordEncodeOptions {
         version: 2,
@@ -190,8 +201,8 @@ fn request(batches: &Batches, settings: &ProducerSettings) -> io::Result<Option<
     };
     let mut topic = TopicProduceData::default().with_name(settings.topic_name());
     for (partition, batch) in batches {
-        let wanted = batch.iter().filter_map(|queued| queued.record.upgrade());
-        let records: Vec<_> = wanted
+        let live_records = batch.iter().filter_map(|queued| queued.record.upgrade());
+        let records: Vec<_> = live_records
             .zip(0..)
             .map(|(record, index)| wire_record(&record, index))
             .collect();
@@ -254,12 +265,15 @@ mod tests {
             partition: 0,
             reply: oneshot::channel().0,
         };
-        sender.exchange(&[(0, vec![queued])].into()).await.unwrap();
+        sender
+            .send_produce_request(&[(0, vec![queued])].into())
+            .await
+            .unwrap();
         sender.connection.as_ref().map(|(_, expiry)| *expiry)
     }
 
     #[tokio::test]
-    async fn a_connection_is_reused_until_it_expires_or_its_broker_serves_nothing() {
+    async fn a_connection_is_reused_until_it_expires_or_its_broker_is_no_longer_the_leader() {
         let kafka = Kafka::start().unwrap();
         kafka.control("leader 1").unwrap();
         let mut sender = BrokerSender {

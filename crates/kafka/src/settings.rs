@@ -47,9 +47,9 @@ impl FromStr for BrokerAddress {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const INVALID: &str = "a broker's address is not HOST:PORT\n\
+        const INVALID_ADDRESS: &str = "a broker's address is not HOST:PORT\n\
             hint: list each broker separately and without a scheme, as in [\"a.example.com:9093\", \"b.example.com:9093\"]";
-        let (host, port) = text.trim().rsplit_once(':').ok_or(INVALID)?;
+        let (host, port) = text.trim().rsplit_once(':').ok_or(INVALID_ADDRESS)?;
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
         let host = match host
             .strip_prefix('[')
@@ -57,9 +57,13 @@ impl FromStr for BrokerAddress {
         {
             Some(literal) if literal.parse::<Ipv6Addr>().is_ok() => literal,
             None if !host.is_empty() && host.bytes().all(is_name) => host,
-            _ => return Err(INVALID),
+            _ => return Err(INVALID_ADDRESS),
         };
-        let port = port.parse().ok().filter(|port| *port != 0).ok_or(INVALID)?;
+        let port = port
+            .parse()
+            .ok()
+            .filter(|port| *port != 0)
+            .ok_or(INVALID_ADDRESS)?;
         Ok(Self {
             host: host.to_owned(),
             port,

@@ -65,18 +65,18 @@ async fn keys_get_the_partitions_that_librdkafka_selects_also_after_the_topic_gr
         .unwrap();
     let mut records = kafka.records("%k %p %s").unwrap();
     records.sort();
-    let by = |value| {
+    let keys_with_value = |value| {
         records
             .iter()
             .filter_map(|line| line.strip_suffix(value))
             .collect::<Vec<_>>()
     };
-    assert_eq!(by("ours").len(), keys.len());
-    assert_eq!(by("ours"), by("theirs"));
+    assert_eq!(keys_with_value("ours").len(), keys.len());
+    assert_eq!(keys_with_value("ours"), keys_with_value("theirs"));
 }
 
 #[tokio::test]
-async fn new_leaders_closed_connections_and_throttling_cause_no_failure_or_copy() {
+async fn new_leaders_closed_connections_and_throttling_cause_no_failure_or_duplicate() {
     let kafka = Kafka::start().unwrap();
     let producer = Producer::new(settings(&kafka));
     // Broker 1 is the only configured one.
@@ -101,7 +101,7 @@ async fn new_leaders_closed_connections_and_throttling_cause_no_failure_or_copy(
 
 /// Two clusters stand for two brokers that disagree.
 #[tokio::test]
-async fn a_broker_with_old_metadata_is_not_asked_twice_in_a_row() {
+async fn a_broker_with_stale_metadata_is_not_queried_twice_in_a_row() {
     let stale = Kafka::start().unwrap();
     let current = Kafka::start().unwrap();
     stale.control("topic-error 3").unwrap();
@@ -165,11 +165,11 @@ async fn a_request_that_timed_out_is_not_overtaken() {
 }
 
 #[tokio::test]
-async fn a_silent_broker_is_skipped_and_another_protocol_is_reported() {
-    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+async fn an_unresponsive_broker_is_skipped_and_a_wrong_protocol_is_reported() {
+    let silent_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let web = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let brokers =
-        [&silent, &web].map(|server| server.local_addr().unwrap().to_string().parse().unwrap());
+    let brokers = [&silent_listener, &web]
+        .map(|server| server.local_addr().unwrap().to_string().parse().unwrap());
     let producer = Producer::new(ProducerSettings {
         brokers: brokers.into(),
         connect_timeout: Duration::from_secs(1),
@@ -189,7 +189,12 @@ async fn a_silent_broker_is_skipped_and_another_protocol_is_reported() {
     );
 }
 
-fn secure(kafka: &Kafka, mechanism: &str, password: &str, trusts: bool) -> ProducerSettings {
+fn secure_settings(
+    kafka: &Kafka,
+    mechanism: &str,
+    password: &str,
+    trusts: bool,
+) -> ProducerSettings {
     let certificate = CertificateDer::from_pem_file(kafka.certificate()).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusts.then(|| certificate.clone()));
@@ -223,12 +228,18 @@ async fn each_mechanism_works_over_mutual_tls_and_wrong_settings_are_explained()
         let kafka = Kafka::start_secure(mechanism).unwrap();
         for (wrong, reason) in [
             (
-                secure(&kafka, mechanism, &format!("{PASSWORD}x"), true),
+                secure_settings(&kafka, mechanism, &format!("{PASSWORD}x"), true),
                 "authentication failed",
             ),
-            (secure(&kafka, mechanism, PASSWORD, false), "TLS failed"),
-            (secure(&kafka, other, PASSWORD, true), "is not enabled"),
-            (secure(&kafka, "none", PASSWORD, true), "SASL"),
+            (
+                secure_settings(&kafka, mechanism, PASSWORD, false),
+                "TLS failed",
+            ),
+            (
+                secure_settings(&kafka, other, PASSWORD, true),
+                "is not enabled",
+            ),
+            (secure_settings(&kafka, "none", PASSWORD, true), "SASL"),
             (settings(&kafka), "port"),
         ] {
             assert_unavailable(
@@ -236,7 +247,7 @@ async fn each_mechanism_works_over_mutual_tls_and_wrong_settings_are_explained()
                 reason,
             );
         }
-        let producer = Producer::new(secure(&kafka, mechanism, PASSWORD, true));
+        let producer = Producer::new(secure_settings(&kafka, mechanism, PASSWORD, true));
         let task = tokio::spawn(async move {
             producer.check().await?;
             producer.send(record("a", "right")).await

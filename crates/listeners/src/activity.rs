@@ -79,22 +79,22 @@ impl ConnectionActivity {
     }
 
     /// Returns how long the connection has been idle, or `None` if it is not idle.
-    fn idle(&self) -> Option<Duration> {
+    fn idle_time(&self) -> Option<Duration> {
         let is_idle =
             self.requests.load(Ordering::Acquire) == 0 && !self.head.load(Ordering::Acquire);
-        is_idle.then(|| self.unchanged())
+        is_idle.then(|| self.time_since_change())
     }
 
-    fn unchanged(&self) -> Duration {
+    fn time_since_change(&self) -> Duration {
         now().saturating_sub(Duration::from_micros(self.since.load(Ordering::Acquire)))
     }
 
     /// Resolves when the connection has been idle for `idle`, when a request head has taken longer than `head`, or when
     /// the listener evicts the connection. The state is polled periodically, so that requests need not reset a timer.
     pub async fn wait_for_close(&self, idle: Duration, head: Duration) -> CloseReason {
-        let looks = async {
+        let timeout_checks = async {
             loop {
-                let left = if self.requests.load(Ordering::Acquire) > 0 {
+                let time_left = if self.requests.load(Ordering::Acquire) > 0 {
                     head
                 } else {
                     let is_head = self.head.load(Ordering::Acquire);
@@ -103,17 +103,17 @@ impl ConnectionActivity {
                     } else {
                         (idle, CloseReason::Idle)
                     };
-                    match timeout.checked_sub(self.unchanged()) {
+                    match timeout.checked_sub(self.time_since_change()) {
                         None | Some(Duration::ZERO) => return reason,
                         Some(left) => left,
                     }
                 };
                 // Sleep no longer than the header timeout, because a request head may start right after this check.
-                sleep(left.min(head)).await;
+                sleep(time_left.min(head)).await;
             }
         };
         tokio::select! {
-            reason = looks => reason,
+            reason = timeout_checks => reason,
             () = self.unwanted.notified() => CloseReason::Idle,
         }
     }
@@ -159,7 +159,7 @@ pub(super) struct RegisteredConnection {
 }
 
 impl ConnectionRegistry {
-    fn all(&self) -> MutexGuard<'_, HashMap<u64, Arc<ConnectionActivity>>> {
+    fn lock_connections(&self) -> MutexGuard<'_, HashMap<u64, Arc<ConnectionActivity>>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -167,7 +167,8 @@ impl ConnectionRegistry {
         let activity = Arc::<ConnectionActivity>::default();
         activity.reset_idle_timer();
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        self.all().insert(number, Arc::clone(&activity));
+        self.lock_connections()
+            .insert(number, Arc::clone(&activity));
         RegisteredConnection {
             activity,
             registry: Arc::clone(self),
@@ -176,15 +177,17 @@ impl ConnectionRegistry {
     }
 
     /// Signals the connections that have been idle longest to close. Does nothing if no connection is idle.
-    pub fn make_room(&self) {
-        let all = self.all();
-        let idle = all.values().filter_map(|open| Some((open.idle()?, open)));
+    pub fn evict_idle_connections(&self) {
+        let connections = self.lock_connections();
+        let idle = connections
+            .values()
+            .filter_map(|open| Some((open.idle_time()?, open)));
         let mut idle: Vec<_> = idle.collect();
-        let enough = (idle.len() / 8).clamp(1, EVICTION_BATCH).min(idle.len());
-        if enough > 0 {
-            idle.select_nth_unstable_by(enough - 1, |(a, _), (b, _)| b.cmp(a));
+        let eviction_count = (idle.len() / 8).clamp(1, EVICTION_BATCH).min(idle.len());
+        if eviction_count > 0 {
+            idle.select_nth_unstable_by(eviction_count - 1, |(a, _), (b, _)| b.cmp(a));
         }
-        for (_, longest) in &idle[..enough] {
+        for (_, longest) in &idle[..eviction_count] {
             longest.unwanted.notify_one();
         }
     }
@@ -192,7 +195,7 @@ impl ConnectionRegistry {
 
 impl Drop for RegisteredConnection {
     fn drop(&mut self) {
-        self.registry.all().remove(&self.number);
+        self.registry.lock_connections().remove(&self.number);
     }
 }
 
@@ -214,10 +217,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let before = into.filled().len();
+        let filled_before = into.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, into);
-        if into.filled().len() > before {
-            self.activity.read(into.filled().len() - before);
+        if into.filled().len() > filled_before {
+            self.activity.read(into.filled().len() - filled_before);
         }
         read
     }

@@ -38,7 +38,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::objects::ObjectServer;
-use super::{ConnectionInfo, RequestHandler, closing};
+use super::{ConnectionInfo, RequestHandler, close_if_body_unread};
 use crate::readiness::Readiness;
 
 /// The header that a `POST` to `/claims/KEY` must have to make the gateway forget the claim.
@@ -100,7 +100,7 @@ impl<B: Backend> AdminHandler<B> {
     }
 
     fn metrics(&self) -> Response<Full<Bytes>> {
-        self.gateway.pressure.export();
+        self.gateway.pressure.export_metrics();
         self.gateway
             .spill_status()
             .unwrap_or_default()
@@ -108,7 +108,7 @@ impl<B: Backend> AdminHandler<B> {
         let mut text = self.gateway.telemetry.encode();
         if let Some(worker) = self.worker.get() {
             text.truncate(text.trim_end_matches("# EOF\n").len());
-            text.push_str(&if self.gateway.telemetry.shows_idle() {
+            text.push_str(&if self.gateway.telemetry.shows_idle_sources() {
                 worker.metrics()
             } else {
                 worker.metrics_without_idle()
@@ -152,7 +152,7 @@ impl<B: Backend> AdminHandler<B> {
                 }))
             })
             .collect();
-        let forgeable: Vec<_> = tenants
+        let forgeable_sources: Vec<_> = tenants
             .sources()
             .filter_map(|source| Some((source, source.state.as_ref().ok()?)))
             .flat_map(|(source, ready)| {
@@ -172,9 +172,9 @@ impl<B: Backend> AdminHandler<B> {
             StatusCode::SERVICE_UNAVAILABLE
         };
         if !shows_details {
-            return reply(status, &json!({ "ready": ready }));
+            return json_response(status, &json!({ "ready": ready }));
         }
-        reply(
+        json_response(
             status,
             &json!({
                 "ready": ready,
@@ -183,16 +183,16 @@ impl<B: Backend> AdminHandler<B> {
                 "queue": self.gateway.backend.browse().and_then(Browse::summary).filter(|_| self.is_gateway),
                 "unavailable_sources": unavailable,
                 "unavailable_destinations": worker.map(WorkerInstance::unavailable).unwrap_or_default(),
-                "forgeable_sources": forgeable,
+                "forgeable_sources": forgeable_sources,
                 "refused_change": self.readiness.reload_error().as_deref(),
             }),
         )
     }
 
-    fn rejects(&self, query: Query<'_>) -> Response<Full<Bytes>> {
+    fn list_rejects(&self, query: Query<'_>) -> Response<Full<Bytes>> {
         let tenants = self.gateway.tenants.load();
         let (status, page) = rejects::list(&self.gateway.log.rejects, &tenants, query);
-        reply(status, &page)
+        json_response(status, &page)
     }
 
     /// Responds to `/claims/?event=TENANT/SOURCE/ID` with the `ce-id`s of the events that have this provider's id.
@@ -200,27 +200,27 @@ impl<B: Backend> AdminHandler<B> {
         let event = query.get::<String>("event");
         let Some(event) = event.as_deref().and_then(claims::parse_event) else {
             let error = json!({ "error": "`event` must be TENANT/SOURCE/ID" });
-            return reply(StatusCode::BAD_REQUEST, &error);
+            return json_response(StatusCode::BAD_REQUEST, &error);
         };
         match self.gateway.backend.store().search(&event) {
-            Ok(ids) => reply(StatusCode::OK, &json!(ClaimSearchReport { ids })),
+            Ok(ids) => json_response(StatusCode::OK, &json!(ClaimSearchReport { ids })),
             Err(error) => {
                 let error = json!({ "error": error.to_string() });
-                reply(StatusCode::SERVICE_UNAVAILABLE, &error)
+                json_response(StatusCode::SERVICE_UNAVAILABLE, &error)
             }
         }
     }
 
-    fn events(&self, query: Query<'_>) -> Response<Full<Bytes>> {
+    fn list_events(&self, query: Query<'_>) -> Response<Full<Bytes>> {
         let Some(queue) = self.gateway.backend.browse() else {
             let reason = "this kind of queue cannot be listed without receiving its messages";
-            return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": reason }));
+            return json_response(StatusCode::NOT_IMPLEMENTED, &json!({ "error": reason }));
         };
-        match events::page(queue, &EventQuery::parse(query), self.run) {
-            Ok(page) => reply(StatusCode::OK, &page),
+        match events::read_page(queue, &EventQuery::parse(query), self.run) {
+            Ok(page) => json_response(StatusCode::OK, &page),
             Err(error) => {
                 let error = json!({ "error": error.to_string() });
-                reply(StatusCode::SERVICE_UNAVAILABLE, &error)
+                json_response(StatusCode::SERVICE_UNAVAILABLE, &error)
             }
         }
     }
@@ -228,16 +228,16 @@ impl<B: Backend> AdminHandler<B> {
 
 impl<B: Backend> AdminHandler<B> {
     /// Responds with an event's claim. If `forgets` is true, forgets the claim first.
-    async fn claim(&self, key: &str, forgets: bool) -> Response<Full<Bytes>> {
+    async fn handle_claim(&self, key: &str, forgets: bool) -> Response<Full<Bytes>> {
         let store = self.gateway.backend.store();
-        let looked = timeout(CLAIM_STORE_TIMEOUT, claims::inspect(store, key, forgets)).await;
-        match looked {
-            Ok(Ok(looked)) => reply(StatusCode::OK, &json!(looked)),
+        let claim_result = timeout(CLAIM_STORE_TIMEOUT, claims::inspect(store, key, forgets)).await;
+        match claim_result {
+            Ok(Ok(looked)) => json_response(StatusCode::OK, &json!(looked)),
             Ok(Err(error)) => {
                 let error = json!({ "error": error.to_string() });
-                reply(StatusCode::SERVICE_UNAVAILABLE, &error)
+                json_response(StatusCode::SERVICE_UNAVAILABLE, &error)
             }
-            Err(_) => reply(
+            Err(_) => json_response(
                 StatusCode::SERVICE_UNAVAILABLE,
                 &json!({ "error": "the claim store did not respond in time" }),
             ),
@@ -249,7 +249,7 @@ fn is_below(head: &Parts, paths: &[&str]) -> bool {
     paths.iter().any(|path| head.uri.path().starts_with(path))
 }
 
-fn reply(status: StatusCode, body: &Value) -> Response<Full<Bytes>> {
+fn json_response(status: StatusCode, body: &Value) -> Response<Full<Bytes>> {
     admin::response(status, "application/json", body.to_string())
 }
 
@@ -264,17 +264,17 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
         let (head, body) = request.into_parts();
         if is_below(&head, &WORKER_PATHS) {
             let response = self.worker_command(&head, body).await;
-            return closing(response.map(UnsyncBoxBody::new), head.version, true);
+            return close_if_body_unread(response.map(UnsyncBoxBody::new), head.version, true);
         }
         let version = head.version;
         let is_unread = !body.is_end_stream();
         let response = if head.uri.path() == backup::PATH {
-            self.backup(&head).await
+            self.handle_backup(&head).await
         } else {
             self.respond(head).await.map(UnsyncBoxBody::new)
         };
         // Other requests have no meaningful body, so it is never read.
-        closing(response, version, is_unread)
+        close_if_body_unread(response, version, is_unread)
     }
 }
 
@@ -315,15 +315,17 @@ impl<B: Backend> AdminHandler<B> {
         }
         let request = Request::from_parts(head, ());
         if request.uri().path() == "/claims/" && request.uri().query().is_some() {
-            return self.blocking(request.uri(), Self::search_claims).await;
+            return self
+                .run_blocking_query(request.uri(), Self::search_claims)
+                .await;
         }
         if let Some(key) = request.uri().path().strip_prefix("/claims/") {
             let key = percent_decode_str(key).decode_utf8_lossy().into_owned();
             // The custom header prevents cross-site requests: a browser sends it only after a successful CORS
             // preflight.
-            let forgets =
+            let should_forget =
                 request.method() == Method::POST && request.headers().contains_key(FORGET_HEADER);
-            return self.claim(&key, forgets).await;
+            return self.handle_claim(&key, should_forget).await;
         }
         if ![Method::GET, Method::HEAD].contains(request.method()) {
             return admin::text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
@@ -339,17 +341,23 @@ impl<B: Backend> AdminHandler<B> {
                 if let Some(worker) = self.worker.get() {
                     worker.refresh_status().await;
                 }
-                self.blocking(request.uri(), |admin, _| {
-                    reply(StatusCode::OK, &json!(admin.status()))
+                self.run_blocking_query(request.uri(), |admin, _| {
+                    json_response(StatusCode::OK, &json!(admin.status()))
                 })
                 .await
             }
-            "/events" => self.blocking(request.uri(), Self::events).await,
-            "/rejects" => self.blocking(request.uri(), Self::rejects).await,
+            "/events" => {
+                self.run_blocking_query(request.uri(), Self::list_events)
+                    .await
+            }
+            "/rejects" => {
+                self.run_blocking_query(request.uri(), Self::list_rejects)
+                    .await
+            }
             path => match path.strip_prefix("/rejects/") {
                 Some(delivery) => {
                     let (status, found) = rejects::show(&self.gateway.log.rejects, delivery);
-                    reply(status, &found)
+                    json_response(status, &found)
                 }
                 None => admin::not_found(),
             },
@@ -358,15 +366,15 @@ impl<B: Backend> AdminHandler<B> {
 
     /// Runs a query on the blocking thread pool. Queries may read from disk or produce megabytes of output, which must
     /// not delay responses to providers.
-    async fn blocking(
+    async fn run_blocking_query(
         self: &Arc<Self>,
         uri: &Uri,
         handler: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
     ) -> Response<Full<Bytes>> {
         let admin = Arc::clone(self);
         let query = uri.query().unwrap_or_default().to_owned();
-        let answered = tokio::task::spawn_blocking(move || handler(&admin, Query(&query))).await;
+        let join_result = tokio::task::spawn_blocking(move || handler(&admin, Query(&query))).await;
         let failed = StatusCode::INTERNAL_SERVER_ERROR;
-        answered.unwrap_or_else(|_| admin::text(failed, "failed\n"))
+        join_result.unwrap_or_else(|_| admin::text(failed, "failed\n"))
     }
 }

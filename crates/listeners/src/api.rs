@@ -7,7 +7,7 @@ use hookgate_control::ApiBody;
 use http::{Request, Response};
 use hyper::body::{Body as _, Incoming};
 
-use super::{ConnectionInfo, RequestHandler, closing};
+use super::{ConnectionInfo, RequestHandler, close_if_body_unread};
 
 impl RequestHandler for Console {
     type Body = ApiBody;
@@ -22,6 +22,6 @@ impl RequestHandler for Console {
         let response = self.respond(request, connection.peer).await;
         // A request may be rejected before its body has been read.
         let is_unread = has_body && !response.status().is_success();
-        closing(response, version, is_unread)
+        close_if_body_unread(response, version, is_unread)
     }
 }

@@ -6,11 +6,11 @@ use tokio::net::{TcpListener, TcpSocket};
 
 /// The number of connections that may wait to be accepted. The kernel lowers it to `net.core.somaxconn`. A burst overflows
 /// the 128 of [`TcpListener::bind`], and a client whose SYN is dropped tries again only after a second.
-const BACKLOG: u32 = 65_535;
+const LISTEN_BACKLOG: u32 = 65_535;
 
 /// The error returned when a listener cannot bind to its address.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address}: {reason}\nhint: {}", hint(reason, *.address, .key))]
+#[error("cannot listen on {address}: {reason}\nhint: {}", bind_error_hint(reason, *.address, .key))]
 pub struct ListenError {
     address: SocketAddr,
     key: &'static str,
@@ -18,7 +18,7 @@ pub struct ListenError {
     reason: std::io::Error,
 }
 
-fn hint(reason: &std::io::Error, address: SocketAddr, key: &str) -> String {
+fn bind_error_hint(reason: &std::io::Error, address: SocketAddr, key: &str) -> String {
     match reason.kind() {
         std::io::ErrorKind::AddrInUse => {
             format!(
@@ -50,7 +50,7 @@ fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
     // Lets a restarted process bind while the connections of the previous one are still closing.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
-    socket.listen(BACKLOG)
+    socket.listen(LISTEN_BACKLOG)
 }
 
 #[cfg(test)]
@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
 
-    fn on_free_port() -> (TcpListener, SocketAddr) {
+    fn listen_on_free_port() -> (TcpListener, SocketAddr) {
         let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = listen(any_port, "server.listen").unwrap();
         let address = listener.local_addr().unwrap();
@@ -74,7 +74,7 @@ mod tests {
     async fn a_burst_of_connections_waits_to_be_accepted() {
         let kernel_limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn")
             .map_or(128, |text| text.trim().parse().unwrap());
-        let (_listener, address) = on_free_port();
+        let (_listener, address) = listen_on_free_port();
         // Nothing is accepted, so a connection that does not fit is never established. A closed one keeps its place.
         for count in 0..kernel_limit.min(1000) {
             timeout(Duration::from_secs(30), TcpStream::connect(address))
@@ -86,7 +86,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_restart_can_use_a_port_whose_old_connections_are_still_closing() {
-        let (listener, address) = on_free_port();
+        let (listener, address) = listen_on_free_port();
         let mut client = TcpStream::connect(address).await.unwrap();
         drop(listener.accept().await.unwrap());
         assert_eq!(client.read(&mut [0]).await.unwrap(), 0);

@@ -93,8 +93,8 @@ impl MemoryBudget {
         source: &str,
         connection: &Arc<MemoryAccount>,
     ) -> Option<BudgetShare> {
-        let known = self.sources.get(source).map(|part| Arc::clone(&part));
-        let source_account = known
+        let known_account = self.sources.get(source).map(|part| Arc::clone(&part));
+        let source_account = known_account
             .unwrap_or_else(|| Arc::clone(&self.sources.entry(source.to_owned()).or_default()));
         let mut share = BudgetShare {
             budget: Arc::clone(self),
@@ -179,17 +179,20 @@ impl BudgetShare {
 
     /// Increases the request's share to `bytes` in total. Returns `false` if that would exceed a limit.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
-        let additional = bytes.saturating_sub(self.bytes);
+        let additional_bytes = bytes.saturating_sub(self.bytes);
         for (level, part) in self.parts.iter().enumerate() {
-            if !part.bytes.take(additional, self.budget.limits[level].bytes) {
+            if !part
+                .bytes
+                .take(additional_bytes, self.budget.limits[level].bytes)
+            {
                 for part in &self.parts[..level] {
-                    part.bytes.release(additional);
+                    part.bytes.release(additional_bytes);
                 }
                 return false;
             }
         }
-        self.bytes += additional;
-        self.budget.load.add_bytes(additional);
+        self.bytes += additional_bytes;
+        self.budget.load.add_bytes(additional_bytes);
         true
     }
 }
@@ -234,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn large_bodies_wait_for_their_source_and_for_half_of_the_budget() {
+    fn large_bodies_are_limited_per_source_and_to_half_of_the_memory_budget() {
         use futures_util::FutureExt as _;
         let budget = budget(40_000, 100);
         let reserve = |source| {
@@ -256,39 +259,39 @@ mod tests {
     #[test]
     fn the_largest_delivery_fits_into_every_part_of_the_smallest_budget() {
         let budget = budget(900, 1);
-        let mut one = share(&budget, "a", &Arc::default()).unwrap();
-        assert!(one.grow_to(1000));
-        assert!(!one.grow_to(1001));
+        let mut request_share = share(&budget, "a", &Arc::default()).unwrap();
+        assert!(request_share.grow_to(1000));
+        assert!(!request_share.grow_to(1001));
         assert!(share(&budget, "b", &Arc::default()).is_none(), "one alone");
-        drop(one);
+        drop(request_share);
         assert!(share(&budget, "b", &Arc::default()).unwrap().grow_to(1000));
     }
 
     #[test]
-    fn a_source_takes_a_quarter_and_a_connection_an_eighth() {
+    fn a_source_may_use_a_quarter_of_the_budget_and_a_connection_an_eighth() {
         let budget = budget(80_000, 80);
         let connection = Arc::default();
         let mut shares = Vec::new();
         for _ in 0..10 {
-            let mut one = share(&budget, "a", &connection).unwrap();
-            assert!(one.grow_to(1000));
-            shares.push(one);
+            let mut request_share = share(&budget, "a", &connection).unwrap();
+            assert!(request_share.grow_to(1000));
+            shares.push(request_share);
         }
         assert!(share(&budget, "b", &connection).is_none(), "its requests");
         shares.pop();
-        let mut one = share(&budget, "b", &connection).unwrap();
-        assert!(one.grow_to(1000));
-        assert!(!one.grow_to(1001), "its bytes");
-        drop(one);
+        let mut request_share = share(&budget, "b", &connection).unwrap();
+        assert!(request_share.grow_to(1000));
+        assert!(!request_share.grow_to(1001), "its bytes");
+        drop(request_share);
         for _ in 9..20 {
-            let mut one = share(&budget, "a", &Arc::default()).unwrap();
-            assert!(one.grow_to(1000));
-            shares.push(one);
+            let mut request_share = share(&budget, "a", &Arc::default()).unwrap();
+            assert!(request_share.grow_to(1000));
+            shares.push(request_share);
         }
         assert!(share(&budget, "a", &Arc::default()).is_none());
         assert!(!shares[0].grow_to(1001));
-        let mut other = share(&budget, "b", &Arc::default()).unwrap();
-        assert!(other.grow_to(10_000));
+        let mut other_share = share(&budget, "b", &Arc::default()).unwrap();
+        assert!(other_share.grow_to(10_000));
     }
 
     #[test]
@@ -296,8 +299,12 @@ mod tests {
         let budget = budget(8000, 8);
         let connection = Arc::<MemoryAccount>::default();
         for n in 0..100 {
-            let mut one = share(&budget, &n.to_string(), &connection).unwrap();
-            assert!(one.grow_to(10) && one.grow_to(500) && one.grow_to(20));
+            let mut request_share = share(&budget, &n.to_string(), &connection).unwrap();
+            assert!(
+                request_share.grow_to(10)
+                    && request_share.grow_to(500)
+                    && request_share.grow_to(20)
+            );
             assert_eq!(budget.load.bytes(), 500);
             assert!(share(&budget, "refused", &connection).is_none());
         }

@@ -12,7 +12,7 @@ use hookgate_telemetry::Telemetry;
 use super::ConnectionLimits;
 
 /// The log target of this module.
-const HTTP: &str = "hookgate::http";
+const LOG_TARGET: &str = "hookgate::http";
 
 /// The error for a request head that started to arrive but was not completed in time.
 #[derive(Debug, thiserror::Error)]
@@ -21,9 +21,9 @@ pub(super) struct HeaderTimeout;
 
 /// Logs a connection that was closed because its IP address has reached the connection limit.
 pub(super) fn report_crowded(from: SocketAddr, limits: &ConnectionLimits, telemetry: &Telemetry) {
-    if let Some(line) = telemetry.connection_line("too-many-connections") {
+    if let Some(line) = telemetry.count_closed_connection("too-many-connections") {
         tracing::warn!(
-            target: HTTP,
+            target: LOG_TARGET,
             %from, max_connections_per_address = limits.max_connections_per_address, left_out = line.suppressed,
             "too many connections from one address: closed (`server.max_connections_per_address`)"
         );
@@ -38,38 +38,38 @@ pub(super) fn log_close(
     limits: &ConnectionLimits,
     telemetry: &Telemetry,
 ) {
-    tracing::debug!(target: HTTP, %error, "connection ended");
+    tracing::debug!(target: LOG_TARGET, %error, "connection ended");
     let Some(cause) = CloseCause::from_error(error) else {
         return;
     };
-    let Some(line) = telemetry.connection_line(cause.kind()) else {
+    let Some(line) = telemetry.count_closed_connection(cause.kind()) else {
         return;
     };
     let left_out = line.suppressed;
     match cause {
         CloseCause::LargeHead => tracing::warn!(
-            target: HTTP,
+            target: LOG_TARGET,
             %from, read, max_header_bytes = limits.max_header_bytes, max_headers = limits.max_headers, %error, left_out,
             "request headers too large or too many: refused with 431, or with 414 if the URL is too long \
              (`server.max_header_bytes`, `server.max_headers`)"
         ),
         CloseCause::SlowHead => tracing::info!(
-            target: HTTP,
+            target: LOG_TARGET,
             %from, read, header_timeout = ?limits.header_timeout, left_out,
             "request headers timed out: connection closed (`server.header_timeout`)"
         ),
         CloseCause::NotHttp => tracing::info!(
-            target: HTTP,
+            target: LOG_TARGET,
             %from, %error, left_out,
             "malformed HTTP, or TLS to a listener without it: refused with 400"
         ),
         CloseCause::ProxyHeader => tracing::warn!(
-            target: HTTP,
+            target: LOG_TARGET,
             %from, %error, left_out,
             "no valid PROXY header from a trusted proxy: connection closed (`server.proxy_protocol`)"
         ),
         CloseCause::Tls => tracing::info!(
-            target: HTTP,
+            target: LOG_TARGET,
             %from, %error, left_out,
             "no TLS handshake: closed; the sender may be using plain HTTP, or may not trust \
              `server.tls_certificate`"

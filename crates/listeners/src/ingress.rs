@@ -26,8 +26,8 @@ use hyper::body::{Body, Incoming};
 use tokio::time::Instant;
 
 use super::budget::{BudgetShare, MemoryBudget};
-use super::response_body::{ResponseBody, response};
-use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
+use super::response_body::{ResponseBody, build_response};
+use super::{ConnectionInfo, ConnectionLimits, RequestHandler, close_if_body_unread};
 use early_reject::EarlyReject;
 use large::{BufferPool, ReadPacer};
 
@@ -118,7 +118,7 @@ impl<B: Backend> Ingress<B> {
         connection: &ConnectionInfo,
     ) -> Result<(Arc<Source>, String), Outcome> {
         let path = request.uri().path();
-        let is_possible = |route: &DeliveryPath<'_>| {
+        let may_exist = |route: &DeliveryPath<'_>| {
             Name::new(route.tenant)
                 .and(Name::new(route.source))
                 .is_some()
@@ -127,14 +127,14 @@ impl<B: Backend> Ingress<B> {
         let Some((follower, route)) = self
             .follower
             .as_ref()
-            .zip(DeliveryPath::parse(path).filter(is_possible))
+            .zip(DeliveryPath::parse(path).filter(may_exist))
         else {
             return Err(Outcome::UnknownSource);
         };
         // A connection with a wide flow control window can buffer this stream's window while the request waits.
         let _share = if request.version() == http::Version::HTTP_2 && self.max_waiting_streams() > 1
         {
-            let announced = request
+            let announced_size = request
                 .body()
                 .size_hint()
                 .upper()
@@ -143,7 +143,7 @@ impl<B: Backend> Ingress<B> {
                 .budget
                 .share("", &connection.memory)
                 .ok_or(Outcome::Unavailable)?;
-            let buffered = announced.unwrap_or(u32::MAX).min(super::STREAM_WINDOW);
+            let buffered = announced_size.unwrap_or(u32::MAX).min(super::STREAM_WINDOW);
             Some(
                 share
                     .grow_to(buffered as usize)
@@ -177,16 +177,16 @@ impl<B: Backend> Ingress<B> {
         (id, begun): (uuid::Uuid, Instant),
         (connection, sender): (&ConnectionInfo, Sender),
     ) -> (HttpResponse, bool) {
-        let arrived = Instant::now();
+        let arrived_at = Instant::now();
         let received_at = self.gateway.clock.wall_ms();
         let (head, body) = request.into_parts();
         let span = root_span(id, source, &head, sender);
-        let announced = body.size_hint().exact();
+        let announced_size = body.size_hint().exact();
         let received = self
             .receive(
                 (&head, body),
                 (source, &rest),
-                arrived,
+                arrived_at,
                 (connection, sender),
             )
             .await;
@@ -194,7 +194,7 @@ impl<B: Backend> Ingress<B> {
         let outcome = match received {
             Ok((body, share)) => {
                 let telemetry = &self.gateway.telemetry;
-                telemetry.step(&source.metrics, Step::Read, arrived.elapsed());
+                telemetry.record_step_duration(&source.metrics, Step::Read, arrived_at.elapsed());
                 let target = head.uri.path_and_query();
                 let delivery = Arc::new(Delivery {
                     id,
@@ -207,10 +207,12 @@ impl<B: Backend> Ingress<B> {
                 });
                 let resource = Arc::new(share);
                 self.gateway
-                    .deliver(source, delivery, arrived, resource)
+                    .deliver(source, delivery, arrived_at, resource)
                     .await
             }
-            Err(unread) => self.reject_unread(&unread, source, &head, announced, (id, received_at)),
+            Err(unread) => {
+                self.reject_unread(&unread, source, &head, announced_size, (id, received_at))
+            }
         };
         let label = outcome.label();
         let took = begun.elapsed();
@@ -246,11 +248,11 @@ impl<B: Backend> Ingress<B> {
         if !METHODS.contains(&head.method) {
             return Err(EarlyReject::method(&head.method));
         }
-        let announced = body.size_hint().lower();
+        let announced_size = body.size_hint().lower();
         let max_body = source.max_body(self.limits.max_body);
-        if announced > max_body as u64 {
+        if announced_size > max_body as u64 {
             return Err(EarlyReject::TooLarge {
-                size: announced,
+                size: announced_size,
                 max_body,
             });
         }
@@ -258,7 +260,7 @@ impl<B: Backend> Ingress<B> {
             .budget
             .share(source_of(head.uri.path(), rest), &connection.memory);
         let mut share = share.ok_or(EarlyReject::TooMany)?;
-        if !share.grow_to(size(head)) {
+        if !share.grow_to(head_size(head)) {
             return Err(EarlyReject::BudgetExhausted { read: 0 });
         }
         let body = self.read(body, max_body, arrived, &mut share).await?;
@@ -287,7 +289,7 @@ fn source_of<'a>(path: &'a str, rest: &str) -> &'a str {
 }
 
 /// Returns the size of a request's target and headers, in bytes.
-fn size(head: &Parts) -> usize {
+fn head_size(head: &Parts) -> usize {
     let target = head
         .uri
         .path_and_query()
@@ -322,7 +324,7 @@ impl<B: Backend> RequestHandler for Ingress<B> {
         connection: &ConnectionInfo,
     ) -> Response<ResponseBody> {
         let id = uuid::Uuid::now_v7();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let version = request.version();
         let has_body = !request.body().is_end_stream();
         let sender = if connection.is_trusted {
@@ -330,15 +332,19 @@ impl<B: Backend> RequestHandler for Ingress<B> {
         } else {
             Sender::Known(connection.peer)
         };
-        let found = match self.find(request.uri().path()) {
+        let source_lookup = match self.find(request.uri().path()) {
             Some(found) => Ok(found),
             None => Box::pin(self.find_new(&request, connection)).await,
         };
-        let (source, rest) = match found {
+        let (source, rest) = match source_lookup {
             Ok(found) => found,
             Err(outcome) => {
                 self.reject_unroutable(request, id, sender.address(), &outcome);
-                return closing(response(outcome.into_response(None), id), version, has_body);
+                return close_if_body_unread(
+                    build_response(outcome.into_response(None), id),
+                    version,
+                    has_body,
+                );
             }
         };
         let context = LogContext {
@@ -347,9 +353,15 @@ impl<B: Backend> RequestHandler for Ingress<B> {
             delivery: id,
             sender: Some(sender.address()),
         };
-        let answered = self.respond(&source, request, rest, (id, begun), (connection, sender));
-        let (reply, is_unread) = context.during(answered).await;
-        closing(response(reply, id), version, is_unread && has_body)
+        let response_future = self.respond(
+            &source,
+            request,
+            rest,
+            (id, started_at),
+            (connection, sender),
+        );
+        let (reply, is_unread) = context.during(response_future).await;
+        close_if_body_unread(build_response(reply, id), version, is_unread && has_body)
     }
 }
 
@@ -358,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn routes_split_at_the_first_two_names_and_keep_the_rest() {
+    fn a_path_is_split_into_tenant_source_and_remainder() {
         let route =
             |path| DeliveryPath::parse(path).map(|route| (route.tenant, route.source, route.rest));
         assert_eq!(route("/in/acme/gh"), Some(("acme", "gh", "")));

@@ -109,7 +109,11 @@ impl Default for ConnectionLimits {
 
 /// Adds `Connection: close` to an HTTP/1 response if the request body was not fully read. The rest of the body could
 /// otherwise be mistaken for the next request. HTTP/2 does not need this, because its streams are separate.
-fn closing<B>(mut response: Response<B>, version: Version, is_unread: bool) -> Response<B> {
+fn close_if_body_unread<B>(
+    mut response: Response<B>,
+    version: Version,
+    is_unread: bool,
+) -> Response<B> {
     if is_unread && version <= Version::HTTP_11 {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
@@ -162,8 +166,8 @@ pub async fn serve<H: RequestHandler>(
 ) {
     let max = limits.max_connections.min(Semaphore::MAX_PERMITS);
     let server = Arc::new(ConnectionServer {
-        http1: http1(&limits),
-        http2: http2(&limits, handler.max_waiting_streams()),
+        http1: http1_builder(&limits),
+        http2: http2_builder(&limits, handler.max_waiting_streams()),
         tls,
         proxies: handler.proxies(),
         peers: Arc::new(PeerConnections::new(limits.max_connections_per_address)),
@@ -175,7 +179,7 @@ pub async fn serve<H: RequestHandler>(
     let (shutdown_sender, shutdown) = watch::channel(());
     let mut stop = pin!(stop);
     loop {
-        let accepted = async {
+        let accept = async {
             let (stream, from) = listener.accept().await?;
             let Some(peer_slot) = server.admit(from) else {
                 return Ok(None);
@@ -183,11 +187,11 @@ pub async fn serve<H: RequestHandler>(
             let permits = (peer_slot, server.acquire_slot().await);
             Ok::<_, std::io::Error>(Some((stream, from, permits)))
         };
-        let accepted = tokio::select! {
-            accepted = accepted => accepted,
+        let accept_result = tokio::select! {
+            accepted = accept => accepted,
             () = &mut stop => break,
         };
-        match accepted {
+        match accept_result {
             Ok(Some((stream, mut from, permits))) => {
                 let server = Arc::clone(&server);
                 let handler = Arc::clone(&handler);
@@ -196,9 +200,13 @@ pub async fn serve<H: RequestHandler>(
                 tokio::spawn(async move {
                     let telemetry = &server.telemetry;
                     telemetry.connections().inc();
-                    let served =
-                        server.connection((stream, &mut from), &open.activity, handler, shutdown);
-                    if let Err(error) = served.await {
+                    let connection_future = server.serve_connection(
+                        (stream, &mut from),
+                        &open.activity,
+                        handler,
+                        shutdown,
+                    );
+                    if let Err(error) = connection_future.await {
                         let read = open.activity.head_bytes();
                         connection_log::log_close(&*error, from, read, &server.limits, telemetry);
                     }
@@ -219,7 +227,7 @@ pub async fn serve<H: RequestHandler>(
     shutdown_sender.closed().await;
 }
 
-fn http1(limits: &ConnectionLimits) -> http1::Builder {
+fn http1_builder(limits: &ConnectionLimits) -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
@@ -231,7 +239,7 @@ fn http1(limits: &ConnectionLimits) -> http1::Builder {
     builder
 }
 
-fn http2(limits: &ConnectionLimits, waiting: u32) -> http2::Builder<TokioExecutor> {
+fn http2_builder(limits: &ConnectionLimits, waiting: u32) -> http2::Builder<TokioExecutor> {
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let header_bytes = u32::try_from(limits.max_header_bytes).unwrap_or(u32::MAX);
     builder
@@ -275,7 +283,7 @@ impl ConnectionServer {
         }
         let slot = self.peers.acquire_slot(from.ip());
         if slot.is_none() {
-            self.telemetry.connection_refused();
+            self.telemetry.count_refused_connection();
             connection_log::report_crowded(from, &self.limits, &self.telemetry);
         }
         slot
@@ -287,14 +295,14 @@ impl ConnectionServer {
             if let Ok(free) = Arc::clone(&self.permits).try_acquire_owned() {
                 return free;
             }
-            self.connections.make_room();
+            self.connections.evict_idle_connections();
             // Retry after a short wait, because more connections may have become idle by then.
             let _ = timeout(Duration::from_millis(50), self.permits.acquire()).await;
         }
     }
 
     /// Serves a connection. A PROXY header replaces `from`.
-    async fn connection<H: RequestHandler>(
+    async fn serve_connection<H: RequestHandler>(
         &self,
         (mut stream, from): (TcpStream, &mut SocketAddr),
         activity: &Arc<ConnectionActivity>,
@@ -329,22 +337,22 @@ impl ConnectionServer {
             }
             let is_http2 = timeout(header_timeout, begins_http2(&stream)).await??;
             return self
-                .requests((stream, peer), activity, is_http2, handler, shutdown)
+                .serve_requests((stream, peer), activity, is_http2, handler, shutdown)
                 .await;
         };
         let requests_certificate = handler.needs_client_certificates();
         // Boxed because the TLS state is large, and plaintext connections should not pay for it.
-        let accepting = Box::pin(tls.accept(stream, requests_certificate));
-        let Some(stream) = timeout(header_timeout, accepting).await?? else {
+        let tls_handshake = Box::pin(tls.accept(stream, requests_certificate));
+        let Some(stream) = timeout(header_timeout, tls_handshake).await?? else {
             return Ok(());
         };
         peer.certificates =
             requests_certificate.then(|| ClientChain::from_connection(stream.get_ref().1));
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-        Box::pin(self.requests((stream, peer), activity, is_http2, handler, shutdown)).await
+        Box::pin(self.serve_requests((stream, peer), activity, is_http2, handler, shutdown)).await
     }
 
-    async fn requests<H: RequestHandler>(
+    async fn serve_requests<H: RequestHandler>(
         &self,
         (stream, peer): (
             impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -357,12 +365,12 @@ impl ConnectionServer {
     ) -> Result<(), ConnectionError> {
         activity.reset_idle_timer();
         let peer = Arc::new(peer);
-        let running = Arc::clone(activity);
+        let request_activity = Arc::clone(activity);
         let info = Arc::clone(&peer);
         let service = service_fn(move |request: Request<Incoming>| {
             let handler = Arc::clone(&handler);
             let peer = Arc::clone(&peer);
-            let in_flight = running.begin_request();
+            let in_flight = request_activity.begin_request();
             // hyper reserves room for this future in each connection, also while it is idle.
             Box::pin(async move {
                 let mut response = handler.handle(request, &peer).await;
@@ -375,12 +383,13 @@ impl ConnectionServer {
         if is_http2 {
             let mut connection =
                 Box::pin(self.http2.serve_connection(TokioIo::new(stream), service));
-            self.keep(connection.as_mut(), &info, activity, shutdown)
+            self.drive_connection(connection.as_mut(), &info, activity, shutdown)
                 .await
         } else {
             let stream = TokioIo::new(WatchedStream::new(stream, Arc::clone(activity)));
             let connection = pin!(self.http1.serve_connection(stream, service));
-            self.keep(connection, &info, activity, shutdown).await
+            self.drive_connection(connection, &info, activity, shutdown)
+                .await
         }
     }
 
@@ -393,7 +402,7 @@ impl ConnectionServer {
     }
 
     /// Serves a connection until the client closes it, it times out, or the listener shuts down.
-    async fn keep<C: GracefulConnection<Error = hyper::Error>>(
+    async fn drive_connection<C: GracefulConnection<Error = hyper::Error>>(
         &self,
         mut connection: Pin<&mut C>,
         info: &ConnectionInfo,
@@ -424,18 +433,18 @@ impl ConnectionServer {
 /// Returns whether a plaintext connection starts with the HTTP/2 preface (RFC 9113, section 3.4). Consumes no data.
 async fn begins_http2(stream: &TcpStream) -> std::io::Result<bool> {
     const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-    let mut seen = [0; PREFACE.len()];
-    let mut before = 0;
+    let mut peeked = [0; PREFACE.len()];
+    let mut previous_length = 0;
     loop {
-        let length = stream.peek(&mut seen).await?;
-        if length == PREFACE.len() || length == 0 || !PREFACE.starts_with(&seen[..length]) {
-            return Ok(seen == PREFACE);
+        let length = stream.peek(&mut peeked).await?;
+        if length == PREFACE.len() || length == 0 || !PREFACE.starts_with(&peeked[..length]) {
+            return Ok(peeked == PREFACE);
         }
         // `peek` returns immediately while any data is buffered, so sleep to avoid spinning until more arrives.
-        if length == before {
+        if length == previous_length {
             sleep(Duration::from_millis(5)).await;
         }
-        before = length;
+        previous_length = length;
     }
 }
 

@@ -50,7 +50,7 @@ impl ObjectServer {
     /// `path` is the bucket and the key of a pointer, with a slash between them.
     pub async fn get(&self, path: &str) -> Response<Full<Bytes>> {
         let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
-        let found = async {
+        let get_object = async {
             Box::pin(
                 self.store
                     .as_ref()
@@ -59,7 +59,7 @@ impl ObjectServer {
             )
             .await
         };
-        match found.await {
+        match get_object.await {
             Ok(bytes) => response(
                 StatusCode::OK,
                 "application/octet-stream",

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_ipv6_is_one_address() {
+    fn an_ipv6_network_counts_as_one_address() {
         let peers = Arc::new(PeerConnections::new(1));
         let acquire = |address: &str| peers.acquire_slot(address.parse().unwrap());
         let _guard = acquire("2001:db8:1:2::1").unwrap();

@@ -19,8 +19,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::client::{self, ClientError};
-use super::response_body::{ResponseBody, response};
-use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
+use super::response_body::{ResponseBody, build_response};
+use super::{ConnectionInfo, ConnectionLimits, RequestHandler, close_if_body_unread};
 
 /// The maximum number of requests held in memory. Further requests wait.
 const MAX_BUFFERED_REQUESTS: usize = 32;
@@ -85,15 +85,15 @@ impl Recorder {
     }
 
     async fn read(&self, body: Incoming) -> Result<Bytes, Outcome> {
-        let whole = Limited::new(body, self.limits.max_body).collect();
-        match timeout(self.limits.body_timeout, whole).await {
+        let collect_body = Limited::new(body, self.limits.max_body).collect();
+        match timeout(self.limits.body_timeout, collect_body).await {
             Ok(Ok(whole)) => Ok(whole.to_bytes()),
             Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Outcome::TooLarge),
             _ => Err(Outcome::TooSlow),
         }
     }
 
-    async fn pass(
+    async fn forward_request(
         self: Arc<Self>,
         head: Parts,
         body: Bytes,
@@ -148,22 +148,24 @@ impl RequestHandler for Recorder {
         _: &ConnectionInfo,
     ) -> Response<ResponseBody> {
         let local_response =
-            |outcome: Outcome| response(outcome.into_response(None), uuid::Uuid::nil());
+            |outcome: Outcome| build_response(outcome.into_response(None), uuid::Uuid::nil());
         let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
         let (head, body) = request.into_parts();
         let body = match self.read(body).await {
             Ok(body) => body,
             Err(outcome) => {
                 let reply = local_response(outcome);
-                let unread = RecorderEvent::Unread(head.uri.path().into(), reply.status().as_u16());
-                let _ = self.seen.send(unread).await;
-                return closing(reply, head.version, true);
+                let unread_event =
+                    RecorderEvent::Unread(head.uri.path().into(), reply.status().as_u16());
+                let _ = self.seen.send(unread_event).await;
+                return close_if_body_unread(reply, head.version, true);
             }
         };
         // Forward in a separate task, so that a request that reached the gateway is recorded even if the client
         // disconnects.
-        let passed = tokio::spawn(Arc::clone(self).pass(head, body, permit)).await;
-        let reply = passed.ok().flatten();
+        let forward_result =
+            tokio::spawn(Arc::clone(self).forward_request(head, body, permit)).await;
+        let reply = forward_result.ok().flatten();
         reply.unwrap_or_else(|| local_response(Outcome::Unavailable))
     }
 }

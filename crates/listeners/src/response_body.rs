@@ -11,7 +11,10 @@ pub use torn::ResponseBody;
 
 /// Builds the response to a delivery. The headers were validated when they were created. If one is invalid
 /// nevertheless, the response has only the status, without headers or body.
-pub(super) fn response(response: HttpResponse, delivery: uuid::Uuid) -> Response<ResponseBody> {
+pub(super) fn build_response(
+    response: HttpResponse,
+    delivery: uuid::Uuid,
+) -> Response<ResponseBody> {
     let mut builder = Response::builder().status(response.status);
     if !delivery.is_nil() {
         builder = builder.header("hookgate-delivery", delivery.to_string());
@@ -21,9 +24,10 @@ pub(super) fn response(response: HttpResponse, delivery: uuid::Uuid) -> Response
     }
     let body = ResponseBody::from(response.body);
     builder.body(body).unwrap_or_else(|_| {
-        let mut plain = Response::new(ResponseBody::from(bytes::Bytes::new()));
-        *plain.status_mut() = http::StatusCode::from_u16(response.status).unwrap_or_default();
-        plain
+        let mut empty_response = Response::new(ResponseBody::from(bytes::Bytes::new()));
+        *empty_response.status_mut() =
+            http::StatusCode::from_u16(response.status).unwrap_or_default();
+        empty_response
     })
 }
 

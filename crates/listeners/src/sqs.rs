@@ -32,7 +32,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::objects::{ObjectServer, s3_error};
-use super::{ConnectionInfo, RequestHandler, closing};
+use super::{ConnectionInfo, RequestHandler, close_if_body_unread};
 use error::SqsError;
 use operations::SqsCall;
 use signature::Signer;
@@ -43,17 +43,17 @@ pub use signature::{AccessKeys, key_id};
 const LOG_TARGET: &str = "hookgate::http::sqs";
 
 /// The maximum size of a request body, in bytes. Ten receipt handles, or the names of all attributes, need far less.
-const MAX_BODY: usize = 256 << 10;
+const MAX_BODY_BYTES: usize = 256 << 10;
 
 /// The time limit for receiving a request body.
-const BODY: Duration = Duration::from_secs(10);
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The maximum number of bodies that are read and verified concurrently. Together with [`MAX_BODY`], this limits the
+/// The maximum number of bodies that are read and verified concurrently. Together with [`MAX_BODY_BYTES`], this limits the
 /// memory used by unauthenticated requests to 16 MiB.
 const MAX_BUFFERED_REQUESTS: usize = 64;
 
 /// The prefix of the operation name in the `x-amz-target` header.
-const TARGET: &str = "AmazonSQS.";
+const TARGET_PREFIX: &str = "AmazonSQS.";
 
 /// The request handler of the SQS-compatible listener.
 pub struct SqsHandler<C> {
@@ -104,7 +104,7 @@ impl<C: Consume> SqsHandler<C> {
         body: Incoming,
     ) -> Result<(Bytes, Signer), SqsError> {
         // Check the access key id first, so that no body is read for a client without a known id.
-        signature::names_key(head, &self.keys.load())?;
+        signature::check_access_key_id(head, &self.keys.load())?;
         // `acquire` cannot fail, because the semaphore is never closed.
         let _reading = self.reading.acquire().await;
         let body = read(body).await?;
@@ -115,7 +115,7 @@ impl<C: Consume> SqsHandler<C> {
     async fn get_object(&self, head: &Parts) -> Response<Full<Bytes>> {
         let verified = signature::verify(head, b"", &self.keys.load(), self.clock.wall_ms());
         if let Err(error) = verified {
-            self.telemetry.consumer_request("unknown", error.code);
+            self.telemetry.count_consumer_request("unknown", error.code);
             return s3_error(StatusCode::FORBIDDEN, error.code, &error.message);
         }
         // A client that downloads in parts would take the whole object for each of them.
@@ -133,10 +133,10 @@ impl<C: Consume> SqsHandler<C> {
 
     async fn respond(&self, head: Parts, body: Incoming) -> Result<Value, SqsError> {
         let (body, signer) = self.authenticate(&head, body).await.inspect_err(|error| {
-            self.telemetry.consumer_request("unknown", error.code);
+            self.telemetry.count_consumer_request("unknown", error.code);
         })?;
         let target = head.headers.get("x-amz-target");
-        let target = target.and_then(|target| target.to_str().ok()?.strip_prefix(TARGET));
+        let target = target.and_then(|target| target.to_str().ok()?.strip_prefix(TARGET_PREFIX));
         let operation = target.filter(|_| head.method == Method::POST);
         let operation = operation.ok_or_else(SqsError::unknown_operation)?;
         tracing::debug!(target: LOG_TARGET, consumer = signer.id, operation, "consumer request");
@@ -151,22 +151,24 @@ impl<C: Consume> SqsHandler<C> {
         error::log_outage(&self.outage, operation, &response);
         let code = response.as_ref().map_or_else(|error| error.code, |_| "ok");
         self.telemetry
-            .consumer_request(operations::operation_label(operation), code);
+            .count_consumer_request(operations::operation_label(operation), code);
         response
     }
 }
 
 async fn read(body: Incoming) -> Result<Bytes, SqsError> {
-    let read = timeout(BODY, Limited::new(body, MAX_BODY).collect()).await;
+    let read = timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await;
     match read {
         Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(SqsError::too_large(MAX_BODY)),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => {
+            Err(SqsError::too_large(MAX_BODY_BYTES))
+        }
         Ok(Err(_)) | Err(_) => Err(SqsError::malformed("The request's body did not arrive.")),
     }
 }
 
 /// Builds an AWS JSON 1.0 response with a new request id.
-fn json(body: &Value) -> Response<Full<Bytes>> {
+fn json_response(body: &Value) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(body.to_string()));
     let headers = response.headers_mut();
     let json = HeaderValue::from_static("application/x-amz-json-1.0");
@@ -188,7 +190,7 @@ impl<C: Consume> RequestHandler for SqsHandler<C> {
     ) -> Response<Full<Bytes>> {
         let (head, body) = request.into_parts();
         if signature::is_for_s3(&head) {
-            return closing(
+            return close_if_body_unread(
                 self.get_object(&head).await,
                 head.version,
                 !body.is_end_stream(),
@@ -197,10 +199,10 @@ impl<C: Consume> RequestHandler for SqsHandler<C> {
         let version = head.version;
         let reads_xml = query_protocol::is_used_by(&head);
         match self.respond(head, body).await {
-            Ok(response) => json(&response),
+            Ok(response) => json_response(&response),
             // After an error, the request body may be unread.
-            Err(error) if reads_xml => closing(error.xml_response(), version, true),
-            Err(error) => closing(error.to_response(), version, true),
+            Err(error) if reads_xml => close_if_body_unread(error.xml_response(), version, true),
+            Err(error) => close_if_body_unread(error.to_response(), version, true),
         }
     }
 }

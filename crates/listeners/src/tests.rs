@@ -40,17 +40,17 @@ fn limits() -> ConnectionLimits {
     }
 }
 
-fn rig(limits: ConnectionLimits) -> TestServer {
-    rig_with(limits, None)
+fn test_server(limits: ConnectionLimits) -> TestServer {
+    test_server_with_tls(limits, None)
 }
 
-fn rig_with(limits: ConnectionLimits, tls: Option<ListenerTls>) -> TestServer {
-    rig_on(limits, tls, |clock| {
+fn test_server_with_tls(limits: ConnectionLimits, tls: Option<ListenerTls>) -> TestServer {
+    test_server_with_backend(limits, tls, |clock| {
         MemoryPair::new(clock, Duration::from_secs(300))
     })
 }
 
-fn rig_on<B: Backend>(
+fn test_server_with_backend<B: Backend>(
     limits: ConnectionLimits,
     tls: Option<ListenerTls>,
     backend: impl FnOnce(&SharedClock) -> B,
@@ -66,7 +66,7 @@ fn rig_on<B: Backend>(
     ));
     gateway.tenants.store(Arc::new(
         ["t", "u"]
-            .map(|tenant| source(tenant, &plugin, &telemetry, unordered()))
+            .map(|tenant| source(tenant, &plugin, &telemetry, unordered_policy()))
             .into_iter()
             .collect::<Tenants>(),
     ));
@@ -92,13 +92,13 @@ fn start(
     let listener = listen(any_port, "server.listen").unwrap();
     let address = listener.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
-    let stopped = async { stopped.await.unwrap_or_default() };
+    let shutdown = async { stopped.await.unwrap_or_default() };
     let handler = Arc::new(handler);
-    tokio::spawn(serve(listener, tls, handler, limits, telemetry, stopped));
+    tokio::spawn(serve(listener, tls, handler, limits, telemetry, shutdown));
     (address, stop)
 }
 
-fn unordered() -> (SourcePolicy, IdentityRules) {
+fn unordered_policy() -> (SourcePolicy, IdentityRules) {
     let policy = SourcePolicy {
         ordering: Order::None,
         ..policy()
@@ -124,7 +124,7 @@ impl<B: Backend> TestServer<B> {
         self.exchange(&bytes).await
     }
 
-    fn messages(&self) -> usize {
+    fn message_count(&self) -> usize {
         self.gateway
             .backend
             .browse()
@@ -134,7 +134,7 @@ impl<B: Backend> TestServer<B> {
             .len()
     }
 
-    fn last(&self) -> Arc<Delivery> {
+    fn last_delivery(&self) -> Arc<Delivery> {
         self.plugin.calls().pop().unwrap().0
     }
 }
@@ -150,19 +150,19 @@ fn status(response: &str) -> &str {
     response.split(' ').nth(1).unwrap_or("none")
 }
 
-fn content(response: &str) -> &str {
+fn response_body(response: &str) -> &str {
     response.split_once("\r\n\r\n").map_or("", |(_, body)| body)
 }
 
 #[tokio::test]
 async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
-    let rig = rig(limits());
+    let server = test_server(limits());
     let body = b"{\"a\": 100.50, \"b\":\"\xff\xfe \\u00e9\"}\r\n";
-    let response = rig
+    let response = server
         .request("POST /in/t/s/x%2Fy/?q=%41+b HTTP/1.1", body)
         .await;
     assert_eq!(status(&response), "202", "{response}");
-    let delivery = rig.last();
+    let delivery = server.last_delivery();
     assert_eq!(&delivery.body[..], body);
     assert_eq!(
         (&*delivery.target, &*delivery.rest),
@@ -172,7 +172,7 @@ async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
         delivery.external_url("https://h/p"),
         "https://h/p/x%2Fy/?q=%41+b"
     );
-    let stored = rig.gateway.backend.browse().unwrap().list(0, 1).unwrap();
+    let stored = server.gateway.backend.browse().unwrap().list(0, 1).unwrap();
     assert_eq!(
         data_encoding::BASE64
             .decode(&stored[0].message.body)
@@ -182,63 +182,69 @@ async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn a_chunked_body_is_put_together_and_cut_at_the_limit() {
-    let rig = rig(limits());
+async fn a_chunked_body_is_reassembled_and_its_size_is_limited() {
+    let server = test_server(limits());
     let head = "POST /in/t/s HTTP/1.1\r\ntransfer-encoding: chunked";
-    let response = rig.request(head, b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n").await;
+    let response = server
+        .request(head, b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n")
+        .await;
     assert_eq!(
-        (status(&response), &rig.last().body[..]),
+        (status(&response), &server.last_delivery().body[..]),
         ("202", b"abcde".as_slice())
     );
     let chunk = [b"800\r\n".as_slice(), &[b'x'; 0x800], b"\r\n"].concat();
     let at_limit = [chunk.repeat(2), b"0\r\n\r\n".to_vec()].concat();
-    assert_eq!(status(&rig.request(head, &at_limit).await), "202");
+    assert_eq!(status(&server.request(head, &at_limit).await), "202");
     let over_limit = [chunk.repeat(2), b"1\r\nx\r\n0\r\n\r\n".to_vec()].concat();
-    let response = rig.request(head, &over_limit).await;
+    let response = server.request(head, &over_limit).await;
     assert_eq!(
-        (status(&response), content(&response)),
+        (status(&response), response_body(&response)),
         ("413", r#"{"error":"too large"}"#)
     );
-    assert_eq!(rig.messages(), 2);
+    assert_eq!(server.message_count(), 2);
 }
 
 #[tokio::test]
 async fn an_announced_body_above_the_limit_is_rejected_before_it_is_read() {
-    let rig = rig(limits());
+    let server = test_server(limits());
     let head =
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4097\r\n\r\n";
-    assert_eq!(status(&rig.exchange(head).await), "413");
+    assert_eq!(status(&server.exchange(head).await), "413");
 }
 
 #[tokio::test]
 async fn a_body_that_ends_early_or_never_comes_is_never_accepted() {
-    let rig = rig(limits());
+    let server = test_server(limits());
     let head =
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 10\r\n\r\nabc";
-    assert_eq!(status(&rig.exchange(head).await), "408", "it never comes");
-    let mut stream = TcpStream::connect(rig.address).await.unwrap();
+    assert_eq!(
+        status(&server.exchange(head).await),
+        "408",
+        "it never comes"
+    );
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(head).await.unwrap();
     stream.shutdown().await.unwrap();
     read_all(&mut stream).await;
-    assert!(rig.plugin.calls().is_empty());
-    assert_eq!(rig.messages(), 0);
+    assert!(server.plugin.calls().is_empty());
+    assert_eq!(server.message_count(), 0);
 }
 
 #[tokio::test]
-async fn any_number_of_connections_may_be_allowed() {
+async fn an_arbitrarily_high_connection_limit_works() {
     let unlimited = ConnectionLimits {
         max_connections: usize::MAX,
         ..limits()
     };
-    let rig = rig(unlimited);
-    let response = rig.request("POST /in/t/s HTTP/1.1", b"{}").await;
+    let server = test_server(unlimited);
+    let response = server.request("POST /in/t/s HTTP/1.1", b"{}").await;
     assert_eq!(status(&response), "202", "{response}");
 }
 
 #[tokio::test]
 async fn a_head_that_never_ends_closes_the_connection() {
-    let rig = rig(limits());
-    let response = rig
+    let server = test_server(limits());
+    let response = server
         .exchange(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nx-slow: ")
         .await;
     assert!(!response.contains("202"), "{response}");
@@ -246,42 +252,44 @@ async fn a_head_that_never_ends_closes_the_connection() {
 
 #[tokio::test]
 async fn oversized_request_heads_get_an_error_response() {
-    let rig = rig(limits());
+    let server = test_server(limits());
     let large = format!("POST /in/t/s HTTP/1.1\r\nx-large: {}", "x".repeat(9000));
-    assert_eq!(status(&rig.request(&large, b"{}").await), "431");
-    let many: String = (0..21).map(|n| format!("\r\nx-{n}: 1")).collect();
-    let many = format!("POST /in/t/s HTTP/1.1{many}");
-    assert_eq!(status(&rig.request(&many, b"{}").await), "431");
-    assert!(rig.plugin.calls().is_empty());
+    assert_eq!(status(&server.request(&large, b"{}").await), "431");
+    let extra_headers: String = (0..21).map(|n| format!("\r\nx-{n}: 1")).collect();
+    let oversized_head = format!("POST /in/t/s HTTP/1.1{extra_headers}");
+    assert_eq!(status(&server.request(&oversized_head, b"{}").await), "431");
+    assert!(server.plugin.calls().is_empty());
 }
 
 #[tokio::test]
 async fn unknown_tenants_and_sources_cannot_be_distinguished() {
-    let rig = rig(limits());
-    let mut answers = Vec::new();
+    let server = test_server(limits());
+    let mut responses = Vec::new();
     for path in ["/in/t/other", "/in/other/s", "/in/t", "/", "/in/T/s"] {
-        let response = rig.request(&format!("POST {path} HTTP/1.1"), b"{}").await;
+        let response = server
+            .request(&format!("POST {path} HTTP/1.1"), b"{}")
+            .await;
         assert_eq!(status(&response), "404", "{path}");
-        answers.push(content(&response).to_owned());
+        responses.push(response_body(&response).to_owned());
     }
-    answers.dedup();
-    assert_eq!(answers, [r#"{"error":"no such source"}"#]);
+    responses.dedup();
+    assert_eq!(responses, [r#"{"error":"no such source"}"#]);
 }
 
 #[tokio::test]
 async fn methods_that_providers_use_reach_the_plugin_and_others_are_rejected() {
-    let rig = rig(limits());
+    let server = test_server(limits());
     for method in ["GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH"] {
-        let response = rig
+        let response = server
             .request(&format!("{method} /in/t/s?m={method} HTTP/1.1"), b"")
             .await;
         assert!(
             ["202", "200"].contains(&status(&response)),
             "{method}: {response}"
         );
-        assert_eq!(rig.last().method.as_str(), method);
+        assert_eq!(server.last_delivery().method.as_str(), method);
     }
-    let response = rig.request("DELETE /in/t/s HTTP/1.1", b"{}").await;
+    let response = server.request("DELETE /in/t/s HTTP/1.1", b"{}").await;
     assert_eq!(status(&response), "405");
     assert!(
         response.contains("allow: POST, PUT, PATCH, GET, HEAD, OPTIONS"),
@@ -290,12 +298,12 @@ async fn methods_that_providers_use_reach_the_plugin_and_others_are_rejected() {
 }
 
 #[tokio::test]
-async fn headers_are_seen_whatever_their_case_and_with_all_their_values() {
-    let rig = rig(limits());
+async fn the_plugin_gets_all_header_values_regardless_of_case() {
+    let server = test_server(limits());
     let head = "POST /in/t/s HTTP/1.1\r\nX-SIG: a\r\nx-sig: b\r\nX-Sig: caf\u{e9}";
-    assert_eq!(status(&rig.request(head, b"{}").await), "202");
-    let values: Vec<_> = rig
-        .last()
+    assert_eq!(status(&server.request(head, b"{}").await), "202");
+    let values: Vec<_> = server
+        .last_delivery()
         .headers
         .get_all("x-sig")
         .iter()
@@ -313,14 +321,14 @@ async fn headers_are_seen_whatever_their_case_and_with_all_their_values() {
 
 #[tokio::test]
 async fn a_port_that_is_taken_is_reported_with_a_hint() {
-    let rig = rig(limits());
-    let refused = listen(rig.address, "server.listen")
+    let server = test_server(limits());
+    let listen_error = listen(server.address, "server.listen")
         .unwrap_err()
         .to_string();
-    let port = rig.address.port();
+    let port = server.address.port();
     assert!(
-        refused.contains(&format!("another process is using port {port}")),
-        "{refused}"
+        listen_error.contains(&format!("another process is using port {port}")),
+        "{listen_error}"
     );
 }
 
@@ -358,21 +366,21 @@ where
 }
 
 #[tokio::test]
-async fn http2_in_clear_carries_many_deliveries_on_one_connection() {
-    let roomy = ConnectionLimits {
+async fn cleartext_http2_carries_many_deliveries_on_one_connection() {
+    let large_limits = ConnectionLimits {
         memory_budget: 1 << 20,
         ..limits()
     };
-    let rig = rig(roomy);
-    let stream = TcpStream::connect(rig.address).await.unwrap();
+    let server = test_server(large_limits);
+    let stream = TcpStream::connect(server.address).await.unwrap();
     assert_eq!(deliver_http2(stream, 50).await, [202; 50]);
-    assert_eq!(rig.messages(), 50);
+    assert_eq!(server.message_count(), 50);
 }
 
 #[tokio::test]
 async fn an_http2_preface_that_comes_in_pieces_is_recognized_and_one_that_stalls_is_closed() {
-    let rig = rig(limits());
-    let mut stream = TcpStream::connect(rig.address).await.unwrap();
+    let server = test_server(limits());
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
     for piece in [
         b"PRI * HT".as_slice(),
         b"TP/2.0\r\n\r\nSM\r\n\r\n",
@@ -385,11 +393,11 @@ async fn an_http2_preface_that_comes_in_pieces_is_recognized_and_one_that_stalls
     let mut frame = [0; 9];
     stream.read_exact(&mut frame).await.unwrap();
     assert_eq!(frame[3], 4, "a SETTINGS frame");
-    let mut stalled = TcpStream::connect(rig.address).await.unwrap();
+    let mut stalled = TcpStream::connect(server.address).await.unwrap();
     stalled.write_all(b"PRI * HT").await.unwrap();
     assert_eq!(read_all(&mut stalled).await, "");
     assert_eq!(
-        read_all(&mut TcpStream::connect(rig.address).await.unwrap()).await,
+        read_all(&mut TcpStream::connect(server.address).await.unwrap()).await,
         "",
         "silent"
     );
@@ -403,8 +411,8 @@ struct PemFiles {
 impl PemFiles {
     fn load(self) -> Result<ListenerTls, hookgate_tls::CertificateError> {
         let files = hookgate_tls::CertificateFiles {
-            certificate: reference(self.certificate),
-            key: reference(self.key),
+            certificate: secret_ref(self.certificate),
+            key: secret_ref(self.key),
         };
         let tls = ListenerTls::default();
         tls.set_certificates(vec![files.load(&ProcessEnvironment)?]);
@@ -412,7 +420,7 @@ impl PemFiles {
     }
 }
 
-fn reference(path: std::path::PathBuf) -> SecretRef {
+fn secret_ref(path: std::path::PathBuf) -> SecretRef {
     path.to_str()
         .and_then(SecretRef::parse)
         .unwrap_or(SecretRef::File(path))
@@ -433,10 +441,10 @@ fn certificate(directory: &std::path::Path) -> (PemFiles, rustls::ClientConfig) 
 }
 
 #[tokio::test]
-async fn tls_serves_http2_or_http1_as_the_client_asks() {
+async fn tls_negotiates_http2_or_http1_with_the_client() {
     let directory = tempfile::tempdir().unwrap();
     let (files, mut client) = certificate(directory.path());
-    let rig = rig_with(limits(), Some(files.load().unwrap()));
+    let server = test_server_with_tls(limits(), Some(files.load().unwrap()));
     for (asks, gets) in [
         (vec!["h2", "http/1.1"], "h2"),
         (vec!["http/1.1"], "http/1.1"),
@@ -446,7 +454,7 @@ async fn tls_serves_http2_or_http1_as_the_client_asks() {
             .map(|name| name.as_bytes().to_vec())
             .collect();
         let connector = tokio_rustls::TlsConnector::from(Arc::new(client.clone()));
-        let stream = TcpStream::connect(rig.address).await.unwrap();
+        let stream = TcpStream::connect(server.address).await.unwrap();
         let name = "localhost".try_into().unwrap();
         let mut stream = connector.connect(name, stream).await.unwrap();
         assert_eq!(stream.get_ref().1.alpn_protocol(), Some(gets.as_bytes()));
@@ -466,12 +474,12 @@ async fn tls_serves_http2_or_http1_as_the_client_asks() {
 async fn a_client_that_never_finishes_its_handshake_is_closed() {
     let directory = tempfile::tempdir().unwrap();
     let (files, _) = certificate(directory.path());
-    let rig = rig_with(limits(), Some(files.load().unwrap()));
+    let server = test_server_with_tls(limits(), Some(files.load().unwrap()));
     assert_eq!(
-        read_all(&mut TcpStream::connect(rig.address).await.unwrap()).await,
+        read_all(&mut TcpStream::connect(server.address).await.unwrap()).await,
         ""
     );
-    let response = rig
+    let response = server
         .exchange(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\n\r\n")
         .await;
     assert!(
@@ -485,11 +493,11 @@ fn certificates_and_keys_that_are_unusable_are_distinguished() {
     let directory = tempfile::tempdir().unwrap();
     let (files, _) = certificate(directory.path());
     let (other, _) = {
-        let elsewhere = directory.path().join("other");
-        std::fs::create_dir(&elsewhere).unwrap();
-        certificate(&elsewhere)
+        let other_directory = directory.path().join("other");
+        std::fs::create_dir(&other_directory).unwrap();
+        certificate(&other_directory)
     };
-    let refused = |certificate: &std::path::Path, key: &std::path::Path| {
+    let load_error = |certificate: &std::path::Path, key: &std::path::Path| {
         let files = PemFiles {
             certificate: certificate.to_owned(),
             key: key.to_owned(),
@@ -499,19 +507,19 @@ fn certificates_and_keys_that_are_unusable_are_distinguished() {
     };
     let missing = directory.path().join("missing.pem");
     let table = [
-        refused(&missing, &files.key),
-        refused(&files.key, &files.key),
-        refused(&files.certificate, &missing),
-        refused(&files.certificate, &files.certificate),
-        refused(&files.certificate, &other.key),
-        refused(std::path::Path::new("env:HOOKGATE_TEST_ABSENT"), &files.key),
-        refused(std::path::Path::new("env:PATH"), &files.key),
+        load_error(&missing, &files.key),
+        load_error(&files.key, &files.key),
+        load_error(&files.certificate, &missing),
+        load_error(&files.certificate, &files.certificate),
+        load_error(&files.certificate, &other.key),
+        load_error(std::path::Path::new("env:HOOKGATE_TEST_ABSENT"), &files.key),
+        load_error(std::path::Path::new("env:PATH"), &files.key),
     ];
     insta::assert_snapshot!(table.join("\n"));
 }
 
 #[test]
-fn a_path_is_cut_after_its_source() {
+fn a_path_is_truncated_after_the_source_name() {
     for (target, parts) in [
         ("/in/acme/shop", Some(("acme/shop", ""))),
         ("/in/acme/shop?next=/a/b", Some(("acme/shop", ""))),

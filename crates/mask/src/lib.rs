@@ -24,7 +24,7 @@ pub const MASK: &str = "***";
 const MIN_LENGTH: usize = 8;
 
 /// The length of an escape such as `\\u002B`.
-const MAX_ESCAPE: usize = 7;
+const MAX_ESCAPE_LENGTH: usize = 7;
 
 /// Text without the credentials that were known or recognizable where it entered.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -141,10 +141,10 @@ impl Masker {
         }
         // Within longer data, a secret can start at any byte of a base64 group. Its outer digits depend on its neighbours.
         for offset in 0..3 {
-            let shifted = Zeroizing::new([&[0, 0][..offset], secret].concat());
-            let digits = Zeroizing::new(BASE64_NOPAD.encode(&shifted));
+            let shifted_secret = Zeroizing::new([&[0, 0][..offset], secret].concat());
+            let digits = Zeroizing::new(BASE64_NOPAD.encode(&shifted_secret));
             self.0
-                .insert(&digits.as_bytes()[(offset * 4).div_ceil(3)..shifted.len() * 4 / 3]);
+                .insert(&digits.as_bytes()[(offset * 4).div_ceil(3)..shifted_secret.len() * 4 / 3]);
         }
     }
 
@@ -156,9 +156,9 @@ impl Masker {
     /// Masks the first `limit` bytes of `text` and omits the rest. A credential that crosses the limit is masked too.
     pub fn mask_start(&self, text: &str, limit: usize) -> MaskedText {
         let limit = text.floor_char_boundary(limit);
-        let margin = self.0.longest().max(64) * MAX_ESCAPE;
-        let searched = &text.as_bytes()[..text.len().min(limit + margin)];
-        let mut ranges: Vec<_> = unescape_levels(searched)
+        let margin = self.0.max_secret_len().max(64) * MAX_ESCAPE_LENGTH;
+        let searched_bytes = &text.as_bytes()[..text.len().min(limit + margin)];
+        let mut ranges: Vec<_> = unescape_levels(searched_bytes)
             .flat_map(|level| self.find(&level, limit))
             .collect();
         ranges.sort_unstable_by_key(|range| range.start);
@@ -178,8 +178,10 @@ impl Masker {
     /// Returns the positions of the credentials in the original text. Those that start after `limit` may be missing.
     fn find(&self, level: &Unescaped, limit: usize) -> Vec<Range<usize>> {
         let secrets = self.0.find(&level.bytes, limit).into_iter();
-        let found = secrets.chain(url::credentials(&level.bytes));
-        found.map(|range| level.original(range)).collect()
+        let secret_ranges = secrets.chain(url::find_credentials(&level.bytes));
+        secret_ranges
+            .map(|range| level.original_range(range))
+            .collect()
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 const PRIME: u64 = (1 << 61) - 1;
 
-static BASE: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()) % PRIME);
+static HASH_BASE: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()) % PRIME);
 
 #[expect(clippy::cast_possible_truncation, reason = "each half has 61 bits")]
 fn multiply(left: u64, right: u64) -> u64 {
@@ -24,7 +24,7 @@ fn append(hash: u64, byte: u8) -> u64 {
         b'_' => b'/',
         other => other.to_ascii_lowercase(),
     };
-    (multiply(hash, *BASE) + u64::from(byte)) % PRIME
+    (multiply(hash, *HASH_BASE) + u64::from(byte)) % PRIME
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,9 @@ impl SecretSet {
     pub fn insert(&mut self, secret: &[u8]) {
         let hashed = HashedSecret {
             length: secret.len(),
-            power: secret.iter().fold(1, |power, _| multiply(power, *BASE)),
+            power: secret
+                .iter()
+                .fold(1, |power, _| multiply(power, *HASH_BASE)),
             hash: secret.iter().copied().fold(0, append),
         };
         if !secret.is_empty()
@@ -64,7 +66,7 @@ impl SecretSet {
         self.0.sort_unstable();
     }
 
-    pub fn longest(&self) -> usize {
+    pub fn max_secret_len(&self) -> usize {
         self.0.last().map_or(0, |secret| secret.length)
     }
 
@@ -82,8 +84,8 @@ impl SecretSet {
             groups.iter().rev().find_map(|group| {
                 let end = start + group[0].length;
                 let hash = prefixes.get(end)? + PRIME - multiply(prefixes[start], group[0].power);
-                let found = group.binary_search_by_key(&(hash % PRIME), |secret| secret.hash);
-                found.is_ok().then_some(start..end)
+                let found_index = group.binary_search_by_key(&(hash % PRIME), |secret| secret.hash);
+                found_index.is_ok().then_some(start..end)
             })
         };
         (0..text.len().min(limit)).filter_map(longest_at).collect()

@@ -49,11 +49,11 @@ fn a_secret_is_masked_in_any_two_nested_encodings() {
         },
     ];
     for inner in encoders {
-        let once = escape(SECRET, inner);
+        let escaped_once = escape(SECRET, inner);
         for spelling in encoders
-            .map(|outer| escape(&once, outer))
+            .map(|outer| escape(&escaped_once, outer))
             .iter()
-            .chain([&once])
+            .chain([&escaped_once])
         {
             let masked = masker(SECRET).mask(&format!("100% &lt;{spelling}\\n é"));
             assert_eq!(&*masked, "100% &lt;***\\n é", "{spelling}");
@@ -86,10 +86,10 @@ fn a_token_is_masked_without_its_label_or_padding() {
 }
 
 #[test]
-fn no_part_remains_of_overlapping_secrets_or_of_one_at_the_limit() {
-    let other = masker("cdef");
+fn overlapping_secrets_and_a_secret_at_the_length_limit_are_fully_masked() {
+    let other_masker = masker("cdef");
     let mut masker = masker("abcd");
-    masker.add_all(&other);
+    masker.add_all(&other_masker);
     masker.add_secret(b"");
     assert_eq!(&*masker.mask("(abcdef)"), "(***)");
     assert_eq!(&*masker.mask_start("(a%62cd) abcd", 3), "(***");

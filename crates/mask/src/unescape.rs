@@ -39,7 +39,7 @@ impl Unescaped {
     }
 
     /// Converts a range of these bytes to one of the original text.
-    pub fn original(&self, range: Range<usize>) -> Range<usize> {
+    pub fn original_range(&self, range: Range<usize>) -> Range<usize> {
         self.position(range.start)..self.position(range.end)
     }
 
@@ -68,7 +68,7 @@ impl Unescaped {
 }
 
 /// Parses the first `digits` bytes as a number, and returns it with the rest.
-fn number(text: &[u8], digits: usize, radix: u32) -> Option<(u32, &[u8])> {
+fn parse_number(text: &[u8], digits: usize, radix: u32) -> Option<(u32, &[u8])> {
     let (digits, rest) = text.split_at_checked(digits)?;
     Some((
         u32::from_str_radix(str::from_utf8(digits).ok()?, radix).ok()?,
@@ -79,7 +79,7 @@ fn number(text: &[u8], digits: usize, radix: u32) -> Option<(u32, &[u8])> {
 fn escaped_byte(text: &[u8]) -> Option<(u8, &[u8])> {
     match text {
         [b'%', rest @ ..] | [b'\\', b'x', rest @ ..] => {
-            let (byte, rest) = number(rest, 2, 16)?;
+            let (byte, rest) = parse_number(rest, 2, 16)?;
             Some((byte.try_into().ok()?, rest))
         }
         [b'\\', byte, rest @ ..] if byte.is_ascii_punctuation() => Some((*byte, rest)),
@@ -89,9 +89,9 @@ fn escaped_byte(text: &[u8]) -> Option<(u8, &[u8])> {
 
 fn escaped_character(text: &[u8]) -> Option<(char, &[u8])> {
     let (code, rest) = match text {
-        [b'\\', b'u', rest @ ..] => match number(rest, 4, 16)? {
+        [b'\\', b'u', rest @ ..] => match parse_number(rest, 4, 16)? {
             (high @ 0xD800..0xDC00, [b'\\', b'u', rest @ ..]) => {
-                let (low, rest) = number(rest, 4, 16)?;
+                let (low, rest) = parse_number(rest, 4, 16)?;
                 (0x1_0000 + ((high & 0x3FF) << 10) + (low & 0x3FF), rest)
             }
             single => single,
@@ -108,5 +108,5 @@ fn escaped_character(text: &[u8]) -> Option<(char, &[u8])> {
 
 fn character_reference(text: &[u8], radix: u32) -> Option<(u32, &[u8])> {
     let digits = text.iter().take(8).position(|byte| *byte == b';')?;
-    number(text, digits, radix).map(|(code, rest)| (code, &rest[1..]))
+    parse_number(text, digits, radix).map(|(code, rest)| (code, &rest[1..]))
 }

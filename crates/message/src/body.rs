@@ -60,7 +60,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_come_back_as_they_were(body: Vec<u8>) {
+        fn body_bytes_round_trip_through_the_encoding(body: Vec<u8>) {
             let (carried, encoding) = Encoding::encode(body.clone().into());
             prop_assert!(!carried.is_empty() && is_queue_text(&carried));
             prop_assert_eq!(encoding.decode(&carried), Ok(Cow::from(body)));

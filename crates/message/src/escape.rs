@@ -7,28 +7,28 @@ use std::fmt::Write as _;
 
 /// Escapes `text` for display on a single line. Line feeds and tabs are escaped too.
 pub fn line(text: &str) -> String {
-    escaped(text, &[])
+    escape_controls(text, &[])
 }
 
 /// Escapes `text` but keeps its line feeds and tabs. JSON written by `serde_json` remains valid and keeps its value.
 pub fn lines(text: &str) -> String {
-    escaped(text, &['\n', '\t'])
+    escape_controls(text, &['\n', '\t'])
 }
 
-fn escaped(text: &str, kept: &[char]) -> String {
-    let mut shown = String::with_capacity(text.len());
+fn escape_controls(text: &str, kept: &[char]) -> String {
+    let mut escaped_text = String::with_capacity(text.len());
     for character in text.chars() {
         let is_unseen = matches!(
             character,
             '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}'
         );
         if (character.is_control() || is_unseen) && !kept.contains(&character) {
-            let _ = write!(shown, "\\u{:04x}", u32::from(character));
+            let _ = write!(escaped_text, "\\u{:04x}", u32::from(character));
         } else {
-            shown.push(character);
+            escaped_text.push(character);
         }
     }
-    shown
+    escaped_text
 }
 
 #[cfg(test)]
@@ -45,10 +45,10 @@ mod tests {
     }
 
     #[test]
-    fn json_keeps_its_value() {
+    fn escaping_does_not_change_the_value_of_json() {
         let value = serde_json::json!({ TEXT: ["\\\u{9b}"] });
-        let shown = lines(&format!("{value:#}"));
-        assert!(!shown.contains('\u{9b}'));
-        assert_eq!(shown.parse::<serde_json::Value>().unwrap(), value);
+        let escaped_text = lines(&format!("{value:#}"));
+        assert!(!escaped_text.contains('\u{9b}'));
+        assert_eq!(escaped_text.parse::<serde_json::Value>().unwrap(), value);
     }
 }

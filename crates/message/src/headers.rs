@@ -84,13 +84,13 @@ impl Received<'_> {
 /// `"` and all bytes outside printable ASCII are encoded.
 fn header_text<'a>(text: impl Into<Cow<'a, str>>) -> Cow<'a, str> {
     let text = text.into();
-    let is_plain = |byte: u8| byte.is_ascii_graphic() && byte != b'%' && byte != b'"';
-    if text.bytes().all(is_plain) {
+    let is_allowed_byte = |byte: u8| byte.is_ascii_graphic() && byte != b'%' && byte != b'"';
+    if text.bytes().all(is_allowed_byte) {
         return text;
     }
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
-        if is_plain(byte) {
+        if is_allowed_byte(byte) {
             encoded.push(byte.into());
         } else {
             // Writing to a `String` cannot fail.

@@ -24,10 +24,10 @@ impl Name {
     /// Validates `text` as a name. Returns `None` if it does not match the pattern.
     pub fn new(text: &str) -> Option<Self> {
         let bytes = text.as_bytes();
-        let lower = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
+        let is_lower_alphanumeric = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
         let matches = (1..=63).contains(&bytes.len())
-            && lower(&bytes[0])
-            && bytes.iter().all(|b| lower(b) || *b == b'-');
+            && is_lower_alphanumeric(&bytes[0])
+            && bytes.iter().all(|b| is_lower_alphanumeric(b) || *b == b'-');
         matches.then(|| Self(text.into()))
     }
 

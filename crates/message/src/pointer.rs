@@ -16,7 +16,7 @@ pub const POINTER_VERSION: u32 = 2;
 /// The maximum of a source's `max_body`, in bytes.
 pub const MAX_LARGE_BODY: usize = 32 << 20;
 
-const CLASS: &str = "software.amazon.payloadoffloading.PayloadS3Pointer";
+const POINTER_CLASS: &str = "software.amazon.payloadoffloading.PayloadS3Pointer";
 
 /// The location of an object, which is the body of a pointer message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ impl Message {
     pub fn object_location(&self) -> Option<ObjectLocation> {
         self.object()?;
         let (class, location): (&str, _) = serde_json::from_slice(&self.body).ok()?;
-        (class == CLASS).then_some(location)
+        (class == POINTER_CLASS).then_some(location)
     }
 
     /// Replaces the body with a pointer to an object that holds it.
@@ -70,7 +70,7 @@ impl Message {
         });
         self.attributes
             .push((attribute::PAYLOAD_SIZE.into(), object.size.to_string()));
-        self.body = json!([CLASS, location]).to_string().into();
+        self.body = json!([POINTER_CLASS, location]).to_string().into();
         self
     }
 

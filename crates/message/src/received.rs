@@ -77,20 +77,20 @@ impl<'a> Received<'a> {
     }
 
     fn parse(message: &'a Message, is_pointer: bool) -> Result<Self, ReadError> {
-        let needed = |name| message.attribute(name).ok_or(ReadError::Missing(name));
-        let path = needed(attribute::SOURCE)?;
+        let required_attribute = |name| message.attribute(name).ok_or(ReadError::Missing(name));
+        let path = required_attribute(attribute::SOURCE)?;
         let names = path
             .strip_prefix('/')
             .and_then(|path| path.split_once('/'))
             .filter(|(tenant, source)| !tenant.is_empty() && !source.is_empty());
         let (tenant, source) = names.ok_or_else(|| ReadError::Source(path.to_owned()))?;
-        let context = parse_context(needed(attribute::HOOKGATE)?, is_pointer)?;
+        let context = parse_context(required_attribute(attribute::HOOKGATE)?, is_pointer)?;
         Ok(Self {
-            id: needed(attribute::ID)?,
+            id: required_attribute(attribute::ID)?,
             tenant,
             source,
-            kind: needed(attribute::TYPE)?,
-            time: needed(attribute::TIME)?,
+            kind: required_attribute(attribute::TYPE)?,
+            time: required_attribute(attribute::TIME)?,
             subject: message.attribute(attribute::SUBJECT),
             group: &message.group_id,
             content_type: message.attribute(attribute::CONTENT_TYPE),
@@ -159,7 +159,7 @@ mod tests {
         }
     }
 
-    fn good() -> [(&'static str, &'static str); 5] {
+    fn valid_attributes() -> [(&'static str, &'static str); 5] {
         [
             ("ce-id", "e1"),
             ("ce-source", "/acme/gh"),
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn parsing_keeps_the_bytes_and_ignores_unknown_keys() {
-        let message = message(&good());
+        let message = message(&valid_attributes());
         let received = Received::read(&message).unwrap();
         assert_eq!((received.tenant, received.source), ("acme", "gh"));
         assert_eq!((&*received.body, received.id), (&b"\xff"[..], "e1"));
@@ -181,8 +181,8 @@ mod tests {
     }
 
     #[test]
-    fn a_pointer_is_never_taken_for_a_body_nor_a_body_for_a_pointer() {
-        let original = message(&good());
+    fn payload_pointers_and_bodies_are_never_confused() {
+        let original = message(&valid_attributes());
         let location = crate::ObjectLocation {
             bucket: "b".into(),
             key: "k".into(),
@@ -244,7 +244,7 @@ mod tests {
                  the consumer",
             ),
         ] {
-            let attributes = good().into_iter().filter_map(|(found, was)| {
+            let attributes = valid_attributes().into_iter().filter_map(|(found, was)| {
                 if found == name {
                     value.map(|value| (found, value))
                 } else {
@@ -254,7 +254,7 @@ mod tests {
             let message = message(&attributes.collect::<Vec<_>>());
             assert_eq!(Received::read(&message).unwrap_err().to_string(), reason);
         }
-        let mut message = message(&good());
+        let mut message = message(&valid_attributes());
         message.body = "?".into();
         assert!(Received::read(&message).is_err());
     }

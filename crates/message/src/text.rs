@@ -12,8 +12,8 @@ pub fn is_queue_text(bytes: &[u8]) -> bool {
         |c: char| (c < ' ' && !matches!(c, '\t' | '\n' | '\r')) || NONCHARACTERS.contains(&c);
     // Fast path for plain ASCII. The loop has no early exit so that the compiler can vectorize it. An early exit would
     // rarely help, because almost every body passes.
-    let is_plain = |b: u8| matches!(b, b' '..=0x7f | b'\t' | b'\n' | b'\r');
-    if bytes.iter().fold(true, |all, b| all & is_plain(*b)) {
+    let is_allowed_byte = |b: u8| matches!(b, b' '..=0x7f | b'\t' | b'\n' | b'\r');
+    if bytes.iter().fold(true, |all, b| all & is_allowed_byte(*b)) {
         return true;
     }
     std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_forbidden))

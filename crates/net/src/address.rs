@@ -138,9 +138,9 @@ impl FilteringResolver {
         if self.allow_private {
             return Ok(());
         }
-        let found = tokio::net::lookup_host((host.trim_matches(['[', ']']), 0)).await;
-        let mut found = found.map_err(ResolveError::Lookup)?;
-        let is_allowed = found.all(|at| is_public(at.ip()));
+        let resolved = tokio::net::lookup_host((host.trim_matches(['[', ']']), 0)).await;
+        let mut resolved = resolved.map_err(ResolveError::Lookup)?;
+        let is_allowed = resolved.all(|at| is_public(at.ip()));
         is_allowed
             .then_some(())
             .ok_or(ResolveError::Private(self.rejection))
@@ -166,26 +166,26 @@ impl Service<Name> for FilteringResolver {
     }
 
     fn call(&mut self, name: Name) -> Self::Future {
-        let fixed = self
+        let override_address = self
             .overrides
             .get(&name.as_str().to_ascii_lowercase())
             .copied();
         let allow_private = self.allow_private;
         let rejection = self.rejection;
         Box::pin(async move {
-            if let Some(address) = fixed {
+            if let Some(address) = override_address {
                 return Ok(vec![address].into_iter());
             }
             // The connector replaces port 0 with the port of the URL.
-            let found = tokio::net::lookup_host((name.as_str(), 0)).await;
-            let allowed: Vec<_> = found
+            let resolved = tokio::net::lookup_host((name.as_str(), 0)).await;
+            let allowed_addresses: Vec<_> = resolved
                 .map_err(ResolveError::Lookup)?
                 .filter(|at| allow_private || is_public(at.ip()))
                 .collect();
-            if allowed.is_empty() {
+            if allowed_addresses.is_empty() {
                 return Err(ResolveError::Private(rejection).into());
             }
-            Ok(allowed.into_iter())
+            Ok(allowed_addresses.into_iter())
         })
     }
 }

@@ -130,8 +130,8 @@ fn method(name: Option<&str>) -> Result<Method, ForwardError> {
 
 /// Returns the general media type of a structured or batched CloudEvent, or `None` for any other content.
 pub fn plain_content_type(content_type: &str) -> Option<&'static str> {
-    let essence = content_type.split(';').next()?.trim().to_ascii_lowercase();
-    let format = essence.strip_prefix("application/cloudevents")?;
+    let media_type = content_type.split(';').next()?.trim().to_ascii_lowercase();
+    let format = media_type.strip_prefix("application/cloudevents")?;
     Some(match format.rsplit('+').next() {
         Some("json") => "application/json",
         Some("xml") => "application/xml",

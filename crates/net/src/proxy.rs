@@ -74,15 +74,15 @@ impl Proxy {
             let url = |name| match variable(name, environment) {
                 // Other programs accept `HOST:PORT` in these variables.
                 Some((name, value)) if !value.contains("://") => {
-                    checked(&format!("http://{value}")).ok_or(ProxyError::Variable(name))
+                    valid_proxy_url(&format!("http://{value}")).ok_or(ProxyError::Variable(name))
                 }
-                Some((name, value)) => checked(&value).ok_or(ProxyError::Variable(name)),
+                Some((name, value)) => valid_proxy_url(&value).ok_or(ProxyError::Variable(name)),
                 None => Ok(String::new()),
             };
             let exceptions = variable("NO_PROXY", environment).unwrap_or_default().1;
             [url("HTTP_PROXY")?, url("HTTPS_PROXY")?, exceptions]
         } else {
-            let url = checked(text).ok_or(ProxyError::Url)?;
+            let url = valid_proxy_url(text).ok_or(ProxyError::Url)?;
             [url.clone(), url, String::new()]
         };
         let credentials_endpoint = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI", environment)
@@ -164,7 +164,7 @@ fn variable(name: &str, environment: &impl Environment) -> Option<(String, Strin
 }
 
 /// Returns `text` if it is a valid proxy URL. The matcher would silently ignore any other value.
-fn checked(text: &str) -> Option<String> {
+fn valid_proxy_url(text: &str) -> Option<String> {
     let url: Uri = text.parse().ok()?;
     let authority = url.authority()?.as_str();
     let host = url.host()?;
@@ -206,7 +206,7 @@ mod tests {
         }
     }
 
-    fn via(proxy: &Proxy, target: &str) -> Option<String> {
+    fn proxy_for(proxy: &Proxy, target: &str) -> Option<String> {
         let intercept = proxy.intercept(&target.parse().unwrap())?;
         Some(intercept.uri().authority()?.to_string())
     }
@@ -220,8 +220,14 @@ mod tests {
             ("no_proxy", ".internal.test, 10.0.0.0/8"),
         ]);
         let proxy = Proxy::parse("Environment", &variables).unwrap();
-        assert_eq!(via(&proxy, "https://app.test/").unwrap(), "secure.test:1");
-        assert_eq!(via(&proxy, "http://app.test/").unwrap(), "plain.test:2");
+        assert_eq!(
+            proxy_for(&proxy, "https://app.test/").unwrap(),
+            "secure.test:1"
+        );
+        assert_eq!(
+            proxy_for(&proxy, "http://app.test/").unwrap(),
+            "plain.test:2"
+        );
         for direct in [
             "a.internal.test",
             "10.1.2.3",
@@ -232,20 +238,24 @@ mod tests {
             "[fe80::1]",
             "[fd00:ec2::7]",
         ] {
-            assert_eq!(via(&proxy, &format!("https://{direct}/")), None, "{direct}");
+            assert_eq!(
+                proxy_for(&proxy, &format!("https://{direct}/")),
+                None,
+                "{direct}"
+            );
         }
         assert_eq!(format!("{proxy:?}"), "Proxy(withheld)");
     }
 
     #[test]
-    fn a_url_applies_to_all_but_link_local_hosts() {
+    fn a_proxy_url_applies_to_all_but_link_local_hosts() {
         let proxy = Proxy::parse("HTTP://p.test:1", &Variables(&[("NO_PROXY", "*")])).unwrap();
-        assert_eq!(via(&proxy, "https://127.0.0.1/").unwrap(), "p.test:1");
-        assert_eq!(via(&proxy, "http://169.254.0.7/"), None);
+        assert_eq!(proxy_for(&proxy, "https://127.0.0.1/").unwrap(), "p.test:1");
+        assert_eq!(proxy_for(&proxy, "http://169.254.0.7/"), None);
         let container =
             Variables(&[("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1:2/a")]);
         let proxy = Proxy::parse("http://p.test:1", &container).unwrap();
-        assert_eq!(via(&proxy, "http://127.0.0.1:2/a"), None);
+        assert_eq!(proxy_for(&proxy, "http://127.0.0.1:2/a"), None);
     }
 
     #[test]

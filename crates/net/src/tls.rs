@@ -41,9 +41,9 @@ pub fn shared_system_roots() -> Arc<RootCertStore> {
 
 /// Returns the certificate authorities that the system trusts, or the reason why there are none.
 pub fn try_system_roots() -> Result<RootCertStore, String> {
-    let found = rustls_native_certs::load_native_certs();
-    let roots = roots(found.certs);
-    match (roots.is_empty(), found.errors.first()) {
+    let native_certs = rustls_native_certs::load_native_certs();
+    let roots = roots(native_certs.certs);
+    match (roots.is_empty(), native_certs.errors.first()) {
         (false, _) => Ok(roots),
         (true, Some(error)) => Err(error.to_string()),
         (true, None) => Err("the system's certificate store is empty".into()),

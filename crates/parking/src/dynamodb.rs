@@ -44,12 +44,13 @@ use hookgate_delivery::parking::{
 use hookgate_net::proxy::Proxy;
 use hookgate_worker_aws::client::ClientSettings;
 use record::{
-    EventState, Item, as_bytes, as_number, as_text, event_at, is_acknowledged, key_at, marker_at,
-    number, parked_key, part_at, primary_key, progress_item, progress_key, read, text, unpacked,
+    EventState, Item, as_bytes, as_number, as_text, event_primary_key, is_acknowledged,
+    marker_primary_key, number_value, parked_key, parked_key_primary_key, part_primary_key,
+    primary_key, progress_item, progress_key, read, text_value, unpack_event,
 };
 
 /// The maximum number of attempts for an operation that conflicts with another transaction.
-const ROUNDS: u32 = 8;
+const MAX_CONFLICT_ATTEMPTS: u32 = 8;
 
 /// The timeout for one DynamoDB operation.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -115,18 +116,22 @@ impl DynamoParking {
     }
 
     /// Reassembles an event from its items. Returns `None` if the event was removed in the meantime.
-    async fn parked(&self, group: &str, head: &Item) -> Result<Option<ParkedEvent>, ParkingError> {
+    async fn read_parked_event(
+        &self,
+        group: &str,
+        head: &Item,
+    ) -> Result<Option<ParkedEvent>, ParkingError> {
         let mut packed = read(head, "event", as_bytes)?.to_vec();
         let sequence = read(head, "sk", as_text)?.trim_start_matches("e#");
         for part in 1..read(head, "parts", as_number)? {
             let part = usize::try_from(part).unwrap_or(usize::MAX);
-            let Some(item) = self.get(part_at(group, sequence, part)).await? else {
+            let Some(item) = self.get(part_primary_key(group, sequence, part)).await? else {
                 return Ok(None);
             };
             packed.extend_from_slice(read(&item, "event", as_bytes)?);
         }
         let state: EventState = serde_json::from_str(read(head, "state", as_text)?)?;
-        let event = unpacked(&packed)
+        let event = unpack_event(&packed)
             .unwrap_or_else(|_| damaged::placeholder(damaged::salvage(&packed), group, sequence));
         Ok(Some(ParkedEvent {
             failed: event.is_damaged().then(damaged::failure).or(state.failed),
@@ -150,16 +155,19 @@ impl DynamoParking {
             let event = &parked.event;
             // Keep the event's progress record, because a retry may have changed it since it was read.
             let mut items = vec![key.clone()];
-            items.extend(self.puts(&parked)?);
+            items.extend(self.put_requests(&parked)?);
             items.extend(marker.clone());
-            match self.transaction(items).await? {
+            match self.run_transaction(items).await? {
                 None => return Ok(true),
                 Some(failed_conditions) if failed_conditions.first() == Some(&true) => {
                     return Ok(false);
                 }
                 Some(_) => {}
             }
-            match self.get(event_at(event.group(), &event.sequence)).await? {
+            match self
+                .get(event_primary_key(event.group(), &event.sequence))
+                .await?
+            {
                 Some(head) if read(&head, "known_by", as_text)? == event.idempotency_key() => {
                     return Ok(true);
                 }
@@ -169,7 +177,7 @@ impl DynamoParking {
         }
     }
 
-    async fn step(&self, step: &Step, change: &Change) -> Result<(), ParkingError> {
+    async fn apply_step(&self, step: &Step, change: &Change) -> Result<(), ParkingError> {
         if step.remove.len() > 1 {
             // Stop any retry first. Otherwise it could deliver the events that are about to be dropped.
             self.set_state(&step.group, KeyState::Parked, change)
@@ -188,8 +196,8 @@ impl DynamoParking {
         change: &Change,
     ) -> Result<(), ParkingError> {
         let values = [
-            (":state", text(state.name())),
-            (":rate", number(change.audit.rate)),
+            (":state", text_value(state.name())),
+            (":rate", number_value(change.audit.rate)),
             (":shares", AttributeValue::Bool(change.shares_rate())),
         ];
         let update = "SET #state = :state, #rate = :rate, shares_rate = :shares";
@@ -204,57 +212,61 @@ impl ParkedStore for DynamoParking {
     async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let group = parked.event.group();
         let key = self.update(
-            key_at(group),
+            parked_key_primary_key(group),
             "SET #state = :parked, since = if_not_exists(since, :now), #rate = :none ADD events :one",
             None,
             [
-                (":parked", text("parked")),
-                (":now", number(now)),
-                (":none", number(0)),
-                (":one", number(1)),
+                (":parked", text_value("parked")),
+                (":now", number_value(now)),
+                (":none", number_value(0)),
+                (":one", number_value(1)),
             ],
         )?;
-        let marker = self.put_request(marker_at(group))?;
+        let marker = self.put_request(marker_primary_key(group))?;
         self.add(parked.clone(), key, Some(marker)).await.map(drop)
     }
 
     async fn append_if_parked(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         // Most keys are not parked.
-        if self.get(key_at(event.group())).await?.is_none() {
+        if self
+            .get(parked_key_primary_key(event.group()))
+            .await?
+            .is_none()
+        {
             return Ok(false);
         }
         let done = self.read_progress(event.idempotency_key()).await?;
         let parked = ParkedEvent::waiting(event.clone(), done, now);
         let key = self.update(
-            key_at(event.group()),
+            parked_key_primary_key(event.group()),
             "ADD events :one",
             Some("attribute_exists(pk)"),
-            [(":one", number(1))],
+            [(":one", number_value(1))],
         )?;
         self.add(parked, key, None).await
     }
 
     async fn lease_key(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
-        let until = now + u64::try_from(lease_duration().as_millis()).unwrap_or(u64::MAX);
+        let lease_end = now + u64::try_from(lease_duration().as_millis()).unwrap_or(u64::MAX);
         self.update_key(
             group,
             "SET #worker = :mine, #until = :until",
             "#state = :retry AND (attribute_not_exists(#worker) OR #worker = :mine OR #until < :now OR #until > :latest)",
             [
-                (":mine", text(&self.worker)),
-                (":until", number(until)),
-                (":retry", text("retry")),
-                (":now", number(now)),
-                (":latest", number(now + MAX_LEASE_AHEAD)),
+                (":mine", text_value(&self.worker)),
+                (":until", number_value(lease_end)),
+                (":retry", text_value("retry")),
+                (":now", number_value(now)),
+                (":latest", number_value(now + MAX_LEASE_AHEAD)),
             ],
         )
         .await
     }
 
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
-        for _ in 0..ROUNDS {
-            let head = self.get(event_at(group, sequence)).await?;
-            let key = self.get(key_at(group)).await?;
+        for _ in 0..MAX_CONFLICT_ATTEMPTS {
+            let head = self.get(event_primary_key(group, sequence)).await?;
+            let key = self.get(parked_key_primary_key(group)).await?;
             let (Some(head), Some(key)) = (head, &key) else {
                 return Ok(key.is_none());
             };
@@ -262,16 +274,16 @@ impl ParkedStore for DynamoParking {
             let acknowledged = is_acknowledged(&head)?;
             let events = parked_key(key)?.events;
             let mut items = Vec::new();
-            let gone = Delete::builder()
+            let delete_event = Delete::builder()
                 .table_name(&self.table)
-                .set_key(Some(event_at(group, sequence)))
+                .set_key(Some(event_primary_key(group, sequence)))
                 .condition_expression("acknowledged = :seen")
                 .expression_attribute_values(":seen", AttributeValue::Bool(acknowledged))
                 .build();
-            items.push(self.item(gone, TransactWriteItemBuilder::delete)?);
+            items.push(self.transaction_item(delete_event, TransactWriteItemBuilder::delete)?);
             for part in 1..read(&head, "parts", as_number)? {
                 let part = usize::try_from(part).unwrap_or(usize::MAX);
-                items.push(self.delete_request(part_at(group, sequence, part))?);
+                items.push(self.delete_request(part_primary_key(group, sequence, part))?);
             }
             items.push(if acknowledged {
                 self.delete_request(progress_key(idempotency_key))?
@@ -279,48 +291,48 @@ impl ParkedStore for DynamoParking {
                 self.put_request(progress_item(idempotency_key, &[FINISHED.to_owned()])?)?
             });
             if events <= 1 {
-                items.push(self.delete_request(marker_at(group))?);
+                items.push(self.delete_request(marker_primary_key(group))?);
             }
             items.push(if events > 1 {
                 self.update(
-                    key_at(group),
+                    parked_key_primary_key(group),
                     "ADD events :less",
                     Some("events > :one"),
-                    [(":less", number(-1)), (":one", number(1))],
+                    [(":less", number_value(-1)), (":one", number_value(1))],
                 )?
             } else {
                 let unparked = Delete::builder()
                     .table_name(&self.table)
-                    .set_key(Some(key_at(group)))
+                    .set_key(Some(parked_key_primary_key(group)))
                     .condition_expression("events = :seen")
-                    .expression_attribute_values(":seen", number(events))
+                    .expression_attribute_values(":seen", number_value(events))
                     .build();
-                self.item(unparked, TransactWriteItemBuilder::delete)?
+                self.transaction_item(unparked, TransactWriteItemBuilder::delete)?
             });
-            if self.transaction(items).await?.is_none() {
+            if self.run_transaction(items).await?.is_none() {
                 return Ok(events <= 1);
             }
         }
-        Err(self.broken("an event was modified concurrently on every attempt to remove it"))
+        Err(self.table_error("an event was modified concurrently on every attempt to remove it"))
     }
 
     async fn mark_acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
         let mut sequence = event.sequence.clone();
         loop {
-            let at = event_at(event.group(), &sequence);
-            let noted = self.update(
-                at.clone(),
+            let event_key = event_primary_key(event.group(), &sequence);
+            let update_result = self.update(
+                event_key.clone(),
                 "SET acknowledged = :yes",
                 Some("known_by = :event"),
                 [
                     (":yes", AttributeValue::Bool(true)),
-                    (":event", text(event.idempotency_key())),
+                    (":event", text_value(event.idempotency_key())),
                 ],
             )?;
-            if self.transaction(vec![noted]).await?.is_none() {
+            if self.run_transaction(vec![update_result]).await?.is_none() {
                 return Ok(());
             }
-            if self.get(at).await?.is_none() {
+            if self.get(event_key).await?.is_none() {
                 // The event was removed in the meantime, so its progress record is no longer needed.
                 return self.delete_progress(event.idempotency_key()).await;
             }
@@ -332,13 +344,13 @@ impl ParkedStore for DynamoParking {
         let group = parked.event.group();
         let sequence = &parked.event.sequence;
         let event = self.update(
-            event_at(group, sequence),
+            event_primary_key(group, sequence),
             "SET #state = :state",
             Some("attribute_exists(pk)"),
             [(":state", EventState::encode(parked)?)],
         )?;
         let progress = self.delete_request(progress_key(parked.event.idempotency_key()))?;
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_CONFLICT_ATTEMPTS {
             let Some(key) = self.key_for_all(group).await? else {
                 return Ok(());
             };
@@ -347,19 +359,19 @@ impl ParkedStore for DynamoParking {
             if first.is_none_or(|first| first.event.sequence >= *sequence) {
                 // The count changes if an event is stored after the read above.
                 items.push(self.update(
-                    key_at(group),
+                    parked_key_primary_key(group),
                     "SET #state = :parked REMOVE #worker, #until",
                     Some("events = :events OR (attribute_exists(pk) AND attribute_not_exists(events))"),
-                    [(":parked", text("parked")), (":events", number(key.events))],
+                    [(":parked", text_value("parked")), (":events", number_value(key.events))],
                 )?);
             }
-            match self.transaction(items).await? {
+            match self.run_transaction(items).await? {
                 Some(failed_conditions) if failed_conditions.first() == Some(&false) => {}
                 // The event's condition fails if it was dropped in the meantime, which is not an error.
                 _ => return Ok(()),
             }
         }
-        Err(self.broken("new events of the key interrupted every attempt to stop its retry"))
+        Err(self.table_error("new events of the key interrupted every attempt to stop its retry"))
     }
 
     async fn read_progress(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
@@ -382,8 +394,8 @@ impl ParkedStore for DynamoParking {
     }
 
     async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
-        let latest = self.partition("audit").scan_index_forward(false);
-        let records = self.items(latest, limit).await?;
+        let latest = self.partition_query("audit").scan_index_forward(false);
+        let records = self.query_items(latest, limit).await?;
         let all = records
             .iter()
             .map(|item| Ok(serde_json::from_str(read(item, "record", as_text)?)?));
@@ -391,8 +403,8 @@ impl ParkedStore for DynamoParking {
     }
 
     async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let found = self.get(key_at(group)).await?;
-        found.as_ref().map(parked_key).transpose()
+        let key_item = self.get(parked_key_primary_key(group)).await?;
+        key_item.as_ref().map(parked_key).transpose()
     }
 
     async fn keys_for_all(
@@ -400,8 +412,8 @@ impl ParkedStore for DynamoParking {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let query = self.partition_after("keys", after.filter(|after| !after.is_empty()));
-        let items = self.items(query, limit).await?;
+        let query = self.partition_query_after("keys", after.filter(|after| !after.is_empty()));
+        let items = self.query_items(query, limit).await?;
         let page = items.iter().map(|item| {
             let group = read(item, "sk", as_text)?;
             Ok((group.to_owned(), parked_key(item)?))
@@ -416,18 +428,18 @@ impl ParkedStore for DynamoParking {
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
         // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
-        let query = self.range(group, &format!("e#{}!", after.unwrap_or_default()), "e$");
-        for _ in 0..ROUNDS {
-            let heads = self.items(query.clone(), limit).await?;
+        let query = self.range_query(group, &format!("e#{}!", after.unwrap_or_default()), "e$");
+        for _ in 0..MAX_CONFLICT_ATTEMPTS {
+            let heads = self.query_items(query.clone(), limit).await?;
             let mut events = Vec::new();
             for head in &heads {
-                events.extend(self.parked(group, head).await?);
+                events.extend(self.read_parked_event(group, head).await?);
             }
             if events.len() == heads.len() {
                 return Ok(events);
             }
         }
-        Err(self.broken("part of an event was missing on every attempt to read it"))
+        Err(self.table_error("part of an event was missing on every attempt to read it"))
     }
 
     async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
@@ -435,10 +447,13 @@ impl ParkedStore for DynamoParking {
             "audit",
             &format!("{:020}#{:016x}", change.audit.at, fastrand::u64(..)),
         );
-        record.insert("record".into(), text(serde_json::to_string(&change.audit)?));
+        record.insert(
+            "record".into(),
+            text_value(serde_json::to_string(&change.audit)?),
+        );
         self.put(record).await?;
         for step in &change.steps {
-            self.step(step, change).await?;
+            self.apply_step(step, change).await?;
         }
         Ok(())
     }

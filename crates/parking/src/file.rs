@@ -34,7 +34,7 @@ use hookgate_delivery::parking::{Key, KeyState, ParkedEvent, ParkingError};
 use read_queue::ReadQueue;
 use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
 use serde::de::DeserializeOwned;
-use tables::{AUDIT, EVENTS, KEYS, PROGRESS, Tables, json};
+use tables::{AUDIT, EVENTS, KEYS, PROGRESS, Tables, from_json};
 
 /// A parking store in a local database file.
 #[derive(Clone)]
@@ -44,7 +44,7 @@ pub struct FileParking {
 }
 
 /// Returns the error for a panic in redb.
-fn damaged_page() -> ParkingError {
+fn damaged_page_error() -> ParkingError {
     ParkingError::Damaged("a page cannot be read".into())
 }
 
@@ -76,7 +76,7 @@ impl FileParking {
     #[doc(hidden)]
     pub fn open_for_command(directory: &Path, writes: bool) -> Result<Self, ParkingError> {
         marker::expect_not_lost(directory)?;
-        if let Some(empty) = ParkingFile::in_place_of_missing(directory)? {
+        if let Some(empty) = ParkingFile::in_memory_if_missing(directory)? {
             return Self::with_tables(empty);
         }
         if writes {
@@ -100,10 +100,10 @@ impl FileParking {
         run: impl FnOnce(&ParkingFile) -> Result<T, ParkingError> + Send + 'static,
     ) -> Result<T, ParkingError> {
         let database = Arc::clone(&self.file);
-        let ran = tokio::task::spawn_blocking(move || run(&database)).await;
-        ran.unwrap_or_else(|error| {
+        let join_result = tokio::task::spawn_blocking(move || run(&database)).await;
+        join_result.unwrap_or_else(|error| {
             if error.is_panic() {
-                Err(damaged_page())
+                Err(damaged_page_error())
             } else {
                 Err(ParkingError::Database(error.to_string()))
             }
@@ -116,7 +116,7 @@ impl FileParking {
     ) -> Result<T, ParkingError> {
         let file = Arc::clone(&self.file);
         let result = self.reads.run(move || file.read(read)).await;
-        result.unwrap_or_else(|| Err(damaged_page()))
+        result.unwrap_or_else(|| Err(damaged_page_error()))
     }
 
     async fn write<T: Send + 'static>(
@@ -128,14 +128,14 @@ impl FileParking {
 
     /// Stores an event. Checks first that the file has not been removed or replaced, because it will hold the only copy
     /// of the event.
-    async fn keep<T: Send + 'static>(
+    async fn write_checked<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError> + Send + 'static,
     ) -> Result<T, ParkingError> {
         failpoint::here(failpoint::BEFORE_PARK);
         self.run(|database| {
             database
-                .expect_named()
+                .ensure_not_unlinked()
                 .and_then(|()| database.write(change))
         })
         .await
@@ -151,7 +151,7 @@ impl FileParking {
             let table = transaction.open_table(table)?;
             table
                 .get(name)?
-                .map(|found| json(found.value()))
+                .map(|found| from_json(found.value()))
                 .transpose()
         };
         if let Some(found) = self.file.read_now(|transaction| get(transaction, name)) {
@@ -166,7 +166,8 @@ impl FileParking {
 impl ParkedStore for FileParking {
     async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let parked = parked.clone();
-        self.keep(move |tables| tables.park(parked, now)).await
+        self.write_checked(move |tables| tables.park(parked, now))
+            .await
     }
 
     async fn append_if_parked(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
@@ -175,7 +176,8 @@ impl ParkedStore for FileParking {
             return Ok(false);
         }
         let event = event.clone();
-        self.keep(move |tables| tables.follow(event, now)).await
+        self.write_checked(move |tables| tables.append_if_parked(event, now))
+            .await
     }
 
     async fn lease_key(&self, group: &str, _now: u64) -> Result<Option<Key>, ParkingError> {
@@ -187,18 +189,20 @@ impl ParkedStore for FileParking {
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         let group = group.to_owned();
         let sequence = sequence.to_owned();
-        self.write(move |tables| tables.finish(&group, &sequence))
+        self.write(move |tables| tables.remove_event(&group, &sequence))
             .await
     }
 
     async fn mark_acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
         let event = event.clone();
-        self.write(move |tables| tables.acknowledged(&event)).await
+        self.write(move |tables| tables.mark_acknowledged(&event))
+            .await
     }
 
     async fn record_failure(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let parked = parked.clone();
-        self.write(move |tables| tables.fail_again(parked)).await
+        self.write(move |tables| tables.record_failure(parked))
+            .await
     }
 
     async fn read_progress(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
@@ -215,13 +219,13 @@ impl ParkedStore for FileParking {
     ) -> Result<(), ParkingError> {
         let idempotency_key = idempotency_key.to_owned();
         let done = done.to_vec();
-        self.write(move |tables| tables.progress(&idempotency_key, &done))
+        self.write(move |tables| tables.write_progress(&idempotency_key, &done))
             .await
     }
 
     async fn delete_progress(&self, idempotency_key: &str) -> Result<(), ParkingError> {
         let idempotency_key = idempotency_key.to_owned();
-        self.write(move |tables| tables.forget(&idempotency_key))
+        self.write(move |tables| tables.delete_progress(&idempotency_key))
             .await
     }
 
@@ -229,7 +233,7 @@ impl ParkedStore for FileParking {
         self.read(move |transaction| {
             let audit = transaction.open_table(AUDIT)?;
             let latest = audit.iter()?.rev().take(limit);
-            latest.map(|entry| json(entry?.1.value())).collect()
+            latest.map(|entry| from_json(entry?.1.value())).collect()
         })
         .await
     }
@@ -243,16 +247,16 @@ impl ParkedStore for FileParking {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let after = after.map(str::to_owned);
+        let start_after = after.map(str::to_owned);
         self.read(move |transaction| {
             let keys = transaction.open_table(KEYS)?;
-            let from = after.as_deref().map_or(Unbounded, Excluded);
+            let lower_bound = start_after.as_deref().map_or(Unbounded, Excluded);
             let page = keys
-                .range::<&str>((from, Unbounded))?
+                .range::<&str>((lower_bound, Unbounded))?
                 .take(limit)
                 .map(|entry| {
                     let (group, key) = entry?;
-                    Ok((group.value().to_owned(), json(key.value())?))
+                    Ok((group.value().to_owned(), from_json(key.value())?))
                 });
             page.collect()
         })
@@ -266,11 +270,14 @@ impl ParkedStore for FileParking {
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
         let group = group.to_owned();
-        let after = after.unwrap_or_default().to_owned();
+        let start_after = after.unwrap_or_default().to_owned();
         self.read(move |transaction| {
             let events = transaction.open_table(EVENTS)?;
             let next_group = format!("{group}\0");
-            let range = (Excluded((&*group, &*after)), Excluded((&*next_group, "")));
+            let range = (
+                Excluded((&*group, &*start_after)),
+                Excluded((&*next_group, "")),
+            );
             let page = events.range(range)?.take(limit);
             page.map(|row| {
                 let (at, bytes) = row?;
@@ -283,6 +290,6 @@ impl ParkedStore for FileParking {
 
     async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
         let change = change.clone();
-        self.write(move |tables| tables.change(&change)).await
+        self.write(move |tables| tables.apply_change(&change)).await
     }
 }

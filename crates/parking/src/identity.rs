@@ -10,8 +10,8 @@ use hookgate_delivery::parking::backlog::settings::STORE_ID;
 
 use crate::any::AnyParking;
 
-const QUEUE: &str = "identity:queue";
-const PROGRESS: &str = "identity:progress";
+const QUEUE_SETTING: &str = "identity:queue";
+const PROGRESS_SETTING: &str = "identity:progress";
 /// The setting that records the control store.
 pub const CONTROL: &str = "identity:control";
 
@@ -19,7 +19,7 @@ pub const CONTROL: &str = "identity:control";
 const QUEUE_URL: &str = "identity:url:";
 
 /// The time between attempts to record the queues in an unreachable store.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The identity of a parking store. All fields are empty in a new store, and in one of an earlier release.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -46,13 +46,13 @@ impl AnyParking {
             overview => overview?.settings.unwrap_or_default(),
         };
         let (generation, sequence) = settings
-            .get(PROGRESS)
+            .get(PROGRESS_SETTING)
             .and_then(|text| serde_json::from_str(text).ok())
             .unwrap_or_default();
         let url = |name: &String| Some(name.strip_prefix(QUEUE_URL)?.to_owned());
         Ok(ParkingIdentity {
             id: settings.remove(STORE_ID),
-            queue: settings.remove(QUEUE),
+            queue: settings.remove(QUEUE_SETTING),
             control: settings.remove(CONTROL),
             urls: settings.keys().filter_map(url).collect(),
             generation,
@@ -81,18 +81,20 @@ impl AnyParking {
 
     /// Records the queue's id unless one is recorded already. Returns the recorded id.
     pub async fn adopt_queue(&self, id: &str) -> Result<String, ParkingError> {
-        self.setting_or_insert(QUEUE, id).await
+        self.setting_or_insert(QUEUE_SETTING, id).await
     }
 
     /// Replaces the recorded id of the queue.
     pub async fn set_queue(&self, id: &str) -> Result<(), ParkingError> {
-        self.backlog_store().put_setting(QUEUE, id).await
+        self.backlog_store().put_setting(QUEUE_SETTING, id).await
     }
 
     /// Records the queue's generation and sequence number.
     pub async fn set_generation(&self, generation: u64, sequence: u64) -> Result<(), ParkingError> {
         let value = serde_json::to_string(&(generation, sequence))?;
-        self.backlog_store().put_setting(PROGRESS, &value).await
+        self.backlog_store()
+            .put_setting(PROGRESS_SETTING, &value)
+            .await
     }
 
     /// Returns the position that sorts last among those of all stored events, or `None` without events.
@@ -110,14 +112,14 @@ impl AnyParking {
             match self.try_record_urls(urls).await {
                 Ok(found) => return found.changed_queue(urls),
                 // The worker reports a failing store.
-                Err(_) => tokio::time::sleep(RETRY).await,
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
     }
 
     async fn try_record_urls(&self, urls: &[String]) -> Result<ParkingIdentity, ParkingError> {
-        let found = self.identity().await?;
-        if found.id.is_none() {
+        let identity = self.identity().await?;
+        if identity.id.is_none() {
             self.assign_id(None).await?;
             if !matches!(self, Self::File(_)) {
                 tracing::warn!(
@@ -129,12 +131,12 @@ impl AnyParking {
             }
         }
         let store = self.backlog_store();
-        for url in urls.iter().filter(|url| !found.urls.contains(*url)) {
+        for url in urls.iter().filter(|url| !identity.urls.contains(*url)) {
             store
                 .put_setting(&format!("{QUEUE_URL}{url}"), "true")
                 .await?;
         }
-        Ok(found)
+        Ok(identity)
     }
 }
 

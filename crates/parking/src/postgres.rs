@@ -78,11 +78,11 @@ impl PostgresParking {
     }
 }
 
-fn number(value: impl TryInto<i64>) -> i64 {
+fn saturating_i64(value: impl TryInto<i64>) -> i64 {
     value.try_into().unwrap_or(i64::MAX)
 }
 
-fn key(row: &Row) -> Result<Key, ParkingError> {
+fn key_from_row(row: &Row) -> Result<Key, ParkingError> {
     Ok(Key {
         state: if row.try_get("is_retried")? {
             KeyState::Retry
@@ -108,10 +108,15 @@ async fn find_position(
     session: &Session<'_>,
     event: &Event,
 ) -> Result<(String, bool), ParkingError> {
-    let at = "SELECT effect FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
+    let position_query =
+        "SELECT effect FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
     let mut sequence = event.sequence.clone();
     loop {
-        match session.rows(at, &[&event.group(), &sequence]).await?.pop() {
+        match session
+            .rows(position_query, &[&event.group(), &sequence])
+            .await?
+            .pop()
+        {
             Some(row) if row.try_get::<_, &str>(0)? != event.idempotency_key() => {
                 sequence.push(COLLISION_SUFFIX);
             }
@@ -210,7 +215,7 @@ impl ParkedStore for PostgresParking {
         // If the key already exists, the no-op update locks its row.
         let key = "
             INSERT INTO {schema}.parked_keys (key, since) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET key = $1";
-        session.rows(key, &[&group, &number(now)]).await?;
+        session.rows(key, &[&group, &saturating_i64(now)]).await?;
         if add(&session, parked.clone()).await? {
             let stop =
                 "UPDATE {schema}.parked_keys SET is_retried = false, rate = 0 WHERE key = $1";
@@ -235,17 +240,25 @@ impl ParkedStore for PostgresParking {
     }
 
     async fn lease_key(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
-        let take = "
+        let lease_query = "
             UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
             WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3 OR taken_until > $5) RETURNING *";
-        let latest = number(now + MAX_LEASE_AHEAD);
+        let latest = saturating_i64(now + MAX_LEASE_AHEAD);
         let session = self.begin().await?;
-        let now = number(now);
-        let duration_ms = number(lease_duration().as_millis());
+        let now = saturating_i64(now);
+        let duration_ms = saturating_i64(lease_duration().as_millis());
         let leased = session
-            .rows(take, &[&group, &self.worker, &now, &duration_ms, &latest])
+            .rows(
+                lease_query,
+                &[&group, &self.worker, &now, &duration_ms, &latest],
+            )
             .await?;
-        session.commit(leased).await?.first().map(key).transpose()
+        session
+            .commit(leased)
+            .await?
+            .first()
+            .map(key_from_row)
+            .transpose()
     }
 
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
@@ -320,7 +333,7 @@ impl ParkedStore for PostgresParking {
     async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
         let latest =
             "SELECT record::text FROM {schema}.parking_audit ORDER BY number DESC LIMIT $1";
-        let latest = self.read(latest, &[&number(limit)]).await?;
+        let latest = self.read(latest, &[&saturating_i64(limit)]).await?;
         let latest = latest
             .iter()
             .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?));
@@ -328,11 +341,11 @@ impl ParkedStore for PostgresParking {
     }
 
     async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let one = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
-        self.read(one, &[&group])
+        let key_query = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
+        self.read(key_query, &[&group])
             .await?
             .first()
-            .map(key)
+            .map(key_from_row)
             .transpose()
     }
 
@@ -342,9 +355,13 @@ impl ParkedStore for PostgresParking {
         limit: usize,
     ) -> Result<Vec<(String, Key)>, ParkingError> {
         let page = "SELECT * FROM {schema}.parked_keys WHERE key > $1 ORDER BY key LIMIT $2";
-        let after = after.unwrap_or_default();
-        let page = self.read(page, &[&after, &number(limit)]).await?;
-        let page = page.iter().map(|row| Ok((row.try_get("key")?, key(row)?)));
+        let start_after = after.unwrap_or_default();
+        let page = self
+            .read(page, &[&start_after, &saturating_i64(limit)])
+            .await?;
+        let page = page
+            .iter()
+            .map(|row| Ok((row.try_get("key")?, key_from_row(row)?)));
         page.collect()
     }
 
@@ -357,8 +374,10 @@ impl ParkedStore for PostgresParking {
         let page = "
             SELECT record::text, acknowledged, sequence FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
             ORDER BY sequence LIMIT $3";
-        let after = after.unwrap_or_default();
-        let page = self.read(page, &[&group, &after, &number(limit)]).await?;
+        let start_after = after.unwrap_or_default();
+        let page = self
+            .read(page, &[&group, &start_after, &saturating_i64(limit)])
+            .await?;
         let page = page.into_iter().map(|row| {
             Ok(ParkedEvent {
                 acknowledged: row.try_get(1)?,
@@ -374,7 +393,7 @@ impl ParkedStore for PostgresParking {
 
     async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
         let session = self.begin().await?;
-        let rate = number(change.audit.rate);
+        let rate = saturating_i64(change.audit.rate);
         let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
         for step in &change.steps {
             for sequence in &step.remove {

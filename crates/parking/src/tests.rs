@@ -17,7 +17,7 @@ use super::file::FileParking;
 use super::postgres::PostgresParking;
 
 /// Creates a file store in a temporary directory.
-fn file() -> (tempfile::TempDir, FileParking) {
+fn file_store() -> (tempfile::TempDir, FileParking) {
     let directory = tempfile::tempdir().unwrap();
     let parking = FileParking::open(directory.path()).unwrap();
     (directory, parking)
@@ -27,8 +27,8 @@ fn file() -> (tempfile::TempDir, FileParking) {
 /// default.
 async fn database() -> DatabaseSettings {
     let (sql, settings) = hookgate_postgres::testing::migrated().await;
-    let strict = "SET default_transaction_isolation = 'serializable'";
-    sql.query(&format!("ALTER DATABASE {} {strict}", sql.name))
+    let set_serializable = "SET default_transaction_isolation = 'serializable'";
+    sql.query(&format!("ALTER DATABASE {} {set_serializable}", sql.name))
         .await;
     settings
 }
@@ -39,7 +39,7 @@ macro_rules! everywhere {
         mod in_a_file {
             $(#[tokio::test]
             async fn $name() {
-                let (_directory, parking) = super::file();
+                let (_directory, parking) = super::file_store();
                 super::$name(&parking).await;
             })*
         }
@@ -105,23 +105,29 @@ async fn later_events_of_a_parked_key_follow_it_once_and_in_order(parking: &impl
     }
     assert!(!parking.follow(&sample("b", "b1", 4), NOON).await.unwrap());
     assert_eq!(ids(parking, "a").await, ["a1", "a2", "a3"]);
-    let amount = amount(parking).await;
+    let totals = amount(parking).await;
     assert_eq!(
-        (amount.keys, amount.events, amount.oldest),
+        (totals.keys, totals.events, totals.oldest),
         (1, 3, Some(NOON))
     );
 }
 
 async fn a_key_is_unparked_with_its_last_event_and_not_before(parking: &impl Parking) {
-    let one = sample("a", "a1", 1);
-    let two = sample("a", "a2", 2);
-    parking.park(&failed(one.clone()), NOON).await.unwrap();
-    assert!(parking.follow(&two, NOON).await.unwrap());
-    assert!(!parking.finish("a", &one.sequence).await.unwrap());
-    assert_eq!(first(parking, "a").await.unwrap().unwrap().event, two);
+    let first_event = sample("a", "a1", 1);
+    let second_event = sample("a", "a2", 2);
+    parking
+        .park(&failed(first_event.clone()), NOON)
+        .await
+        .unwrap();
+    assert!(parking.follow(&second_event, NOON).await.unwrap());
+    assert!(!parking.finish("a", &first_event.sequence).await.unwrap());
+    assert_eq!(
+        first(parking, "a").await.unwrap().unwrap().event,
+        second_event
+    );
     // Repeat the call, as a worker would after a lost response.
-    assert!(!parking.finish("a", &one.sequence).await.unwrap());
-    assert!(parking.finish("a", &two.sequence).await.unwrap());
+    assert!(!parking.finish("a", &first_event.sequence).await.unwrap());
+    assert!(parking.finish("a", &second_event.sequence).await.unwrap());
     assert_eq!(key(parking, "a").await, None);
     assert_eq!(amount(parking).await, ParkedTotals::default());
 }
@@ -152,7 +158,7 @@ async fn another_event_with_the_same_sequence_is_kept_too(parking: &impl Parking
 
 async fn a_key_is_drained_while_new_events_arrive(parking: &impl Parking) {
     fill(parking, "a", 11).await;
-    let arrive = futures_util::future::join_all((1..5).map(|n| async move {
+    let arrivals = futures_util::future::join_all((1..5).map(|n| async move {
         for n in 100 * n..100 * n + 15 {
             assert!(
                 parking
@@ -162,7 +168,7 @@ async fn a_key_is_drained_while_new_events_arrive(parking: &impl Parking) {
             );
         }
     }));
-    tokio::join!(arrive, async {
+    tokio::join!(arrivals, async {
         for n in 0..10 {
             assert!(
                 !parking
@@ -275,20 +281,20 @@ async fn the_largest_events_round_trip(parking: &impl Parking) {
 
 async fn progress_made_before_a_key_was_parked_is_kept_with_its_event(parking: &impl Parking) {
     let poison = sample("a", "a1", 1);
-    let other = sample("a", "a2", 2);
+    let other_event = sample("a", "a2", 2);
     parking.park(&failed(poison), NOON).await.unwrap();
     let done = ["first".to_owned()];
     parking
-        .progress(other.idempotency_key(), &done)
+        .progress(other_event.idempotency_key(), &done)
         .await
         .unwrap();
-    assert!(parking.follow(&other, NOON).await.unwrap());
+    assert!(parking.follow(&other_event, NOON).await.unwrap());
     assert_eq!(parking.events("a", None, 2).await.unwrap()[1].done, done);
-    parking.acknowledged(&other).await.unwrap();
-    parking.finish("a", &other.sequence).await.unwrap();
+    parking.acknowledged(&other_event).await.unwrap();
+    parking.finish("a", &other_event.sequence).await.unwrap();
     assert!(
         parking
-            .done(other.idempotency_key())
+            .done(other_event.idempotency_key())
             .await
             .unwrap()
             .is_empty()
@@ -296,17 +302,20 @@ async fn progress_made_before_a_key_was_parked_is_kept_with_its_event(parking: &
 }
 
 async fn guarded_events_sort_by_sequence_before_all_others(parking: &impl Parking) {
-    let guarded = |n: i64| Event {
+    let guarded_event = |n: i64| Event {
         sequence: hookgate_delivery::guard::sequence_position(n),
         ..sample("a", &format!("g{n}"), 0)
     };
-    parking.park(&failed(guarded(10)), NOON).await.unwrap();
+    parking
+        .park(&failed(guarded_event(10)), NOON)
+        .await
+        .unwrap();
     for event in [
         sample("a", "plain", 1),
-        guarded(11),
-        guarded(9),
-        guarded(0),
-        guarded(9),
+        guarded_event(11),
+        guarded_event(9),
+        guarded_event(0),
+        guarded_event(9),
     ] {
         assert!(parking.follow(&event, NOON).await.unwrap());
     }
@@ -317,8 +326,8 @@ async fn guarded_events_sort_by_sequence_before_all_others(parking: &impl Parkin
 
 #[tokio::test]
 async fn a_key_is_parked_only_once_a_synchronous_standby_has_it() {
-    let lone = "synchronous_commit = off\nsynchronous_standby_names = '*'";
-    let server = hookgate_backends::postgres::Postgres::start(lone, &[]).unwrap();
+    let standby_settings = "synchronous_commit = off\nsynchronous_standby_names = '*'";
+    let server = hookgate_backends::postgres::Postgres::start(standby_settings, &[]).unwrap();
     let (sql, settings) = hookgate_postgres::testing::migrated_at(&server).await;
     let parking = PostgresParking::new(settings);
     let event = failed(sample("a", "a1", 1));

@@ -78,7 +78,7 @@ impl PayloadLocation {
             Self::Directory(path) => {
                 return Directory::new(path)
                     .check_access()
-                    .map_err(|error| self.failure("write", &error));
+                    .map_err(|error| self.unavailable_error("write", &error));
             }
             Self::S3 {
                 bucket,
@@ -97,6 +97,6 @@ impl PayloadLocation {
             objects.get(&key, 0).await
         };
         let result = with_timeout(steps).await;
-        result.map_err(|error| self.failure(operation, &error))
+        result.map_err(|error| self.unavailable_error(operation, &error))
     }
 }

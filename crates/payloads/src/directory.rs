@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 
 use crate::objects::{KEPT_PREFIX, LARGE, ListedObject, Objects, SPILL};
 
-const TEMPORARY: &str = "tmp/";
+const TEMPORARY_PREFIX: &str = "tmp/";
 
 /// The age from which a temporary file was left by a crash.
 const ABANDONED_AFTER: Duration = Duration::from_hours(1);
@@ -29,10 +29,10 @@ const MAX_THREADS: usize = 32;
 
 /// The free space that is left to other users of the file system, such as the embedded queue, which must keep working for
 /// the spill to drain. On a small file system it is a tenth of the size.
-const RESERVE: u64 = 256 << 20;
+const RESERVED_FREE_BYTES: u64 = 256 << 20;
 
 /// A file is synced in pieces of this size, because the syncs of the embedded queue wait behind each one.
-const PIECE: usize = 256 << 10;
+const SYNC_CHUNK_BYTES: usize = 256 << 10;
 
 /// The fail point at which a temporary file is complete.
 const BEFORE_RENAME: &str = "before-rename";
@@ -71,7 +71,7 @@ impl Directory {
         }
     }
 
-    async fn blocking<T: Send + 'static>(
+    async fn run_blocking<T: Send + 'static>(
         &self,
         key: &str,
         work: impl FnOnce(&Self, &str) -> io::Result<T> + Send + 'static,
@@ -114,11 +114,11 @@ impl Directory {
         let space = rustix::fs::statvfs(&*self.root)?;
         let [free, total] =
             [space.f_bavail, space.f_blocks].map(|blocks| blocks.saturating_mul(space.f_frsize));
-        Ok(total == 0 || free >= size as u64 + RESERVE.min(total / 10))
+        Ok(total == 0 || free >= size as u64 + RESERVED_FREE_BYTES.min(total / 10))
     }
 
     fn write(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
-        let directory = self.root.join(TEMPORARY);
+        let directory = self.root.join(TEMPORARY_PREFIX);
         create_private_directory(&directory)?;
         if !self.has_space(bytes.len())? {
             self.rejected_size.store(bytes.len(), Relaxed);
@@ -129,7 +129,7 @@ impl Directory {
         }
         let temporary = directory.join(format!("{:032x}", fastrand::u128(..)));
         let mut file = File::create_new(&temporary)?;
-        let written = bytes.chunks(PIECE).try_for_each(|piece| {
+        let write_result = bytes.chunks(SYNC_CHUNK_BYTES).try_for_each(|piece| {
             pieces(piece).try_for_each(|part| file.write_all(part))?;
             file.sync_data()?;
             // A burst of large bodies would otherwise push the embedded queue out of the page cache.
@@ -140,7 +140,7 @@ impl Directory {
             Ok(())
         });
         failpoint::here(BEFORE_RENAME);
-        written
+        write_result
             .and_then(|()| self.publish(key, |path| fs::rename(&temporary, path)))
             .inspect_err(|_| drop(fs::remove_file(&temporary)))
     }
@@ -173,10 +173,11 @@ impl Directory {
     ) -> io::Result<()> {
         self.walk(area, &mut |key, found| {
             let path = self.root.join(key);
-            let written = found.modified()?;
+            let modified_at = found.modified()?;
             // The same body may have been written again while `is_expired` was running.
-            if is_expired(written)
-                && if_exists(fs::metadata(&path).and_then(|now| now.modified()))? == Some(written)
+            if is_expired(modified_at)
+                && if_exists(fs::metadata(&path).and_then(|now| now.modified()))?
+                    == Some(modified_at)
             {
                 if_exists(fs::remove_file(path))?;
             }
@@ -190,7 +191,7 @@ impl Directory {
         now: SystemTime,
         is_expired: impl FnMut(SystemTime) -> bool,
     ) -> io::Result<()> {
-        self.remove_from(TEMPORARY, |written| written + ABANDONED_AFTER < now)?;
+        self.remove_from(TEMPORARY_PREFIX, |written| written + ABANDONED_AFTER < now)?;
         self.remove_from(LARGE, is_expired)
     }
 
@@ -231,14 +232,14 @@ impl Directory {
 #[async_trait]
 impl Objects for Directory {
     async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()> {
-        self.blocking(key, move |this, key| {
+        self.run_blocking(key, move |this, key| {
             lower_if_large(bytes.len(), || this.write(key, &bytes))
         })
         .await
     }
 
     async fn get(&self, key: &str, limit: usize) -> io::Result<Option<Bytes>> {
-        self.blocking(key, move |this, key| {
+        self.run_blocking(key, move |this, key| {
             let Some(file) = if_exists(File::open(this.root.join(key)))? else {
                 return Ok(None);
             };
@@ -253,20 +254,23 @@ impl Objects for Directory {
     }
 
     async fn copy(&self, from: &str, to: &str) -> io::Result<bool> {
-        let from = self.root.join(from);
-        self.blocking(to, move |this, to| {
+        let source_path = self.root.join(from);
+        self.run_blocking(to, move |this, to| {
             // Not every file system has hard links.
-            if this.publish(to, |path| fs::hard_link(&from, path)).is_ok() {
+            if this
+                .publish(to, |path| fs::hard_link(&source_path, path))
+                .is_ok()
+            {
                 return Ok(true);
             }
-            if_exists(fs::read(from))?
+            if_exists(fs::read(source_path))?
                 .map_or(Ok(false), |bytes| this.write(to, &bytes).map(|()| true))
         })
         .await
     }
 
     async fn delete(&self, key: &str) -> io::Result<()> {
-        self.blocking(key, |this, key| {
+        self.run_blocking(key, |this, key| {
             if_exists(fs::remove_file(this.root.join(key))).map(drop)
         })
         .await
@@ -274,7 +278,7 @@ impl Objects for Directory {
 
     async fn mark_fetched(&self, key: &str) {
         // Without the mark, the body stays until it expires.
-        let _ = self.blocking(key, Self::set_fetched).await;
+        let _ = self.run_blocking(key, Self::set_fetched).await;
     }
 
     fn is_full(&self) -> bool {
@@ -287,7 +291,7 @@ impl Objects for Directory {
         prefix: &str,
         _: Option<String>,
     ) -> io::Result<(Vec<ListedObject>, Option<String>)> {
-        self.blocking(prefix, |this, prefix| {
+        self.run_blocking(prefix, |this, prefix| {
             let mut objects = Vec::new();
             this.walk(prefix, &mut |key, found| {
                 objects.push(ListedObject {

@@ -14,10 +14,10 @@ use crate::objects::{KEPT_PREFIX, LARGE};
 use crate::store::PayloadStore;
 
 /// The maximum size of an object: the largest body in base64.
-const MAX_OBJECT: usize = MAX_LARGE_BODY.div_ceil(3) * 4;
+const MAX_OBJECT_BYTES: usize = MAX_LARGE_BODY.div_ceil(3) * 4;
 
 /// An object up to this size is hashed without switching to a blocking thread.
-const MAX_INLINE: usize = 4 << 10;
+const MAX_INLINE_HASH_BYTES: usize = 4 << 10;
 
 fn key_of(message: &Message, object: &ObjectDigest) -> String {
     let source = message.attribute(attribute::SOURCE).unwrap_or_default();
@@ -50,7 +50,7 @@ impl PayloadStore {
     /// would read is left in the message.
     pub fn pointer(&self, message: Message, object: &ObjectDigest) -> Message {
         let location = self.location().locate(&key_of(&message, object));
-        if object.size > MAX_OBJECT {
+        if object.size > MAX_OBJECT_BYTES {
             message
         } else {
             message.into_pointer(&location, object)
@@ -61,7 +61,7 @@ impl PayloadStore {
     fn keys_of(&self, message: &Message) -> Result<(Vec<String>, ObjectDigest), PayloadError> {
         let object = message
             .object()
-            .filter(|object| object.size <= MAX_OBJECT)
+            .filter(|object| object.size <= MAX_OBJECT_BYTES)
             .ok_or(PayloadError::Outside)?;
         let original = Some(key_of(message, &object))
             .filter(|key| message.object_location() == Some(self.location().locate(key)));
@@ -76,7 +76,7 @@ impl PayloadStore {
         let (keys, object) = self.keys_of(message)?;
         let mut failure = PayloadError::Outside;
         for key in keys {
-            match self.verified(key, &object).await {
+            match self.get_verified(key, &object).await {
                 Ok(body) => {
                     let mut resolved = message.clone().with_object(body);
                     resolved
@@ -92,9 +92,13 @@ impl PayloadStore {
         Err(failure)
     }
 
-    async fn verified(&self, key: String, object: &ObjectDigest) -> Result<Bytes, PayloadError> {
+    async fn get_verified(
+        &self,
+        key: String,
+        object: &ObjectDigest,
+    ) -> Result<Bytes, PayloadError> {
         let body = self.get(&key, object.size).await?;
-        let hashed = if body.len() <= MAX_INLINE {
+        let hashed = if body.len() <= MAX_INLINE_HASH_BYTES {
             Ok((sha256_hex(&body), body))
         } else {
             let hash = move || (lower_if_large(body.len(), || sha256_hex(&body)), body);
@@ -103,7 +107,7 @@ impl PayloadStore {
         match hashed {
             Ok((sha256, body)) if sha256 == object.sha256 => Ok(body),
             Ok(_) => Err(PayloadError::Altered(key)),
-            Err(error) => Err(self.location().failure("verify", &error.into())),
+            Err(error) => Err(self.location().unavailable_error("verify", &error.into())),
         }
     }
 
@@ -116,10 +120,10 @@ impl PayloadStore {
         let sha256 = name.rsplit('/').next().unwrap_or_default().to_owned();
         let key = format!("{LARGE}{name}");
         let body = self
-            .verified(
+            .get_verified(
                 key.clone(),
                 &ObjectDigest {
-                    size: MAX_OBJECT,
+                    size: MAX_OBJECT_BYTES,
                     sha256,
                     body_size: 0,
                 },

@@ -14,7 +14,7 @@ use crate::store::timeout_for;
 const DAY: u64 = 24 * 60 * 60;
 
 /// Calls `visit` with the name and the decoder of each child of an element.
-fn children(
+fn for_each_child(
     element: &mut ScopedDecoder<'_, '_>,
     mut visit: impl FnMut(&str, &mut ScopedDecoder<'_, '_>),
 ) {
@@ -24,7 +24,7 @@ fn children(
     }
 }
 
-/// Like [`children`], for a document. Fails unless its root element has the name `root`.
+/// Like [`for_each_child`], for a document. Fails unless its root element has the name `root`.
 fn read_xml(
     xml: &[u8],
     root: &str,
@@ -35,7 +35,7 @@ fn read_xml(
         .root_element()
         .ok()
         .filter(|element| element.start_el().local() == root);
-    children(
+    for_each_child(
         &mut element.ok_or_else(|| io::Error::other(format!("the response is not a {root}")))?,
         visit,
     );
@@ -58,18 +58,18 @@ struct Rule {
 
 impl Rule {
     fn read(&mut self, element: &mut ScopedDecoder<'_, '_>) {
-        children(element, |name, element| match name {
+        for_each_child(element, |name, element| match name {
             "ID" => self.id = text(element),
             "Prefix" => self.prefix = text(element),
             "Status" => self.is_inactive |= text(element) != "Enabled",
-            "Tag" => children(element, |_, part| {
+            "Tag" => for_each_child(element, |_, part| {
                 self.is_inactive |= !text(part).is_empty();
             }),
             "Filter" | "And" => self.read(element),
             "Expiration" | "Transition" => {
                 let mut days = None;
                 let mut removes = name == "Expiration";
-                children(element, |name, element| match name {
+                for_each_child(element, |name, element| match name {
                     "Days" => days = text(element).parse().ok(),
                     "Date" => days = Some(0),
                     "StorageClass" => {
@@ -88,7 +88,11 @@ impl Rule {
     }
 }
 
-fn warnings(xml: Option<&[u8]>, prefix: &str, needed: Option<Duration>) -> io::Result<Vec<String>> {
+fn rule_warnings(
+    xml: Option<&[u8]>,
+    prefix: &str,
+    needed: Option<Duration>,
+) -> io::Result<Vec<String>> {
     let mut warnings = Vec::new();
     let mut is_covered = false;
     let large = format!("{prefix}{LARGE}");
@@ -141,11 +145,11 @@ impl PayloadLocation {
             S3Objects::new(bucket, prefix, aws).lifecycle(),
         )
         .await;
-        let found = xml
+        let found_warnings = xml
             .map_err(io::Error::from)
             .flatten()
-            .and_then(|xml| warnings(xml.as_deref(), prefix, needed));
-        found.unwrap_or_else(|error| {
+            .and_then(|xml| rule_warnings(xml.as_deref(), prefix, needed));
+        found_warnings.unwrap_or_else(|error| {
             vec![format!(
                 "the lifecycle rules cannot be read (s3:GetLifecycleConfiguration): {error}"
             )]
@@ -158,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_long_enough_rule_for_large_bodies_has_no_warning() {
+    fn only_a_long_enough_lifecycle_rule_for_large_bodies_gets_no_warning() {
         let days = |days| format!("<Expiration><Days>{days}</Days></Expiration>");
         let archive = |class| {
             format!(
@@ -167,7 +171,7 @@ mod tests {
             )
         };
         let large = "<Filter><Prefix>p/large/</Prefix></Filter>";
-        let none = "no lifecycle rule";
+        let no_rule_warning = "no lifecycle rule";
         for (filter, action, expected) in [
             (large, days(19), &[][..]),
             (large, days(18), &["after 18 days"]),
@@ -175,16 +179,16 @@ mod tests {
             (large, archive("GLACIER"), &["after 1 days"]),
             (large, "<Expiration><Date>2030-01-01T00:00:00Z</Date></Expiration>".into(), &["after 0 days"]),
             ("<Filter/>", days(30), &["covers p/kept/", "covers p/spill/"]),
-            ("<Prefix>p/spill/acme</Prefix>", days(30), &["covers p/spill/", none]),
-            ("<Prefix>other/</Prefix>", days(1), &[none]),
-            ("<Status>Disabled</Status>", days(1), &[none]),
-            ("<Filter><And><Tag><Key>a</Key></Tag></And></Filter>", days(1), &[none]),
-            ("", "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>".into(), &[none]),
+            ("<Prefix>p/spill/acme</Prefix>", days(30), &["covers p/spill/", no_rule_warning]),
+            ("<Prefix>other/</Prefix>", days(1), &[no_rule_warning]),
+            ("<Status>Disabled</Status>", days(1), &[no_rule_warning]),
+            ("<Filter><And><Tag><Key>a</Key></Tag></And></Filter>", days(1), &[no_rule_warning]),
+            ("", "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>".into(), &[no_rule_warning]),
         ] {
             let xml = format!("<LifecycleConfiguration><Rule><ID>r</ID>{filter}{action}</Rule></LifecycleConfiguration>");
-            let found = warnings(Some(xml.as_bytes()), "p/", Some(Duration::from_secs(18 * DAY + 1))).unwrap();
-            assert_eq!(found.len(), expected.len(), "{xml}: {found:?}");
-            assert!(found.iter().zip(expected).all(|(found, text)| found.contains(text)), "{xml}: {found:?}");
+            let found_warnings = rule_warnings(Some(xml.as_bytes()), "p/", Some(Duration::from_secs(18 * DAY + 1))).unwrap();
+            assert_eq!(found_warnings.len(), expected.len(), "{xml}: {found_warnings:?}");
+            assert!(found_warnings.iter().zip(expected).all(|(found, text)| found.contains(text)), "{xml}: {found_warnings:?}");
         }
     }
 }

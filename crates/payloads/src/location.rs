@@ -12,7 +12,7 @@ use crate::objects::is_valid_key;
 const DIRECTORY_BUCKET: &str = "hookgate-payloads";
 
 /// The maximum length of a prefix, which leaves room for the rest of a key within the 1,024 bytes that S3 allows.
-const MAX_PREFIX: usize = 512;
+const MAX_PREFIX_LENGTH: usize = 512;
 
 /// Where the objects are stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl PayloadLocation {
                 "the bucket's name must consist of lower-case letters, digits, `-` and `.`",
             );
         }
-        if !is_valid_key(path) || prefix.len() > MAX_PREFIX {
+        if !is_valid_key(path) || prefix.len() > MAX_PREFIX_LENGTH {
             return Err(
                 "the prefix must have at most 512 letters, digits, `-`, `_` and `.`, with single slashes between its parts",
             );
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_is_read_as_people_write_it() {
+    fn common_forms_of_an_s3_url_are_parsed() {
         let parse =
             |url| PayloadLocation::in_s3(url, AwsSettings::default()).map(|at| at.to_string());
         for (url, expected) in [

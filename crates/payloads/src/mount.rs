@@ -5,14 +5,17 @@ use std::path::Path;
 use crate::location::PayloadLocation;
 
 /// Describes the mount of `path` if it is temporary. `mounts` has the format of `/proc/self/mountinfo`.
-fn temporary(mounts: &str, path: &Path, is_fargate: bool) -> Option<&'static str> {
+fn describe_temporary_mount(mounts: &str, path: &Path, is_fargate: bool) -> Option<&'static str> {
     let mounts = mounts.lines().filter_map(|line| {
         let (mount, file_system) = line.split_once(" - ")?;
         let mut fields = mount.split(' ').skip(3);
         let root = fields.next()?;
-        let point = fields.next()?.replace("\\040", " ");
-        path.starts_with(&point)
-            .then_some((point.len(), root, file_system.split(' ').next()?))
+        let mount_point = fields.next()?.replace("\\040", " ");
+        path.starts_with(&mount_point).then_some((
+            mount_point.len(),
+            root,
+            file_system.split(' ').next()?,
+        ))
     });
     // Of several mounts at one point, the last is visible.
     let (_, root, kind) = mounts.max_by_key(|(length, ..)| *length)?;
@@ -34,7 +37,7 @@ impl PayloadLocation {
             .find_map(|path| path.join(".").canonicalize().ok())?;
         let is_fargate =
             std::env::var("AWS_EXECUTION_ENV").is_ok_and(|value| value == "AWS_ECS_FARGATE");
-        temporary(
+        describe_temporary_mount(
             &std::fs::read_to_string("/proc/self/mountinfo").ok()?,
             &existing,
             is_fargate,
@@ -47,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_innermost_mount_decides() {
+    fn the_innermost_mount_decides_whether_a_path_is_temporary() {
         let mounts = "1 0 0:1 / / rw - overlay overlay rw\n\
             2 1 8:1 /volumes/a /my\\040data rw shared:1 - ext4 /dev/sda1 rw\n\
             3 2 0:2 / /my\\040data/run rw - tmpfs tmpfs rw\n\
@@ -62,7 +65,7 @@ mod tests {
             ("/efs/a", true, None),
         ] {
             assert_eq!(
-                temporary(mounts, path.as_ref(), is_fargate),
+                describe_temporary_mount(mounts, path.as_ref(), is_fargate),
                 expected,
                 "{path}"
             );

@@ -15,9 +15,9 @@ pub const SPILL: &str = "spill/";
 
 /// Returns whether a key is a relative path that stays below its base, and needs no escaping in a URL.
 pub(crate) fn is_valid_key(key: &str) -> bool {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    let is_allowed_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     key.split('/').all(|part| {
-        !matches!(part, "" | "." | "..") && part.len() <= 255 && part.bytes().all(is_plain)
+        !matches!(part, "" | "." | "..") && part.len() <= 255 && part.bytes().all(is_allowed_byte)
     })
 }
 

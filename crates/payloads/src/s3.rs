@@ -66,8 +66,8 @@ impl S3Objects {
         F: Future<Output = Result<T, S3Error>>,
     {
         let bucket = self.bucket().await.map_err(io::Error::other)?;
-        let patience = SLOW_REQUEST + transfer_time(size);
-        let attempt = || repeat_if_slow(patience, || operation(bucket.clone()));
+        let hedge_delay = SLOW_REQUEST + transfer_time(size);
+        let attempt = || repeat_if_slow(hedge_delay, || operation(bucket.clone()));
         for delay in RETRY_DELAYS {
             match classify(attempt().await) {
                 Err(error) if error.is_transient() => {}
@@ -195,11 +195,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_request_is_repeated_and_the_earlier_result_counts() {
         for (latencies, expected) in [([1, 1], (1, 1)), ([60, 1], (2, 3)), ([3, 3], (2, 3))] {
-            let sent = Cell::new(0);
-            let request = || sleep(Duration::from_secs(latencies[sent.replace(sent.get() + 1)]));
+            let sent_count = Cell::new(0);
+            let request = || {
+                sleep(Duration::from_secs(
+                    latencies[sent_count.replace(sent_count.get() + 1)],
+                ))
+            };
             let started = Instant::now();
             repeat_if_slow(SLOW_REQUEST, request).await;
-            assert_eq!((sent.get(), started.elapsed().as_secs()), expected);
+            assert_eq!((sent_count.get(), started.elapsed().as_secs()), expected);
         }
     }
 }

@@ -40,7 +40,7 @@ pub struct PayloadStore {
     page_timeouts: Mutex<HashMap<String, Duration>>,
 }
 
-fn valid(key: &str) -> Result<&str, PayloadError> {
+fn validate_key(key: &str) -> Result<&str, PayloadError> {
     is_valid_key(key)
         .then_some(key)
         .ok_or(PayloadError::Outside)
@@ -101,7 +101,7 @@ impl PayloadStore {
                 Ok(value)
             }
             Err(cause) => {
-                let error = self.location.failure(operation, &cause);
+                let error = self.location.unavailable_error(operation, &cause);
                 self.errors.inc();
                 if let Some(line) = self.outage.failed(operation) {
                     tracing::error!(target: LOG_TARGET, %error, left_out = line.suppressed, "the payload store failed");
@@ -116,7 +116,7 @@ impl PayloadStore {
         self.run(
             "write",
             timeout_for(bytes.len()),
-            self.objects.put(valid(key)?, bytes),
+            self.objects.put(validate_key(key)?, bytes),
         )
         .await
     }
@@ -127,7 +127,7 @@ impl PayloadStore {
             .run(
                 "read",
                 timeout_for(limit),
-                self.objects.get(valid(key)?, limit),
+                self.objects.get(validate_key(key)?, limit),
             )
             .await?
         {
@@ -142,7 +142,7 @@ impl PayloadStore {
         self.run(
             "copy",
             timeout_for(MAX_LARGE_BODY),
-            self.objects.copy(valid(from)?, valid(to)?),
+            self.objects.copy(validate_key(from)?, validate_key(to)?),
         )
         .await
     }
@@ -160,7 +160,7 @@ impl PayloadStore {
 
     /// Deletes an object if it exists.
     pub async fn delete(&self, key: &str) -> Result<(), PayloadError> {
-        self.run("delete", TIMEOUT, self.objects.delete(valid(key)?))
+        self.run("delete", TIMEOUT, self.objects.delete(validate_key(key)?))
             .await
     }
 
@@ -171,14 +171,14 @@ impl PayloadStore {
     /// out, the next listing of the prefix therefore waits twice as long. The first listing has the usual timeout, because a
     /// gateway's start waits for it.
     pub async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, PayloadError> {
-        valid(prefix.trim_end_matches('/'))?;
+        validate_key(prefix.trim_end_matches('/'))?;
         let extended = self.page_timeouts().get(prefix).copied();
         let limit = self
             .location
             .directory()
             .map_or(extended.unwrap_or(TIMEOUT), |_| WALK_TIMEOUT);
         let mut slowest = Duration::ZERO;
-        let mut all = Vec::new();
+        let mut all_objects = Vec::new();
         let mut token = None;
         loop {
             let started_at = Instant::now();
@@ -190,10 +190,10 @@ impl PayloadStore {
                 self.adjust_page_timeout(prefix, slowest);
             }
             let (page, next) = result?;
-            all.extend(page);
+            all_objects.extend(page);
             if next.is_none() {
                 self.adjust_page_timeout(prefix, slowest);
-                return Ok(all);
+                return Ok(all_objects);
             }
             token = next;
         }
@@ -217,7 +217,11 @@ impl PayloadStore {
 }
 
 impl PayloadLocation {
-    pub(crate) fn failure(&self, operation: &'static str, cause: &io::Error) -> PayloadError {
+    pub(crate) fn unavailable_error(
+        &self,
+        operation: &'static str,
+        cause: &io::Error,
+    ) -> PayloadError {
         PayloadError::Unavailable {
             store: self.to_string(),
             operation,

@@ -63,9 +63,9 @@ async fn a_listing_has_more_than_one_page(store: &Arc<PayloadStore>) {
         });
     }
     writers.join_all().await;
-    let mut listed = store.list(SPILL).await.unwrap();
-    listed.sort();
-    assert_eq!(listed, expected);
+    let mut listed_objects = store.list(SPILL).await.unwrap();
+    listed_objects.sort();
+    assert_eq!(listed_objects, expected);
 }
 
 async fn a_pointer_leads_only_to_its_own_unchanged_object(store: &PayloadStore) {
@@ -92,28 +92,31 @@ async fn a_pointer_leads_only_to_its_own_unchanged_object(store: &PayloadStore) 
     store.put_large(&message, &object).await.unwrap();
     assert_eq!(store.resolve(&pointer).await.as_ref(), Ok(&message));
 
-    let own = pointer.object_location().unwrap();
+    let own_location = pointer.object_location().unwrap();
     assert_eq!(
         store
-            .get_large(&format!("{}/{}", own.bucket, own.key))
+            .get_large(&format!("{}/{}", own_location.bucket, own_location.key))
             .await
             .unwrap(),
         "body"
     );
     for (bucket, key) in [
-        ("other", own.key.clone()),
-        (&own.bucket, format!("x/{}", own.key)),
-        (&own.bucket, own.key.replace("/t/", "/u/")),
+        ("other", own_location.key.clone()),
+        (&own_location.bucket, format!("x/{}", own_location.key)),
+        (&own_location.bucket, own_location.key.replace("/t/", "/u/")),
     ] {
-        let foreign = message.clone().into_pointer(
+        let foreign_pointer = message.clone().into_pointer(
             &ObjectLocation {
                 bucket: bucket.into(),
                 key,
             },
             &object,
         );
-        assert_eq!(store.resolve(&foreign).await, Err(PayloadError::Outside));
-        assert_eq!(store.keep(&foreign, "x/foreign").await, Ok(false));
+        assert_eq!(
+            store.resolve(&foreign_pointer).await,
+            Err(PayloadError::Outside)
+        );
+        assert_eq!(store.keep(&foreign_pointer, "x/foreign").await, Ok(false));
     }
 
     assert_eq!(store.keep(&pointer, "x/b").await, Ok(true));
@@ -133,7 +136,7 @@ async fn a_pointer_leads_only_to_its_own_unchanged_object(store: &PayloadStore) 
     );
 }
 
-async fn contract(location: PayloadLocation) {
+async fn assert_contract(location: PayloadLocation) {
     location.check(SPILL).await.unwrap();
     let store = PayloadStore::new(location, Counter::default());
     objects_are_replaced_copied_and_deleted(&store).await;
@@ -161,7 +164,7 @@ async fn an_unusable_store_is_not_taken_for_an_empty_one(location: PayloadLocati
 #[tokio::test]
 async fn a_directory_meets_the_contract() {
     let root = tempfile::tempdir().unwrap();
-    contract(PayloadLocation::Directory(root.path().join("new/payloads"))).await;
+    assert_contract(PayloadLocation::Directory(root.path().join("new/payloads"))).await;
     std::fs::write(root.path().join("file"), "").unwrap();
     an_unusable_store_is_not_taken_for_an_empty_one(
         PayloadLocation::Directory(root.path().join("file")),
@@ -182,7 +185,7 @@ async fn s3_meets_the_contract() {
         let location =
             PayloadLocation::in_s3(&format!("s3://{}/some/prefix", S3Server::BUCKET), aws).unwrap();
         return if std::env::var("AWS_SECRET_ACCESS_KEY").unwrap() == S3Server::SECRET_KEY {
-            contract(location).await;
+            assert_contract(location).await;
         } else {
             an_unusable_store_is_not_taken_for_an_empty_one(location, "SignatureDoesNotMatch")
                 .await;

@@ -20,11 +20,12 @@ pub const TARGET: &str = "wasm32-unknown-unknown";
 
 /// The environment variable that selects a different Rust toolchain for plugins. Its value is the toolchain's
 /// directory, as printed by `rustc --print sysroot`.
-pub const TOOLCHAIN: &str = "HOOKGATE_PLUGIN_TOOLCHAIN";
+pub const TOOLCHAIN_VARIABLE: &str = "HOOKGATE_PLUGIN_TOOLCHAIN";
 
 /// Limits the stack to 16 KiB, because an instance's memory is initialized again for every webhook request. rustc tells
 /// wasm-ld to place the stack below the data, so a stack overflow traps.
-const STACK: &str = "target.wasm32-unknown-unknown.rustflags=[\"-Clink-arg=-zstack-size=16384\"]";
+const STACK_SIZE_CONFIG: &str =
+    "target.wasm32-unknown-unknown.rustflags=[\"-Clink-arg=-zstack-size=16384\"]";
 
 /// A plugin component that was built and written to disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,11 +131,11 @@ pub fn build_packages(
     let root = workspace_root(directory)?;
     let locked = root.join("Cargo.lock").is_file();
     let messages = run_cargo(directory, packages, target_directory, locked, &mut progress)?;
-    let components = modules(&messages, &root, directory)?
+    let components = built_modules(&messages, &root, directory)?
         .into_iter()
-        .map(|(name, module)| Ok((name, component(&module)?)))
+        .map(|(name, module)| Ok((name, encode_component(&module)?)))
         .collect::<Result<Vec<_>, BuildError>>()?;
-    io_at("creating the directory", out, fs::create_dir_all(out))?;
+    with_io_context("creating the directory", out, fs::create_dir_all(out))?;
     components
         .into_iter()
         .map(|(name, bytes)| write(out, name, &bytes))
@@ -154,9 +155,9 @@ fn workspace_root(directory: &Path) -> Result<PathBuf, BuildError> {
     command.args(["locate-project", "--workspace", "--message-format", "plain"]);
     let output = command
         .output()
-        .map_err(|source| not_started(directory, source))?;
+        .map_err(|source| spawn_error(directory, source))?;
     if !output.status.success() {
-        return Err(failed(
+        return Err(cargo_error(
             directory,
             String::from_utf8_lossy(&output.stderr).into(),
         ));
@@ -174,7 +175,14 @@ fn run_cargo(
     progress: &mut impl FnMut(&str),
 ) -> Result<String, BuildError> {
     let mut command = cargo(directory);
-    command.args(["build", "--release", "--target", TARGET, "--config", STACK]);
+    command.args([
+        "build",
+        "--release",
+        "--target",
+        TARGET,
+        "--config",
+        STACK_SIZE_CONFIG,
+    ]);
     command.arg("--message-format=json-render-diagnostics");
     command.args(packages.iter().flat_map(|name| ["--package", name]));
     command.args(locked.then_some("--locked"));
@@ -188,22 +196,22 @@ fn run_cargo(
         .stderr(Stdio::piped());
     let mut child = command
         .spawn()
-        .map_err(|source| not_started(directory, source))?;
-    let (messages, diagnostics) = io_at(
+        .map_err(|source| spawn_error(directory, source))?;
+    let (messages, diagnostics) = with_io_context(
         "reading cargo's output in",
         directory,
-        drain(&mut child, progress),
+        read_child_output(&mut child, progress),
     )?;
-    let status = io_at("waiting for cargo in", directory, child.wait())?;
+    let status = with_io_context("waiting for cargo in", directory, child.wait())?;
     if status.success() {
         Ok(messages)
     } else {
-        Err(explain(directory, diagnostics))
+        Err(diagnose_build_failure(directory, diagnostics))
     }
 }
 
 fn cargo(directory: &Path) -> Command {
-    let mut command = Command::new(program("CARGO", "cargo"));
+    let mut command = Command::new(resolve_program("CARGO", "cargo"));
     // Flags for the host's processor and linker would break the WebAssembly build. Colour codes would prevent progress
     // lines from being recognized. Under `cargo clippy`, the inherited wrapper would be clippy.
     command
@@ -216,19 +224,22 @@ fn cargo(directory: &Path) -> Command {
     command
 }
 
-fn program(variable: &str, name: &str) -> OsString {
-    let named = toolchain_program(name).or_else(|| std::env::var_os(variable));
-    named.unwrap_or_else(|| name.into())
+fn resolve_program(variable: &str, name: &str) -> OsString {
+    let configured_path = toolchain_program(name).or_else(|| std::env::var_os(variable));
+    configured_path.unwrap_or_else(|| name.into())
 }
 
 fn toolchain_program(program: &str) -> Option<OsString> {
-    let toolchain = PathBuf::from(std::env::var_os(TOOLCHAIN)?);
+    let toolchain = PathBuf::from(std::env::var_os(TOOLCHAIN_VARIABLE)?);
     Some(toolchain.join("bin").join(program).into())
 }
 
 /// Reads stdout and stderr concurrently, so that cargo never blocks on a full pipe. Returns all of stdout, and stderr
 /// without the progress lines.
-fn drain(child: &mut Child, progress: &mut impl FnMut(&str)) -> io::Result<(String, String)> {
+fn read_child_output(
+    child: &mut Child,
+    progress: &mut impl FnMut(&str),
+) -> io::Result<(String, String)> {
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();
     thread::scope(|scope| {
@@ -238,7 +249,8 @@ fn drain(child: &mut Child, progress: &mut impl FnMut(&str)) -> io::Result<(Stri
                 .map_or(Ok(0), |mut pipe| pipe.read_to_string(&mut text))
                 .map(|_| text)
         });
-        let diagnostics = stderr.map_or(Ok(String::new()), |pipe| sort_lines(pipe, progress));
+        let diagnostics =
+            stderr.map_or(Ok(String::new()), |pipe| split_off_progress(pipe, progress));
         let messages = messages
             .join()
             .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()));
@@ -247,12 +259,12 @@ fn drain(child: &mut Child, progress: &mut impl FnMut(&str)) -> io::Result<(Stri
 }
 
 /// Passes progress lines to `progress` and returns the remaining lines.
-fn sort_lines(pipe: impl Read, progress: &mut impl FnMut(&str)) -> io::Result<String> {
+fn split_off_progress(pipe: impl Read, progress: &mut impl FnMut(&str)) -> io::Result<String> {
     let mut diagnostics = String::new();
     for line in BufReader::new(pipe).split(b'\n') {
         let line = line?;
         let line = String::from_utf8_lossy(&line);
-        if let Some(text) = progress_of(&line) {
+        if let Some(text) = parse_progress_line(&line) {
             progress(text);
         } else {
             diagnostics.push_str(&line);
@@ -264,14 +276,14 @@ fn sort_lines(pipe: impl Read, progress: &mut impl FnMut(&str)) -> io::Result<St
 
 /// Returns the trimmed line if it is a progress line. Cargo starts those with a right-aligned verb that ends in column
 /// 12.
-fn progress_of(line: &str) -> Option<&str> {
+fn parse_progress_line(line: &str) -> Option<&str> {
     let (verb, rest) = line.split_at_checked(12)?;
     let verb = verb.trim_start();
     let is_verb = !verb.is_empty() && verb.bytes().all(|byte| byte.is_ascii_alphabetic());
     (is_verb && verb.len() < 12 && rest.starts_with(' ')).then(|| line.trim())
 }
 
-fn not_started(directory: &Path, source: io::Error) -> BuildError {
+fn spawn_error(directory: &Path, source: io::Error) -> BuildError {
     match source.kind() {
         io::ErrorKind::NotFound => BuildError::NoCargo(directory.into()),
         _ => BuildError::Io {
@@ -282,7 +294,7 @@ fn not_started(directory: &Path, source: io::Error) -> BuildError {
     }
 }
 
-fn failed(directory: &Path, messages: String) -> BuildError {
+fn cargo_error(directory: &Path, messages: String) -> BuildError {
     BuildError::Cargo {
         directory: directory.into(),
         messages,
@@ -291,16 +303,16 @@ fn failed(directory: &Path, messages: String) -> BuildError {
 
 /// Chooses the error for a failed build. The target's presence is checked only after a failure, because a build that
 /// compiles the standard library from source does not need the target installed.
-fn explain(directory: &Path, diagnostics: String) -> BuildError {
+fn diagnose_build_failure(directory: &Path, diagnostics: String) -> BuildError {
     if target_is_installed(directory) {
-        failed(directory, diagnostics)
+        cargo_error(directory, diagnostics)
     } else {
         BuildError::NoTarget(directory.into())
     }
 }
 
 fn target_is_installed(directory: &Path) -> bool {
-    let mut command = Command::new(program("RUSTC", "rustc"));
+    let mut command = Command::new(resolve_program("RUSTC", "rustc"));
     command
         .current_dir(directory)
         .args(["--print", "target-libdir", "--target", TARGET]);
@@ -312,7 +324,7 @@ fn target_is_installed(directory: &Path) -> bool {
 }
 
 /// Returns the paths of the modules that the workspace's packages produced, keyed by plugin name.
-fn modules(
+fn built_modules(
     messages: &str,
     root: &Path,
     directory: &Path,
@@ -321,7 +333,7 @@ fn modules(
     let parsed = messages
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    for (name, module) in parsed.filter_map(|message| module(&message, root)) {
+    for (name, module) in parsed.filter_map(|message| parse_plugin_artifact(&message, root)) {
         if modules.insert(name.clone(), module).is_some() {
             return Err(BuildError::SameName {
                 directory: directory.into(),
@@ -338,7 +350,7 @@ fn modules(
 
 /// Returns the plugin name and module path if this cargo message reports a plugin artifact. A cdylib built by a
 /// dependency outside the workspace is not a plugin.
-fn module(message: &Value, root: &Path) -> Option<(String, PathBuf)> {
+fn parse_plugin_artifact(message: &Value, root: &Path) -> Option<(String, PathBuf)> {
     let is_local = Path::new(message["manifest_path"].as_str()?).starts_with(root);
     let is_cdylib = message["target"]["kind"]
         .as_array()?
@@ -355,13 +367,13 @@ fn module(message: &Value, root: &Path) -> Option<(String, PathBuf)> {
         .map(Path::new)
         .find(|file| file.extension() == Some("wasm".as_ref()))?;
     Some((
-        plugin_name(package(message["package_id"].as_str()?)).into(),
+        plugin_name(package_name(message["package_id"].as_str()?)).into(),
         file.into(),
     ))
 }
 
 /// Extracts the name from a package id. The id is `URL#NAME@VERSION`, or `URL#VERSION` if the URL ends in the name.
-fn package(id: &str) -> &str {
+fn package_name(id: &str) -> &str {
     let (url, fragment) = id.rsplit_once('#').unwrap_or((id, ""));
     match fragment.split_once('@') {
         Some((name, _)) => name,
@@ -375,8 +387,8 @@ fn plugin_name(package: &str) -> &str {
 }
 
 /// Wraps a core module in a component and returns the component's bytes.
-fn component(module: &Path) -> Result<Vec<u8>, BuildError> {
-    let bytes = io_at("reading", module, fs::read(module))?;
+fn encode_component(module: &Path) -> Result<Vec<u8>, BuildError> {
+    let bytes = with_io_context("reading", module, fs::read(module))?;
     let problem = |error| BuildError::Component {
         module: module.into(),
         problem: format!("{error:#}"),
@@ -395,14 +407,14 @@ fn component(module: &Path) -> Result<Vec<u8>, BuildError> {
 fn write(out: &Path, name: String, bytes: &[u8]) -> Result<Built, BuildError> {
     let path = out.join(format!("{name}.wasm"));
     let temporary = out.join(format!(".{name}.{}.tmp", std::process::id()));
-    let written = File::create(&temporary)
+    let write_result = File::create(&temporary)
         .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
         .and_then(|()| fs::rename(&temporary, &path));
-    if written.is_err() {
+    if write_result.is_err() {
         // Ignore a failure to clean up, so that the original error is reported.
         let _ = fs::remove_file(&temporary);
     }
-    io_at("writing", &path, written)?;
+    with_io_context("writing", &path, write_result)?;
     Ok(Built {
         name,
         path,
@@ -410,7 +422,11 @@ fn write(out: &Path, name: String, bytes: &[u8]) -> Result<Built, BuildError> {
     })
 }
 
-fn io_at<T>(action: &'static str, path: &Path, result: io::Result<T>) -> Result<T, BuildError> {
+fn with_io_context<T>(
+    action: &'static str,
+    path: &Path,
+    result: io::Result<T>,
+) -> Result<T, BuildError> {
     result.map_err(|source| BuildError::Io {
         action,
         path: path.into(),
@@ -437,18 +453,18 @@ mod tests {
             ),
         ];
         for (id, name) in cases {
-            assert_eq!(plugin_name(package(id)), name, "{id}");
+            assert_eq!(plugin_name(package_name(id)), name, "{id}");
         }
     }
 
     #[test]
     fn progress_is_distinguished_from_diagnostics() {
         assert_eq!(
-            progress_of("   Compiling acme v0.1.0"),
+            parse_progress_line("   Compiling acme v0.1.0"),
             Some("Compiling acme v0.1.0")
         );
         assert_eq!(
-            progress_of("    Finished `release` profile"),
+            parse_progress_line("    Finished `release` profile"),
             Some("Finished `release` profile")
         );
         for line in [
@@ -459,7 +475,7 @@ mod tests {
             "",
             "warning: unused",
         ] {
-            assert_eq!(progress_of(line), None, "{line:?}");
+            assert_eq!(parse_progress_line(line), None, "{line:?}");
         }
     }
 

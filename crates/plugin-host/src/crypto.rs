@@ -19,7 +19,7 @@ mod public;
 pub use hash::{Digest, Hash, Sha256, sha256};
 pub use key::{Key, KeyError, KeyForm, MIN_KEY};
 pub use keyring::Keyring;
-pub use mac::{Mac, MessagePart, equal, show_token, sign, verify_mac, verify_token};
+pub use mac::{Mac, MessagePart, constant_time_eq, show_token, sign, verify_mac, verify_token};
 pub use public::{PublicAlgorithm, PublicKey, PublicKeyError, Scheme, verify_signature};
 
 #[cfg(test)]

@@ -12,15 +12,15 @@ pub const MAX_PRESET: u64 = 1 << 20;
 
 /// Returns whether the path has the extension `.wasm`, ignoring case.
 pub fn is_component(path: &Path) -> bool {
-    ends_in(path, "wasm")
+    has_extension(path, "wasm")
 }
 
 /// Returns whether the path has the extension `.json`, ignoring case.
 pub fn is_preset(path: &Path) -> bool {
-    ends_in(path, "json")
+    has_extension(path, "json")
 }
 
-fn ends_in(path: &Path, kind: &str) -> bool {
+fn has_extension(path: &Path, kind: &str) -> bool {
     let found = path.extension();
     found.is_some_and(|found| found.eq_ignore_ascii_case(kind))
 }
@@ -35,14 +35,14 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     };
     // Check before opening: opening a pipe without a writer would block, and opening a device can have side effects.
     if !std::fs::metadata(path)?.is_file() {
-        return Err(not_regular());
+        return Err(not_regular_file_error());
     }
     let flags = OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let file = std::fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
     // Check again, because the file may have been replaced since the first check.
     let found = file.metadata()?;
     if !found.is_file() {
-        return Err(not_regular());
+        return Err(not_regular_file_error());
     }
     let too_large = || {
         let message = format!("the file is larger than {} MiB", max >> 20);
@@ -79,7 +79,7 @@ pub fn json_text(bytes: &[u8]) -> Result<&str, NotUtf8> {
     Ok(text.trim_start_matches('\u{feff}'))
 }
 
-fn not_regular() -> std::io::Error {
+fn not_regular_file_error() -> std::io::Error {
     std::io::Error::new(
         std::io::ErrorKind::InvalidInput,
         "the path is not a regular file",
@@ -98,8 +98,8 @@ mod tests {
 
     #[test]
     fn only_regular_files_and_their_symlinks_are_read_and_reads_never_block() {
-        let at = tempfile::tempdir().unwrap();
-        let path = |name: &str| at.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         mknodat(CWD, path("pipe.wasm"), FileType::Fifo, Mode::RWXU, 0).unwrap();
         symlink("pipe.wasm", path("link.wasm")).unwrap();
         symlink("/dev/zero", path("zero.wasm")).unwrap();
@@ -139,9 +139,9 @@ mod tests {
 
     #[test]
     fn files_larger_than_any_plugin_or_preset_are_rejected_unread() {
-        let at = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for (name, max) in [("a.wasm", MAX_PLUGIN), ("a.json", MAX_PRESET)] {
-            let path = at.path().join(name);
+            let path = directory.path().join(name);
             // The file is sparse, so it uses no disk space.
             File::create(&path).unwrap().set_len(max + 1).unwrap();
             let rejection = read(&path).unwrap_err().to_string();
@@ -150,12 +150,12 @@ mod tests {
                 "{name}: {rejection}"
             );
         }
-        File::create(at.path().join("a.json"))
+        File::create(directory.path().join("a.json"))
             .unwrap()
             .set_len(MAX_PRESET)
             .unwrap();
         assert_eq!(
-            read(&at.path().join("a.json")).unwrap().len() as u64,
+            read(&directory.path().join("a.json")).unwrap().len() as u64,
             MAX_PRESET
         );
     }

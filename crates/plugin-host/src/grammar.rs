@@ -152,7 +152,7 @@ fn grammar_error<T>(message: impl Into<String>) -> Result<T, GrammarError> {
     })
 }
 
-fn unknown<T>(
+fn unknown_value_error<T>(
     message: impl Into<String>,
     actual: &str,
     called: &'static str,
@@ -178,10 +178,16 @@ impl Grammar {
                 grammar_error(format!("the value must be {from} to {to} bytes long"))
             }
             Self::Boolean => {
-                let known = ["true", "false"].map(str::to_owned);
-                one_of(value, &known, "the value is neither `true` nor `false`")
+                let boolean_values = ["true", "false"].map(str::to_owned);
+                check_one_of(
+                    value,
+                    &boolean_values,
+                    "the value is neither `true` nor `false`",
+                )
             }
-            Self::Enum(known) => one_of(value, known, "the value is not one of the allowed values"),
+            Self::Enum(known) => {
+                check_one_of(value, known, "the value is not one of the allowed values")
+            }
             Self::Integer(from, to) => match value.parse::<u64>() {
                 // Reject a sign or leading zeros, which other parsers of the value might not accept.
                 Ok(number) if value == number.to_string() && (from..=to).contains(&&number) => {
@@ -195,19 +201,21 @@ impl Grammar {
             Self::HeaderOr(kinds)
                 if value.trim_end_matches(':').contains(':') && !value.contains(": ") =>
             {
-                locator(value, kinds)
+                check_locator(value, kinds)
             }
-            Self::HeaderName | Self::HeaderOr(_) => header_name(value),
+            Self::HeaderName | Self::HeaderOr(_) => check_header_name(value),
             Self::Character if value.len() == 1 && value.is_ascii() => Ok(()),
             Self::Character => grammar_error("the value must be one ASCII character"),
-            Self::Pointer => pointer(value),
+            Self::Pointer => check_pointer(value),
             Self::PointerValue => match value.split_once('=') {
-                Some((at, _)) => pointer(at),
+                Some((at, _)) => check_pointer(at),
                 None => grammar_error("the value must be POINTER=VALUE, as in /sub=acme"),
             },
-            Self::HttpsUrl => https_url(value),
+            Self::HttpsUrl => check_https_url(value),
             Self::Locator(locators) => locators.check(value),
-            Self::Condition(kinds) => conditions(value).try_for_each(|one| condition(one, kinds)),
+            Self::Condition(kinds) => {
+                split_conditions(value).try_for_each(|one| check_condition(one, kinds))
+            }
             Self::Template(template) => template.check(value),
             Self::Answer(known) => check_response_template(value, known),
             Self::List { .. } if serde_json::from_str::<Vec<Value>>(value).is_ok() => {
@@ -225,7 +233,7 @@ impl Grammar {
     pub fn has_valid_alternative(&self, value: &str) -> bool {
         let is_valid = |one: &&str| !one.is_empty() && self.check(one).is_ok();
         matches!(self, Self::Locator(locators) if locators.either)
-            && alternatives(value).iter().any(is_valid)
+            && split_alternatives(value).iter().any(is_valid)
     }
 
     /// Returns the names of the headers that `value` refers to.
@@ -292,14 +300,14 @@ impl fmt::Display for Grammar {
     }
 }
 
-fn one_of(value: &str, known: &[String], noun: &str) -> Result<(), GrammarError> {
+fn check_one_of(value: &str, known: &[String], noun: &str) -> Result<(), GrammarError> {
     if known.iter().any(|known| known == value) {
         return Ok(());
     }
-    unknown(noun, value, "values", known.to_vec())
+    unknown_value_error(noun, value, "values", known.to_vec())
 }
 
-fn header_name(value: &str) -> Result<(), GrammarError> {
+fn check_header_name(value: &str) -> Result<(), GrammarError> {
     match HeaderName::from_bytes(value.as_bytes()) {
         Ok(_) => Ok(()),
         Err(_) => grammar_error(
@@ -308,7 +316,7 @@ fn header_name(value: &str) -> Result<(), GrammarError> {
     }
 }
 
-fn pointer(value: &str) -> Result<(), GrammarError> {
+fn check_pointer(value: &str) -> Result<(), GrammarError> {
     if !value.starts_with('/') {
         return grammar_error("a JSON pointer begins with /, as in /data/id");
     }
@@ -319,7 +327,7 @@ fn pointer(value: &str) -> Result<(), GrammarError> {
     Ok(())
 }
 
-fn https_url(value: &str) -> Result<(), GrammarError> {
+fn check_https_url(value: &str) -> Result<(), GrammarError> {
     let url = value.parse::<Uri>().ok();
     let is_https = |url: &Uri| url.scheme_str() == Some("https") && url.host().is_some();
     if url.is_some_and(|url| is_https(&url)) {
@@ -329,23 +337,23 @@ fn https_url(value: &str) -> Result<(), GrammarError> {
     }
 }
 
-fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
+fn check_locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let Some((kind, name)) = value.split_once(':') else {
         return grammar_error("a locator is KIND:NAME, as in header:X-Id or json:/id");
     };
     let Some(known) = kinds.iter().find(|known| known.name() == kind) else {
-        return unknown_kind(kind, kinds);
+        return unknown_kind_error(kind, kinds);
     };
     if name.is_empty() {
         return grammar_error(
             "a locator needs a name after its colon, as in header:X-Id or json:/id",
         );
     }
-    one_name(name, kinds)?;
+    check_single_name(name, kinds)?;
     match known {
-        LocatorKind::Header => header_name(name),
-        LocatorKind::Json | LocatorKind::Claim => pointer(name),
-        LocatorKind::JsonEach => each(name),
+        LocatorKind::Header => check_header_name(name),
+        LocatorKind::Json | LocatorKind::Claim => check_pointer(name),
+        LocatorKind::JsonEach => check_each_pointer(name),
         LocatorKind::Query | LocatorKind::Form | LocatorKind::Signature => Ok(()),
         LocatorKind::Element => match name.parse::<usize>() {
             Ok(1..) => Ok(()),
@@ -356,21 +364,21 @@ fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
 
 /// Checks a locator's name for typos, such as stray spaces or a misspelled second locator. The plugin would treat such
 /// text as part of the name and find nothing.
-fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
+fn check_single_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let parts = name.split(['+', '|']).skip(1);
     for (word, _) in parts.filter_map(|part| part.trim_start().split_once(':')) {
-        let near = LocatorKind::ALL.map(|kind| {
+        let kind_distances = LocatorKind::ALL.map(|kind| {
             let distance = strsim::damerau_levenshtein(&word.to_lowercase(), kind.name());
             (distance <= kind.name().len() / 3).then_some(kind.name())
         });
-        if near.contains(&Some(word)) {
+        if kind_distances.contains(&Some(word)) {
             return grammar_error(
                 "the value contains a second locator that would be read as part of the first: \
                  either there is a space before it, or this option does not allow that + or |",
             );
         }
-        if near.iter().any(Option::is_some) {
-            return unknown_kind(word, kinds);
+        if kind_distances.iter().any(Option::is_some) {
+            return unknown_kind_error(word, kinds);
         }
     }
     if name.trim() == name {
@@ -380,13 +388,13 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     }
 }
 
-fn unknown_kind(actual: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
+fn unknown_kind_error(actual: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();
     let message = "the value contains a kind of locator that this option does not support";
-    unknown(message, actual, "kinds", names)
+    unknown_value_error(message, actual, "kinds", names)
 }
 
-fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
+fn check_condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     if let Some(method) = text.strip_prefix("method=") {
         let is_method = !method.is_empty() && method.bytes().all(|byte| byte.is_ascii_uppercase());
         return if is_method {
@@ -401,25 +409,29 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         return Ok(());
     }
     let text = text.strip_prefix('!').unwrap_or(text);
-    let at = text.split_once('=').map_or(text, |(at, _)| at);
-    if at.ends_with('!') {
+    let locator_text = text.split_once('=').map_or(text, |(at, _)| at);
+    if locator_text.ends_with('!') {
         return grammar_error("the ! must come before the locator, as in !json:/type=order");
     }
-    locator(at, kinds)
+    check_locator(locator_text, kinds)
 }
 
 /// Splits `value` at each separator (`is_between`) that is followed by the start of a new part (`begins`). Other
 /// separator characters remain inside their part.
-fn cut(value: &str, is_between: impl Fn(u8) -> bool, begins: impl Fn(&str) -> bool) -> Vec<&str> {
+fn split_before_parts(
+    value: &str,
+    is_between: impl Fn(u8) -> bool,
+    begins: impl Fn(&str) -> bool,
+) -> Vec<&str> {
     let mut parts = Vec::new();
-    let mut from = 0;
+    let mut part_start = 0;
     for (at, byte) in value.bytes().enumerate() {
         if is_between(byte) && begins(value.get(at + 1..).unwrap_or_default()) {
-            parts.push(&value[from..at]);
-            from = at + 1;
+            parts.push(&value[part_start..at]);
+            part_start = at + 1;
         }
     }
-    parts.push(&value[from..]);
+    parts.push(&value[part_start..]);
     parts
 }
 
@@ -430,35 +442,37 @@ fn begins_locator(text: &str) -> bool {
 }
 
 /// Splits `value` into its `|`-separated locators.
-pub(super) fn alternatives(value: &str) -> Vec<&str> {
-    cut(value, |byte| byte == b'|', begins_locator)
+pub(super) fn split_alternatives(value: &str) -> Vec<&str> {
+    split_before_parts(value, |byte| byte == b'|', begins_locator)
 }
 
 /// Splits `value` into its `+`-separated locators.
-fn joined(value: &str) -> Vec<&str> {
-    cut(value, |byte| byte == b'+', begins_locator)
+fn split_joined_locators(value: &str) -> Vec<&str> {
+    split_before_parts(value, |byte| byte == b'+', begins_locator)
 }
 
 /// Splits `value` into its space-separated conditions. A word that does not start a condition belongs to the preceding
 /// condition.
-pub(super) fn conditions(value: &str) -> impl Iterator<Item = &str> {
-    let begins = |text: &str| {
+pub(super) fn split_conditions(value: &str) -> impl Iterator<Item = &str> {
+    let begins_condition = |text: &str| {
         text.starts_with("method=")
             || text.starts_with("body=")
             || begins_locator(text.strip_prefix('!').unwrap_or(text))
     };
-    let parts = cut(value, |byte| byte.is_ascii_whitespace(), begins);
+    let parts = split_before_parts(value, |byte| byte.is_ascii_whitespace(), begins_condition);
     let parts = parts.into_iter().map(str::trim_ascii);
     parts.filter(|part| !part.is_empty())
 }
 
 /// Returns all locators in `value`, whether they are separated by `|` or by `+`.
 pub(super) fn split_locators(value: &str) -> impl Iterator<Item = &str> {
-    alternatives(value).into_iter().flat_map(joined)
+    split_alternatives(value)
+        .into_iter()
+        .flat_map(split_joined_locators)
 }
 
-fn each(name: &str) -> Result<(), GrammarError> {
-    pointer(name)?;
+fn check_each_pointer(name: &str) -> Result<(), GrammarError> {
+    check_pointer(name)?;
     match name.split_once("/*/") {
         Some((_, field)) if !field.is_empty() && !field.contains("/*/") => Ok(()),
         _ => grammar_error(
@@ -472,18 +486,18 @@ impl Locators {
         if self.words.iter().any(|word| word == value) {
             return Ok(());
         }
-        let all = if self.either {
-            alternatives(value)
+        let locators = if self.either {
+            split_alternatives(value)
         } else {
             vec![value]
         };
-        for one in all {
+        for one in locators {
             if self.several {
-                joined(one)
+                split_joined_locators(one)
                     .into_iter()
-                    .try_for_each(|part| locator(part, &self.kinds))?;
+                    .try_for_each(|part| check_locator(part, &self.kinds))?;
             } else {
-                locator(one, &self.kinds)?;
+                check_locator(one, &self.kinds)?;
             }
         }
         Ok(())
@@ -499,31 +513,31 @@ impl Template {
                 rest = after;
                 continue;
             }
-            let named = after.split_once('}').filter(|_| brace == "{");
-            let Some((name, after)) = named else {
+            let name_and_rest = after.split_once('}').filter(|_| brace == "{");
+            let Some((name, after)) = name_and_rest else {
                 return grammar_error(
                     "the value contains an unmatched brace; write {{ or }} for a literal brace",
                 );
             };
-            self.placeholder(name)?;
+            self.check_placeholder(name)?;
             rest = after;
         }
         Ok(())
     }
 
-    fn placeholder(&self, name: &str) -> Result<(), GrammarError> {
+    fn check_placeholder(&self, name: &str) -> Result<(), GrammarError> {
         if self.placeholders.iter().any(|known| known == name) {
             return Ok(());
         }
         if name.contains(':') && !self.locators.is_empty() {
-            return locator(name, &self.locators);
+            return check_locator(name, &self.locators);
         }
-        let known = self.placeholders.clone();
-        unknown(
+        let known_names = self.placeholders.clone();
+        unknown_value_error(
             "the value contains an unknown placeholder",
             name,
             "placeholders",
-            known,
+            known_names,
         )
     }
 }
@@ -535,15 +549,15 @@ fn check_response_template(value: &str, known: &[String]) -> Result<(), GrammarE
         return grammar_error("the value must be at most 4000 bytes long");
     }
     let is_word = |name: &&str| {
-        let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-        !name.is_empty() && name.bytes().all(is_part)
+        let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        !name.is_empty() && name.bytes().all(is_name_byte)
     };
     let words = value.split('{').skip(1);
     let words = words.filter_map(|piece| Some(piece.split_once('}')?.0));
     for name in words.filter(is_word) {
         if !known.iter().any(|known| known == name) {
             let message = "the value contains an unknown placeholder";
-            return unknown(message, name, "placeholders", known.to_vec());
+            return unknown_value_error(message, name, "placeholders", known.to_vec());
         }
     }
     Ok(())

@@ -38,7 +38,7 @@ use bindings::hookgate::provider::types as wit;
 const LOG_TARGET: &str = "hookgate::plugin::host";
 
 pub(super) use hookgate_net::body::coding::{DecodeError, decoded, gunzipped};
-pub(super) use verdict::verdict;
+pub(super) use verdict::convert_verdict;
 
 /// The name of the WIT interface through which a plugin reads the delivery.
 const DELIVERY: &str = "hookgate:provider/delivery@1.0.0";
@@ -46,15 +46,15 @@ const DELIVERY: &str = "hookgate:provider/delivery@1.0.0";
 /// Base fuel cost of every host call, in addition to the cost per byte.
 const FUEL_PER_CALL: u64 = 200;
 /// Fuel cost of each list item, in addition to the cost per byte.
-const ITEM: usize = 64;
+const FUEL_PER_ITEM: usize = 64;
 /// Fuel cost of each item of a sorted list. Sorting the longest allowed list takes about 16 comparisons per item.
-const SORTED_ITEM: usize = 256;
+const FUEL_PER_SORTED_ITEM: usize = 256;
 /// Fuel cost of initializing a MAC, in addition to the cost per byte.
-const SET_UP: usize = 1_000;
+const FUEL_PER_MAC_SETUP: usize = 1_000;
 /// Fuel cost of verifying a public-key signature, in addition to the cost per byte.
-const SIGNATURE: usize = 100_000;
+const FUEL_PER_SIGNATURE: usize = 100_000;
 /// Fuel cost per byte of compressed input. It is charged in addition to the decompressed size, which can be zero.
-const CODED: usize = 16;
+const FUEL_PER_COMPRESSED_BYTE: usize = 16;
 /// Maximum number of lines that a plugin may log per delivery, and the maximum length of each line in bytes.
 const LOG_LINES: u32 = 8;
 const LOG_BYTES: usize = 512;
@@ -103,8 +103,8 @@ impl CallState {
             &delivery.body,
             setup.max_body.unwrap_or(limits.max_body),
         );
-        let read = decoded.as_ref().and_then(|decoded| decoded.as_ref().ok());
-        let bytes = delivery.body.len().max(read.map_or(0, Bytes::len));
+        let decoded_body = decoded.as_ref().and_then(|decoded| decoded.as_ref().ok());
+        let bytes = delivery.body.len().max(decoded_body.map_or(0, Bytes::len));
         Self {
             delivery,
             decoded,
@@ -143,14 +143,14 @@ impl CallState {
 
     /// Returns the fuel cost of decompressing the body.
     pub(super) fn decoding_cost(&self) -> usize {
-        let read = match &self.decoded {
+        let decoded_length = match &self.decoded {
             Some(Ok(decoded)) => decoded.len(),
             // Decompression ran up to the limit before it was aborted.
             Some(Err(DecodeError::TooLarge { limit })) => *limit,
             Some(Err(DecodeError::Malformed { .. })) => 0,
             Some(Err(DecodeError::Unknown)) | None => return 0,
         };
-        read + CODED * self.delivery.body.len()
+        decoded_length + FUEL_PER_COMPRESSED_BYTE * self.delivery.body.len()
     }
 
     /// Returns the body that the plugin reads: decompressed if possible, and otherwise as received.
@@ -171,14 +171,14 @@ impl CallState {
 
     /// Returns the decompression error if the signature covers the decompressed body, because the delivery then cannot
     /// be verified. Otherwise the error is only logged and the delivery proceeds.
-    pub(super) fn undecodable(&self) -> Option<&DecodeError> {
+    pub(super) fn decompression_error(&self) -> Option<&DecodeError> {
         let reason = self.decoded.as_ref()?.as_ref().err()?;
         if self.setup.signed_body == SignedBody::Decoded {
             return Some(reason);
         }
         let source = &self.setup.label;
         let delivery = self.delivery.id;
-        if let Some(line) = self.setup.line().filter(|_| !delivery.is_nil()) {
+        if let Some(line) = self.setup.acquire_permit().filter(|_| !delivery.is_nil()) {
             let omitted = line.suppressed;
             tracing::info!(
                 target: LOG_TARGET,
@@ -240,7 +240,7 @@ pub enum SignedSegment {
 }
 
 /// Returns the empty delivery that a plugin sees while the host reads its manifest.
-pub(super) fn no_delivery() -> Delivery {
+pub(super) fn empty_delivery() -> Delivery {
     Delivery {
         id: uuid::Uuid::nil(),
         received_at: 0,
@@ -257,10 +257,10 @@ type HostResult<T> = wasmtime::Result<(T,)>;
 
 /// Charges fuel for one host call and for `bytes`, which counts the call's arguments (already copied) and the data that
 /// the call is about to process.
-fn charge(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
+fn charge_fuel(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
     let cost = FUEL_PER_CALL.saturating_add(bytes as u64);
-    let left = context.get_fuel()?;
-    let Some(left) = left.checked_sub(cost) else {
+    let remaining_fuel = context.get_fuel()?;
+    let Some(left) = remaining_fuel.checked_sub(cost) else {
         context.set_fuel(0)?;
         return Err(Trap::OutOfFuel.into());
     };
@@ -271,7 +271,7 @@ fn charge(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
 /// pairs are more work than their size suggests.
 fn charge_pairs(context: &mut CallContext<'_>, text: &[u8], each: usize) -> wasmtime::Result<()> {
     let pairs = text.split(|b| *b == b'&').count();
-    charge(context, text.len() + pairs * each)?;
+    charge_fuel(context, text.len() + pairs * each)?;
     if pairs > MAX_PAIRS {
         let reason = format!("a form or query has {pairs} pairs; the limit is {MAX_PAIRS}");
         return Err(PluginFault::TooCostly { reason }.into());
@@ -289,10 +289,11 @@ fn charge_lookups(
     document: &[u8],
     pointers: &[String],
 ) -> wasmtime::Result<()> {
-    let each = |pointer: &String| document.len().saturating_add(pointer.len() + ITEM);
-    let bytes = pointers.iter().map(each);
+    let lookup_cost =
+        |pointer: &String| document.len().saturating_add(pointer.len() + FUEL_PER_ITEM);
+    let bytes = pointers.iter().map(lookup_cost);
     let bytes = bytes.fold(document.len(), usize::saturating_add);
-    charge(context, bytes)
+    charge_fuel(context, bytes)
 }
 
 /// Registers all host functions with `linker`.
@@ -302,128 +303,132 @@ pub(super) fn add_to_linker(linker: &mut Linker<CallState>) -> wasmtime::Result<
     add_source(linker)?;
     add_handshake(linker)?;
     let mut verification = linker.instance("hookgate:provider/verification@1.0.0")?;
-    verify::add_to(&mut verification)?;
-    jws::add_to(&mut verification)
+    verify::add_to_linker(&mut verification)?;
+    jws::add_to_linker(&mut verification)
 }
 
 /// Registers the functions that read the request line, the headers and the arrival time.
 fn add_request(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
-    let mut to = linker.instance(DELIVERY)?;
-    to.func_wrap(
+    let mut instance = linker.instance(DELIVERY)?;
+    instance.func_wrap(
         "header",
         |mut cx: CallContext<'_>, (name,): (String,)| -> HostResult<_> {
             let value = cx.data().delivery.headers.get(&name);
             let value = value.and_then(|value| String::from_utf8(value.as_bytes().to_vec()).ok());
-            charge(&mut cx, name.len() + value.as_ref().map_or(0, String::len))?;
+            charge_fuel(&mut cx, name.len() + value.as_ref().map_or(0, String::len))?;
             Ok((value,))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "headers",
         |mut cx: CallContext<'_>, (name,): (String,)| -> HostResult<_> {
-            let all = cx.data().delivery.headers.get_all(&name);
-            let all: Vec<_> = all.iter().map(|value| value.as_bytes().to_vec()).collect();
-            let bytes: usize = all.iter().map(|value| value.len() + ITEM).sum();
-            charge(&mut cx, name.len() + bytes)?;
-            Ok((all,))
+            let values = cx.data().delivery.headers.get_all(&name);
+            let values: Vec<_> = values
+                .iter()
+                .map(|value| value.as_bytes().to_vec())
+                .collect();
+            let bytes: usize = values.iter().map(|value| value.len() + FUEL_PER_ITEM).sum();
+            charge_fuel(&mut cx, name.len() + bytes)?;
+            Ok((values,))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "method",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
-            charge(&mut cx, 0)?;
+            charge_fuel(&mut cx, 0)?;
             Ok((cx.data().delivery.method.to_string(),))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "target",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let target = cx.data().delivery.target.clone();
-            charge(&mut cx, target.len())?;
+            charge_fuel(&mut cx, target.len())?;
             Ok((target,))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "external-url",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let url = external_url(cx.data());
-            charge(&mut cx, url.as_ref().map_or(0, String::len))?;
+            charge_fuel(&mut cx, url.as_ref().map_or(0, String::len))?;
             Ok((url,))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "query",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let delivery = Arc::clone(&cx.data().delivery);
             let query = delivery.query().unwrap_or_default();
-            charge_pairs(&mut cx, query.as_bytes(), ITEM)?;
-            Ok((pairs(query.as_bytes()),))
+            charge_pairs(&mut cx, query.as_bytes(), FUEL_PER_ITEM)?;
+            Ok((decode_pairs(query.as_bytes()),))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "sorted-query",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let delivery = Arc::clone(&cx.data().delivery);
-            Ok((sorted(
+            Ok((sorted_pairs(
                 &mut cx,
                 delivery.query().unwrap_or_default().as_bytes(),
             )?,))
         },
     )?;
-    to.func_wrap("now", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
-        charge(&mut cx, 0)?;
+    instance.func_wrap("now", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
+        charge_fuel(&mut cx, 0)?;
         Ok((cx.data().delivery.received_at,))
     })
 }
 
 /// Registers the functions that read the body.
 fn add_body(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
-    let mut to = linker.instance(DELIVERY)?;
-    to.func_wrap("form", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
+    let mut instance = linker.instance(DELIVERY)?;
+    instance.func_wrap("form", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
         let body = cx.data().body().clone();
-        charge_pairs(&mut cx, &body, ITEM)?;
-        Ok((pairs(&body),))
+        charge_pairs(&mut cx, &body, FUEL_PER_ITEM)?;
+        Ok((decode_pairs(&body),))
     })?;
-    to.func_wrap(
+    instance.func_wrap(
         "sorted-form",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let body = cx.data().body().clone();
-            Ok((sorted(&mut cx, &body)?,))
+            Ok((sorted_pairs(&mut cx, &body)?,))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "form-data",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             if !multipart::is_multipart(&cx.data().delivery.headers) {
-                charge(&mut cx, 0)?;
+                charge_fuel(&mut cx, 0)?;
                 return Ok((None,));
             }
             let body = cx.data().body().clone();
             // Charge for two passes: one to find the parts, and one to copy them.
-            charge(&mut cx, 2 * body.len())?;
+            charge_fuel(&mut cx, 2 * body.len())?;
             let fields = multipart::fields(&cx.data().delivery.headers, &body);
             let pair = |(name, value)| wit::Pair { name, value };
             Ok((fields.map(|fields| fields.into_iter().map(pair).collect::<Vec<_>>()),))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "body-length",
         |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
-            charge(&mut cx, 0)?;
+            charge_fuel(&mut cx, 0)?;
             Ok((cx.data().body().len() as u64,))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "body",
         |mut cx: CallContext<'_>, (from, length): (u64, u64)| -> HostResult<_> {
             let body = cx.data().body().clone();
-            let within = |at: u64| usize::try_from(at).map_or(body.len(), |at| at.min(body.len()));
-            let part = &body[within(from)..within(from.saturating_add(length))];
-            charge(&mut cx, part.len())?;
+            let clamp_to_body =
+                |at: u64| usize::try_from(at).map_or(body.len(), |at| at.min(body.len()));
+            let part = &body[clamp_to_body(from)..clamp_to_body(from.saturating_add(length))];
+            charge_fuel(&mut cx, part.len())?;
             Ok((part.to_vec(),))
         },
     )?;
-    add_json(&mut to)
+    add_json(&mut instance)
 }
 
 /// Registers the functions that look up JSON values in the body or in a document that the plugin supplies.
@@ -433,14 +438,14 @@ fn add_json(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
         "json",
         |mut cx: CallContext<'_>, (pointer,): (String,)| -> HostResult<_> {
             let body = cx.data().body().clone();
-            charge(&mut cx, body.len() + pointer.len())?;
+            charge_fuel(&mut cx, body.len() + pointer.len())?;
             Ok((lookup(&body, pointer),))
         },
     )?;
     to.func_wrap(
         "json-in",
         |mut cx: CallContext<'_>, (document, pointer): In<String>| -> HostResult<_> {
-            charge(&mut cx, document.len() + pointer.len())?;
+            charge_fuel(&mut cx, document.len() + pointer.len())?;
             Ok((lookup(&document, pointer),))
         },
     )?;
@@ -463,19 +468,19 @@ fn add_json(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
 
 fn add_source(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     type Line = (Level, String);
-    let mut to = linker.instance("hookgate:provider/source@1.0.0")?;
-    to.func_wrap(
+    let mut instance = linker.instance("hookgate:provider/source@1.0.0")?;
+    instance.func_wrap(
         "option",
         |mut cx: CallContext<'_>, (name,): (String,)| -> HostResult<_> {
             let value = cx.data().setup.options.get(&name).cloned();
-            charge(&mut cx, name.len() + value.as_ref().map_or(0, String::len))?;
+            charge_fuel(&mut cx, name.len() + value.as_ref().map_or(0, String::len))?;
             Ok((value,))
         },
     )?;
-    to.func_wrap(
+    instance.func_wrap(
         "log",
         |mut cx: CallContext<'_>, (level, line): Line| -> wasmtime::Result<()> {
-            charge(&mut cx, line.len())?;
+            charge_fuel(&mut cx, line.len())?;
             let call = cx.data_mut();
             call.logged += 1;
             if call.logged <= LOG_LINES {
@@ -487,11 +492,11 @@ fn add_source(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
 }
 
 fn add_handshake(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
-    let mut to = linker.instance("hookgate:provider/handshake@1.0.0")?;
-    to.func_wrap(
+    let mut instance = linker.instance("hookgate:provider/handshake@1.0.0")?;
+    instance.func_wrap(
         "confirm",
         |mut cx: CallContext<'_>, (url,): (String,)| -> HostResult<_> {
-            charge(&mut cx, url.len())?;
+            charge_fuel(&mut cx, url.len())?;
             let call = cx.data_mut();
             if !call.verified || call.confirm.is_some() {
                 let message = "`confirm` was called twice, or before a successful verification";
@@ -517,17 +522,17 @@ fn external_url(call: &CallState) -> Option<String> {
 }
 
 /// Returns the decoded pairs of a query or form, sorted by name and then by value.
-fn sorted(context: &mut CallContext<'_>, text: &[u8]) -> wasmtime::Result<Vec<wit::Pair>> {
-    charge_pairs(context, text, SORTED_ITEM)?;
-    let mut pairs = pairs(text);
+fn sorted_pairs(context: &mut CallContext<'_>, text: &[u8]) -> wasmtime::Result<Vec<wit::Pair>> {
+    charge_pairs(context, text, FUEL_PER_SORTED_ITEM)?;
+    let mut pairs = decode_pairs(text);
     pairs.sort_unstable_by(|a, b| (&a.name, &a.value).cmp(&(&b.name, &b.value)));
     Ok(pairs)
 }
 
 /// Returns the decoded pairs of a query or form, in their original order.
-fn pairs(text: &[u8]) -> Vec<wit::Pair> {
+fn decode_pairs(text: &[u8]) -> Vec<wit::Pair> {
     let parts = text.split(|b| *b == b'&').filter(|part| !part.is_empty());
-    let pairs = parts.map(url::pair).map(|(name, value)| wit::Pair {
+    let pairs = parts.map(url::decode_pair).map(|(name, value)| wit::Pair {
         name: name.into(),
         value: value.into(),
     });
@@ -568,15 +573,15 @@ fn log(call: &CallState, level: Level, line: &str) {
     // Debug lines are not rate-limited, because an operator who enables them wants to see them all.
     let right = match level {
         Level::Debug => Some(None),
-        Level::Info | Level::Warn => call.setup.line().map(|line| line.suppressed),
+        Level::Info | Level::Warn => call.setup.acquire_permit().map(|line| line.suppressed),
     };
     let Some(omitted) = right else {
         return;
     };
-    let cut = line.floor_char_boundary(LOG_BYTES);
+    let truncated_length = line.floor_char_boundary(LOG_BYTES);
     let source = &call.setup.label;
     let delivery = call.delivery.id;
-    let line = line[..cut].escape_debug();
+    let line = line[..truncated_length].escape_debug();
     match level {
         Level::Debug => tracing::debug!(target: "plugin", %source, %delivery, "{line}"),
         Level::Info => {

@@ -42,7 +42,7 @@ pub struct SourceSetup {
 impl SourceSetup {
     /// Returns a permit if a line may be logged now. The permit contains the number of lines that were suppressed
     /// before it.
-    pub(crate) fn line(&self) -> Option<LogPermit> {
+    pub(crate) fn acquire_permit(&self) -> Option<LogPermit> {
         match &self.lines {
             Some(log_site) => log_site.permit(),
             None => Some(LogPermit { suppressed: None }),
@@ -136,7 +136,7 @@ pub const HANDSHAKE_OPTIONS: [&str; 3] = ["challenge_if", "challenge", "probe"];
 const CONFIGURATION: &str = "configuration: ";
 
 /// Returns the description of the configuration error if the plugin's rejection `reason` blames the source's options.
-pub fn misconfigured(reason: &str) -> Option<&str> {
+pub fn configuration_error(reason: &str) -> Option<&str> {
     reason.strip_prefix(CONFIGURATION)
 }
 

@@ -51,7 +51,7 @@ pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<LookupResult
         PointerState::Duplicate => Err(LookupError::DuplicateKey),
         PointerState::Malformed => Err(LookupError::Malformed),
         PointerState::Nothing => Ok(None),
-        PointerState::At(range) => value(&document[range]).map(Some),
+        PointerState::At(range) => parse_value(&document[range]).map(Some),
     };
     find(document, pointers, None)
         .into_iter()
@@ -64,17 +64,17 @@ pub(crate) fn lookup_each<'a>(
     document: &'a [u8],
     pointer: &str,
 ) -> impl Iterator<Item = JsonValue> + use<'a> {
-    let all = spans(document, &[pointer]).into_iter();
-    all.filter_map(|span| value(&document[span]).ok())
+    let value_spans = spans(document, &[pointer]).into_iter();
+    value_spans.filter_map(|span| parse_value(&document[span]).ok())
 }
 
 /// Returns the byte ranges of the values that the pointers refer to, omitting lookups that fail or are ambiguous. The
 /// token `*` matches every element of an array.
 fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {
-    let mut all = Vec::new();
-    let found = find(document, pointers, Some(&mut all));
+    let mut all_spans = Vec::new();
+    let found = find(document, pointers, Some(&mut all_spans));
     let is_unambiguous = |pointer: &usize| matches!(found[*pointer], PointerState::At(_));
-    let unambiguous = all
+    let unambiguous = all_spans
         .into_iter()
         .filter(|(pointer, _)| is_unambiguous(pointer));
     unambiguous.map(|(_, span)| span).collect()
@@ -83,23 +83,26 @@ fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {
 /// Removes the object members or array elements that the pointers refer to, and returns the remaining slices of the
 /// document. Each member is removed together with its key and one comma. A pointer that finds nothing or is ambiguous
 /// removes nothing.
-pub fn without<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> Vec<&'a [u8]> {
+pub fn without_values<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> Vec<&'a [u8]> {
     let mut values = if pointers.is_empty() {
         Vec::new()
     } else {
         spans(document, pointers)
     };
     values.sort_by_key(|value| value.start);
-    let blank = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
-    let last_before = |at: usize| document[..at].iter().rposition(|byte| !blank(byte));
+    let is_whitespace = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
+    let last_before = |at: usize| document[..at].iter().rposition(|byte| !is_whitespace(byte));
     let first_from = |at: usize| {
-        let next = document[at..].iter().position(|byte| !blank(byte));
+        let next = document[at..].iter().position(|byte| !is_whitespace(byte));
         next.map_or(document.len(), |skipped| at + skipped)
     };
-    let mut cuts: Vec<Range<usize>> = Vec::with_capacity(values.len());
+    let mut removed_ranges: Vec<Range<usize>> = Vec::with_capacity(values.len());
     for value in values {
         // Skip a value that is nested in one that is already being removed.
-        if cuts.last().is_some_and(|cut| value.start < cut.end) {
+        if removed_ranges
+            .last()
+            .is_some_and(|cut| value.start < cut.end)
+        {
             continue;
         }
         let mut start = match last_before(value.start) {
@@ -108,24 +111,24 @@ pub fn without<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> Vec<&'a 
         };
         let next = first_from(value.end);
         if document.get(next) == Some(&b',') {
-            cuts.push(start..first_from(next + 1));
+            removed_ranges.push(start..first_from(next + 1));
             continue;
         }
         // The last member of a container is removed with the preceding comma. If the preceding members are also
         // removed, merge their cuts first.
-        while cuts.last().is_some_and(|cut| cut.end == start) {
-            start = cuts.pop().map_or(start, |cut| cut.start);
+        while removed_ranges.last().is_some_and(|cut| cut.end == start) {
+            start = removed_ranges.pop().map_or(start, |cut| cut.start);
         }
         let comma = last_before(start).filter(|at| document[*at] == b',');
-        cuts.push(comma.unwrap_or(start)..value.end);
+        removed_ranges.push(comma.unwrap_or(start)..value.end);
     }
-    let mut pieces = Vec::with_capacity(cuts.len() + 1);
-    let mut from = 0;
-    for cut in cuts {
-        pieces.push(&document[from..cut.start]);
-        from = cut.end;
+    let mut pieces = Vec::with_capacity(removed_ranges.len() + 1);
+    let mut position = 0;
+    for cut in removed_ranges {
+        pieces.push(&document[position..cut.start]);
+        position = cut.end;
     }
-    pieces.push(&document[from..]);
+    pieces.push(&document[position..]);
     pieces
 }
 
@@ -151,9 +154,9 @@ type Spans = Vec<(usize, Range<usize>)>;
 /// Returns whether `pointer` is a valid JSON pointer: it is empty or starts with `/`, and each `~` is part of `~0` or
 /// `~1`.
 pub fn is_pointer(pointer: &str) -> bool {
-    let mut after_tildes = pointer.split('~').skip(1);
+    let mut escape_sequences = pointer.split('~').skip(1);
     (pointer.is_empty() || pointer.starts_with('/'))
-        && after_tildes.all(|part| part.starts_with(['0', '1']))
+        && escape_sequences.all(|part| part.starts_with(['0', '1']))
 }
 
 /// The state of one pointer's lookup.
@@ -175,10 +178,10 @@ fn find(
     all: Option<&mut Spans>,
 ) -> Vec<PointerState> {
     let mut found = vec![PointerState::Nothing; pointers.len()];
-    let mut wanted = Vec::with_capacity(pointers.len());
+    let mut pending = Vec::with_capacity(pointers.len());
     for (pointer, path) in pointers.iter().map(AsRef::as_ref).enumerate() {
         if is_pointer(path) {
-            wanted.push((pointer, path));
+            pending.push((pointer, path));
         } else {
             found[pointer] = PointerState::BadPointer;
         }
@@ -197,7 +200,7 @@ fn find(
         all,
         open: Vec::new(),
     };
-    if walk.document(wanted).is_none() {
+    if walk.document(pending).is_none() {
         for found in &mut found {
             if matches!(found, PointerState::Nothing | PointerState::At(_)) {
                 *found = PointerState::Malformed;
@@ -211,14 +214,14 @@ fn find(
 type PendingPointers<'p> = Vec<(usize, &'p str)>;
 
 /// Returns the first reference token of a non-empty path.
-fn token(path: &str) -> &str {
+fn first_token(path: &str) -> &str {
     let path = path.strip_prefix('/').unwrap_or(path);
     path.split('/').next().unwrap_or_default()
 }
 
 /// Returns the path after its first token.
-fn after(path: &str) -> &str {
-    &path[1 + token(path).len()..]
+fn after_first_token(path: &str) -> &str {
+    &path[1 + first_token(path).len()..]
 }
 
 /// Returns whether a reference token matches an object key, after unescaping `~1` to `/` and `~0` to `~`.
@@ -232,11 +235,11 @@ fn is_key(token: &str, key: &[u8]) -> bool {
 
 /// Returns whether a reference token is the array index `index`. Leading zeros are not allowed (RFC 6901, 4).
 fn is_index(token: &str, index: usize) -> bool {
-    let is_plain = token == "0" || token.starts_with(|first| matches!(first, '1'..='9'));
-    is_plain && token.parse::<usize>() == Ok(index)
+    let is_canonical = token == "0" || token.starts_with(|first| matches!(first, '1'..='9'));
+    is_canonical && token.parse::<usize>() == Ok(index)
 }
 
-fn value(raw: &[u8]) -> Result<JsonValue, LookupError> {
+fn parse_value(raw: &[u8]) -> Result<JsonValue, LookupError> {
     let text = || {
         let text = std::str::from_utf8(raw).map_err(|_| LookupError::Malformed)?;
         Ok(text.to_owned())
@@ -284,35 +287,35 @@ struct DocumentWalk<'d, 'p, 'f> {
 
 impl<'p> DocumentWalk<'_, 'p, '_> {
     fn document(&mut self, wanted: PendingPointers<'p>) -> Option<()> {
-        let mut leading = wanted;
+        let mut next_pointers = wanted;
         loop {
-            self.value(leading)?;
+            self.value(next_pointers)?;
             match self.next()? {
-                NextToken::Value(next) => leading = next,
+                NextToken::Value(next) => next_pointers = next,
                 NextToken::End => break,
             }
         }
-        self.text.space();
+        self.text.skip_whitespace();
         self.text.is_at_end().then_some(())
     }
 
     /// Consumes a value, or opens it if it is a container that a pointer leads into.
     fn value(&mut self, mut wanted: PendingPointers<'p>) -> Option<()> {
-        self.text.space();
+        self.text.skip_whitespace();
         let start = self.text.at;
-        let ends = wanted.extract_if(.., |(_, path)| path.is_empty());
-        let ends = ends.map(|(pointer, _)| pointer).collect();
+        let ending_pointers = wanted.extract_if(.., |(_, path)| path.is_empty());
+        let ending_pointers = ending_pointers.map(|(pointer, _)| pointer).collect();
         let first = self.text.peek()?;
         if wanted.is_empty() || !matches!(first, b'{' | b'[') {
             self.text.skip_value()?;
-            self.record(ends, start);
+            self.record(ending_pointers, start);
             return Some(());
         }
         self.text.at += 1;
         self.open.push(OpenContainer {
             is_object: first == b'{',
             start,
-            ends,
+            ends: ending_pointers,
             wanted,
             seen: Vec::new(),
             count: 0,
@@ -336,31 +339,34 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
     /// that value.
     fn next(&mut self) -> Option<NextToken<'p>> {
         while let Some(open) = self.open.last_mut() {
-            self.text.space();
+            self.text.skip_whitespace();
             let close = if open.is_object { b'}' } else { b']' };
             if self.text.peek()? == close {
                 self.text.at += 1;
-                let open = self.open.pop()?;
-                self.record(open.ends, open.start);
+                let container = self.open.pop()?;
+                self.record(container.ends, container.start);
                 continue;
             }
             if open.count > 0 {
-                self.text.take(b',')?;
-                self.text.space();
+                self.text.consume_byte(b',')?;
+                self.text.skip_whitespace();
             }
             open.count += 1;
             return if open.is_object {
-                let key = self.text.key()?;
-                Some(NextToken::Value(open.leading_by(&key, self.found)))
+                let key = self.text.read_key()?;
+                Some(NextToken::Value(
+                    open.pointers_through_key(&key, self.found),
+                ))
             } else {
                 let index = open.count - 1;
-                let takes_all = self.all.is_some();
-                let is_match =
-                    |path: &str| is_index(token(path), index) || (takes_all && token(path) == "*");
-                let leading = open.wanted.iter().filter(|(_, path)| is_match(path));
+                let collects_all = self.all.is_some();
+                let is_match = |path: &str| {
+                    is_index(first_token(path), index) || (collects_all && first_token(path) == "*")
+                };
+                let matching_pointers = open.wanted.iter().filter(|(_, path)| is_match(path));
                 Some(NextToken::Value(
-                    leading
-                        .map(|(pointer, path)| (*pointer, after(path)))
+                    matching_pointers
+                        .map(|(pointer, path)| (*pointer, after_first_token(path)))
                         .collect(),
                 ))
             };
@@ -372,20 +378,24 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
 impl<'p> OpenContainer<'p> {
     /// Returns the pointers that continue through `key`. A pointer that has already matched the same key is marked as
     /// ambiguous.
-    fn leading_by(&mut self, key: &[u8], found: &mut [PointerState]) -> PendingPointers<'p> {
-        let mut leading = Vec::new();
+    fn pointers_through_key(
+        &mut self,
+        key: &[u8],
+        found: &mut [PointerState],
+    ) -> PendingPointers<'p> {
+        let mut matching_pointers = Vec::new();
         for (pointer, path) in &self.wanted {
-            if !is_key(token(path), key) {
+            if !is_key(first_token(path), key) {
                 continue;
             }
             if self.seen.contains(pointer) {
                 found[*pointer] = PointerState::Duplicate;
             } else {
                 self.seen.push(*pointer);
-                leading.push((*pointer, after(path)));
+                matching_pointers.push((*pointer, after_first_token(path)));
             }
         }
-        leading
+        matching_pointers
     }
 }
 
@@ -504,34 +514,34 @@ mod tests {
             b"\"b\":-0.5e+3",
         ] {
             let document = [b"{", sibling, b",\"id\":\"u1\"}"].concat();
-            let shown = String::from_utf8_lossy(&document);
-            assert_eq!(lookup(&document, "/id"), text("u1"), "{shown}");
+            let document_text = String::from_utf8_lossy(&document);
+            assert_eq!(lookup(&document, "/id"), text("u1"), "{document_text}");
         }
     }
 
     #[test]
     fn a_byte_order_mark_before_the_document_is_skipped_and_one_within_is_not() {
         assert_eq!(lookup(b"\xef\xbb\xbf{\"a\":\"b\"}", "/a"), text("b"));
-        let within = lookup(b"{\xef\xbb\xbf\"a\":\"b\"}", "/a");
-        assert_eq!(within, Err(LookupError::Malformed));
+        let inner_bom_result = lookup(b"{\xef\xbb\xbf\"a\":\"b\"}", "/a");
+        assert_eq!(inner_bom_result, Err(LookupError::Malformed));
         let span = spans(b"\xef\xbb\xbf{\"a\":12}", &["/a"]);
         assert_eq!(span.first(), Some(&(8..10)));
     }
 
     #[test]
-    fn neither_deep_documents_nor_deep_pointers_cost_any_stack() {
+    fn deep_documents_and_deep_pointers_do_not_overflow_the_stack() {
         let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         let pointer = "/0".repeat(99_999);
         let lookup_result = lookup(nested(100_000).as_bytes(), &pointer);
         assert_eq!(lookup_result, Ok(Some(JsonValue::Raw("[]".into()))));
         assert_eq!(lookup(nested(100_000).as_bytes(), "/1"), Ok(None));
-        let open = "[".repeat(100_000);
+        let unclosed_arrays = "[".repeat(100_000);
         assert_eq!(
-            lookup(open.as_bytes(), &pointer),
+            lookup(unclosed_arrays.as_bytes(), &pointer),
             Err(LookupError::Malformed)
         );
-        let mixed = format!("{}1{}", r#"{"a":["#.repeat(50_000), "]}".repeat(50_000));
-        let lookup_result = lookup(mixed.as_bytes(), &"/a/0".repeat(50_000));
+        let deeply_nested = format!("{}1{}", r#"{"a":["#.repeat(50_000), "]}".repeat(50_000));
+        let lookup_result = lookup(deeply_nested.as_bytes(), &"/a/0".repeat(50_000));
         assert_eq!(lookup_result, Ok(Some(JsonValue::Number("1".into()))));
     }
 
@@ -571,19 +581,19 @@ mod tests {
         /// Checks that this parser accepts every document that a strict parser accepts, and that both agree on whether
         /// the value exists.
         #[test]
-        fn a_strict_reader_sees_the_same(text in r#"[\[\]{},: "a0\\1.eE+-]{0,24}|(\{"a":)?(\[(1|"a"|\{"a":0\}|null|true),?){0,4}[\]}]{0,5}"#) {
+        fn lookups_agree_with_a_strict_json_parser(text in r#"[\[\]{},: "a0\\1.eE+-]{0,24}|(\{"a":)?(\[(1|"a"|\{"a":0\}|null|true),?){0,4}[\]}]{0,5}"#) {
             let strict = serde_json::from_str::<serde_json::Value>(&text);
-            let looked = lookup(text.as_bytes(), "/a");
+            let lookup_result = lookup(text.as_bytes(), "/a");
             match strict {
                 Ok(strict) => {
-                    let is_there = strict.pointer("/a").is_some();
-                    let twice = looked == Err(LookupError::DuplicateKey);
-                    proptest::prop_assert!(twice || looked.clone().unwrap().is_some() == is_there, "{}: {:?}", text, looked);
+                    let is_present = strict.pointer("/a").is_some();
+                    let is_duplicate = lookup_result == Err(LookupError::DuplicateKey);
+                    proptest::prop_assert!(is_duplicate || lookup_result.clone().unwrap().is_some() == is_present, "{}: {:?}", text, lookup_result);
                 }
                 // Numbers that overflow a double are valid JSON, and this parser does not validate escapes in strings
                 // that it skips.
                 Err(error) if error.to_string().contains("out of range") || text.contains('\\') => {}
-                Err(_) => proptest::prop_assert_eq!(looked, Err(LookupError::Malformed), "{}", text),
+                Err(_) => proptest::prop_assert_eq!(lookup_result, Err(LookupError::Malformed), "{}", text),
             }
         }
     }
@@ -613,9 +623,9 @@ mod tests {
             r#""text""#,
             "",
         ] {
-            let together = lookup_all(document.as_bytes(), &pointers);
-            let individual = pointers.map(|pointer| lookup(document.as_bytes(), pointer));
-            assert_eq!(together, individual, "{document}");
+            let batch_results = lookup_all(document.as_bytes(), &pointers);
+            let single_results = pointers.map(|pointer| lookup(document.as_bytes(), pointer));
+            assert_eq!(batch_results, single_results, "{document}");
         }
         let malformed = lookup_all(br#"{"a":{"b":1,"b":2},"d":[1,2"#, &pointers);
         assert!(malformed.iter().all(Result::is_err), "{malformed:?}");

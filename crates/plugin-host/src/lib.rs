@@ -42,17 +42,18 @@ mod wasm_plugin;
 pub use fault::PluginFault;
 pub use host::{SignedSegment, VerifyRequest};
 pub use interface::{
-    CallResult, Explanation, HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, misconfigured,
+    CallResult, Explanation, HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult,
+    configuration_error,
 };
 pub use limits::SandboxLimits;
 pub use manifest::{ChallengeSpec, Manifest, SignedBody};
 pub use sandbox::{Sandbox, SandboxError, WasmPlugin};
 
-/// Maximum size in bytes of a body that [`without_coding`] decompresses.
+/// Maximum size in bytes of a body that [`decompress_body`] decompresses.
 const MAX_DECODED_BYTES: usize = 64 << 20;
 
 /// Decompresses a body according to its `Content-Encoding` header. Returns `None` if the body is not compressed or
 /// cannot be decompressed.
-pub fn without_coding(headers: &http::HeaderMap, body: &bytes::Bytes) -> Option<bytes::Bytes> {
+pub fn decompress_body(headers: &http::HeaderMap, body: &bytes::Bytes) -> Option<bytes::Bytes> {
     host::decoded(headers, body, MAX_DECODED_BYTES)?.ok()
 }

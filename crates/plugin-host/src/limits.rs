@@ -42,7 +42,7 @@ const RUNTIME_TABLE: usize = 16_384;
 const FUEL_PER_BYTE: u64 = 160;
 /// The number of copies of the body that the memory and output limits allow for. A plugin may read the body, decode it,
 /// and assemble the signed message from it.
-const COPIES: usize = 6;
+const BODY_COPIES: usize = 6;
 /// The size to which a source can raise its own limit. Sandboxes reserve only address space for it.
 const MAX_SOURCE_BODY: usize = 32 << 20;
 /// Additional wall-clock time per megabyte of the body, enough even for a busy machine.
@@ -54,8 +54,11 @@ const COSTLY_BODY_THRESHOLD: usize = 64 << 10;
 impl SandboxLimits {
     /// Returns the memory that a sandbox needs for the largest allowed body.
     pub(super) fn max_memory(&self) -> usize {
-        self.memory
-            .saturating_add(self.max_body.max(MAX_SOURCE_BODY).saturating_mul(COPIES))
+        self.memory.saturating_add(
+            self.max_body
+                .max(MAX_SOURCE_BODY)
+                .saturating_mul(BODY_COPIES),
+        )
     }
 
     /// Returns the limits for a delivery whose body has `bytes` bytes.
@@ -68,9 +71,11 @@ impl SandboxLimits {
                 .saturating_add((bytes as u64).saturating_mul(FUEL_PER_BYTE)),
             memory: self
                 .memory
-                .saturating_add(bytes.saturating_mul(COPIES))
+                .saturating_add(bytes.saturating_mul(BODY_COPIES))
                 .min(self.max_memory()),
-            output: self.output.saturating_add(bytes.saturating_mul(COPIES)),
+            output: self
+                .output
+                .saturating_add(bytes.saturating_mul(BODY_COPIES)),
             wall_clock: self
                 .wall_clock
                 .saturating_add(EXTRA_TIME_PER_MEGABYTE.saturating_mul(megabytes)),
@@ -80,15 +85,15 @@ impl SandboxLimits {
     /// Returns the default limits. `runtimes` allows plugins that bundle a language runtime, and raises the table limit
     /// for them.
     pub fn new(runtimes: bool) -> Self {
-        let plain = Self::default();
+        let defaults = Self::default();
         Self {
             runtimes,
             table_elements: if runtimes {
                 RUNTIME_TABLE
             } else {
-                plain.table_elements
+                defaults.table_elements
             },
-            ..plain
+            ..defaults
         }
     }
 }
@@ -145,7 +150,12 @@ impl Quota {
 
     /// Adds the growth of a memory or table to the usage. Growth beyond the `maximum` that the memory or table declares
     /// is not counted, because it fails anyway.
-    fn take(&mut self, from: usize, to: usize, maximum: Option<usize>) -> Result<(), PluginFault> {
+    fn charge_growth(
+        &mut self,
+        from: usize,
+        to: usize,
+        maximum: Option<usize>,
+    ) -> Result<(), PluginFault> {
         if maximum.is_some_and(|maximum| to > maximum) {
             return Ok(());
         }
@@ -196,7 +206,7 @@ impl ResourceLimiter for GrowthLimiter {
         to: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        let result = self.memory.take(from, to, maximum);
+        let result = self.memory.charge_growth(from, to, maximum);
         Ok(self.allow(result))
     }
 
@@ -206,7 +216,7 @@ impl ResourceLimiter for GrowthLimiter {
         to: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        let result = self.table_elements.take(from, to, maximum);
+        let result = self.table_elements.charge_growth(from, to, maximum);
         Ok(self.allow(result))
     }
 }

@@ -24,7 +24,7 @@ pub(crate) enum Located {
 }
 
 impl Located {
-    fn among(mut values: impl Iterator<Item = Option<String>>) -> Self {
+    fn from_values(mut values: impl Iterator<Item = Option<String>>) -> Self {
         let Some(first) = values.next() else {
             return Self::Nothing;
         };
@@ -40,7 +40,8 @@ impl Located {
 pub(crate) fn has_token(value: &str, Verification { tokens, .. }: &Verification) -> bool {
     !tokens.is_empty()
         && (redact::body(&Bytes::from(value.to_owned()), tokens) != value
-            || HeaderValue::try_from(value).is_ok_and(|value| redact::holds_token(&value, tokens)))
+            || HeaderValue::try_from(value)
+                .is_ok_and(|value| redact::contains_token(&value, tokens)))
 }
 
 /// Reads a locator. With `needs_every_item`, an item of a batch that lacks the value counts as having another one.
@@ -52,38 +53,38 @@ pub(crate) fn locate(
 ) -> Located {
     let (kind, name) = locator.split_once(':').unwrap_or_default();
     let text = |value: &[u8]| Some(String::from_utf8_lossy(value).into_owned());
-    let named = |fields: Fields<'_>| {
+    let find_field = |fields: Fields<'_>| {
         let found = fields
             .iter()
             .filter(|(field, _)| **field == *name.as_bytes());
-        Located::among(found.map(|(_, value)| text(value)))
+        Located::from_values(found.map(|(_, value)| text(value)))
     };
-    let in_document = |document: &[u8]| in_json(document, name, needs_every_item);
+    let find_in_document = |document: &[u8]| locate_in_json(document, name, needs_every_item);
     match kind {
         "header" => {
             let values = delivery.headers.get_all(name).iter();
-            Located::among(values.map(|value| text(value.as_bytes())))
+            Located::from_values(values.map(|value| text(value.as_bytes())))
         }
-        "query" => delivery
-            .query()
-            .map_or(Located::Nothing, |query| named(pairs(query.as_bytes()))),
+        "query" => delivery.query().map_or(Located::Nothing, |query| {
+            find_field(pairs(query.as_bytes()))
+        }),
         "form" if is_json(body) => Located::Nothing,
-        "form" => named(form(delivery, body)),
-        _ if is_json(body) => in_document(body),
+        "form" => find_field(form(delivery, body)),
+        _ if is_json(body) => find_in_document(body),
         // GitHub, Slack and Mandrill can send their JSON as a field of a form.
         _ => form(delivery, body)
             .iter()
             .filter(|(_, value)| is_json(value))
-            .map(|(_, value)| in_document(value))
+            .map(|(_, value)| find_in_document(value))
             .find(|located| *located != Located::Nothing)
             .unwrap_or(Located::Nothing),
     }
 }
 
-fn in_json(document: &[u8], pointer: &str, needs_every_item: bool) -> Located {
+fn locate_in_json(document: &[u8], pointer: &str, needs_every_item: bool) -> Located {
     let mut count = 0;
     let values = json::lookup_each(document, pointer).inspect(|_| count += 1);
-    let located = Located::among(values.map(|value| match value {
+    let located = Located::from_values(values.map(|value| match value {
         JsonValue::Text(text) | JsonValue::Number(text) => Some(text),
         JsonValue::Boolean(truth) => Some(truth.to_string()),
         JsonValue::Null | JsonValue::Raw(_) => None,
@@ -111,7 +112,7 @@ fn pairs(text: &[u8]) -> Fields<'_> {
     text.trim_ascii_end()
         .split(|byte| *byte == b'&')
         .take(MAX_FIELDS)
-        .map(url::pair)
+        .map(url::decode_pair)
         .collect()
 }
 

@@ -341,7 +341,7 @@ impl Manifest {
         }
         manifest.check_facts()?;
         if manifest.signs_challenges && manifest.challenge.is_none() {
-            manifest.challenge = Some(ChallengeSpec::widest());
+            manifest.challenge = Some(ChallengeSpec::most_permissive());
         }
         if let Some(challenge) = &manifest.challenge {
             challenge.check()?;
@@ -354,8 +354,8 @@ impl Manifest {
         if let Some(day) = manifest.checked.as_ref().filter(|day| !is_day(day)) {
             return Err(ManifestError::Checked(day.clone()));
         }
-        let certified = manifest.certificates.iter().flat_map(|spec| &spec.names);
-        let mut hosts = manifest.key_hosts.iter().chain(certified);
+        let certificate_names = manifest.certificates.iter().flat_map(|spec| &spec.names);
+        let mut hosts = manifest.key_hosts.iter().chain(certificate_names);
         if let Some(host) = hosts.find(|host| HostPattern::new(host).is_none()) {
             return Err(ManifestError::Host(host.clone()));
         }
@@ -374,8 +374,10 @@ impl Manifest {
     /// derived from the options. For other plugins it lists the names of the schemes.
     pub fn scheme(&self) -> String {
         let option = |name: &str| {
-            let mut named = self.options.iter().filter(|option| option.name == name);
-            named.next().and_then(|option| option.default.as_deref())
+            let mut matching_options = self.options.iter().filter(|option| option.name == name);
+            matching_options
+                .next()
+                .and_then(|option| option.default.as_deref())
         };
         match (
             option("algorithms"),
@@ -400,7 +402,7 @@ impl Manifest {
     }
 
     /// Describes how long the provider keeps retrying. Returns `None` if that is unknown.
-    pub fn retries(&self) -> Option<String> {
+    pub fn describe_retries(&self) -> Option<String> {
         match (self.retry_window_s, self.max_attempts) {
             (_, Some(1)) => Some("never retries".into()),
             (Some(window), _) => {
@@ -427,8 +429,8 @@ impl Manifest {
     pub fn retries_on(&self, status: u16) -> bool {
         let class = format!("{}xx", status / 100);
         let status = status.to_string();
-        let named = |on: &Vec<String>| on.iter().any(|on| *on == class || *on == status);
-        self.retries_on.as_ref().is_none_or(named)
+        let lists_status = |on: &Vec<String>| on.iter().any(|on| *on == class || *on == status);
+        self.retries_on.as_ref().is_none_or(lists_status)
     }
 
     /// Returns whether the provider never retries automatically.
@@ -451,14 +453,14 @@ impl Manifest {
 
     /// Returns every header that carries a signature or a signed token, given the source's options.
     pub fn signature_headers(&self, options: &BTreeMap<String, String>) -> Vec<HeaderName> {
-        let named = ["other_headers", "token"].map(|name| {
+        let option_headers = ["other_headers", "token"].map(|name| {
             let option = self.options.iter().find(|option| option.name == name);
             let value = options.get(name).map(String::as_str).unwrap_or_default();
             option.map_or_else(Vec::new, |option| option.grammar.headers(value))
         });
-        let all = self.signature_header(options).into_iter();
-        let all = all.chain(named.into_iter().flatten());
-        all.filter_map(|name| name.parse().ok()).collect()
+        let header_names = self.signature_header(options).into_iter();
+        let header_names = header_names.chain(option_headers.into_iter().flatten());
+        header_names.filter_map(|name| name.parse().ok()).collect()
     }
 }
 
@@ -482,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn notes_of_any_shape_load() {
+    fn manifest_notes_of_any_json_type_are_accepted() {
         for (notes, read) in [(r#"["a","b"]"#, "ab"), (r#""a""#, "a"), (r#"{"a":1}"#, "")] {
             let json = format!(r#"{{"v":1,"name":"acme","version":"1","notes":{notes}}}"#);
             assert_eq!(Manifest::parse(&json).unwrap().notes.concat(), read);

@@ -3,7 +3,7 @@
 use http::HeaderName;
 
 use crate::delivery::{Delivery, Verification, redact};
-use crate::grammar::{Grammar, LocatorKind, Locators, alternatives};
+use crate::grammar::{Grammar, LocatorKind, Locators, split_alternatives};
 use crate::locate::{Located, has_token, locate};
 
 /// The maximum number of alternatives. Each one may cost a pass over the body.
@@ -50,11 +50,11 @@ impl KeyLocator {
         grammar
             .check(text)
             .map_err(|error| KeyLocatorError::Syntax(error.message))?;
-        let all = alternatives(text);
-        if all.len() > MAX_ALTERNATIVES {
+        let locators = split_alternatives(text);
+        if locators.len() > MAX_ALTERNATIVES {
             return Err(KeyLocatorError::TooMany);
         }
-        if all
+        if locators
             .iter()
             .any(|one| one.starts_with("json:") && one.contains("/*/"))
         {
@@ -67,7 +67,7 @@ impl KeyLocator {
         if headers.any(|name| redact::is_withheld(&name)) {
             return Err(KeyLocatorError::Withheld);
         }
-        Ok((!text.is_empty()).then(|| Self(all.into_iter().map(str::to_owned).collect())))
+        Ok((!text.is_empty()).then(|| Self(locators.into_iter().map(str::to_owned).collect())))
     }
 
     /// Returns the locators, in order.

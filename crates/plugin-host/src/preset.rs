@@ -73,12 +73,12 @@ impl Preset {
     /// the defaults.
     pub fn manifest(&self, base: &Manifest) -> Result<Manifest, PresetError> {
         let unknown = |option: &&String| !base.options.iter().any(|known| known.name == **option);
-        let mut named = self
+        let mut option_names = self
             .options
             .keys()
             .chain(&self.required)
             .chain(self.guards.keys());
-        if let Some(option) = named.find(unknown) {
+        if let Some(option) = option_names.find(unknown) {
             return Err(PresetError::NoOption {
                 plugin: base.name.clone(),
                 option: option.clone(),

@@ -112,8 +112,8 @@ pub fn sign(
     setup: &Arc<SourceSetup>,
     draft: &SampleValues,
 ) -> Result<SampleRequest, SampleError> {
-    let filling = SampleBuilder::new(plugin.manifest(), setup, draft)?;
-    signed(plugin, setup, draft, |signature| filling.request(signature))
+    let builder = SampleBuilder::new(plugin.manifest(), setup, draft)?;
+    build_signed_request(plugin, setup, draft, |signature| builder.request(signature))
 }
 
 /// Signs an existing request again for the source at `path`. Only the headers and query parameters that contain a
@@ -142,18 +142,18 @@ pub fn sign_again(
         headers,
         body: None,
     };
-    let filling = SampleBuilder::new(manifest, setup, &draft)?;
-    signed(plugin, setup, &draft, |signature| {
+    let builder = SampleBuilder::new(manifest, setup, &draft)?;
+    build_signed_request(plugin, setup, &draft, |signature| {
         let mut request = old.clone();
-        let fill = |text: &str| filling.fill(text, signature);
-        request.put(&filled(&draft.headers, &[], fill))?;
+        let expand = |text: &str| builder.expand_placeholders(text, signature);
+        request.put(&merge_and_expand_headers(&draft.headers, &[], expand))?;
         Ok(request)
     })
 }
 
 /// Builds the request twice: first with a placeholder, to learn which signature the plugin expects, and then with that
 /// signature.
-fn signed(
+fn build_signed_request(
     plugin: &WasmPlugin,
     setup: &Arc<SourceSetup>,
     draft: &SampleValues,
@@ -161,12 +161,12 @@ fn signed(
 ) -> Result<SampleRequest, SampleError> {
     let unsigned = request(&PlaceholderSignature)?;
     let (handled, verify_requests) = plugin.rehearse(&unsigned.delivery(draft), setup)?;
-    let Some(signature) = signature(verify_requests)? else {
-        return accepted(unsigned, &handled.verdict, UNSIGNED);
+    let Some(signature) = first_valid_signature(verify_requests)? else {
+        return require_accepted(unsigned, &handled.verdict, UNSIGNED_SAMPLE_LABEL);
     };
     let signed = request(&signature)?;
     let handled = plugin.handle(&signed.delivery(draft), setup)?;
-    let signed = accepted(signed, &handled.verdict, "its own signed sample")?;
+    let signed = require_accepted(signed, &handled.verdict, "its own signed sample")?;
     Ok(SampleRequest {
         tokens: handled.verified.tokens,
         ..signed
@@ -174,7 +174,7 @@ fn signed(
 }
 
 /// The description of an unsigned sample in error messages.
-const UNSIGNED: &str = "its own sample";
+const UNSIGNED_SAMPLE_LABEL: &str = "its own sample";
 
 /// Returns the headers that the source's options refer to but the sample lacks. The timestamp header gets the time, and
 /// other headers get the id. Headers that would turn the request into a handshake are omitted.
@@ -182,40 +182,41 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
     let option_value = |name: &str| setup.options.get(name).map(String::as_str);
     let sample = manifest.sample.iter().flat_map(|sample| &sample.headers);
     let header = manifest.signature_header(&setup.options);
-    let own = sample
+    let sample_headers = sample
         .map(|(name, _)| name.as_str())
         .chain(header.as_deref());
-    let mut known: Vec<String> = own.map(str::to_ascii_lowercase).collect();
+    let mut known_headers: Vec<String> = sample_headers.map(str::to_ascii_lowercase).collect();
     let units = option_value("timestamp_unit").unwrap_or_default();
     let time = match units.split_ascii_whitespace().next() {
         None | Some("s") => "{timestamp}".to_owned(),
         Some(unit) => format!("{{timestamp:{unit}}}"),
     };
-    let is_of_delivery = |name: &str| name != "token" && !name.starts_with("challenge");
-    let mut named = Vec::new();
+    let is_delivery_option = |name: &str| name != "token" && !name.starts_with("challenge");
+    let mut headers = Vec::new();
     // Handle `timestamp` first, so that a header that several options use gets a timestamp.
     let (times, others): (Vec<_>, Vec<_>) = manifest
         .options
         .iter()
-        .filter(|option| is_of_delivery(&option.name))
+        .filter(|option| is_delivery_option(&option.name))
         .partition(|option| option.name == "timestamp");
     for option in times.into_iter().chain(others) {
         let value = option_value(&option.name).unwrap_or_default();
         for header in option.grammar.headers(value) {
-            if !known.contains(&header.to_ascii_lowercase()) {
-                known.push(header.to_ascii_lowercase());
-                let is_time = option.name == "timestamp";
-                let value = if is_time {
+            if !known_headers.contains(&header.to_ascii_lowercase()) {
+                known_headers.push(header.to_ascii_lowercase());
+                let is_timestamp = option.name == "timestamp";
+                let value = if is_timestamp {
                     time.clone()
                 } else {
                     "{id}".to_owned()
                 };
-                named.push((header, value));
+                headers.push((header, value));
             }
         }
     }
-    let locator = option_value("timestamp").map(|locators| grammar::alternatives(locators)[0]);
-    named.extend(
+    let locator =
+        option_value("timestamp").map(|locators| grammar::split_alternatives(locators)[0]);
+    headers.extend(
         locator
             .filter(|at| at.starts_with("query:"))
             .map(|at| (at.to_owned(), time)),
@@ -223,14 +224,14 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
     // The JSON Web Token sample always uses the same header, so add the header that the source's options specify.
     let jwt = option_value("algorithms").and(option_value("token"));
     if let Some(header) =
-        jwt.and_then(|locator| grammar::alternatives(locator)[0].strip_prefix("header:"))
+        jwt.and_then(|locator| grammar::split_alternatives(locator)[0].strip_prefix("header:"))
     {
-        named.push((header.to_owned(), "{option:prefix}{signature}".to_owned()));
+        headers.push((header.to_owned(), "{option:prefix}{signature}".to_owned()));
     }
-    named
+    headers
 }
 
-fn accepted(
+fn require_accepted(
     request: SampleRequest,
     verdict: &Verdict,
     subject: &'static str,
@@ -246,10 +247,12 @@ fn accepted(
 
 /// Returns the first signature that the host can produce for the requested verifications, or `None` if the plugin
 /// requested none.
-fn signature(verify_requests: Vec<VerifyRequest>) -> Result<Option<ValidSignature>, SampleError> {
-    let mut obstacle = None;
+fn first_valid_signature(
+    verify_requests: Vec<VerifyRequest>,
+) -> Result<Option<ValidSignature>, SampleError> {
+    let mut signing_error = None;
     for verify_requests in verify_requests {
-        let met = match verify_requests {
+        let request_error = match verify_requests {
             VerifyRequest::Mac {
                 encoding,
                 fitting: Some(bytes),
@@ -268,14 +271,14 @@ fn signature(verify_requests: Vec<VerifyRequest>) -> Result<Option<ValidSignatur
             VerifyRequest::PublicKey(name, kinds) => SampleError::PublicKey(name, kinds),
             VerifyRequest::Jwt(name) => SampleError::Token(name),
         };
-        obstacle = obstacle.or(Some(met));
+        signing_error = signing_error.or(Some(request_error));
     }
-    obstacle.map_or(Ok(None), Err)
+    signing_error.map_or(Ok(None), Err)
 }
 
 /// Maps each `{option:NAME}` placeholder to its value: the source's option, else the manifest's default, else an empty
 /// string.
-fn options(manifest: &Manifest, setup: &SourceSetup) -> BTreeMap<String, String> {
+fn option_placeholders(manifest: &Manifest, setup: &SourceSetup) -> BTreeMap<String, String> {
     let default = |name: &str, default: &Option<String>| {
         let option_value = setup.options.get(name).or(default.as_ref());
         (
@@ -283,8 +286,9 @@ fn options(manifest: &Manifest, setup: &SourceSetup) -> BTreeMap<String, String>
             option_value.cloned().unwrap_or_default(),
         )
     };
-    let all = manifest.options.iter();
-    all.map(|option| default(&option.name, &option.default))
+    let option_specs = manifest.options.iter();
+    option_specs
+        .map(|option| default(&option.name, &option.default))
         .collect()
 }
 
@@ -337,29 +341,33 @@ impl<'a> SampleBuilder<'a> {
         setup: &SourceSetup,
         draft: &'a SampleValues,
     ) -> Result<Self, SampleError> {
-        let none = || SampleError::None(manifest.name.clone());
+        let no_sample_error = || SampleError::None(manifest.name.clone());
         Ok(Self {
-            sample: manifest.sample.as_ref().ok_or_else(none)?,
-            options: options(manifest, setup),
+            sample: manifest.sample.as_ref().ok_or_else(no_sample_error)?,
+            options: option_placeholders(manifest, setup),
             draft,
         })
     }
 
     fn request(&self, signature: &dyn SignatureSource) -> Result<SampleRequest, SampleError> {
-        let fill = |text: &str| self.fill(text, signature);
+        let expand = |text: &str| self.expand_placeholders(text, signature);
         let body = self.draft.body.clone();
         let mut request = SampleRequest {
-            method: not_http("method", &self.sample.method, Method::try_from)?,
-            target: format!("{}{}", self.draft.path, fill(&self.sample.target)),
+            method: parse_http_value("method", &self.sample.method, Method::try_from)?,
+            target: format!("{}{}", self.draft.path, expand(&self.sample.target)),
             headers: HeaderMap::new(),
-            body: body.unwrap_or_else(|| fill(&self.sample.body).into()),
+            body: body.unwrap_or_else(|| expand(&self.sample.body).into()),
             tokens: Vec::new(),
         };
-        request.put(&filled(&self.draft.headers, &self.sample.headers, fill))?;
+        request.put(&merge_and_expand_headers(
+            &self.draft.headers,
+            &self.sample.headers,
+            expand,
+        ))?;
         Ok(request)
     }
 
-    fn fill(&self, text: &str, signature: &dyn SignatureSource) -> String {
+    fn expand_placeholders(&self, text: &str, signature: &dyn SignatureSource) -> String {
         let seconds = (self.draft.now_ms / 1000).to_string();
         let mut text = text
             .replace("{id}", &self.draft.id)
@@ -382,24 +390,24 @@ impl<'a> SampleBuilder<'a> {
 
 /// Merges two header lists and expands their placeholders. A header in `own` replaces headers of the same name in
 /// `others`.
-fn filled(
+fn merge_and_expand_headers(
     own: &[(String, String)],
     others: &[(String, String)],
     fill: impl Fn(&str) -> String,
 ) -> Vec<(String, String)> {
-    let filled = |(name, value): &(String, String)| (fill(name), fill(value));
-    let own: Vec<_> = own.iter().map(filled).collect();
-    let mut all: Vec<_> = others.iter().map(filled).collect();
-    all.retain(|(name, _)| !own.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)));
-    all.extend(own);
-    all
+    let expand_pair = |(name, value): &(String, String)| (fill(name), fill(value));
+    let own: Vec<_> = own.iter().map(expand_pair).collect();
+    let mut merged_headers: Vec<_> = others.iter().map(expand_pair).collect();
+    merged_headers.retain(|(name, _)| !own.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)));
+    merged_headers.extend(own);
+    merged_headers
 }
 
 fn http_date(ms: u64) -> String {
     httpdate::fmt_http_date(std::time::UNIX_EPOCH + std::time::Duration::from_millis(ms))
 }
 
-fn not_http<'a, T, E>(
+fn parse_http_value<'a, T, E>(
     subject: &'static str,
     value: &'a str,
     read: impl Fn(&'a str) -> Result<T, E>,
@@ -425,8 +433,8 @@ impl SampleRequest {
                 Some(("header", name)) => name,
                 _ => locator,
             };
-            let name = not_http("header", name, HeaderName::try_from)?;
-            let value = not_http("header value", value, HeaderValue::try_from)?;
+            let name = parse_http_value("header", name, HeaderName::try_from)?;
+            let value = parse_http_value("header value", value, HeaderValue::try_from)?;
             headers.append(name, value);
         }
         self.headers.extend(headers);
@@ -435,10 +443,10 @@ impl SampleRequest {
 
     fn put_parameter(&mut self, name: &str, value: &str) {
         let (path, query) = self.target.split_once('?').unwrap_or((&self.target, ""));
-        let others = redact::query(query, &[], &[name.to_owned()]);
-        let and = if others.is_empty() { "" } else { "&" };
+        let other_parameters = redact::query(query, &[], &[name.to_owned()]);
+        let separator = if other_parameters.is_empty() { "" } else { "&" };
         let value = utf8_percent_encode(value, NON_ALPHANUMERIC);
-        self.target = format!("{path}?{others}{and}{name}={value}");
+        self.target = format!("{path}?{other_parameters}{separator}{name}={value}");
     }
 
     /// Returns the path and query for display, without parameters that contain a token.

@@ -34,7 +34,7 @@ const TABLES_PER_RUNTIME: u32 = 16;
 
 /// Additional sandboxes for reading the manifest of a plugin that is being loaded, so that loading never takes a
 /// sandbox away from a delivery.
-const LOADING: u32 = 1;
+const SANDBOXES_FOR_LOADING: u32 = 1;
 
 /// The reason why the sandboxes cannot be created or a plugin cannot be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -151,7 +151,7 @@ impl Sandbox {
             .consume_fuel(true)
             .epoch_interruption(true)
             .max_wasm_stack(256 << 10)
-            .allocation_strategy(InstanceAllocationStrategy::Pooling(pool(&limits)))
+            .allocation_strategy(InstanceAllocationStrategy::Pooling(pool_config(&limits)))
             .cache(cache);
         let engine = Engine::new(&config).map_err(reserve)?;
         let mut linker = Linker::new(&engine);
@@ -170,10 +170,11 @@ impl Sandbox {
 
     /// Compiles a component and reads its manifest.
     pub fn load(&self, bytes: &[u8]) -> Result<WasmPlugin, SandboxError> {
-        let pre = self.link(bytes, "hookgate:provider/", &self.linker)?;
-        let pre = bindings::ProviderPre::new(pre).map_err(mismatch)?;
+        let instance_pre = self.link(bytes, "hookgate:provider/", &self.linker)?;
+        let provider_pre =
+            bindings::ProviderPre::new(instance_pre).map_err(interface_mismatch_error)?;
         let mut plugin = WasmPlugin {
-            pre,
+            pre: provider_pre,
             engine: self.engine.clone(),
             limits: self.limits.clone(),
             slots: Arc::clone(&self.slots),
@@ -212,9 +213,12 @@ impl Sandbox {
         let wasi = self.reject_foreign_imports(&component, package)?;
         let mut linker = Cow::Borrowed(linker);
         if !wasi.is_empty() {
-            grant_nothing(linker.to_mut(), &component, &wasi).map_err(mismatch)?;
+            stub_wasi_imports(linker.to_mut(), &component, &wasi)
+                .map_err(interface_mismatch_error)?;
         }
-        linker.instantiate_pre(&component).map_err(mismatch)
+        linker
+            .instantiate_pre(&component)
+            .map_err(interface_mismatch_error)
     }
 
     /// Returns the WASI interfaces that the component imports. Fails on any other import outside the plugin interface,
@@ -244,7 +248,7 @@ impl Sandbox {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the argument of `map_err`")]
-pub(crate) fn mismatch(error: wasmtime::Error) -> SandboxError {
+pub(crate) fn interface_mismatch_error(error: wasmtime::Error) -> SandboxError {
     SandboxError::Mismatch {
         reason: format!("{error:#}"),
     }
@@ -263,7 +267,7 @@ const MAX_ZEROS: usize = 4096;
 /// Links WASI stubs that provide no files, network or clock. Calling a stub traps, except for the functions that
 /// language runtimes need at startup. Those return an empty environment and all-zero random bytes, so that the verdict
 /// depends only on the delivery.
-fn grant_nothing<T>(
+fn stub_wasi_imports<T>(
     linker: &mut Linker<T>,
     component: &Component,
     wasi: &[String],
@@ -292,9 +296,11 @@ fn grant_nothing<T>(
     linker.define_unknown_imports_as_traps(component)
 }
 
-fn pool(limits: &SandboxLimits) -> PoolingAllocationConfig {
+fn pool_config(limits: &SandboxLimits) -> PoolingAllocationConfig {
     let mut pool = PoolingAllocationConfig::new();
-    let calls = limits.concurrent_calls.saturating_add(LOADING);
+    let calls = limits
+        .concurrent_calls
+        .saturating_add(SANDBOXES_FOR_LOADING);
     let (instances, tables) = if limits.runtimes {
         (INSTANCES_PER_RUNTIME, TABLES_PER_RUNTIME)
     } else {
@@ -381,15 +387,19 @@ impl WasmPlugin {
         let mut store = Store::new(&self.engine, call);
         store.limiter(|call| &mut call.guard);
         limit_time_and_output(&mut store, &limits);
-        let spent = store.data().decoding_cost() as u64;
+        let decoding_fuel = store.data().decoding_cost() as u64;
         store
-            .set_fuel(limits.fuel.saturating_sub(spent))
+            .set_fuel(limits.fuel.saturating_sub(decoding_fuel))
             .map_err(|error| self.fault(&error, &mut store))?;
         Ok(store)
     }
 
     fn read_manifest(&self) -> Result<String, PluginFault> {
-        let call = CallState::new(Arc::new(host::no_delivery()), Arc::default(), &self.limits);
+        let call = CallState::new(
+            Arc::new(host::empty_delivery()),
+            Arc::default(),
+            &self.limits,
+        );
         let mut store = self.store(call)?;
         let provider = self
             .pre
@@ -414,7 +424,7 @@ impl WasmPlugin {
     }
 
     pub(super) fn call(&self, call: CallState) -> Result<(CallResult, CallState), PluginFault> {
-        if let Some(reason) = call.undecodable() {
+        if let Some(reason) = call.decompression_error() {
             if let DecodeError::TooLarge { .. } = reason {
                 let reason = reason.to_string();
                 return Err(PluginFault::TooCostly { reason });
@@ -434,9 +444,9 @@ impl WasmPlugin {
         let verdict = provider
             .call_handle(&mut store)
             .map_err(|error| self.fault(&error, &mut store))?;
-        let left = store.get_fuel().unwrap_or(0);
+        let remaining_fuel = store.get_fuel().unwrap_or(0);
         let mut call = store.into_data();
-        let verdict = host::verdict(verdict, &call)?;
+        let verdict = host::convert_verdict(verdict, &call)?;
         let handled = CallResult {
             verdict,
             verified: call.take_verified(),
@@ -446,7 +456,7 @@ impl WasmPlugin {
                 .limits
                 .for_body(call.body_length())
                 .fuel
-                .saturating_sub(left)
+                .saturating_sub(remaining_fuel)
                 .saturating_add(call.uncharged),
         };
         Ok((handled, call))

@@ -14,7 +14,7 @@ use hookgate_plugin_host::encoding::Encoding;
 use super::SECRET_FORMS;
 
 pub use captured::{CapturedError, CapturedRequest};
-pub use preset::write;
+pub use preset::render_preset;
 
 /// Separators that providers put between the parts of a signed message.
 const SEPARATORS: [&str; 10] = [".", "", ":", "\n", "|", "-", "_", "+", ",", "&"];
@@ -97,7 +97,7 @@ impl<'a> SignedPart<'a> {
 }
 
 /// Determines how `secret` authenticates the request. Returns `None` if none of the tried schemes matches.
-pub fn find(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
+pub fn discover_proof(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
     let parameters = request.parameters();
     let signature = request
         .headers
@@ -107,47 +107,49 @@ pub fn find(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
             let texts = signature_candidates(value);
             texts
                 .into_iter()
-                .find_map(|(text, bytes)| scheme(request, secret, name, &text, &bytes))
+                .find_map(|(text, bytes)| find_mac_scheme(request, secret, name, &text, &bytes))
         });
     signature
         .map(Proof::Signature)
-        .or_else(|| token(request, secret))
+        .or_else(|| find_token(request, secret))
 }
 
 /// Returns all substrings of a header value that may be a signature, each with its decoded bytes.
 fn signature_candidates(value: &str) -> Vec<(SignatureCandidate, Vec<u8>)> {
-    let lists = [',', ';', ' '].into_iter().filter(|c| value.contains(*c));
-    let lists = lists.flat_map(|c| value.split(c).map(move |one| (Some(c), one.trim())));
-    let elements = std::iter::once((None, value)).chain(lists);
-    let mut found = Vec::new();
+    let separators = [',', ';', ' '].into_iter().filter(|c| value.contains(*c));
+    let list_items = separators.flat_map(|c| value.split(c).map(move |one| (Some(c), one.trim())));
+    let elements = std::iter::once((None, value)).chain(list_items);
+    let mut candidates = Vec::new();
     for (separator, element) in elements {
-        let cuts = ['=', ',', ' ', ':']
+        let prefix_ends = ['=', ',', ' ', ':']
             .into_iter()
             .filter_map(|c| element.find(c));
-        for cut in std::iter::once(0).chain(cuts.map(|at| at + 1)) {
+        for cut in std::iter::once(0).chain(prefix_ends.map(|at| at + 1)) {
             let (prefix, text) = element.split_at(cut);
             for (encoding, name) in ENCODINGS {
                 let bytes = encoding.decode(text.as_bytes());
-                if let Some(bytes) = bytes.filter(|bytes| macs(bytes.len()).is_some()) {
-                    let written = SignatureCandidate {
+                if let Some(bytes) =
+                    bytes.filter(|bytes| algorithms_for_length(bytes.len()).is_some())
+                {
+                    let candidate = SignatureCandidate {
                         text: text.to_owned(),
                         encoding: name,
                         prefix: prefix.to_owned(),
                         separator,
                     };
-                    found.push((written, bytes));
+                    candidates.push((candidate, bytes));
                 }
             }
         }
     }
-    found
+    candidates
 }
 
 /// A MAC algorithm and its name in the `hmac` plugin.
 type NamedAlgorithm = (Mac, &'static str);
 
 /// Returns the HMAC, and the plain digest if one is supported, whose output has `length` bytes.
-fn macs(length: usize) -> Option<(NamedAlgorithm, Option<NamedAlgorithm>)> {
+fn algorithms_for_length(length: usize) -> Option<(NamedAlgorithm, Option<NamedAlgorithm>)> {
     let (hash, hmac, plain) = match length {
         16 => return Some(((Mac::HmacMd5, "hmac-md5"), None)),
         20 => (Hash::Sha1, "hmac-sha1", Some("sha1")),
@@ -156,24 +158,24 @@ fn macs(length: usize) -> Option<(NamedAlgorithm, Option<NamedAlgorithm>)> {
         64 => (Hash::Sha512, "hmac-sha512", Some("sha512")),
         _ => return None,
     };
-    let plain = plain.map(|name| (Mac::Plain(hash), name));
-    Some(((Mac::Hmac(hash), hmac), plain))
+    let plain_digest = plain.map(|name| (Mac::Plain(hash), name));
+    Some(((Mac::Hmac(hash), hmac), plain_digest))
 }
 
-fn scheme(
+fn find_mac_scheme(
     request: &CapturedRequest,
     secret: &[u8],
     header: &str,
     written: &SignatureCandidate,
     signature: &[u8],
 ) -> Option<MacScheme> {
-    let ((hmac, hmac_name), plain) = macs(signature.len())?;
+    let ((hmac, hmac_name), plain) = algorithms_for_length(signature.len())?;
     let keys = SECRET_FORMS.into_iter().filter_map(|(form, name)| {
         let key = Key::decode(form, secret, true).ok()?;
         Some((key, name))
     });
     let keys: Vec<_> = keys.collect();
-    let times = times(request, header, written);
+    let times = timestamp_candidates(request, header, written);
     let make_proof = |algorithm,
                       form: &'static str,
                       parts: &[SignedPart<'_>],
@@ -197,7 +199,7 @@ fn scheme(
     // Try timestamps first, so that a signed timestamp is reported as `{timestamp}` and not as an ordinary header.
     for time in times.iter().map(Some).chain([None]) {
         for body in &bodies {
-            for parts in messages(request, header, body, time) {
+            for parts in candidate_messages(request, header, body, time) {
                 for (key, form) in &keys {
                     if matches(hmac, key, &parts) {
                         return Some(make_proof(hmac_name, form, &parts, time));
@@ -207,7 +209,7 @@ fn scheme(
             let Some((plain, plain_name)) = plain else {
                 continue;
             };
-            for parts in with_secret(body, time) {
+            for parts in messages_with_secret(body, time) {
                 for (key, form) in &keys {
                     if matches(plain, key, &parts) {
                         return Some(make_proof(plain_name, form, &parts, time));
@@ -221,17 +223,17 @@ fn scheme(
 
 /// Returns the candidate messages for an HMAC: the body, preceded or followed by the timestamp, a header, or the method
 /// and target.
-fn messages<'a>(
+fn candidate_messages<'a>(
     request: &'a CapturedRequest,
     header: &str,
     body: &SignedPart<'a>,
     time: Option<&'a TimestampCandidate>,
 ) -> Vec<Vec<SignedPart<'a>>> {
     let time = time.map(|time| SignedPart::new("{timestamp}", time.text.as_bytes()));
-    let others = request.headers.iter().filter(|(name, value)| {
-        !is_common(name) && !name.eq_ignore_ascii_case(header) && value.len() <= 256
+    let header_parts = request.headers.iter().filter(|(name, value)| {
+        !is_common_header(name) && !name.eq_ignore_ascii_case(header) && value.len() <= 256
     });
-    let others = others.map(|(name, value)| {
+    let header_parts = header_parts.map(|(name, value)| {
         vec![SignedPart::new(
             format!("{{header:{name}}}"),
             value.as_bytes(),
@@ -239,15 +241,15 @@ fn messages<'a>(
     });
     let method = SignedPart::new("{method}", request.method.as_bytes());
     let target = SignedPart::new("{target}", request.target.as_bytes());
-    let called = [vec![method, target.clone()], vec![target]];
+    let request_line_parts = [vec![method, target.clone()], vec![target]];
     let versions = ["v0", "v1"].map(|version| vec![SignedPart::new(version, version.as_bytes())]);
-    let beside: Vec<_> = std::iter::once(Vec::new())
-        .chain(others)
-        .chain(called)
+    let extra_parts: Vec<_> = std::iter::once(Vec::new())
+        .chain(header_parts)
+        .chain(request_line_parts)
         .chain(versions)
         .collect();
     let mut all = Vec::new();
-    for beside in &beside {
+    for beside in &extra_parts {
         let mut orders = vec![[beside.clone(), vec![body.clone()]].concat()];
         match &time {
             None => orders.push([vec![body.clone()], beside.clone()].concat()),
@@ -263,13 +265,13 @@ fn messages<'a>(
             }
         }
         for order in orders {
-            all.extend(SEPARATORS.iter().map(|between| joined(&order, between)));
+            all.extend(SEPARATORS.iter().map(|between| join_parts(&order, between)));
         }
     }
     all
 }
 
-fn joined<'a>(order: &[SignedPart<'a>], between: &'static str) -> Vec<SignedPart<'a>> {
+fn join_parts<'a>(order: &[SignedPart<'a>], between: &'static str) -> Vec<SignedPart<'a>> {
     let mut parts = Vec::new();
     for (n, part) in order.iter().enumerate() {
         if n > 0 && !between.is_empty() {
@@ -281,7 +283,7 @@ fn joined<'a>(order: &[SignedPart<'a>], between: &'static str) -> Vec<SignedPart
 }
 
 /// Returns the candidate messages for a plain digest, which include the secret.
-fn with_secret<'a>(
+fn messages_with_secret<'a>(
     body: &SignedPart<'a>,
     time: Option<&'a TimestampCandidate>,
 ) -> Vec<Vec<SignedPart<'a>>> {
@@ -300,21 +302,21 @@ fn with_secret<'a>(
         [time, secret, body].concat(),
     ];
     let all = orders.iter();
-    all.flat_map(|order| SEPARATORS.iter().map(|between| joined(order, between)))
+    all.flat_map(|order| SEPARATORS.iter().map(|between| join_parts(order, between)))
         .collect()
 }
 
 /// Returns the timestamp candidates from the elements of the signature header, the other headers and the query
 /// parameters.
-fn times(
+fn timestamp_candidates(
     request: &CapturedRequest,
     header: &str,
     written: &SignatureCandidate,
 ) -> Vec<TimestampCandidate> {
-    let mut all = Vec::new();
+    let mut timestamps = Vec::new();
     for (name, value) in &request.headers {
         if !name.eq_ignore_ascii_case(header) {
-            all.extend(time(value, format!("header:{name}")));
+            timestamps.extend(parse_timestamp(value, format!("header:{name}")));
             continue;
         }
         let Some(separator) = written.separator else {
@@ -322,16 +324,16 @@ fn times(
         };
         for element in value.split(separator).map(str::trim) {
             if let Some((name, value)) = element.split_once('=') {
-                all.extend(time(value, format!("signature:{name}")));
+                timestamps.extend(parse_timestamp(value, format!("signature:{name}")));
             }
         }
     }
     let parameters = request.parameters().into_iter();
-    all.extend(parameters.filter_map(|(location, value)| time(&value, location)));
-    all
+    timestamps.extend(parameters.filter_map(|(location, value)| parse_timestamp(&value, location)));
+    timestamps
 }
 
-fn time(text: &str, locator: String) -> Option<TimestampCandidate> {
+fn parse_timestamp(text: &str, locator: String) -> Option<TimestampCandidate> {
     let is_number = text.bytes().all(|b| b.is_ascii_digit());
     let unit = match text.len() {
         10 if is_number => "s",
@@ -348,7 +350,7 @@ fn time(text: &str, locator: String) -> Option<TimestampCandidate> {
 }
 
 /// Searches the headers and the query for the secret itself.
-fn token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
+fn find_token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
     let secret = std::str::from_utf8(secret).ok()?;
     let make_proof = |locator: String, value: &str| {
         let prefix = value.strip_suffix(secret)?;
@@ -371,8 +373,8 @@ fn token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
 }
 
 /// Returns whether `name` is a standard client or proxy header, which providers do not include in signatures.
-fn is_common(name: &str) -> bool {
-    const COMMON: [&str; 12] = [
+fn is_common_header(name: &str) -> bool {
+    const COMMON_HEADERS: [&str; 12] = [
         "host",
         "connection",
         "content-length",
@@ -387,7 +389,9 @@ fn is_common(name: &str) -> bool {
         "forwarded",
     ];
     let name = name.to_ascii_lowercase();
-    COMMON.contains(&name.as_str()) || name.starts_with("x-forwarded-") || name.starts_with("cf-")
+    COMMON_HEADERS.contains(&name.as_str())
+        || name.starts_with("x-forwarded-")
+        || name.starts_with("cf-")
 }
 
 #[cfg(test)]

@@ -59,11 +59,11 @@ impl Recordings {
             self.last += 1;
             let name = format!("{:06}-{}.json", self.last, source.replace('/', "."));
             let path = self.directory.join(name);
-            let written = match options.open(&path) {
+            let write_result = match options.open(&path) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
                 file => file?.write_all(text.as_bytes()),
             };
-            written.inspect_err(|_| drop(std::fs::remove_file(&path)))?;
+            write_result.inspect_err(|_| drop(std::fs::remove_file(&path)))?;
             return Ok(path);
         }
     }
@@ -95,7 +95,7 @@ enum RecordedBody<'a> {
 impl<'a> RecordingFile<'a> {
     fn new(provider: &'a str, exchange: &'a Exchange) -> Self {
         let reply = exchange.reply.as_ref().ok();
-        let (kind, expect) = reply.map_or((VectorKind::Webhook, Expectation::Valid), verdict);
+        let (kind, expect) = reply.map_or((VectorKind::Webhook, Expectation::Valid), infer_verdict);
         Self {
             provider,
             scheme: provider,
@@ -114,7 +114,7 @@ impl<'a> RecordingFile<'a> {
 }
 
 /// Infers the plugin's verdict from the gateway's response. A delivery counts as valid unless the plugin rejected it.
-fn verdict(reply: &BufferedResponse) -> (VectorKind, Expectation) {
+fn infer_verdict(reply: &BufferedResponse) -> (VectorKind, Expectation) {
     // Only responses to handshakes have this header.
     if reply.headers.contains_key("x-content-type-options") {
         return (VectorKind::Handshake, Expectation::Valid);
@@ -134,8 +134,10 @@ fn verdict(reply: &BufferedResponse) -> (VectorKind, Expectation) {
 
 /// Serializes headers as a JSON object. A repeated header produces a repeated key.
 fn pairs<S: Serializer>(headers: &HeaderMap, to: S) -> Result<S::Ok, S::Error> {
-    let all = headers.iter();
-    to.collect_map(all.map(|(name, it)| (name.as_str(), String::from_utf8_lossy(it.as_bytes()))))
+    let entries = headers.iter();
+    to.collect_map(
+        entries.map(|(name, it)| (name.as_str(), String::from_utf8_lossy(it.as_bytes()))),
+    )
 }
 
 #[cfg(test)]
@@ -177,7 +179,7 @@ mod tests {
                 headers: headers.collect(),
                 body: response.body,
             };
-            assert_eq!(verdict(&reply), expected, "{reply:?}");
+            assert_eq!(infer_verdict(&reply), expected, "{reply:?}");
         }
     }
 }

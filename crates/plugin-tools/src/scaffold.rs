@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 static SDK: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../plugins/sdk/src");
 const WIT: &str = include_str!("../../../wit/provider.wit");
 /// The Cargo manifest of the plugins workspace, which specifies the SDK's version of `wit-bindgen`.
-const PLUGINS: &str = include_str!("../../../plugins/Cargo.toml");
+const PLUGINS_MANIFEST: &str = include_str!("../../../plugins/Cargo.toml");
 
 /// A built-in plugin that `--like` can copy.
 struct PluginTemplate {
@@ -26,7 +26,7 @@ struct PluginTemplate {
     vectors: &'static str,
 }
 
-static MODELS: &[PluginTemplate] = &[
+static TEMPLATES: &[PluginTemplate] = &[
     PluginTemplate {
         name: "github",
         source: include_dir!("$CARGO_MANIFEST_DIR/../../plugins/github/src"),
@@ -101,33 +101,33 @@ pub fn write(
     name: &str,
     template_name: Option<&str>,
 ) -> Result<(), ScaffoldError> {
-    let model = template_name.map(model).transpose()?;
+    let model = template_name.map(find_template).transpose()?;
     check_target(directory, name)?;
-    let named = |text: &str| text.replace("NAME", name);
+    let insert_name = |text: &str| text.replace("NAME", name);
     let mut files = vec![
         ("Cargo.toml".into(), crate_manifest(name)),
         (
             "README.md".into(),
-            named(include_str!("scaffold/README.md.txt")),
+            insert_name(include_str!("scaffold/README.md.txt")),
         ),
         ("sdk/Cargo.toml".into(), sdk_manifest()),
         ("sdk/wit/provider.wit".into(), WIT.into()),
     ];
-    files.extend(texts(&SDK, "sdk/src"));
+    files.extend(files_recursively(&SDK, "sdk/src"));
     if let Some(model) = model {
-        files.extend(texts(&model.source, "src"));
+        files.extend(files_recursively(&model.source, "src"));
         files.push(("manifest.json".into(), renamed_manifest(model, name)));
         files.push(("vectors.json".into(), renamed_vectors(model, name)));
     } else {
         let source = include_str!("scaffold/lib.rs.txt");
         let manifest = include_str!("scaffold/manifest.json.txt");
-        files.push(("src/lib.rs".into(), named(source)));
-        files.push(("manifest.json".into(), named(manifest)));
-        files.push(("vectors.json".into(), own_vectors(name)));
+        files.push(("src/lib.rs".into(), insert_name(source)));
+        files.push(("manifest.json".into(), insert_name(manifest)));
+        files.push(("vectors.json".into(), generate_hmac_vectors(name)));
     }
     files
         .iter()
-        .try_for_each(|(path, text)| put(&directory.join(path), text))
+        .try_for_each(|(path, text)| write_file(&directory.join(path), text))
 }
 
 fn check_target(directory: &Path, name: &str) -> Result<(), ScaffoldError> {
@@ -180,39 +180,39 @@ pub fn write_transform(directory: &Path, name: &str) -> Result<(), ScaffoldError
     ];
     files
         .iter()
-        .try_for_each(|(path, text)| put(&directory.join(path), text))
+        .try_for_each(|(path, text)| write_file(&directory.join(path), text))
 }
 
-fn model(template_name: &str) -> Result<&'static PluginTemplate, ScaffoldError> {
-    let found = MODELS.iter().find(|model| model.name == template_name);
+fn find_template(template_name: &str) -> Result<&'static PluginTemplate, ScaffoldError> {
+    let found = TEMPLATES.iter().find(|model| model.name == template_name);
     found.ok_or_else(|| ScaffoldError::Model {
         template: template_name.into(),
-        known: MODELS.iter().map(|model| model.name).collect(),
+        known: TEMPLATES.iter().map(|model| model.name).collect(),
     })
 }
 
 /// Returns the path and contents of every file in `directory`, recursively. Each path is prefixed with `at`.
-fn texts<'a>(
+fn files_recursively<'a>(
     directory: &'a Dir<'_>,
     at: &'a str,
 ) -> Box<dyn Iterator<Item = (PathBuf, String)> + 'a> {
-    let own = directory.files().map(move |file| {
+    let direct_files = directory.files().map(move |file| {
         let text = file.contents_utf8().unwrap_or_default();
         (Path::new(at).join(file.path()), text.to_owned())
     });
     Box::new(
-        own.chain(
+        direct_files.chain(
             directory
                 .dirs()
-                .flat_map(move |subdirectory| texts(subdirectory, at)),
+                .flat_map(move |subdirectory| files_recursively(subdirectory, at)),
         ),
     )
 }
 
-fn put(path: &Path, text: &str) -> Result<(), ScaffoldError> {
+fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
     let parent = path.parent().unwrap_or(Path::new(""));
-    let written = fs::create_dir_all(parent).and_then(|()| fs::write(path, text));
-    written.map_err(|source| ScaffoldError::Io {
+    let write_result = fs::create_dir_all(parent).and_then(|()| fs::write(path, text));
+    write_result.map_err(|source| ScaffoldError::Io {
         path: path.into(),
         source,
     })
@@ -231,7 +231,7 @@ fn crate_manifest(name: &str) -> String {
 const PROFILE: &str = "[profile.release]\nopt-level = \"s\"\nlto = true\ncodegen-units = 1\npanic = \"abort\"\nstrip = true\n";
 
 fn sdk_manifest() -> String {
-    let line = PLUGINS
+    let line = PLUGINS_MANIFEST
         .lines()
         .find(|line| line.starts_with("wit-bindgen = "));
     format!(
@@ -253,22 +253,23 @@ fn renamed_manifest(model: &PluginTemplate, name: &str) -> String {
     if let Some(keys) = manifest.as_object_mut() {
         keys.remove("checked");
     }
-    pretty(&manifest)
+    pretty_json(&manifest)
 }
 
 /// Copies one valid and one invalid test vector from the template, as working examples for the author to replace.
 fn renamed_vectors(model: &PluginTemplate, name: &str) -> String {
-    let all: Vec<Value> = serde_json::from_str(model.vectors).unwrap_or_default();
+    let vectors: Vec<Value> = serde_json::from_str(model.vectors).unwrap_or_default();
     let first = |expect: &str| {
-        all.iter()
+        vectors
+            .iter()
             .find(|vector| vector["expect"] == expect)
             .cloned()
     };
-    let mut two: Vec<_> = [first("valid"), first("invalid")]
+    let mut example_vectors: Vec<_> = [first("valid"), first("invalid")]
         .into_iter()
         .flatten()
         .collect();
-    for vector in &mut two {
+    for vector in &mut example_vectors {
         vector["provider"] = name.into();
         vector["scheme"] = name.into();
         vector["notes"] = format!(
@@ -277,11 +278,11 @@ fn renamed_vectors(model: &PluginTemplate, name: &str) -> String {
         )
         .into();
     }
-    pretty(&Value::Array(two))
+    pretty_json(&Value::Array(example_vectors))
 }
 
 /// Generates one valid and one invalid test vector for the plain HMAC template, signed with an example secret.
-fn own_vectors(name: &str) -> String {
+fn generate_hmac_vectors(name: &str) -> String {
     const SECRET: &str = "a secret of this file alone";
     let body = r#"{"id":"evt_1","type":"order.paid","customer":"c-1"}"#;
     let key = Key::decode(KeyForm::Raw, SECRET.as_bytes(), false)
@@ -306,13 +307,13 @@ fn own_vectors(name: &str) -> String {
     };
     let mut valid = vector(body, "valid");
     valid["event_id"] = "evt_1".into();
-    pretty(&Value::Array(vec![
+    pretty_json(&Value::Array(vec![
         valid,
         vector(&body.replace("c-1", "c-2"), "invalid"),
     ]))
 }
 
-fn pretty(value: &Value) -> String {
+fn pretty_json(value: &Value) -> String {
     format!("{value:#}\n")
 }
 
@@ -328,8 +329,8 @@ mod tests {
 
     #[test]
     fn a_scaffold_error_is_reported_and_nothing_is_written() {
-        let at = tempfile::tempdir().unwrap();
-        let new = at.path().join("new");
+        let temp_dir = tempfile::tempdir().unwrap();
+        let new = temp_dir.path().join("new");
         assert!(
             error_message(&new, "Acme Inc", None).contains("must consist of lower-case letters")
         );
@@ -341,13 +342,13 @@ mod tests {
             "{template_name}"
         );
         assert!(!new.exists());
-        assert!(error_message(at.path(), "acme", None).contains("the path already exists"));
+        assert!(error_message(temp_dir.path(), "acme", None).contains("the path already exists"));
     }
 
     #[test]
     fn the_generated_crate_is_complete_and_a_plain_plugin_is_short() {
-        let at = tempfile::tempdir().unwrap();
-        let new = at.path().join("acme");
+        let temp_dir = tempfile::tempdir().unwrap();
+        let new = temp_dir.path().join("acme");
         write(&new, "acme", None).unwrap();
         let text = |name: &str| fs::read_to_string(new.join(name)).unwrap();
         assert!(text("src/lib.rs").lines().count() < 40);
@@ -355,8 +356,8 @@ mod tests {
         assert!(text("sdk/Cargo.toml").contains("wit-bindgen = {"));
         assert!(text("manifest.json").contains("X-acme-Signature"));
         hookgate_plugin_host::Manifest::parse(&text("manifest.json")).unwrap();
-        for model in MODELS {
-            let new = at.path().join(model.name);
+        for model in TEMPLATES {
+            let new = temp_dir.path().join(model.name);
             write(&new, "acme", Some(model.name)).unwrap();
             let manifest = fs::read_to_string(new.join("manifest.json")).unwrap();
             assert_eq!(

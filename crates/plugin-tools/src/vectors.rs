@@ -17,8 +17,8 @@ use std::sync::Arc;
 use hookgate_backend::delivery::Delivery;
 use hookgate_plugin_host::{Plugin, SourceSetup};
 
-use compare::{apply_tolerance, describe, objection};
-use setup::{any_setup, delivery, setup};
+use compare::{apply_tolerance, describe, describe_mismatch};
+use setup::{delivery, setup, setup_for_vector};
 
 pub use explain::explain;
 pub use files::{VectorsError, files, read, read_options};
@@ -27,12 +27,12 @@ pub use report::{VectorReport, VectorResult};
 
 /// Runs the vectors whose scheme the plugin's manifest lists, each against a separate source.
 pub fn run(plugin: &dyn Plugin, vectors: &[Vector], presets: &OptionsFile) -> VectorReport {
-    run_of(None, plugin, vectors, presets)
+    run_for_provider(None, plugin, vectors, presets)
 }
 
 /// Like [`run`], but runs only the vectors of `provider` if one is given. This is used for presets, which describe a
 /// single provider.
-pub fn run_of(
+pub fn run_for_provider(
     provider: Option<&str>,
     plugin: &dyn Plugin,
     vectors: &[Vector],
@@ -40,12 +40,15 @@ pub fn run_of(
 ) -> VectorReport {
     let mut report = VectorReport::default();
     for (index, vector) in vectors.iter().enumerate() {
-        let own = vector.recorded.as_ref().map(|_| &*plugin.manifest().name);
-        if own.or(provider).is_some_and(|it| it != vector.provider) {
+        let plugin_name = vector.recorded.as_ref().map(|_| &*plugin.manifest().name);
+        if plugin_name
+            .or(provider)
+            .is_some_and(|it| it != vector.provider)
+        {
             report.other_scheme_count += 1;
             continue;
         }
-        if own.is_none() && !plugin.manifest().schemes.contains(&vector.scheme) {
+        if plugin_name.is_none() && !plugin.manifest().schemes.contains(&vector.scheme) {
             *report.skipped.entry(vector.scheme.clone()).or_default() += 1;
             continue;
         }
@@ -78,12 +81,12 @@ pub fn source(
 /// Runs one vector and describes the result. The description is returned as `Err` if the vector failed.
 fn run_one(plugin: &dyn Plugin, vector: &Vector, presets: &OptionsFile) -> Result<String, String> {
     let mut notes = Vec::new();
-    let setup = any_setup(plugin.manifest(), vector, presets, &mut notes)?;
-    let handled = plugin.handle(&Arc::new(delivery(vector)), &setup);
-    let verdict = handled.map_err(|fault| fault.to_string())?.verdict;
+    let setup = setup_for_vector(plugin.manifest(), vector, presets, &mut notes)?;
+    let call_result = plugin.handle(&Arc::new(delivery(vector)), &setup);
+    let verdict = call_result.map_err(|fault| fault.to_string())?.verdict;
     let verdict = apply_tolerance(vector, verdict);
     let description = [vec![describe(&verdict)], notes].concat().join("; ");
-    match objection(vector, &verdict, plugin.manifest().batch) {
+    match describe_mismatch(vector, &verdict, plugin.manifest().batch) {
         None => Ok(description),
         Some(objection) => Err(format!("{description}; {objection}")),
     }

@@ -108,5 +108,5 @@ fn durability(settings: &Row, loss: &str) -> Vec<Finding> {
 /// The error is temporary even if the schema is missing, so that a gateway can start before the migration has run.
 fn unusable(error: &str) -> Finding {
     let (message, hint) = error.rsplit_once("\nhint: ").unwrap_or((error, ""));
-    Finding::error(message).hint(hint).passing()
+    Finding::error(message).hint(hint).mark_temporary()
 }

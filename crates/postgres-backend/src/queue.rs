@@ -138,7 +138,7 @@ impl PostgresQueue {
         let tenants = row.get::<_, Vec<&str>>("tenants").into_iter();
         let depths = row.get::<_, Vec<i64>>("depths").into_iter();
         let by_tenant: Vec<_> = tenants
-            .map(TenantId::named)
+            .map(TenantId::from_name)
             .zip(depths.map(i64::unsigned_abs))
             .collect();
         let total: u64 = by_tenant.iter().map(|(_, depth)| depth).sum();

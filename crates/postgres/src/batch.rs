@@ -93,8 +93,8 @@ mod tests {
             assert_eq!((&mut second).now_or_never(), None);
             if has_started {
                 assert_eq!((&mut first).now_or_never(), None);
-                let later = join_all([2, 3].map(|n| batcher.call(n, sizes))).await;
-                assert_eq!(later, [Some((2, 2)), Some((3, 2))]);
+                let later_results = join_all([2, 3].map(|n| batcher.call(n, sizes))).await;
+                assert_eq!(later_results, [Some((2, 2)), Some((3, 2))]);
             }
             drop(first);
             assert_eq!(second.await, None);

@@ -41,7 +41,7 @@ use tokio_util::task::AbortOnDropHandle;
 pub use url_error::UrlError;
 
 /// The maximum age of a connection. Each new connection resolves the host name and checks the schema version again.
-const LIFETIME: Duration = Duration::from_mins(10);
+const CONNECTION_LIFETIME: Duration = Duration::from_mins(10);
 
 /// The idle time after which a connection is closed. A firewall may drop such a connection silently.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -83,16 +83,18 @@ impl Connector {
     /// Connects to the first host that accepts writes. Each host has a separate timeout, so that an unresponsive host
     /// does not prevent trying the others.
     async fn connect(&self) -> Result<PooledClient, Failure> {
-        let mut refusals = Vec::new();
+        let mut error_messages = Vec::new();
         for host in &self.settings.hosts {
             match self.connect_to(host).await {
                 Ok(link) => return Ok(link),
-                Err(reason) => refusals.push(format!("{}: {reason}", settings::format_host(host))),
+                Err(reason) => {
+                    error_messages.push(format!("{}: {reason}", settings::format_host(host)));
+                }
             }
         }
         Err(Failure::unavailable(format!(
             "cannot connect to PostgreSQL at {}",
-            refusals.join("\nor at ")
+            error_messages.join("\nor at ")
         )))
     }
 
@@ -130,7 +132,9 @@ impl Manager for Connector {
     }
 
     async fn recycle(&self, link: &mut PooledClient, metrics: &Metrics) -> RecycleResult<Failure> {
-        if link.client.is_closed() || metrics.age() > LIFETIME || metrics.last_used() > IDLE_TIMEOUT
+        if link.client.is_closed()
+            || metrics.age() > CONNECTION_LIFETIME
+            || metrics.last_used() > IDLE_TIMEOUT
         {
             Err(RecycleError::message("closed or old"))
         } else {
@@ -192,7 +196,7 @@ impl Database {
 
     /// Replaces `{schema}` in a statement with the quoted schema name.
     pub fn sql(&self, statement: &str) -> String {
-        schema::named(statement, &self.settings().schema)
+        schema::with_schema_name(statement, &self.settings().schema)
     }
 
     /// Waits for a connection from the pool. Opening a connection fails if the schema version is incompatible.

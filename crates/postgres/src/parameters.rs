@@ -9,7 +9,7 @@ use crate::url_error::UrlError;
 
 /// Parameters of psql that change nothing for the worker. It always uses UTF-8, version 3.0 of the protocol and a server
 /// that accepts writes, and it uses neither Kerberos nor encrypted keys.
-const IGNORED: [&str; 11] = [
+const IGNORED_PARAMETERS: [&str; 11] = [
     "client_encoding",
     "fallback_application_name",
     "gssdelegation",
@@ -24,7 +24,7 @@ const IGNORED: [&str; 11] = [
 ];
 
 /// Parameters of psql that are not implemented, each with the values that describe what the worker does anyway.
-const UNSUPPORTED: [(&str, &[&str]); 12] = [
+const UNSUPPORTED_PARAMETERS: [(&str, &[&str]); 12] = [
     ("gssencmode", &["disable", "prefer"]),
     ("min_protocol_version", &["3.0"]),
     ("oauth_client_id", &[]),
@@ -53,8 +53,8 @@ pub(crate) struct Server {
 impl Parameters {
     /// Parses a URL. As in libpq, the query overrides the other parts, and the last value of a parameter is used.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
-        let rest = after_scheme(url).ok_or(UrlError::Scheme)?;
-        let (login, rest) = rest.split_at(user_end(rest));
+        let rest = strip_scheme(url).ok_or(UrlError::Scheme)?;
+        let (login, rest) = rest.split_at(userinfo_end(rest));
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         if rest.contains('@') {
             return Err(UrlError::At);
@@ -142,23 +142,27 @@ impl Parameters {
 
     /// Returns the driver's URL for one server with the remaining parameters. The driver rejects unknown ones by name.
     pub fn driver_url(&self, server: &Server) -> Result<String, UrlError> {
-        let own = [
+        let server_parameters = [
             ("host", server.host.as_bytes()),
             ("hostaddr", server.address.as_bytes()),
             ("port", server.port.as_bytes()),
         ];
-        let shared = self.0.iter();
-        let shared = shared.map(|(name, value)| (name.as_str(), value.as_slice()));
+        let shared_parameters = self.0.iter();
+        let shared_parameters =
+            shared_parameters.map(|(name, value)| (name.as_str(), value.as_slice()));
         let mut query = Vec::new();
-        for (name, value) in shared.chain(own) {
-            if value.is_empty() || IGNORED.contains(&name) {
+        for (name, value) in shared_parameters.chain(server_parameters) {
+            if value.is_empty() || IGNORED_PARAMETERS.contains(&name) {
                 continue;
             }
-            if let Some((_, harmless)) = UNSUPPORTED.iter().find(|(other, _)| *other == name) {
+            if let Some((_, harmless)) = UNSUPPORTED_PARAMETERS
+                .iter()
+                .find(|(other, _)| *other == name)
+            {
                 if harmless.iter().any(|other| other.as_bytes() == value) {
                     continue;
                 }
-                return Err(unsupported(name, harmless));
+                return Err(unsupported_error(name, harmless));
             }
             let name = match name {
                 "keepalives_count" => "keepalives_retries",
@@ -174,7 +178,7 @@ impl Parameters {
     }
 }
 
-fn unsupported(name: &str, harmless: &[&str]) -> UrlError {
+fn unsupported_error(name: &str, harmless: &[&str]) -> UrlError {
     UrlError::Invalid(if harmless.is_empty() {
         format!("the option `{name}` is not supported")
     } else {
@@ -195,10 +199,10 @@ fn host_and_port(server: &str) -> Option<(&str, &str)> {
 
 /// Returns whether a URL has a PostgreSQL scheme.
 pub fn is_url(url: &str) -> bool {
-    after_scheme(url).is_some()
+    strip_scheme(url).is_some()
 }
 
-fn after_scheme(url: &str) -> Option<&str> {
+fn strip_scheme(url: &str) -> Option<&str> {
     let url = url.trim_start_matches('\u{feff}').trim();
     let (scheme, rest) = url.split_once("://")?;
     matches!(&*scheme.to_ascii_lowercase(), "postgres" | "postgresql").then_some(rest)
@@ -206,7 +210,7 @@ fn after_scheme(url: &str) -> Option<&str> {
 
 /// Returns the position after the `@` that ends the user name and password, or 0 if there are none. An `@` in the value
 /// of a parameter does not count, but a password may contain `/` and `?`.
-fn user_end(url: &str) -> usize {
+fn userinfo_end(url: &str) -> usize {
     let Some((before, _)) = url.split_once('@') else {
         return 0;
     };

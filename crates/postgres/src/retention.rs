@@ -12,7 +12,7 @@ use crate::{Database, STATEMENT, with_timeout};
 /// The maximum number of rows deleted per transaction.
 const BATCH_SIZE: i64 = 5_000;
 
-const PRUNE: &str = "
+const PRUNE_SQL: &str = "
     DELETE FROM {schema}.processed_events WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM {schema}.processed_events
         WHERE destination = $1 AND processed_at < now() - make_interval(secs => $2)
@@ -31,7 +31,7 @@ impl Database {
     async fn delete_processed(&self, destination: &str, seen: &Horizon) -> Result<u64, Failure> {
         let settings = self.settings();
         let age = settings.processed_ttl.max(settings.horizon.max(seen).sum());
-        let statement = self.sql(PRUNE);
+        let statement = self.sql(PRUNE_SQL);
         let seconds = age.as_secs_f64();
         let mut pruned = 0;
         loop {

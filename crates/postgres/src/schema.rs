@@ -42,9 +42,9 @@ pub enum RequiredVersion {
 }
 
 /// The first key of the advisory lock that serializes migrations. The value is `hook` in ASCII.
-const LOCK: i32 = 0x686f_6f6b;
+const MIGRATION_LOCK_KEY: i32 = 0x686f_6f6b;
 
-const VERSIONS: &str = "
+const VERSIONS_SQL: &str = "
     SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema}.schema_versions";
 
 const CREATE_VERSIONS: &str = "
@@ -73,7 +73,7 @@ impl fmt::Display for Migrated {
     }
 }
 
-pub(crate) fn named(statement: &str, schema: &str) -> String {
+pub(crate) fn with_schema_name(statement: &str, schema: &str) -> String {
     statement.replace("{schema}", &format!("\"{schema}\""))
 }
 
@@ -91,17 +91,17 @@ impl DatabaseSettings {
             .await?;
         let transaction = link.client.transaction().await?;
         let lock = format!(
-            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({LOCK}, 0)"
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({MIGRATION_LOCK_KEY}, 0)"
         );
         transaction.batch_execute(&lock).await?;
         // IF NOT EXISTS would require the CREATE privilege even if the objects already exist.
-        let found = "
+        let state_query = "
             SELECT current_setting('server_encoding'), EXISTS (SELECT FROM pg_namespace WHERE nspname = $1),
                 EXISTS (SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'schema_versions')";
-        let found = transaction
-            .query_typed_one(found, &[(schema, Type::TEXT)])
+        let state_row = transaction
+            .query_typed_one(state_query, &[(schema, Type::TEXT)])
             .await?;
-        let encoding: &str = found.try_get(0)?;
+        let encoding: &str = state_row.try_get(0)?;
         if !matches!(encoding, "UTF8" | "SQL_ASCII") {
             return Err(Failure::Permanent(format!(
                 "the database's encoding is {encoding}, which cannot hold every event\n\
@@ -109,45 +109,52 @@ impl DatabaseSettings {
             )));
         }
         for (column, create) in [(1, "CREATE SCHEMA {schema}"), (2, CREATE_VERSIONS)] {
-            if !found.try_get::<_, bool>(column)? {
-                transaction.batch_execute(&named(create, schema)).await?;
+            if !state_row.try_get::<_, bool>(column)? {
+                transaction
+                    .batch_execute(&with_schema_name(create, schema))
+                    .await?;
             }
         }
-        let from = version(transaction.client(), schema).await?;
+        let from_version = version(transaction.client(), schema).await?;
         for (version, (statements, works_from)) in (1..).zip(MIGRATIONS) {
-            if version > from {
+            if version > from_version {
                 let note = format!(
                     "INSERT INTO {{schema}}.schema_versions VALUES ({version}, {works_from})"
                 );
-                let all = named(&format!("{statements}\n{note}"), schema);
-                transaction.batch_execute(&all).await?;
+                let migration_sql = with_schema_name(&format!("{statements}\n{note}"), schema);
+                transaction.batch_execute(&migration_sql).await?;
             }
         }
-        if from == 0 {
+        if from_version == 0 {
             let enable = format!(
                 "INSERT INTO {{schema}}.backlog_settings VALUES ('{ENABLED_BY_DEFAULT}', 'true')"
             );
-            transaction.batch_execute(&named(&enable, schema)).await?;
+            transaction
+                .batch_execute(&with_schema_name(&enable, schema))
+                .await?;
         }
         transaction.commit().await?;
         Ok(Migrated {
-            from,
-            to: from.max(VERSION),
+            from: from_version,
+            to: from_version.max(VERSION),
         })
     }
 }
 
 /// Returns the schema's version, or 0 if the tables do not exist. Fails if the schema requires a newer worker.
 async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
-    let row = match client.query_typed_one(&named(VERSIONS, schema), &[]).await {
+    let row = match client
+        .query_typed_one(&with_schema_name(VERSIONS_SQL, schema), &[])
+        .await
+    {
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(0),
         row => row?,
     };
     let version: i32 = row.try_get(0)?;
-    let works_from: i32 = row.try_get(1)?;
-    if works_from > VERSION {
+    let min_worker_version: i32 = row.try_get(1)?;
+    if min_worker_version > VERSION {
         return Err(Failure::unavailable(format!(
-            "the schema `{schema}` is at version {version}, which needs a worker that supports version {works_from} \
+            "the schema `{schema}` is at version {version}, which needs a worker that supports version {min_worker_version} \
              or later; this worker supports version {VERSION}\n\
              hint: run the release that migrated the schema"
         )));
@@ -166,10 +173,10 @@ pub(crate) async fn expect(
         RequiredVersion::Claims => "the claim store",
         RequiredVersion::Queue => "the queue",
     };
-    let needs = needs as i32;
+    let required_version = needs as i32;
     match version(client, schema).await? {
-        version if version < needs => Err(Failure::unavailable(format!(
-            "the schema `{schema}` is at version {version}, and {user} needs {needs}\n\
+        version if version < required_version => Err(Failure::unavailable(format!(
+            "the schema `{schema}` is at version {version}, and {user} needs {required_version}\n\
              hint: run `{} migrate`",
             hookgate_delivery::program::name()
         ))),

@@ -27,13 +27,13 @@ pub(crate) fn expand(
         let value = environment.variable(variable)?;
         (!value.is_empty()).then(|| PathBuf::from(OsString::from_vec(value)))
     };
-    let named = path_in("PGSERVICEFILE");
-    let user = named.clone();
+    let service_file = path_in("PGSERVICEFILE");
+    let user = service_file.clone();
     let user = user.or_else(|| Some(path_in("HOME")?.join(".pg_service.conf")));
     let system = path_in("PGSYSCONFDIR").unwrap_or_else(|| SYSTEM_DIRECTORY.into());
-    let mut searched = Vec::new();
+    let mut searched_paths = Vec::new();
     for path in user.into_iter().chain([system.join("pg_service.conf")]) {
-        let unusable = |reason: String| {
+        let unusable_error = |reason: String| {
             UrlError::Invalid(format!(
                 "cannot use the `service` file {}: {reason}",
                 path.display()
@@ -41,19 +41,21 @@ pub(crate) fn expand(
         };
         let text = Zeroizing::new(match environment.file(&path) {
             Ok(text) => text,
-            Err(error) if error.kind() == ErrorKind::NotFound && named.as_ref() != Some(&path) => {
+            Err(error)
+                if error.kind() == ErrorKind::NotFound && service_file.as_ref() != Some(&path) =>
+            {
                 Vec::new()
             }
-            Err(error) => return Err(unusable(io_reason(&error))),
+            Err(error) => return Err(unusable_error(io_reason(&error))),
         });
-        if add_section(&text, &name, parameters).map_err(unusable)? {
+        if add_section(&text, &name, parameters).map_err(unusable_error)? {
             return Ok(());
         }
-        searched.push(path.display().to_string());
+        searched_paths.push(path.display().to_string());
     }
     Err(UrlError::Invalid(format!(
         "the `service` \"{name}\" is not defined in {}",
-        searched.join(" or ")
+        searched_paths.join(" or ")
     )))
 }
 

@@ -11,7 +11,7 @@ use crate::{Connection, Database, STATEMENT, with_timeout};
 
 /// Starts a transaction that does not depend on the database's defaults. It uses READ COMMITTED so that row locks
 /// control concurrency, has an idle timeout so that a frozen worker loses its locks, and commits durably.
-const BEGIN: &str = "
+const BEGIN_SQL: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL idle_in_transaction_session_timeout = '10s';
     SELECT {schema}.commit_durably()";
@@ -56,7 +56,7 @@ impl<'a> Session<'a> {
         let session = Self::open(database).await?;
         with_timeout(
             STATEMENT,
-            session.connection.batch_execute(&database.sql(BEGIN)),
+            session.connection.batch_execute(&database.sql(BEGIN_SQL)),
         )
         .await?;
         Ok(session)

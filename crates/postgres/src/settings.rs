@@ -21,10 +21,10 @@ use crate::tls::TlsSettings;
 use crate::url_error::UrlError;
 
 /// The default Unix socket directories: the one that Debian and Red Hat use, and PostgreSQL's built-in default.
-const SOCKETS: [&str; 2] = ["/var/run/postgresql", "/tmp"];
+const SOCKET_DIRECTORIES: [&str; 2] = ["/var/run/postgresql", "/tmp"];
 
 /// The maximum length of a PostgreSQL identifier in bytes. PostgreSQL truncates longer names.
-const MAX_NAME: usize = 63;
+const MAX_NAME_LENGTH: usize = 63;
 
 /// The settings for a PostgreSQL database. Create them with [`Self::from_url`]. The `Debug` output omits the password.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -189,7 +189,7 @@ fn set_password_from(file: &PasswordFile, config: &mut Config, environment: &dyn
     let address = format_host(config);
     let (host, port) = address.rsplit_once(':').unwrap_or_default();
     // `localhost` also matches the default socket directory.
-    let alias = SOCKETS.contains(&host).then_some("localhost");
+    let alias = SOCKET_DIRECTORIES.contains(&host).then_some("localhost");
     let mut names = alias.into_iter().chain([host]);
     if let Some(password) = names.find_map(|name| file.find([name, port, database, user])) {
         config.password(password.as_slice());
@@ -207,7 +207,7 @@ fn host_config(url: &str) -> Result<Config, UrlError> {
         }
     }
     if config.get_hosts().is_empty() {
-        for directory in SOCKETS {
+        for directory in SOCKET_DIRECTORIES {
             config.host_path(directory);
         }
     }
@@ -247,7 +247,7 @@ pub(crate) fn format_host(config: &Config) -> String {
 /// Returns whether a name is a simple SQL identifier of letters, digits and underscores.
 pub fn is_plain(name: &str) -> bool {
     let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    (1..=MAX_NAME).contains(&name.len())
+    (1..=MAX_NAME_LENGTH).contains(&name.len())
         && name.chars().all(is_name_char)
         && !name.starts_with(|c: char| c.is_ascii_digit())
 }
@@ -264,8 +264,10 @@ pub fn schema_name(written: &str) -> Result<String, &'static str> {
 /// Validates a function name and returns it quoted and schema-qualified. Without a schema, a name such as `count` or
 /// `body` would resolve to an aggregate or a column, and the call would succeed without doing anything.
 pub fn function_name(written: &str) -> Result<String, &'static str> {
-    let written = written.trim().trim_end_matches("()");
-    let (schema, name) = written.split_once('.').unwrap_or(("public", written));
+    let function_text = written.trim().trim_end_matches("()");
+    let (schema, name) = function_text
+        .split_once('.')
+        .unwrap_or(("public", function_text));
     let quoted = |part: &str| match part.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
         Some(exact) => is_plain(exact).then(|| part.to_owned()),
         None => is_plain(part).then(|| format!("\"{}\"", part.to_ascii_lowercase())),

@@ -43,6 +43,6 @@ pub async fn create_first_schema(sql: &Sql) {
         "CREATE TABLE {schema}.schema_versions AS SELECT 1 AS version, 1 AS works_from",
         schema::MIGRATIONS[0].0,
     ];
-    sql.query(&schema::named(&first.join(";"), "hookgate"))
+    sql.query(&schema::with_schema_name(&first.join(";"), "hookgate"))
         .await;
 }

@@ -45,9 +45,9 @@ fn remote_hosts_require_tls_unless_the_url_disables_it() {
         ),
     ] {
         let hosts = DatabaseSettings::from_url(url).unwrap().hosts;
-        let found: Vec<_> = hosts.iter().map(Config::get_ssl_mode).collect();
+        let ssl_modes: Vec<_> = hosts.iter().map(Config::get_ssl_mode).collect();
         assert_eq!(
-            (&*found, hosts[0].get_dbname()),
+            (&*ssl_modes, hosts[0].get_dbname()),
             (modes, Some("a")),
             "{url}"
         );
@@ -103,10 +103,10 @@ fn an_invalid_url_is_reported_without_its_password() {
     assert_eq!(settings.hosts[0].get_password().unwrap(), b"a/b?c=d");
     let settings = DatabaseSettings::from_url("postgres://u:hunter2?/@h/a").unwrap();
     assert_eq!(settings.hosts[0].get_password().unwrap(), b"hunter2?/");
-    let shown = format!("{settings:?}");
+    let debug_text = format!("{settings:?}");
     assert!(
-        !shown.contains("hunter2") && !shown.contains("104, 117"),
-        "{shown}"
+        !debug_text.contains("hunter2") && !debug_text.contains("104, 117"),
+        "{debug_text}"
     );
 }
 
@@ -191,15 +191,16 @@ async fn the_server_is_verified_and_the_password_is_required() {
 #[tokio::test]
 async fn an_unresponsive_host_fails_over_to_the_next() {
     let (sql, _) = migrated().await;
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let silent = silent.local_addr().unwrap();
-    let url = sql.url.replace('@', &format!("@{silent},")) + "?connect_timeout=2";
+    let silent_listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent_address = silent_listener.local_addr().unwrap();
+    let url = sql.url.replace('@', &format!("@{silent_address},")) + "?connect_timeout=2";
     let database = Database::new(DatabaseSettings::from_url(&url).unwrap());
     database.check(&["processed_events"]).await.unwrap();
-    let message = connection_error(&format!("postgres://{silent}/a?connect_timeout=1")).await;
+    let message =
+        connection_error(&format!("postgres://{silent_address}/a?connect_timeout=1")).await;
     assert_eq!(
         message,
-        format!("cannot connect to PostgreSQL at {silent}: no response within 1s")
+        format!("cannot connect to PostgreSQL at {silent_address}: no response within 1s")
     );
 }
 
@@ -233,14 +234,14 @@ async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
         .check(&["webhook_events"])
         .await
         .unwrap();
-    let later = Database::needing(settings.clone(), RequiredVersion::Outbox);
-    let message = later.check(&[]).await.unwrap_err().to_string();
+    let outbox_database = Database::needing(settings.clone(), RequiredVersion::Outbox);
+    let message = outbox_database.check(&[]).await.unwrap_err().to_string();
     assert!(
         message.contains("is at version 1, and this worker needs 2"),
         "{message}"
     );
     assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 6 }));
-    later.check(&["outbox"]).await.unwrap();
+    outbox_database.check(&["outbox"]).await.unwrap();
     let query =
         "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
     assert_eq!(sql.query(query).await, "f|1");
@@ -251,15 +252,15 @@ async fn only_one_of_several_concurrent_migrations_is_applied() {
     let sql = Postgres::shared().database().await.unwrap();
     let mut settings = DatabaseSettings::from_url(&sql.url).unwrap();
     settings.schema = "user".into();
-    let all = futures_util::future::try_join_all((0..4).map(|_| settings.migrate()));
-    let mut all: Vec<_> = all
+    let migrations = futures_util::future::try_join_all((0..4).map(|_| settings.migrate()));
+    let mut version_steps: Vec<_> = migrations
         .await
         .unwrap()
         .iter()
         .map(|done| (done.from, done.to))
         .collect();
-    all.sort_unstable();
-    assert_eq!(all, [(0, 6), (6, 6), (6, 6), (6, 6)]);
+    version_steps.sort_unstable();
+    assert_eq!(version_steps, [(0, 6), (6, 6), (6, 6), (6, 6)]);
     Database::new(settings)
         .check(&["webhook_events"])
         .await

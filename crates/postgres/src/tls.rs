@@ -33,7 +33,8 @@ enum Mode {
 }
 
 /// The values of `ssl_min_protocol_version` and `ssl_max_protocol_version`, each with its minor version number.
-const VERSIONS: [(&str, u8); 4] = [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)];
+const TLS_VERSIONS: [(&str, u8); 4] =
+    [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)];
 
 /// A client certificate with its key. Equality and `Debug` do not use the key.
 #[derive(Clone)]
@@ -75,10 +76,10 @@ pub(crate) struct TlsSettings {
 impl TlsSettings {
     /// Removes the TLS parameters from `parameters` and reads the files that they name, relative to `directory`.
     pub fn take(parameters: &mut Parameters, directory: &Path) -> Result<Self, UrlError> {
-        let only_version = only_version(parameters)?;
+        let only_version = take_pinned_version(parameters)?;
         let lists = revocation_lists(parameters, directory).map_err(UrlError::Invalid)?;
-        let mut take = |name: &str| parameters.take(name);
-        let mode = take("sslmode").map(|mode| match mode.as_str() {
+        let mut take_parameter = |name: &str| parameters.take(name);
+        let mode = take_parameter("sslmode").map(|mode| match mode.as_str() {
             "disable" => Ok(Mode::Disable),
             "allow" | "prefer" => Ok(Mode::Prefer),
             "require" => Ok(Mode::Require),
@@ -88,13 +89,13 @@ impl TlsSettings {
                 "invalid value for option `sslmode`".into(),
             )),
         });
-        let roots = take("sslrootcert");
+        let roots = take_parameter("sslrootcert");
         let names_system_roots = roots.as_deref() == Some("system");
         let roots = roots
             .filter(|_| !names_system_roots)
-            .map(|file| authorities(&file, directory));
-        let certificate = take("sslcert");
-        let key = take("sslkey");
+            .map(|file| read_authorities(&file, directory));
+        let certificate = take_parameter("sslcert");
+        let key = take_parameter("sslkey");
         let certificate = certificate.map(|certificate| {
             let key = key.as_ref().unwrap_or(&certificate);
             client_certificate(&certificate, key, directory).map_err(UrlError::Invalid)
@@ -130,7 +131,7 @@ impl TlsSettings {
 
     /// Builds the client configuration. `is_direct` is true for `sslnegotiation=direct`.
     pub fn config(&self, is_direct: bool) -> ClientConfig {
-        let verifying = |roots, name_check| {
+        let verifier_for = |roots, name_check| {
             let trusted = self.roots.clone();
             let lists = self.lists.clone();
             CertificateVerifier::with_revocation(trusted, roots, name_check, lists)
@@ -138,14 +139,14 @@ impl TlsSettings {
         let verifier = match self.mode {
             _ if self.is_unverified() => Ok(CertificateVerifier::accepting_any()),
             // Anyone can get a certificate from a public authority, so it proves nothing without the host name.
-            _ if self.roots.is_empty() => verifying(
+            _ if self.roots.is_empty() => verifier_for(
                 RootCertStore::clone(&tls::shared_system_roots()),
                 NameCheck::AlternativeName,
             ),
             None | Some(Mode::VerifyFull) => {
-                verifying(RootCertStore::empty(), NameCheck::OrCommonName)
+                verifier_for(RootCertStore::empty(), NameCheck::OrCommonName)
             }
-            Some(_) => verifying(RootCertStore::empty(), NameCheck::Skip),
+            Some(_) => verifier_for(RootCertStore::empty(), NameCheck::Skip),
         };
         let versions: Vec<&'static SupportedProtocolVersion> = match self.only_version {
             None => vec![&TLS13, &TLS12],
@@ -177,20 +178,20 @@ impl TlsSettings {
 }
 
 /// Removes the bounds on the TLS version from `parameters`, and returns the minor version if they allow only one.
-fn only_version(parameters: &mut Parameters) -> Result<Option<u8>, UrlError> {
-    let mut bound = |name: &str, default: u8| {
+fn take_pinned_version(parameters: &mut Parameters) -> Result<Option<u8>, UrlError> {
+    let mut take_version_bound = |name: &str, default: u8| {
         let Some(value) = parameters.take(name) else {
             return Ok(default);
         };
-        let found = VERSIONS
+        let found = TLS_VERSIONS
             .iter()
             .find(|(text, _)| text.eq_ignore_ascii_case(&value));
         found
             .map(|(_, minor)| *minor)
             .ok_or_else(|| UrlError::Invalid(format!("invalid value for option `{name}`")))
     };
-    let minimum = bound("ssl_min_protocol_version", 2)?.max(2);
-    let maximum = bound("ssl_max_protocol_version", 3)?;
+    let minimum = take_version_bound("ssl_min_protocol_version", 2)?.max(2);
+    let maximum = take_version_bound("ssl_max_protocol_version", 3)?;
     if maximum < minimum {
         return Err(UrlError::Invalid(
             "`ssl_max_protocol_version` must be at least TLSv1.2 and at least `ssl_min_protocol_version`".into(),
@@ -211,7 +212,7 @@ fn revocation_lists(
     }
     if let Some(location) = parameters.take("sslcrldir") {
         let path = directory.join(location);
-        let names = hashed_lists(&path)
+        let names = hashed_crl_names(&path)
             .map_err(|reason| format!("cannot use the `sslcrldir` {}: {reason}", path.display()))?;
         files.extend(
             names
@@ -221,13 +222,14 @@ fn revocation_lists(
     }
     let mut lists = RevocationLists::default();
     for (name, parent, location) in files {
-        let unusable = |reason: &str| format!("cannot use the `{name}` file {location}: {reason}");
-        let text = read(&location, &parent).map_err(|(_, reason)| unusable(&reason))?;
-        let found = pem::revocation_lists(&text)
-            .map_err(|_| unusable("it contains no revocation list in PEM format"))?;
-        for list in found {
+        let unusable_error =
+            |reason: &str| format!("cannot use the `{name}` file {location}: {reason}");
+        let text = read(&location, &parent).map_err(|(_, reason)| unusable_error(&reason))?;
+        let parsed_lists = pem::revocation_lists(&text)
+            .map_err(|_| unusable_error("it contains no revocation list in PEM format"))?;
+        for list in parsed_lists {
             lists.add(list).map_err(|error| {
-                unusable(&format!(
+                unusable_error(&format!(
                     "only complete lists of version 2 are supported ({error})"
                 ))
             })?;
@@ -237,7 +239,7 @@ fn revocation_lists(
 }
 
 /// Returns the names of the form `HASH.rNUMBER` in a directory, which `openssl rehash` gives to revocation lists.
-fn hashed_lists(directory: &Path) -> Result<Vec<String>, String> {
+fn hashed_crl_names(directory: &Path) -> Result<Vec<String>, String> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(|error| io_reason(&error))? {
         let name = entry.map_err(|error| io_reason(&error))?.file_name();
@@ -271,7 +273,10 @@ fn read(location: &str, directory: &Path) -> Result<Zeroizing<Vec<u8>>, (PathBuf
     text.map(Zeroizing::new)
 }
 
-fn authorities(location: &str, directory: &Path) -> Result<Vec<CertificateDer<'static>>, UrlError> {
+fn read_authorities(
+    location: &str,
+    directory: &Path,
+) -> Result<Vec<CertificateDer<'static>>, UrlError> {
     let invalid = |_| {
         (
             location.into(),

@@ -19,7 +19,7 @@ pub use token::{AdminToken, TokenError};
 pub type AdminResponse = Response<Full<Bytes>>;
 
 /// The paths that health checks request. They need no token.
-const PROBES: [&str; 2] = ["/healthz", "/readyz"];
+const PROBE_PATHS: [&str; 2] = ["/healthz", "/readyz"];
 
 /// The `admin.hosts` and `admin.token` settings.
 #[derive(Debug, Default)]
@@ -94,8 +94,8 @@ impl AdminAccess {
             return false;
         };
         let host = authority.host();
-        let bare = host.trim_start_matches('[').trim_end_matches(']');
-        bare.parse::<IpAddr>().is_ok()
+        let bare_host = host.trim_start_matches('[').trim_end_matches(']');
+        bare_host.parse::<IpAddr>().is_ok()
             || host.eq_ignore_ascii_case("localhost")
             || self
                 .hosts
@@ -111,7 +111,7 @@ impl AdminAccess {
             authorization.is_some_and(|authorization| token.matches(authorization))
         };
         match self.token.as_ref().is_none_or(matches) {
-            false if !PROBES.contains(&head.uri.path()) => Err(AccessDenied::Token),
+            false if !PROBE_PATHS.contains(&head.uri.path()) => Err(AccessDenied::Token),
             is_authorized => Ok(is_authorized),
         }
     }

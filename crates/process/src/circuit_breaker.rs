@@ -77,7 +77,7 @@ impl<T: Copy + Ord + Add<Duration, Output = T>> CircuitBreaker<T> {
     /// Returns whether to skip a call, for callers that can do without the server and may never record a result.
     /// While the circuit is open, one call in each cooldown is not skipped.
     pub fn should_skip(&self, now: T) -> bool {
-        let admission = self.admit_with(now, |cooldown| opened(now, cooldown));
+        let admission = self.admit_with(now, |cooldown| open_state(now, cooldown));
         matches!(admission, Admission::WaitUntil(_) | Admission::Wait)
     }
 
@@ -112,17 +112,17 @@ impl<T: Copy + Ord + Add<Duration, Output = T>> CircuitBreaker<T> {
             },
             // The call started before the circuit opened, so it adds no information.
             State::Open { .. } | State::Probing { .. } if !was_probe => state,
-            State::Probing { cooldown } => opened(
+            State::Probing { cooldown } => open_state(
                 now,
                 grown_interval(cooldown, cooldown).min(self.max_cooldown),
             ),
-            _ => opened(now, self.first_cooldown),
+            _ => open_state(now, self.first_cooldown),
         });
     }
 
     /// Opens the circuit for a full cooldown, whatever was counted before.
     pub fn trip(&self, now: T) {
-        self.update(|_| opened(now, self.max_cooldown));
+        self.update(|_| open_state(now, self.max_cooldown));
     }
 
     /// Records that the probe was cancelled, so that the next call becomes the probe.
@@ -198,7 +198,7 @@ pub fn grown_interval(interval: Duration, elapsed: Duration) -> Duration {
     interval.saturating_add(elapsed / 8)
 }
 
-fn opened<T: Add<Duration, Output = T>>(now: T, cooldown: Duration) -> State<T> {
+fn open_state<T: Add<Duration, Output = T>>(now: T, cooldown: Duration) -> State<T> {
     State::Open {
         until: now + cooldown,
         cooldown,
@@ -211,27 +211,30 @@ mod tests {
 
     #[test]
     fn one_probe_is_allowed_per_cooldown_until_one_succeeds() {
-        let at = Duration::from_millis;
-        let breaker = CircuitBreaker::new(1, at(1000));
-        assert!(!breaker.should_skip(at(5)));
-        breaker.trip(at(10));
-        assert!(breaker.should_skip(at(10)) && breaker.should_skip(at(1009)));
-        assert!(!breaker.should_skip(at(1010)));
-        assert!(breaker.should_skip(at(1010)) && breaker.should_skip(at(2009)));
-        assert!(!breaker.should_skip(at(2010)));
+        let millis = Duration::from_millis;
+        let breaker = CircuitBreaker::new(1, millis(1000));
+        assert!(!breaker.should_skip(millis(5)));
+        breaker.trip(millis(10));
+        assert!(breaker.should_skip(millis(10)) && breaker.should_skip(millis(1009)));
+        assert!(!breaker.should_skip(millis(1010)));
+        assert!(breaker.should_skip(millis(1010)) && breaker.should_skip(millis(2009)));
+        assert!(!breaker.should_skip(millis(2010)));
         breaker.record_success();
-        assert!(!breaker.should_skip(at(2011)) && !breaker.should_skip(at(2011)));
+        assert!(!breaker.should_skip(millis(2011)) && !breaker.should_skip(millis(2011)));
     }
 
     #[test]
     fn a_late_failure_neither_extends_the_cooldown_nor_ends_the_probe() {
-        let at = Duration::from_secs;
-        let breaker = CircuitBreaker::new(1, at(30));
-        breaker.record_failure(at(0), false);
-        breaker.record_failure(at(20), false);
-        assert_eq!(breaker.admit(at(29)), Admission::WaitUntil(at(30)));
-        assert_eq!(breaker.admit(at(30)), Admission::Probe);
-        breaker.record_failure(at(31), false);
-        assert_eq!(breaker.admit(at(99)), Admission::Wait);
+        let seconds = Duration::from_secs;
+        let breaker = CircuitBreaker::new(1, seconds(30));
+        breaker.record_failure(seconds(0), false);
+        breaker.record_failure(seconds(20), false);
+        assert_eq!(
+            breaker.admit(seconds(29)),
+            Admission::WaitUntil(seconds(30))
+        );
+        assert_eq!(breaker.admit(seconds(30)), Admission::Probe);
+        breaker.record_failure(seconds(31), false);
+        assert_eq!(breaker.admit(seconds(99)), Admission::Wait);
     }
 }

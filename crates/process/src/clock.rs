@@ -153,15 +153,15 @@ mod tests {
 
     const NOON: u64 = 1_700_000_000_000;
 
-    fn span(clock: &Arc<ManualClock>) -> Deadline {
-        let shared: SharedClock = Arc::<ManualClock>::clone(clock);
-        Deadline::start(&shared, Duration::from_secs(5))
+    fn start_deadline(clock: &Arc<ManualClock>) -> Deadline {
+        let shared_clock: SharedClock = Arc::<ManualClock>::clone(clock);
+        Deadline::start(&shared_clock, Duration::from_secs(5))
     }
 
     #[test]
     fn a_lease_counts_from_the_moment_before_its_claim_was_sent() {
         let clock = ManualClock::at(NOON);
-        let lease = span(&clock);
+        let lease = start_deadline(&clock);
         clock.advance(Duration::from_millis(900)); // The response to the claim arrives.
         assert_eq!(lease.remaining(), Duration::from_millis(4100));
         clock.advance(Duration::from_millis(4100));
@@ -171,9 +171,9 @@ mod tests {
     }
 
     #[test]
-    fn a_suspended_owner_sees_the_wall_clocks_time() {
+    fn a_deadline_counts_wall_clock_time_while_the_process_is_suspended() {
         let clock = ManualClock::at(NOON);
-        let lease = span(&clock);
+        let lease = start_deadline(&clock);
         clock.advance(Duration::from_secs(2));
         clock.set_wall(NOON + 360_000);
         assert_eq!(lease.elapsed(), Duration::from_secs(360));
@@ -189,11 +189,11 @@ mod tests {
             Duration::from_secs_f64(seconds)
         };
         // `/proc/uptime` is CLOCK_BOOTTIME, in hundredths of a second.
-        let before = uptime();
+        let uptime_before = uptime();
         let now = SystemClock.monotonic();
         assert!(
-            now + Duration::from_millis(10) >= before,
-            "{now:?} {before:?}"
+            now + Duration::from_millis(10) >= uptime_before,
+            "{now:?} {uptime_before:?}"
         );
         assert!(now <= uptime() + Duration::from_millis(10), "{now:?}");
     }
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_wall_clock_that_steps_back_does_not_lengthen_the_lease() {
         let clock = ManualClock::at(NOON);
-        let lease = span(&clock);
+        let lease = start_deadline(&clock);
         clock.advance(Duration::from_secs(6));
         clock.set_wall(NOON - 3_600_000);
         assert_eq!(lease.elapsed(), Duration::from_secs(6));

@@ -6,11 +6,11 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// soft limit is far too low. Returns the limit that now applies, or `None` if there is none.
 pub fn raise_open_files() -> Option<u64> {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
+    let raised_limit = Rlimit {
         current: limit.maximum,
         ..limit
     };
-    match setrlimit(Resource::Nofile, raised) {
+    match setrlimit(Resource::Nofile, raised_limit) {
         Ok(()) => limit.maximum,
         Err(_) => limit.current,
     }

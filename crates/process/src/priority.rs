@@ -7,16 +7,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The size above which the work takes much longer than starting a thread.
-const LARGE: usize = 1 << 20;
+const LARGE_WORK_BYTES: usize = 1 << 20;
 
 /// A thread with this nice value gets about a ninth as much time as each other busy thread on its core.
 const NICE: i32 = 10;
 
 /// Hashing this much takes about 0.1 ms.
-const PIECE: usize = 128 << 10;
+const CHUNK_BYTES: usize = 128 << 10;
 
 /// The longest total time for which one thread yields in [`pieces`], so that a busy machine cannot starve it.
-const MAX_YIELDED: Duration = Duration::from_millis(100);
+const MAX_YIELD_TIME: Duration = Duration::from_millis(100);
 
 /// A thread is starved if it has waited for a core for this long, and for [`STARVED_RATIO`] times as long as it has run.
 const STARVED_AFTER: Duration = Duration::from_millis(200);
@@ -33,8 +33,8 @@ thread_local! {
 /// Splits `bytes` into pieces. Within [`lower_if_large`], other threads may run before each piece. The scheduler would otherwise
 /// let them wait for its next tick, whatever their priority.
 pub fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    bytes.chunks(PIECE).inspect(|piece| {
-        if piece.len() == PIECE && !MAY_YIELD.get().is_zero() {
+    bytes.chunks(CHUNK_BYTES).inspect(|piece| {
+        if piece.len() == CHUNK_BYTES && !MAY_YIELD.get().is_zero() {
             let started = Instant::now();
             thread::yield_now();
             MAY_YIELD.set(MAY_YIELD.get().saturating_sub(started.elapsed()));
@@ -48,7 +48,7 @@ pub fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// otherwise miss their deadlines, and some providers never send them again.
 pub fn lower_if_large<T: Send>(bytes: usize, work: impl FnOnce() -> T + Send) -> T {
     static GUARD: StarvationGuard = StarvationGuard(Mutex::new(None));
-    if bytes <= LARGE {
+    if bytes <= LARGE_WORK_BYTES {
         return work();
     }
     GUARD.run(work, || {
@@ -103,7 +103,7 @@ pub fn lower<T: Send>(work: impl FnOnce() -> T + Send) -> T {
             .name("low-priority".into())
             .spawn_scoped(scope, || {
                 let _ = rustix::process::nice(NICE);
-                MAY_YIELD.set(MAX_YIELDED);
+                MAY_YIELD.set(MAX_YIELD_TIME);
                 work.take().map(|work| work())
             });
         spawned
@@ -124,15 +124,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_cover_the_bytes_and_yield_only_at_a_lower_priority() {
-        let bytes: Vec<_> = (0..251).cycle().take(2 * PIECE + 1).collect();
+    fn chunks_cover_all_bytes_and_yield_only_at_a_lower_thread_priority() {
+        let bytes: Vec<_> = (0..251).cycle().take(2 * CHUNK_BYTES + 1).collect();
         let remaining = || {
             assert_eq!(pieces(&bytes).collect::<Vec<_>>().concat(), bytes);
             MAY_YIELD.get()
         };
         assert_eq!(remaining(), Duration::ZERO);
-        assert_eq!(lower(|| MAY_YIELD.get()), MAX_YIELDED);
-        assert!(lower(remaining) < MAX_YIELDED);
+        assert_eq!(lower(|| MAY_YIELD.get()), MAX_YIELD_TIME);
+        assert!(lower(remaining) < MAX_YIELD_TIME);
     }
 
     #[test]
@@ -152,8 +152,11 @@ mod tests {
     #[test]
     fn only_large_work_has_a_lower_priority() {
         let nice = || rustix::process::getpriority_process(None).unwrap();
-        let usual = nice();
-        assert_eq!(lower_if_large(LARGE + 1, nice), (usual + NICE).min(19));
-        assert_eq!(lower_if_large(LARGE, nice), usual);
+        let normal_nice = nice();
+        assert_eq!(
+            lower_if_large(LARGE_WORK_BYTES + 1, nice),
+            (normal_nice + NICE).min(19)
+        );
+        assert_eq!(lower_if_large(LARGE_WORK_BYTES, nice), normal_nice);
     }
 }

@@ -23,8 +23,8 @@ impl Completions {
         let name = program.get_name().to_owned();
         let mut text = Vec::new();
         clap_complete::generate(self.shell, &mut program, name, &mut text);
-        let written = out.write_all(&text);
-        written.map_err(|error| format!("cannot write the completions: {error}"))
+        let write_result = out.write_all(&text);
+        write_result.map_err(|error| format!("cannot write the completions: {error}"))
     }
 }
 
@@ -46,18 +46,23 @@ impl Manual {
         let version = program.get_version();
         // This text appears in the footer of each page.
         let source = format!("{name} {}", version.unwrap_or_default());
-        let written = match &self.out {
+        let write_result = match &self.out {
             None => Man::new(program).render(out),
             Some(directory) => std::fs::create_dir_all(directory)
-                .and_then(|()| pages(&program, name, &source, directory, out)),
+                .and_then(|()| write_man_pages(&program, name, &source, directory, out)),
         };
-        let at = self.out.as_deref().unwrap_or(Path::new("the output"));
-        written.map_err(|error| format!("cannot write manual pages to {}: {error}", at.display()))
+        let output_path = self.out.as_deref().unwrap_or(Path::new("the output"));
+        write_result.map_err(|error| {
+            format!(
+                "cannot write manual pages to {}: {error}",
+                output_path.display()
+            )
+        })
     }
 }
 
 /// Writes the manual pages of a command and all its subcommands, and prints the path of each file.
-fn pages(
+fn write_man_pages(
     command: &Command,
     name: &str,
     source: &str,
@@ -70,7 +75,7 @@ fn pages(
         .render(&mut File::create(&path)?)?;
     writeln!(out, "{}", path.display())?;
     for subcommand in command.get_subcommands() {
-        pages(
+        write_man_pages(
             subcommand,
             &format!("{name}-{}", subcommand.get_name()),
             source,
@@ -97,15 +102,15 @@ mod tests {
     }
 
     #[test]
-    fn every_command_has_a_page_that_names_it() {
+    fn every_command_has_a_man_page_that_names_it() {
         let directory = tempfile::tempdir().unwrap();
-        let to = |path: &Path| Manual {
+        let manual_in = |path: &Path| Manual {
             out: Some(path.into()),
         };
         let pages = directory.path().join("man1");
         let mut out = Vec::new();
-        to(&pages).run(program(), &mut out).unwrap();
-        let listed = String::from_utf8(out).unwrap();
+        manual_in(&pages).run(program(), &mut out).unwrap();
+        let listed_paths = String::from_utf8(out).unwrap();
         for (page, expected) in [
             ("gate.1", "Guards"),
             ("gate-events.1", "gate events"),
@@ -116,9 +121,9 @@ mod tests {
                 text.contains(expected) && text.contains("gate 1.2"),
                 "{page}: {text}"
             );
-            assert!(listed.contains(page), "{listed}");
+            assert!(listed_paths.contains(page), "{listed_paths}");
         }
-        let error = to(&pages.join("gate.1")).run(program(), &mut Vec::new());
+        let error = manual_in(&pages.join("gate.1")).run(program(), &mut Vec::new());
         assert!(
             error
                 .unwrap_err()

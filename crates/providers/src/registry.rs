@@ -145,17 +145,17 @@ impl Registry {
             ..Self::default()
         };
         for path in paths.iter().filter(|path| is_component(path)) {
-            registry.take_plugin(loader, path);
+            registry.register_plugin(loader, path);
         }
         // Read all presets first, so that every overridden name is known before a preset falls back to a built-in
         // plugin.
         let presets = paths.into_iter().filter(|path| is_preset(path));
         let presets: Vec<_> = presets.map(|path| registry.read_preset(path)).collect();
         for preset in presets {
-            registry.take_preset(loader, preset);
+            registry.register_preset(loader, preset);
         }
         for name in wanted.into_iter().collect::<BTreeSet<_>>() {
-            registry.want(loader, name);
+            registry.load_wanted(loader, name);
         }
         Ok(registry)
     }
@@ -165,13 +165,13 @@ impl Registry {
     #[must_use]
     pub fn fork(&self, before: &Self) -> Self {
         let is_shipped = |plugin: &WasmPlugin| before.file(&plugin.manifest().name).is_none();
-        let kept = before
+        let shipped_plugins = before
             .compiled
             .iter()
             .filter(|(_, plugin)| is_shipped(plugin));
         Self {
             plugins: self.plugins.clone(),
-            compiled: kept
+            compiled: shipped_plugins
                 .chain(&self.compiled)
                 .map(|(digest, plugin)| (*digest, Arc::clone(plugin)))
                 .collect(),
@@ -183,25 +183,25 @@ impl Registry {
 
     /// Loads the built-in provider `name`, unless it is loaded already, has failed before, or a file may override it.
     pub fn load_shipped(&mut self, sandbox: &Sandbox, pins: &PinnedDigests, name: &str) {
-        let before = &Self {
+        let previous = &Self {
             compiled: self.compiled.clone(),
             ..Self::default()
         };
         if self.is_loaded && !self.unusable.contains_key(name) {
-            self.want(
+            self.load_wanted(
                 Loader {
                     sandbox,
                     pins,
-                    before,
+                    before: previous,
                 },
                 name,
             );
         }
     }
 
-    fn want(&mut self, loader: Loader<'_>, name: &str) {
+    fn load_wanted(&mut self, loader: Loader<'_>, name: &str) {
         let has_file = self.files.contains_key(name);
-        if let Err(reason) = self.named(loader, name)
+        if let Err(reason) = self.get_or_load(loader, name)
             && !has_file
             && shipped::find(name).is_some()
         {
@@ -209,17 +209,17 @@ impl Registry {
         }
     }
 
-    fn take_plugin(&mut self, loader: Loader<'_>, path: &Path) {
+    fn register_plugin(&mut self, loader: Loader<'_>, path: &Path) {
         let mut digest = None;
-        let mut name = stem(path);
+        let mut name = file_stem(path);
         let added = read(path).map_err(LoadError::from).and_then(|bytes| {
-            let found = *digest.insert(crypto::sha256(&bytes));
-            let plugin = self.compiled(loader, &bytes, found)?;
+            let file_digest = *digest.insert(crypto::sha256(&bytes));
+            let plugin = self.compile_or_reuse(loader, &bytes, file_digest)?;
             name.clone_from(&plugin.manifest().name);
-            self.add(plugin, found, loader.pins, path)
+            self.add(plugin, file_digest, loader.pins, path)
         });
         self.files.entry(name).or_insert_with(|| path.to_owned());
-        self.record(path.to_owned(), digest, added);
+        self.record_if_rejected(path.to_owned(), digest, added);
     }
 
     fn read_preset(&mut self, path: PathBuf) -> ReadPreset {
@@ -228,27 +228,32 @@ impl Registry {
         let preset = bytes.map_err(LoadError::from);
         let preset = preset.and_then(|bytes| Ok(Preset::parse(&bytes)?));
         let name = preset.as_ref().ok().map(Preset::name);
-        let name = name.map_or_else(|| stem(&path), str::to_lowercase);
+        let name = name.map_or_else(|| file_stem(&path), str::to_lowercase);
         self.files.entry(name).or_insert_with(|| path.clone());
         (path, digest, preset)
     }
 
-    fn take_preset(&mut self, loader: Loader<'_>, (path, digest, preset): ReadPreset) {
+    fn register_preset(&mut self, loader: Loader<'_>, (path, digest, preset): ReadPreset) {
         let added = preset.and_then(|preset| {
             // A preset whose `of` is its own name extends the built-in provider that it overrides.
             let is_first = self.files.get(&preset.of) == Some(&path);
             let base = match shipped::find(&preset.of).filter(|_| is_first) {
-                Some(shipped) => self.shipped(loader, shipped)?.0,
-                None => self.named(loader, &preset.of)?,
+                Some(shipped) => self.load_built_in(loader, shipped)?.0,
+                None => self.get_or_load(loader, &preset.of)?,
             };
             let digest = digest.unwrap_or_default();
-            let plugin = self.derived(loader, &preset, digest, base)?;
+            let plugin = self.apply_preset(loader, &preset, digest, base)?;
             self.add(plugin, digest, loader.pins, &path)
         });
-        self.record(path, digest, added);
+        self.record_if_rejected(path, digest, added);
     }
 
-    fn record(&mut self, path: PathBuf, digest: Option<FileDigest>, added: Result<(), LoadError>) {
+    fn record_if_rejected(
+        &mut self,
+        path: PathBuf,
+        digest: Option<FileDigest>,
+        added: Result<(), LoadError>,
+    ) {
         if let Err(reason) = added {
             self.rejected.push(RejectedPlugin {
                 path,
@@ -260,16 +265,20 @@ impl Registry {
 
     /// Returns the loaded plugin called `name`. Otherwise loads the built-in provider of that name, unless a file
     /// overrides it.
-    fn named(&mut self, loader: Loader<'_>, name: &str) -> Result<Arc<WasmPlugin>, LoadError> {
+    fn get_or_load(
+        &mut self,
+        loader: Loader<'_>,
+        name: &str,
+    ) -> Result<Arc<WasmPlugin>, LoadError> {
         if let Some(plugin) = self.get(name) {
             return Ok(Arc::clone(plugin));
         }
-        if let Some(UnavailableReason::File(rejected)) = self.withheld(name) {
+        if let Some(UnavailableReason::File(rejected)) = self.unavailable_reason(name) {
             return Err(LoadError::BaseNotLoaded(rejected.path.clone()));
         }
         let shipped = shipped::find(name).filter(|_| !self.files.contains_key(name));
         let shipped = shipped.ok_or_else(|| PresetError::NoPlugin(name.to_owned()))?;
-        let (plugin, digest) = self.shipped(loader, shipped)?;
+        let (plugin, digest) = self.load_built_in(loader, shipped)?;
         check_pin(loader.pins, name, digest)?;
         let entry = (Arc::clone(&plugin), digest);
         self.plugins.insert(name.to_owned(), entry);
@@ -278,22 +287,25 @@ impl Registry {
 
     /// Loads a built-in provider. A built-in preset uses whichever plugin has the name in its `of`, which may be a
     /// file.
-    fn shipped(
+    fn load_built_in(
         &mut self,
         loader: Loader<'_>,
         shipped: ShippedProvider,
     ) -> Result<(Arc<WasmPlugin>, FileDigest), LoadError> {
         let digest = crypto::sha256(shipped.bytes());
         if is_component(shipped.file()) {
-            return Ok((self.compiled(loader, shipped.bytes(), digest)?, digest));
+            return Ok((
+                self.compile_or_reuse(loader, shipped.bytes(), digest)?,
+                digest,
+            ));
         }
         let preset = Preset::parse(shipped.bytes())?;
-        let base = self.named(loader, &preset.of)?;
-        Ok((self.derived(loader, &preset, digest, base)?, digest))
+        let base = self.get_or_load(loader, &preset.of)?;
+        Ok((self.apply_preset(loader, &preset, digest, base)?, digest))
     }
 
     /// Applies a preset to its base. If neither has changed, returns the previous provider, so that its sources are kept.
-    fn derived(
+    fn apply_preset(
         &mut self,
         loader: Loader<'_>,
         preset: &Preset,
@@ -308,7 +320,7 @@ impl Registry {
         Ok(plugin)
     }
 
-    fn compiled(
+    fn compile_or_reuse(
         &mut self,
         loader: Loader<'_>,
         bytes: &[u8],
@@ -355,13 +367,13 @@ impl Registry {
     }
 
     /// Returns the file that overrides the built-in provider `name`, unless the file is an identical copy.
-    pub fn instead_of_shipped(&self, name: &str) -> Option<&Path> {
+    pub fn overriding_file(&self, name: &str) -> Option<&Path> {
         let (file, (_, digest)) = self.file(name).zip(self.plugins.get(name))?;
         (crypto::sha256(shipped::find(name)?.bytes()) != *digest).then_some(file)
     }
 
     /// Returns the reason why the built-in provider `name` is unavailable although it was needed.
-    pub fn withheld(&self, name: &str) -> Option<UnavailableReason<'_>> {
+    pub fn unavailable_reason(&self, name: &str) -> Option<UnavailableReason<'_>> {
         if let Some(reason) = self.unusable.get(name) {
             return Some(UnavailableReason::Unusable(reason));
         }
@@ -408,7 +420,7 @@ pub enum UnavailableReason<'a> {
 }
 
 /// Returns the provider name that is assumed for a file whose manifest cannot be read.
-fn stem(path: &Path) -> String {
+fn file_stem(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default();
     stem.to_string_lossy().to_lowercase()
 }
@@ -429,7 +441,7 @@ pub(super) fn check_pin(
 }
 
 /// Maximum length of a chain of presets that are based on each other.
-pub(super) const MAX_PRESETS: usize = 4;
+pub(super) const MAX_PRESET_DEPTH: usize = 4;
 
 /// Loads a single preset. Its plugin is looked up by file name in `directory` first, and then among the built-in
 /// providers.
@@ -438,7 +450,7 @@ pub fn load_preset(
     bytes: &[u8],
     directory: Option<&Path>,
 ) -> Result<WasmPlugin, LoadError> {
-    load_on_base(sandbox, bytes, directory, MAX_PRESETS)
+    load_on_base(sandbox, bytes, directory, MAX_PRESET_DEPTH)
 }
 
 fn load_on_base(
@@ -449,10 +461,11 @@ fn load_on_base(
 ) -> Result<WasmPlugin, LoadError> {
     let preset = Preset::parse(bytes)?;
     // Do not let `of` escape the directory as a path, and do not let a preset refer to its own file.
-    let within = directory.filter(|_| !preset.of.contains(['/', '.']));
+    let search_directory = directory.filter(|_| !preset.of.contains(['/', '.']));
     let kinds = ["wasm", "json"].into_iter();
     let kinds = kinds.filter(|kind| *kind == "wasm" || preset.name() != preset.of);
-    let mut files = kinds.filter_map(|kind| Some(within?.join(format!("{}.{kind}", preset.of))));
+    let mut files =
+        kinds.filter_map(|kind| Some(search_directory?.join(format!("{}.{kind}", preset.of))));
     let (file, bytes) = match (files.find(|file| file.exists()), shipped::find(&preset.of)) {
         (Some(file), _) if presets > 0 => read(&file).map(|bytes| (file, bytes))?,
         (None, Some(shipped)) if presets > 0 => (shipped.file().into(), shipped.bytes().into()),

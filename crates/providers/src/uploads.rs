@@ -9,9 +9,9 @@ use hookgate_plugin_host::file::MAX_PRESET;
 use hookgate_plugin_host::preset::{Preset, PresetError};
 use hookgate_plugin_host::{Plugin as _, Sandbox, WasmPlugin, crypto};
 
-use super::registry::{FileDigest, LoadError, MAX_PRESETS, PinnedDigests, check_pin};
+use super::registry::{FileDigest, LoadError, MAX_PRESET_DEPTH, PinnedDigests, check_pin};
 
-const UNCHANGED: &str = "hint: send the file unchanged, as `curl --upload-file` does";
+const SEND_UNCHANGED_HINT: &str = "hint: send the file unchanged, as `curl --upload-file` does";
 
 /// One uploaded file.
 pub struct Upload {
@@ -38,12 +38,12 @@ impl Upload {
             )
         } else if bytes.is_empty() || bytes.len() as u64 > MAX_PRESET {
             return Err(format!(
-                "the body is neither a WebAssembly component nor a preset of at most 1 MiB\n{UNCHANGED}"
+                "the body is neither a WebAssembly component nor a preset of at most 1 MiB\n{SEND_UNCHANGED_HINT}"
             ));
         } else {
             let preset = Preset::parse(bytes).map_err(|error| match error {
                 PresetError::Encoding(_) => format!(
-                    "the body is not a WebAssembly component, and as a preset, {error}\n{UNCHANGED}"
+                    "the body is not a WebAssembly component, and as a preset, {error}\n{SEND_UNCHANGED_HINT}"
                 ),
                 error => error.to_string(),
             })?;
@@ -78,7 +78,7 @@ pub trait InstalledPlugins {
     fn has_file(&self, name: &str) -> bool;
 
     /// Returns the provider from that file, or else the built-in one.
-    fn installed(&self, name: &str) -> Option<Arc<WasmPlugin>>;
+    fn installed_plugin(&self, name: &str) -> Option<Arc<WasmPlugin>>;
 
     /// Returns `plugins.pinned`.
     fn pins(&self) -> &PinnedDigests;
@@ -91,11 +91,11 @@ pub struct Uploads(pub BTreeMap<String, Option<Arc<Upload>>>);
 impl Uploads {
     /// Returns a copy in which one upload is replaced or removed.
     #[must_use]
-    pub fn with(&self, name: &str, upload: Option<Arc<Upload>>) -> Self {
-        let mut all = self.0.clone();
-        all.remove(name);
-        all.extend(upload.map(|upload| (name.to_owned(), Some(upload))));
-        Self(all)
+    pub fn with_upload(&self, name: &str, upload: Option<Arc<Upload>>) -> Self {
+        let mut uploads = self.0.clone();
+        uploads.remove(name);
+        uploads.extend(upload.map(|upload| (name.to_owned(), Some(upload))));
+        Self(uploads)
     }
 
     /// Returns the provider of an upload, or `None` if no upload applies to this name.
@@ -104,7 +104,7 @@ impl Uploads {
         name: &str,
         others: &impl InstalledPlugins,
     ) -> Option<Result<Arc<WasmPlugin>, LoadError>> {
-        self.resolve(name, others, MAX_PRESETS)
+        self.resolve(name, others, MAX_PRESET_DEPTH)
     }
 
     fn resolve(
@@ -130,7 +130,7 @@ impl Uploads {
                     (preset.of != name).then(|| self.resolve(&preset.of, others, presets));
                 let base = match uploaded.flatten() {
                     Some(base) => base?,
-                    None => others.installed(&preset.of).ok_or_else(missing)?,
+                    None => others.installed_plugin(&preset.of).ok_or_else(missing)?,
                 };
                 let applied = &mut *applied.lock().unwrap_or_else(PoisonError::into_inner);
                 if let Some([_, plugin]) = applied

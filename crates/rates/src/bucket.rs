@@ -152,14 +152,14 @@ impl Bucket {
     }
 
     fn rate_share(&self, peers: Peers) -> f64 {
-        let own = self.published.weight();
-        peers.share(own, peers.usage.weight(), EQUAL_RATE_WEIGHT)
+        let own_weight = self.published.weight();
+        peers.share(own_weight, peers.usage.weight(), EQUAL_RATE_WEIGHT)
     }
 
     /// Returns how many tokens this process may have in use.
     fn capacity(&self, peers: Peers) -> f64 {
         let burst = f64::from(self.rate.burst);
-        let unused = burst * (1.0 - self.published.used - peers.usage.used);
+        let unused_tokens = burst * (1.0 - self.published.used - peers.usage.used);
         let share = peers.share(
             self.published.demand,
             peers.usage.demand,
@@ -168,7 +168,7 @@ impl Bucket {
         // A report leaves out what is regained during its lifetime, so a whole token needs that much more room.
         let token = 1.0 + self.rate.tokens_in(REPORT_LIFETIME).min(0.5);
         // A token cannot be divided, so every process may take the last one. The excess delays later events.
-        burst * self.published.used + (unused * share).max(unused.min(token))
+        burst * self.published.used + (unused_tokens * share).max(unused_tokens.min(token))
     }
 
     pub fn refill(&mut self, now: Instant, peers: Peers) {
@@ -178,7 +178,7 @@ impl Bucket {
     }
 
     /// Returns how many tokens are missing for one more event, if any.
-    pub fn missing(&self, peers: Peers) -> Option<f64> {
+    pub fn missing_tokens(&self, peers: Peers) -> Option<f64> {
         Some(self.used + 1.0 - self.capacity(peers)).filter(|missing| *missing > TOLERANCE)
     }
 
@@ -193,7 +193,7 @@ impl Bucket {
 
     /// Returns when to check again for a token, or `None` if there is one.
     pub fn wait(&mut self, peers: Peers) -> Option<Instant> {
-        let missing = self.missing(peers)?;
+        let missing = self.missing_tokens(peers)?;
         self.requests = f64::INFINITY;
         // If the others have the missing part, only a later report can help.
         Some(if missing > self.used + TOLERANCE {
@@ -207,14 +207,14 @@ impl Bucket {
     pub fn measure(&mut self, now: Instant, peers: Peers) -> Usage {
         self.refill(now, peers);
         let period = now.saturating_duration_since(self.measured);
-        let allowed = self.rate.tokens_in(period.max(REPORT_INTERVAL));
-        let demand = (self.requests / allowed).clamp(self.demand / 2.0, 1.0);
+        let allowed_tokens = self.rate.tokens_in(period.max(REPORT_INTERVAL));
+        let demand = (self.requests / allowed_tokens).clamp(self.demand / 2.0, 1.0);
         self.demand = if demand < MIN_DEMAND { 0.0 } else { demand };
         (self.requests, self.measured) = (0.0, now);
-        let regained = self.rate.tokens_in(REPORT_LIFETIME) * self.rate_share(peers);
+        let regained_tokens = self.rate.tokens_in(REPORT_LIFETIME) * self.rate_share(peers);
         Usage {
             demand: self.demand,
-            used: (self.used - regained).max(0.0) / f64::from(self.rate.burst),
+            used: (self.used - regained_tokens).max(0.0) / f64::from(self.rate.burst),
         }
     }
 

@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep_until};
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum number of limits in a report, which keeps it at a few KiB.
-const MAX_REPORTED: usize = 250;
+const MAX_REPORTED_LIMITS: usize = 250;
 
 /// How often a waiting request checks whether this process's part has grown.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -102,7 +102,7 @@ impl SharedRates {
     /// Takes a token if this process has one. Otherwise returns the time in which the whole fleet regains what is missing.
     pub fn try_take(&self, name: &str, rate: Rate) -> Result<(), Duration> {
         self.with_bucket(name, rate, Instant::now(), |bucket, peers| {
-            let Some(missing) = bucket.missing(peers) else {
+            let Some(missing) = bucket.missing_tokens(peers) else {
                 bucket.take();
                 return Ok(());
             };
@@ -113,21 +113,21 @@ impl SharedRates {
 
     /// Waits until this process has a token, without taking it. For each limit, only one task at a time may wait.
     pub async fn ready(&self, name: &str, rate: Rate) {
-        let mut at = before_slack();
+        let mut accounted_at = now_minus_slack();
         while self.is_enabled()
-            && let Some(due) = self.with_bucket(name, rate, at, Bucket::wait)
+            && let Some(due) = self.with_bucket(name, rate, accounted_at, Bucket::wait)
         {
             let now = Instant::now();
-            at = due.min(now + RECHECK_INTERVAL);
-            if at > now {
-                sleep_until(at).await;
+            accounted_at = due.min(now + RECHECK_INTERVAL);
+            if accounted_at > now {
+                sleep_until(accounted_at).await;
             }
         }
     }
 
     /// Takes the token for which [`Self::ready`] has waited.
     pub fn take(&self, name: &str, rate: Rate) {
-        self.with_bucket(name, rate, before_slack(), |bucket, _| bucket.take());
+        self.with_bucket(name, rate, now_minus_slack(), |bucket, _| bucket.take());
     }
 
     /// Measures the demand since the previous call, and returns what the other processes need to know.
@@ -144,7 +144,7 @@ impl SharedRates {
             !bucket.is_idle()
         });
         used.sort_unstable_by(|a, b| b.0.total_cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
-        let reported = used.into_iter().take(MAX_REPORTED);
+        let reported = used.into_iter().take(MAX_REPORTED_LIMITS);
         Report(reported.map(|(_, name, usage)| (name, usage)).collect())
     }
 
@@ -164,8 +164,8 @@ impl SharedRates {
 
     /// Divides all limits equally between the processes that were last known, for use while no report can be read.
     pub fn divide_equally(&self) {
-        let others = vec![Report::default(); self.processes() - 1];
-        self.divide(&Report::default(), others);
+        let other_reports = vec![Report::default(); self.processes() - 1];
+        self.divide(&Report::default(), other_reports);
     }
 
     /// Returns the number of processes that share the limits, including this one.
@@ -176,7 +176,7 @@ impl SharedRates {
 
 /// Returns the time at which a waiting request is accounted. A bucket cannot be more than full, so the tokens that it
 /// would have regained while a timer was late would be lost if the current time were used.
-fn before_slack() -> Instant {
+fn now_minus_slack() -> Instant {
     let now = Instant::now();
     now.checked_sub(TIMER_SLACK).unwrap_or(now)
 }

@@ -36,11 +36,11 @@ impl Fleet {
     }
 
     fn exchange(&self, index: usize) {
-        let own = self.processes[index].report();
-        self.reports.borrow_mut()[index] = own.clone();
-        let mut others = self.reports.borrow().clone();
-        others.remove(index);
-        self.processes[index].divide(&own, others);
+        let own_report = self.processes[index].report();
+        self.reports.borrow_mut()[index] = own_report.clone();
+        let mut other_reports = self.reports.borrow().clone();
+        other_reports.remove(index);
+        self.processes[index].divide(&own_report, other_reports);
     }
 
     async fn step(&self) {
@@ -54,16 +54,16 @@ impl Fleet {
     }
 
     /// Sends this many requests per second to each process. Returns how many each has accepted.
-    async fn offer(&self, rate: Rate, per_second: &[usize], seconds: usize) -> Vec<usize> {
-        let mut accepted = vec![0; per_second.len()];
+    async fn offer_load(&self, rate: Rate, per_second: &[usize], seconds: usize) -> Vec<usize> {
+        let mut accepted_counts = vec![0; per_second.len()];
         for step in 0..seconds * 100 {
             for (index, offered) in per_second.iter().enumerate() {
-                let due = offered * (step + 1) / 100 - offered * step / 100;
-                accepted[index] += self.burst(index, rate, due);
+                let due_requests = offered * (step + 1) / 100 - offered * step / 100;
+                accepted_counts[index] += self.burst(index, rate, due_requests);
             }
             self.step().await;
         }
-        accepted
+        accepted_counts
     }
 
     fn burst(&self, index: usize, rate: Rate, count: usize) -> usize {
@@ -73,13 +73,13 @@ impl Fleet {
 
     /// Lets the first `busy` processes send as fast as they may. Returns how many requests each has sent.
     async fn saturate(&self, rate: Rate, busy: usize, seconds: u64) -> [usize; 3] {
-        let sent = [0; 3].map(Cell::new);
+        let sent_counts = [0; 3].map(Cell::new);
         let send = async |index: usize| {
             if let Some(process) = self.processes[..busy].get(index) {
                 loop {
                     process.ready("app", rate).await;
                     process.take("app", rate);
-                    sent[index].set(sent[index].get() + 1);
+                    sent_counts[index].set(sent_counts[index].get() + 1);
                 }
             }
         };
@@ -88,9 +88,13 @@ impl Fleet {
                 self.step().await;
             }
         };
-        let all = async { tokio::join!(send(0), send(1), send(2), exchange) };
-        assert!(timeout(Duration::from_secs(seconds), all).await.is_err());
-        sent.map(Cell::into_inner)
+        let all_tasks = async { tokio::join!(send(0), send(1), send(2), exchange) };
+        assert!(
+            timeout(Duration::from_secs(seconds), all_tasks)
+                .await
+                .is_err()
+        );
+        sent_counts.map(Cell::into_inner)
     }
 }
 
@@ -100,7 +104,7 @@ fn assert_between(counts: &[usize], low: usize, high: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_overloaded_fleet_accepts_the_rate_once_however_the_load_is_spread() {
+async fn an_overloaded_fleet_accepts_the_configured_rate_in_total_for_any_load_distribution() {
     for offered in [
         &[300][..],
         &[300, 300],
@@ -111,8 +115,8 @@ async fn an_overloaded_fleet_accepts_the_rate_once_however_the_load_is_spread() 
         for burst in [100, 2000] {
             let fleet = Fleet::new(offered.len());
             let limit = 100 * 120 + burst as usize;
-            let accepted = fleet.offer(rate(100, 1, burst), offered, 120).await;
-            assert_between(&accepted, limit * 93 / 100, limit * 101 / 100);
+            let accepted_counts = fleet.offer_load(rate(100, 1, burst), offered, 120).await;
+            assert_between(&accepted_counts, limit * 93 / 100, limit * 101 / 100);
         }
     }
 }
@@ -121,37 +125,40 @@ async fn an_overloaded_fleet_accepts_the_rate_once_however_the_load_is_spread() 
 async fn uneven_load_below_the_rate_is_accepted_completely() {
     for offered in [&[90, 0, 0][..], &[60, 25, 5], &[9; 10]] {
         let fleet = Fleet::new(offered.len());
-        fleet.offer(rate(100, 1, 100), offered, 3).await;
+        fleet.offer_load(rate(100, 1, 100), offered, 3).await;
         let expected: Vec<_> = offered.iter().map(|count| count * 30).collect();
-        assert_eq!(fleet.offer(rate(100, 1, 100), offered, 30).await, expected);
+        assert_eq!(
+            fleet.offer_load(rate(100, 1, 100), offered, 30).await,
+            expected
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_burst_is_accepted_once_whichever_processes_get_it() {
+async fn a_fleet_accepts_one_burst_in_total_whichever_processes_receive_it() {
     let hourly = rate(10, 3600, 10);
     let fleet = Fleet::new(2);
     assert_eq!([0, 1].map(|index| fleet.burst(index, hourly, 20)), [5, 5]);
-    assert_eq!(fleet.offer(hourly, &[1, 1], 300).await, [0, 0]);
+    assert_eq!(fleet.offer_load(hourly, &[1, 1], 300).await, [0, 0]);
 
     let fleet = Fleet::new(3);
-    assert_eq!(fleet.offer(hourly, &[1, 0, 0], 30).await, [10, 0, 0]);
-    assert_eq!(fleet.offer(hourly, &[0, 1, 1], 30).await, [0, 0, 0]);
+    assert_eq!(fleet.offer_load(hourly, &[1, 0, 0], 30).await, [10, 0, 0]);
+    assert_eq!(fleet.offer_load(hourly, &[0, 1, 1], 30).await, [0, 0, 0]);
     let wait = fleet.processes[1].try_take("acme", hourly).unwrap_err();
     assert!((290..=360).contains(&wait.as_secs()), "{wait:?}");
     // The tokens return at the whole rate, although the process that used them has been idle.
-    fleet.offer(hourly, &[], 3 * 360).await;
-    assert_eq!(fleet.offer(hourly, &[0, 1, 0], 30).await, [0, 3, 0]);
+    fleet.offer_load(hourly, &[], 3 * 360).await;
+    assert_eq!(fleet.offer_load(hourly, &[0, 1, 0], 30).await, [0, 3, 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_requests_keep_the_rate_and_every_busy_process_gets_a_part() {
+async fn waiting_requests_respect_the_rate_and_every_busy_process_gets_a_share() {
     for (events, period, seconds) in [(2, 1, 100), (2000, 1, 20), (1, 20, 2000)] {
         for busy in [1, 3] {
             let limit = (events * seconds / period) as usize;
             let fleet = Fleet::new(3);
-            let sent = fleet.saturate(rate(events, period, 1), busy, seconds.into());
-            let sent = sent.await;
+            let sent_counts = fleet.saturate(rate(events, period, 1), busy, seconds.into());
+            let sent = sent_counts.await;
             assert_between(&sent, limit * 90 / 100, limit * 102 / 100 + busy);
             assert!(
                 sent[..busy].iter().all(|sent| *sent > limit / 5),
@@ -162,9 +169,9 @@ async fn waiting_requests_keep_the_rate_and_every_busy_process_gets_a_part() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_reports_each_process_keeps_an_equal_part() {
+async fn without_reports_each_process_keeps_an_equal_share_of_the_rate() {
     let fleet = Fleet::new(4);
-    fleet.offer(rate(100, 1, 100), &[300], 5).await;
+    fleet.offer_load(rate(100, 1, 100), &[300], 5).await;
     fleet.processes[0].divide_equally();
     sleep(Duration::from_secs(10)).await;
     assert_eq!(fleet.burst(0, rate(100, 1, 100), 100), 25);
@@ -178,15 +185,15 @@ async fn a_report_is_bounded_and_prefers_limits_that_others_use() {
     fleet.exchange(1);
     fleet.exchange(0);
     fleet.burst(0, rate(100, 1, 100), 1);
-    for number in 0..2 * MAX_REPORTED {
-        let taken = fleet.processes[0].try_take(&number.to_string(), rate(2, 1, 2));
-        assert!(taken.is_ok());
+    for number in 0..2 * MAX_REPORTED_LIMITS {
+        let take_result = fleet.processes[0].try_take(&number.to_string(), rate(2, 1, 2));
+        assert!(take_result.is_ok());
     }
     let report = fleet.processes[0].report();
-    assert_eq!(report.0.len(), MAX_REPORTED);
+    assert_eq!(report.0.len(), MAX_REPORTED_LIMITS);
     assert!(report.0.contains_key("acme"));
 
-    fleet.offer(rate(100, 1, 100), &[], 15).await;
+    fleet.offer_load(rate(100, 1, 100), &[], 15).await;
     assert!(fleet.processes[0].state().buckets.is_empty());
 }
 

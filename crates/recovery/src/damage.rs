@@ -8,7 +8,7 @@ use hookgate_backup::stopped::{self, StoreLock};
 use hookgate_backup::store::BackupStore;
 use hookgate_history::repair as history;
 use hookgate_ingest::pipeline::is_damaged_spill;
-use hookgate_ingest::spill::DAMAGED;
+use hookgate_ingest::spill::DAMAGED_SUFFIX;
 use hookgate_parking::file::layout as parking_file;
 use hookgate_payloads::{LARGE, SPILL};
 use hookgate_settings::problem::KeyPath;
@@ -19,7 +19,7 @@ use super::store::{CONTROL_FILE, LocalStore, StoreDirectory};
 use super::{RecoveryError, first_line, manifest, redb_file};
 
 /// The time after which `check` begins to read no further partition of the history.
-const HISTORY_TIME: Duration = Duration::from_secs(3);
+const HISTORY_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reads all of a store that no process has open, and describes the first damage.
 pub(super) fn find(directory: &StoreDirectory) -> Result<Option<String>, RecoveryError> {
@@ -33,10 +33,10 @@ pub(super) fn find(directory: &StoreDirectory) -> Result<Option<String>, Recover
     if directory.store != LocalStore::Payloads && !directory.has_contents()? {
         return Ok(Some("its files are empty".to_owned()));
     }
-    let in_redb = |store: BackupStore| redb_file::find_damage(store, &path.join(store.file()));
+    let in_redb = |store: BackupStore| redb_file::find_damage(store, &path.join(store.file_name()));
     match directory.store {
         LocalStore::Data if hookgate_embedded::needs_migration(path) => in_redb(BackupStore::Data),
-        LocalStore::Data => in_log(path),
+        LocalStore::Data => find_in_log(path),
         LocalStore::Parking => in_redb(BackupStore::Parking),
         LocalStore::Payloads => {
             let objects = damaged_objects(path)?;
@@ -45,11 +45,11 @@ pub(super) fn find(directory: &StoreDirectory) -> Result<Option<String>, Recover
                 .map(|object| format!("{} does not match its digest", object.display())))
         }
         LocalStore::History => Ok(history::find_damage(path, None)?),
-        LocalStore::Control => in_control(path),
+        LocalStore::Control => find_in_control_store(path),
     }
 }
 
-fn in_log(directory: &Path) -> Result<Option<String>, RecoveryError> {
+fn find_in_log(directory: &Path) -> Result<Option<String>, RecoveryError> {
     match hookgate_embedded::repair::verify(directory) {
         Err(error) if error.is_damage() => Ok(Some(first_line(&error))),
         verified => Ok(verified.map(|()| None)?),
@@ -57,7 +57,7 @@ fn in_log(directory: &Path) -> Result<Option<String>, RecoveryError> {
 }
 
 /// Describes the damage in a control store, which may be in use.
-pub fn in_control(directory: &Path) -> Result<Option<String>, RecoveryError> {
+pub fn find_in_control_store(directory: &Path) -> Result<Option<String>, RecoveryError> {
     let path = directory.join(CONTROL_FILE);
     Ok(path
         .exists()
@@ -74,7 +74,7 @@ pub fn damaged_objects(directory: &Path) -> Result<Vec<PathBuf>, RecoveryError> 
         let path = directory.join(&key);
         let name = key.file_name().unwrap_or_default().to_string_lossy();
         // Both kinds of object are at `AREA/TENANT/SOURCE/NAME`.
-        let is_object = key.iter().count() == 4 && !name.ends_with(DAMAGED);
+        let is_object = key.iter().count() == 4 && !name.ends_with(DAMAGED_SUFFIX);
         let is_damaged = if is_object && key.starts_with(LARGE) {
             manifest::digest(&path).map(|digest| digest != name)
         } else if is_object && key.starts_with(SPILL) {
@@ -92,7 +92,7 @@ pub fn damaged_objects(directory: &Path) -> Result<Vec<PathBuf>, RecoveryError> 
 /// Renames a damaged object as the spill does.
 pub(super) fn quarantine(object: &Path) -> Result<(), RecoveryError> {
     let mut name = object.as_os_str().to_owned();
-    name.push(DAMAGED);
+    name.push(DAMAGED_SUFFIX);
     rename(object, Path::new(&name))
 }
 
@@ -107,21 +107,21 @@ fn find_without_lock(directory: &StoreDirectory) -> Option<String> {
         }
         LocalStore::Data => {
             // The check of the directory reports these errors.
-            hookgate_embedded::try_directory(path).ok()?;
+            hookgate_embedded::probe_directory(path).ok()?;
             // A running gateway can cause an error by deleting a file, but not the same one twice.
-            let first = in_log(path).ok()??;
-            in_log(path).ok()?.filter(|second| *second == first)
+            let first = find_in_log(path).ok()??;
+            find_in_log(path).ok()?.filter(|second| *second == first)
         }
         LocalStore::Parking if is_open(BackupStore::Parking) => {
-            redb_file::find_damage_while_open(&path.join(BackupStore::Parking.file()))
+            redb_file::find_damage_while_open(&path.join(BackupStore::Parking.file_name()))
         }
         LocalStore::Parking => directory
             .has_contents()
             .ok()?
             .then(|| while_stopped(BackupStore::Parking))?,
         LocalStore::Payloads => None,
-        LocalStore::History => history::find_damage(path, Some(HISTORY_TIME)).ok()?,
-        LocalStore::Control => in_control(path).ok()?,
+        LocalStore::History => history::find_damage(path, Some(HISTORY_CHECK_TIMEOUT)).ok()?,
+        LocalStore::Control => find_in_control_store(path).ok()?,
     }
 }
 

@@ -146,10 +146,10 @@ impl RecoveryError {
 /// Receives what a command has to tell the operator.
 pub trait RecoveryOutput {
     /// Reports a result.
-    fn line(&self, text: String);
+    fn print_line(&self, text: String);
 
     /// Names the work that begins, and the directory that it fills.
-    fn step(&self, text: String, directory: Option<&Path>);
+    fn start_step(&self, text: String, directory: Option<&Path>);
 }
 
 /// Returns an error's message without its hint.

@@ -62,7 +62,7 @@ impl BackupManifest {
     }
 
     /// Returns whether the manifest has a file of this store.
-    pub fn lists(&self, store: LocalStore) -> bool {
+    pub fn contains_store(&self, store: LocalStore) -> bool {
         self.0
             .iter()
             .any(|(path, _)| path.starts_with(store.name()))

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::path::Path;
 
 use hookgate_backup::BackupError;
-use hookgate_backup::store::{BackupStore, builder};
+use hookgate_backup::store::{BackupStore, database_builder};
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_embedded::snapshot::NUMBERS;
 use hookgate_parking::file::layout as parking;
@@ -29,7 +29,7 @@ pub(super) fn find_damage(
         .and_then(Overlay::new)
         .map_err(RecoveryError::at(path))?;
     let verify = || -> Result<(), BackupError> {
-        let database = builder()
+        let database = database_builder()
             .create_with_backend(overlay)
             .map_err(BackupError::database)?;
         if store == BackupStore::Parking {
@@ -76,7 +76,9 @@ pub(super) fn salvage(
     to: &Path,
     report: &mut Vec<String>,
 ) -> Result<bool, BackupError> {
-    let database = builder().create(to).map_err(BackupError::database)?;
+    let database = database_builder()
+        .create(to)
+        .map_err(BackupError::database)?;
     let mut copy = RowCopy {
         store,
         pages: PageReader::open(from, true).map_err(BackupError::at(from))?,
@@ -84,8 +86,8 @@ pub(super) fn salvage(
         report,
     };
     let is_usable = match store {
-        BackupStore::Data => copy.format1()?,
-        BackupStore::Parking => copy.parking().map(|()| true)?,
+        BackupStore::Data => copy.salvage_format_1()?,
+        BackupStore::Parking => copy.salvage_parking().map(|()| true)?,
     };
     copy.transaction.commit().map_err(BackupError::database)?;
     database.close().map_err(BackupError::database)?;
@@ -94,9 +96,11 @@ pub(super) fn salvage(
 
 /// Makes the embedded queue recognize a new parking file that has no id, because it has lost it or is from an earlier release.
 pub(super) fn keep_parking_id(settings: &Settings, directory: &Path) -> Result<(), BackupError> {
-    let queue = settings.embedded_queue().and_then(QueueIdentity::stored);
+    let queue = settings
+        .embedded_queue()
+        .and_then(QueueIdentity::read_file_only);
     if let Some(recorded) = queue.and_then(|queue| queue.parking) {
-        let database = builder()
+        let database = database_builder()
             .set_check_integrity_on_open(false)
             .open(directory.join(parking::FILE));
         repair::assign_id(&database.map_err(BackupError::database)?, &recorded.id)?;
@@ -113,18 +117,18 @@ struct RowCopy<'a> {
 
 impl RowCopy<'_> {
     /// Copies the rows of a table's intact pages, and returns whether those are all.
-    fn table(&mut self, name: &str, tree: TableTree) -> Result<bool, BackupError> {
+    fn salvage_table(&mut self, name: &str, tree: TableTree) -> Result<bool, BackupError> {
         let table = self.store.table(name)?;
         table.import(&[], &self.transaction)?;
-        let mut copied = 0;
+        let mut copied_rows = 0;
         self.pages.walk(tree, |row, is_verified| {
             if !is_verified {
                 return Ok(());
             }
-            copied += 1;
+            copied_rows += 1;
             table.import(&[row.map(<[u8]>::to_vec)], &self.transaction)
         })?;
-        if copied < tree.rows {
+        if copied_rows < tree.rows {
             let contents = match name {
                 "backlog-settings" => "settings, such as pauses",
                 "backlog-keys" | "keys" => "records of keys, with their attempts",
@@ -133,45 +137,45 @@ impl RowCopy<'_> {
             };
             self.report.push(format!(
                 "lost {} of {} {contents}",
-                tree.rows - copied,
+                tree.rows - copied_rows,
                 tree.rows
             ));
         }
-        Ok(copied >= tree.rows)
+        Ok(copied_rows >= tree.rows)
     }
 
-    fn format1(&mut self) -> Result<bool, BackupError> {
+    fn salvage_format_1(&mut self) -> Result<bool, BackupError> {
         let mut has_counters = false;
         for (name, tree) in self.pages.tables().unwrap_or_default() {
-            has_counters |= self.table(&name, tree)? && name == NUMBERS.name();
+            has_counters |= self.salvage_table(&name, tree)? && name == NUMBERS.name();
         }
         Ok(has_counters)
     }
 
-    fn parking(&mut self) -> Result<(), BackupError> {
+    fn salvage_parking(&mut self) -> Result<(), BackupError> {
         let tables = self.pages.tables();
         let mut has_all_keys = tables.is_some();
         let mut has_all_events = tables.is_some();
         if tables.is_none() {
             self.report.push("lost the list of tables, with all pauses, the audit log and an unknown number of events".to_owned());
         }
-        let derived = [
+        let derived_tables = [
             parking::BACKLOG_DUE.name(),
             parking::BACKLOG_OLDEST.name(),
             parking::BACKLOG_PARKED.name(),
             parking::BACKLOG_TOTALS.name(),
         ];
         let (events, others): (Vec<_>, Vec<_>) = (tables.into_iter().flatten())
-            .filter(|(name, _)| !derived.contains(&name.as_str()))
+            .filter(|(name, _)| !derived_tables.contains(&name.as_str()))
             .partition(|(name, _)| {
                 name == parking::EVENTS.name() || name == parking::BACKLOG_EVENTS.name()
             });
         for (name, tree) in others {
-            let holds_keys = name == parking::KEYS.name() || name == parking::BACKLOG_KEYS.name();
-            has_all_keys &= self.table(&name, tree)? || !holds_keys;
+            let is_key_table = name == parking::KEYS.name() || name == parking::BACKLOG_KEYS.name();
+            has_all_keys &= self.salvage_table(&name, tree)? || !is_key_table;
         }
         for (name, tree) in events {
-            has_all_events &= self.events(&name, tree, has_all_keys)?;
+            has_all_events &= self.salvage_events(&name, tree, has_all_keys)?;
         }
         if !has_all_events {
             self.pages.unreached_rows(|[key, value]| {
@@ -186,17 +190,17 @@ impl RowCopy<'_> {
     }
 
     /// Copies a table of events, and returns whether all of its rows were reached.
-    fn events(
+    fn salvage_events(
         &mut self,
         name: &str,
         tree: TableTree,
         has_all_keys: bool,
     ) -> Result<bool, BackupError> {
         let table = self.store.table(name)?;
-        let mut reached = 0;
+        let mut reached_rows = 0;
         self.pages
             .walk::<BackupError>(tree, |[key, value], is_verified| {
-                reached += 1;
+                reached_rows += 1;
                 if is_verified {
                     table.import(&[[key.to_vec(), value.to_vec()]], &self.transaction)?;
                 } else if !(parking::has_checksum(value)
@@ -207,14 +211,14 @@ impl RowCopy<'_> {
                 }
                 Ok(())
             })?;
-        if reached < tree.rows {
+        if reached_rows < tree.rows {
             self.report.push(format!(
                 "searched the whole file for {} of {} events",
-                tree.rows - reached,
+                tree.rows - reached_rows,
                 tree.rows
             ));
         }
-        Ok(reached == tree.rows)
+        Ok(reached_rows == tree.rows)
     }
 }
 

@@ -37,13 +37,13 @@ pub fn repair(
             output,
         );
         for line in report {
-            output.line(format!("{name}: {}", hookgate_message::escape::line(&line)));
+            output.print_line(format!("{name}: {}", hookgate_message::escape::line(&line)));
         }
         match result {
             Ok(is_damaged) => was_damaged |= is_damaged,
             // The other stores are still worth repairing.
             Err(error) => {
-                output.line(format!("{name}: {error}"));
+                output.print_line(format!("{name}: {error}"));
                 unstage(&directory)?;
                 unrepaired.push(name);
             }
@@ -69,7 +69,7 @@ fn repair_store(
     output: &dyn RecoveryOutput,
 ) -> Result<bool, RecoveryError> {
     let StoreDirectory { store, path } = directory;
-    output.step(format!("checking {}", store.name()), None);
+    output.start_step(format!("checking {}", store.name()), None);
     let Some(found) = damage::find(directory)? else {
         report.push(
             if directory.names()?.is_empty() {
@@ -85,10 +85,10 @@ fn repair_store(
     let beyond_repair = || RecoveryError::BeyondRepair(*store);
     let mut stage = || {
         if !is_dry_run {
-            replacement.mark(directory)?;
+            replacement.mark_unfinished(directory)?;
         }
         let staged = replacement.stage(directory)?.path;
-        output.step(format!("repairing {}", store.name()), Some(&staged));
+        output.start_step(format!("repairing {}", store.name()), Some(&staged));
         Ok::<_, RecoveryError>(staged)
     };
     let database = match store {
@@ -120,8 +120,8 @@ fn repair_store(
     } else {
         redb_file::salvage(
             database,
-            &path.join(database.file()),
-            &staged.join(database.file()),
+            &path.join(database.file_name()),
+            &staged.join(database.file_name()),
             report,
         )?
     };

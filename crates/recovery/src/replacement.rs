@@ -45,9 +45,9 @@ pub(super) struct ReplacementPlan {
 impl ReplacementPlan {
     fn read(directory: &Path) -> Result<Option<Self>, RecoveryError> {
         let path = directory.join(UNFINISHED);
-        let read = || Ok(serde_json::from_slice(&fs::read(&path)?)?);
+        let read_plan = || Ok(serde_json::from_slice(&fs::read(&path)?)?);
         path.exists()
-            .then(read)
+            .then(read_plan)
             .transpose()
             .map_err(RecoveryError::at(&path))
     }
@@ -124,7 +124,7 @@ impl Replacement {
                 .originals
                 .as_ref()
                 .map_or("Discarding", |_| "Completing");
-            output.line(format!(
+            output.print_line(format!(
                 "{verb} the interrupted `hookgate {}`.",
                 plan.command
             ));
@@ -140,7 +140,7 @@ impl Replacement {
     }
 
     /// Keeps processes from starting on a store, after creating its directory if necessary.
-    pub fn mark(&mut self, store: &StoreDirectory) -> Result<(), RecoveryError> {
+    pub fn mark_unfinished(&mut self, store: &StoreDirectory) -> Result<(), RecoveryError> {
         create_directory(&store.path)?;
         self.locks.add(store)?;
         self.has_staged = true;
@@ -157,7 +157,7 @@ impl Replacement {
 
     /// Puts the staged files in place of the originals.
     pub fn commit(mut self, output: &dyn RecoveryOutput) -> Result<(), RecoveryError> {
-        output.step("writing the new files to disk".to_owned(), None);
+        output.start_step("writing the new files to disk".to_owned(), None);
         let mut changed = self.stores.clone();
         changed.retain(|store| work_directory(store, STAGED).path.exists());
         for store in &changed {
@@ -225,7 +225,7 @@ impl Replacement {
             }
             remove(&installing.path)?;
             if originals.exists() {
-                output.line(format!(
+                output.print_line(format!(
                     "{}: moved the previous files to {}",
                     store.store.name(),
                     originals.display()
@@ -297,12 +297,12 @@ fn expect_one_file_system(store: &StoreDirectory) -> Result<(), RecoveryError> {
     for name in names.iter().flat_map(|name| name.ancestors()) {
         let path = store.path.join(name);
         // Objects are moved through a link. In other stores, the link itself is moved.
-        let found = if is_merged {
+        let metadata = if is_merged {
             path.metadata()
         } else {
             path.symlink_metadata()
         };
-        if found.is_ok_and(|found| found.is_dir() && found.dev() != device) {
+        if metadata.is_ok_and(|found| found.is_dir() && found.dev() != device) {
             return Err(RecoveryError::SplitStore(path));
         }
     }

@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use hookgate_backup::store::BackupStore;
-use hookgate_backup::target::STAGING;
+use hookgate_backup::target::STAGING_DIRECTORY;
 use hookgate_control::{ControlStore, EncryptionKey, Keyring, Location};
 use hookgate_payloads::LARGE;
 use hookgate_settings::Settings;
@@ -33,7 +33,7 @@ pub struct RestoreRequest<'a> {
     pub output: &'a dyn RecoveryOutput,
 }
 
-fn names(stores: impl IntoIterator<Item = LocalStore>) -> String {
+fn join_store_names(stores: impl IntoIterator<Item = LocalStore>) -> String {
     stores
         .into_iter()
         .map(LocalStore::name)
@@ -50,17 +50,17 @@ impl RestoreRequest<'_> {
         if completed.is_none_or(|completed| completed.command != plan.command) {
             let manifest = BackupManifest::read(self.backup)?;
             let selected = self.select(&manifest)?;
-            self.expect_unoccupied(&selected)?;
+            self.expect_empty_targets(&selected)?;
             selected
                 .iter()
-                .try_for_each(|store| replacement.mark(store))?;
+                .try_for_each(|store| replacement.mark_unfinished(store))?;
             // The control store is first, so that a missing key is noticed early.
             for store in selected.iter().rev() {
                 let staged = replacement.stage(store)?;
                 self.copy(&staged)?;
                 let contents = self.verify(&staged, store, &manifest)?;
                 self.output
-                    .line(format!("{}: verified {contents}", store.store.name()));
+                    .print_line(format!("{}: verified {contents}", store.store.name()));
             }
             // An empty directory would count as lost, even if the backup has no objects.
             if let Some(payloads) = selected
@@ -71,7 +71,7 @@ impl RestoreRequest<'_> {
             }
             replacement.commit(self.output)?;
         }
-        self.name_key_files();
+        self.report_key_files();
         Ok(())
     }
 
@@ -81,12 +81,12 @@ impl RestoreRequest<'_> {
             .canonicalize()
             .unwrap_or_else(|_| self.backup.to_owned());
         let backup = backup.display().to_string();
-        let only = if self.only.is_empty() { "" } else { " --only " };
+        let only_flag = if self.only.is_empty() { "" } else { " --only " };
         let force = if self.force { " --force" } else { "" };
         ReplacementPlan {
             command: format!(
-                "restore {backup}{only}{}{force}",
-                names(self.only.iter().copied())
+                "restore {backup}{only_flag}{}{force}",
+                join_store_names(self.only.iter().copied())
             ),
             backup: Some(backup),
             originals: None,
@@ -99,7 +99,7 @@ impl RestoreRequest<'_> {
 
     /// Returns the stores to restore, and reports those that are left out.
     fn select(&self, manifest: &BackupManifest) -> Result<Vec<StoreDirectory>, RecoveryError> {
-        if self.backup.join(STAGING).exists() {
+        if self.backup.join(STAGING_DIRECTORY).exists() {
             return Err(RecoveryError::IncompleteBackup(self.backup.to_owned()));
         }
         // The events of these stores refer to their large bodies.
@@ -108,22 +108,22 @@ impl RestoreRequest<'_> {
         let mut selected = Vec::new();
         let mut omissions = Vec::new();
         for store in LocalStore::ALL {
-            let is_named = self.only.contains(&store);
-            let is_wanted = is_named
+            let is_in_only_flag = self.only.contains(&store);
+            let is_selected = is_in_only_flag
                 || self.only.is_empty()
                 || (store == LocalStore::Payloads && needs_payloads);
-            let is_in_backup = manifest.lists(store) || self.source(store).path.is_dir();
+            let is_in_backup = manifest.contains_store(store) || self.source(store).path.is_dir();
             let reason = match (store.directory(self.settings), is_in_backup) {
-                (None, false) if !is_named => continue,
+                (None, false) if !is_in_only_flag => continue,
                 (None, _) => "this configuration has no such store on this machine",
                 (Some(_), false) => "the backup does not have it",
-                (Some(_), true) if !is_wanted => "`--only` does not name it",
+                (Some(_), true) if !is_selected => "`--only` does not name it",
                 (Some(path), true) => {
                     selected.push(store.at(path));
                     continue;
                 }
             };
-            if is_named {
+            if is_in_only_flag {
                 return Err(RecoveryError::Unavailable {
                     store: store.name(),
                     reason,
@@ -135,57 +135,57 @@ impl RestoreRequest<'_> {
             return Err(RecoveryError::NoBackup(self.backup.to_owned()));
         }
         for line in omissions {
-            self.output.line(line);
+            self.output.print_line(line);
         }
         Ok(selected)
     }
 
-    fn expect_unoccupied(&self, selected: &[StoreDirectory]) -> Result<(), RecoveryError> {
-        let mut occupied = Vec::new();
-        let mut lost = Vec::new();
+    fn expect_empty_targets(&self, selected: &[StoreDirectory]) -> Result<(), RecoveryError> {
+        let mut occupied_stores = Vec::new();
+        let mut lost_stores = Vec::new();
         for directory in selected
             .iter()
             .filter(|directory| directory.store != LocalStore::Payloads)
         {
             if directory.has_contents()? {
-                occupied.push(directory.store);
+                occupied_stores.push(directory.store);
             } else {
-                lost.push(directory.store);
+                lost_stores.push(directory.store);
             }
         }
-        if self.force || occupied.is_empty() {
+        if self.force || occupied_stores.is_empty() {
             return Ok(());
         }
-        let lost = if lost.is_empty() {
+        let lost_store_names = if lost_stores.is_empty() {
             "STORE".to_owned()
         } else {
-            names(lost)
+            join_store_names(lost_stores)
         };
         Err(RecoveryError::Occupied(
-            names(occupied).replace(',', ", "),
-            lost,
+            join_store_names(occupied_stores).replace(',', ", "),
+            lost_store_names,
         ))
     }
 
     fn copy(&self, staged: &StoreDirectory) -> Result<(), RecoveryError> {
-        self.output.step(
+        self.output.start_step(
             format!("copying {}", staged.store.name()),
             Some(&staged.path),
         );
         let source = self.source(staged.store);
         for name in source.files()? {
-            let from = source.path.join(&name);
-            let to = staged.path.join(&name);
-            let mut original = File::open(&from).map_err(RecoveryError::at(&from))?;
-            create_directory(to.parent().unwrap_or(&staged.path))?;
+            let source_path = source.path.join(&name);
+            let target_path = staged.path.join(&name);
+            let mut original = File::open(&source_path).map_err(RecoveryError::at(&source_path))?;
+            create_directory(target_path.parent().unwrap_or(&staged.path))?;
             // The copy must be writable even if the backup is not.
             let copy = File::options()
                 .write(true)
                 .create_new(true)
                 .mode(0o600)
-                .open(&to);
+                .open(&target_path);
             copy.and_then(|mut copy| io::copy(&mut original, &mut copy))
-                .map_err(RecoveryError::at(&to))?;
+                .map_err(RecoveryError::at(&target_path))?;
         }
         Ok(())
     }
@@ -198,18 +198,18 @@ impl RestoreRequest<'_> {
         manifest: &BackupManifest,
     ) -> Result<String, RecoveryError> {
         let store = staged.store.name();
-        self.output.step(format!("verifying {store}"), None);
+        self.output.start_step(format!("verifying {store}"), None);
         let (different, reasons): (BTreeSet<_>, Vec<_>) =
             manifest.differences(staged).into_iter().unzip();
         // Payloads cannot be left out of a restore of the queue, so one damaged object must not prevent that.
         let is_implied = !self.only.is_empty() && !self.only.contains(&staged.store);
-        let found = match reasons.into_iter().next().filter(|_| !is_implied) {
+        let damage_reason = match reasons.into_iter().next().filter(|_| !is_implied) {
             None if staged.store == LocalStore::Payloads => None,
             None if staged.has_contents()? => damage::find(staged)?,
             None => Some("its files are missing or empty".to_owned()),
             difference => difference,
         };
-        if let Some(reason) = found {
+        if let Some(reason) = damage_reason {
             let reason = reason.replace(&*staged.path.to_string_lossy(), store);
             return Err(RecoveryError::DamagedBackup { store, reason });
         }
@@ -219,11 +219,11 @@ impl RestoreRequest<'_> {
                 redb_file::keep_parking_id(self.settings, &staged.path)?;
                 BackupStore::Parking.check_copy(&staged.path)?
             }
-            LocalStore::Payloads => counted(
+            LocalStore::Payloads => count_with_noun(
                 self.keep_new_objects(staged, current, different)?,
                 "new object",
             ),
-            LocalStore::History => counted(staged.names()?.len() as u64 - 1, "partition"),
+            LocalStore::History => count_with_noun(staged.names()?.len() as u64 - 1, "partition"),
             LocalStore::Control => self.verify_keys(&staged.path)?,
         })
     }
@@ -237,23 +237,23 @@ impl RestoreRequest<'_> {
     ) -> Result<u64, RecoveryError> {
         damaged.extend(damage::damaged_objects(&staged.path)?);
         for name in &damaged {
-            self.output.line(format!(
+            self.output.print_line(format!(
                 "payloads: left out {}, which is damaged or missing",
                 name.display()
             ));
         }
-        let mut kept = 0;
+        let mut kept_count = 0;
         for name in staged.files()? {
             let new = staged.path.join(&name);
             let old = current.path.join(&name);
             let is_needed = !old.exists() || (self.force && digest(&old).ok() != digest(&new).ok());
             if is_needed && !damaged.contains(&name) {
-                kept += 1;
+                kept_count += 1;
                 continue;
             }
             fs::remove_file(&new).map_err(RecoveryError::at(&new))?;
         }
-        Ok(kept)
+        Ok(kept_count)
     }
 
     /// Fails unless the configuration has the keys of all tenants in a control store. Describes the tenants and their keys.
@@ -289,17 +289,17 @@ impl RestoreRequest<'_> {
             };
             parts.push(format!(
                 "{} with the key in {reference}",
-                counted(tenants, "tenant")
+                count_with_noun(tenants, "tenant")
             ));
         }
         Ok(if parts.is_empty() {
-            counted(0, "tenant")
+            count_with_noun(0, "tenant")
         } else {
             parts.join(", ")
         })
     }
 
-    fn name_key_files(&self) {
+    fn report_key_files(&self) {
         let files: BTreeSet<_> = (self.settings.secrets())
             .filter_map(|secret| match secret {
                 SecretRef::File(path) => Some(path),
@@ -307,17 +307,19 @@ impl RestoreRequest<'_> {
             })
             .collect();
         if !files.is_empty() {
-            self.output
-                .line("A backup has no secrets. The configuration needs these files:".to_owned());
+            self.output.print_line(
+                "A backup has no secrets. The configuration needs these files:".to_owned(),
+            );
         }
         for file in files {
             let state = if file.exists() { "present" } else { "MISSING" };
-            self.output.line(format!("  {} ({state})", file.display()));
+            self.output
+                .print_line(format!("  {} ({state})", file.display()));
         }
     }
 }
 
 /// Returns a number with its noun.
-pub fn counted(count: u64, noun: &str) -> String {
+pub fn count_with_noun(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

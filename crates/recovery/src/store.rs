@@ -71,12 +71,12 @@ impl LocalStore {
         StoreDirectory { store: self, path }
     }
 
-    fn owns(self, name: &Path) -> bool {
-        let is_among = |names: &[&str]| names.iter().any(|own| name == Path::new(own));
+    fn owns_file(self, name: &Path) -> bool {
+        let is_one_of = |names: &[&str]| names.iter().any(|own| name == Path::new(own));
         match self {
-            Self::Data => is_among(&hookgate_embedded::repair::NAMES),
-            Self::Parking => is_among(&[parking_file::FILE]),
-            Self::Payloads => is_among(&[LARGE, KEPT_PREFIX, SPILL]),
+            Self::Data => is_one_of(&hookgate_embedded::repair::NAMES),
+            Self::Parking => is_one_of(&[parking_file::FILE]),
+            Self::Payloads => is_one_of(&[LARGE, KEPT_PREFIX, SPILL]),
             Self::History => hookgate_history::repair::is_history_file(main_file(name)),
             Self::Control => main_file(name) == CONTROL_FILE,
         }
@@ -111,7 +111,7 @@ impl StoreDirectory {
     /// Returns the names in the directory that belong to the store.
     pub fn names(&self) -> Result<Vec<PathBuf>, RecoveryError> {
         let mut names = names_in(&self.path)?;
-        names.retain(|name| self.store.owns(name));
+        names.retain(|name| self.store.owns_file(name));
         Ok(names)
     }
 

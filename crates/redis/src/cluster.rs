@@ -16,13 +16,13 @@ use super::connection::{RedisReply, RedisRequest};
 use super::error::{CallError, CallErrorKind};
 use super::node::Node;
 
-const SLOTS: u16 = 16384;
+const SLOT_COUNT: u16 = 16384;
 
 /// The maximum number of redirections that one call follows. A slot that is being migrated needs two.
-const REDIRECTIONS: usize = 5;
+const MAX_REDIRECTIONS: usize = 5;
 
 /// The minimum interval between refreshes of the slot map.
-const PAUSE: Duration = Duration::from_millis(100);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Cluster {
     dial: Arc<ConnectOptions>,
@@ -49,12 +49,13 @@ impl SlotMap {
     }
 
     /// Resolves an address of the form `?:PORT` to the primary with that port, if exactly one primary has it.
-    fn unnamed(&self, announced: &str) -> Option<Arc<Node>> {
-        let port = announced.strip_prefix(UNKNOWN)?;
+    fn primary_by_port(&self, announced: &str) -> Option<Arc<Node>> {
+        let port = announced.strip_prefix(UNKNOWN_HOST)?;
         let mut nodes = self.ranges.iter().map(|(_, _, node)| node);
-        let found = nodes.find(|node| node.name().ends_with(port))?;
-        let is_alone = nodes.all(|node| Arc::ptr_eq(node, found) || !node.name().ends_with(port));
-        is_alone.then(|| Arc::clone(found))
+        let matching_node = nodes.find(|node| node.name().ends_with(port))?;
+        let is_unique =
+            nodes.all(|node| Arc::ptr_eq(node, matching_node) || !node.name().ends_with(port));
+        is_unique.then(|| Arc::clone(matching_node))
     }
 }
 
@@ -74,11 +75,11 @@ impl Cluster {
 
     /// Sends a request to the server that owns the key, following redirections.
     pub async fn call(&self, key: &str, request: &RedisRequest) -> Result<RedisReply, CallError> {
-        let slot = slot(key.as_bytes());
+        let slot = hash_slot(key.as_bytes());
         let mut node = self.owner(slot).await?;
-        let mut asking = false;
-        for _ in 0..REDIRECTIONS {
-            let fault = match node.call(request, asking).await {
+        let mut sends_asking = false;
+        for _ in 0..MAX_REDIRECTIONS {
+            let fault = match node.call(request, sends_asking).await {
                 Ok(reply) => return Ok(reply),
                 Err(fault) => fault,
             };
@@ -94,20 +95,20 @@ impl Cluster {
             if !ask {
                 self.request_refresh();
             }
-            let unnamed = || self.map.load().unnamed(to);
-            let to = if let Some((host, port)) = address(to, node.name()) {
+            let unnamed = || self.map.load().primary_by_port(to);
+            let target_node = if let Some((host, port)) = parse_announced_address(to, node.name()) {
                 self.node(&host, port)
             } else if let Some(node) = unnamed() {
                 node
             } else {
                 // The redirection names an unknown host, so refresh the slot map to find the slot's owner.
-                self.refresh_slots(PAUSE).await?;
+                self.refresh_slots(MIN_REFRESH_INTERVAL).await?;
                 self.owner(slot).await?
             };
-            (node, asking) = (to, ask);
+            (node, sends_asking) = (target_node, ask);
         }
         let text =
-            format!("slot {slot} is being migrated: gave up after {REDIRECTIONS} redirections");
+            format!("slot {slot} is being migrated: gave up after {MAX_REDIRECTIONS} redirections");
         Err(CallError::new(CallErrorKind::Busy, node.name(), &text))
     }
 
@@ -128,7 +129,7 @@ impl Cluster {
         if let Some(node) = self.map.load().owner(slot) {
             return Ok(node);
         }
-        self.refresh_slots(PAUSE).await?;
+        self.refresh_slots(MIN_REFRESH_INTERVAL).await?;
         self.map.load().owner(slot).ok_or_else(|| {
             let text = format!("no server owns slot {slot}");
             CallError::new(CallErrorKind::Busy, "the redis cluster", &text)
@@ -150,24 +151,24 @@ impl Cluster {
             return;
         }
         if let Some(this) = self.this.upgrade() {
-            tokio::spawn(async move { this.refresh_slots(PAUSE).await });
+            tokio::spawn(async move { this.refresh_slots(MIN_REFRESH_INTERVAL).await });
         }
     }
 
     /// Refreshes the slot map by querying the servers in turn, unless the last refresh was less than `fresh` ago.
     async fn refresh_slots(&self, fresh: Duration) -> Result<(), CallError> {
         let requested_at = Instant::now();
-        let mut looked = self.refreshed_at.lock().await;
-        if looked.is_some_and(|at| at >= requested_at || at.elapsed() < fresh) {
+        let mut last_refresh = self.refreshed_at.lock().await;
+        if last_refresh.is_some_and(|at| at >= requested_at || at.elapsed() < fresh) {
             return Ok(());
         }
-        let found = self.find_map().await;
-        *looked = Some(Instant::now());
-        self.take(found?);
+        let slot_ranges = self.fetch_slot_map().await;
+        *last_refresh = Some(Instant::now());
+        self.set_slot_ranges(slot_ranges?);
         Ok(())
     }
 
-    async fn find_map(&self) -> Result<Vec<SlotRange>, CallError> {
+    async fn fetch_slot_map(&self) -> Result<Vec<SlotRange>, CallError> {
         let request = RedisRequest {
             command: slots_command(),
             wait: None,
@@ -175,7 +176,7 @@ impl Cluster {
         let mut last = None;
         for node in self.known_nodes() {
             match node.call(&request, false).await {
-                Ok(reply) => match ranges(&reply.value, node.name()) {
+                Ok(reply) => match parse_slot_ranges(&reply.value, node.name()) {
                     Some(ranges) if !ranges.is_empty() => return Ok(ranges),
                     _ => {
                         last = Some(CallError::new(
@@ -221,7 +222,7 @@ impl Cluster {
         known
     }
 
-    fn take(&self, found: Vec<SlotRange>) {
+    fn set_slot_ranges(&self, found: Vec<SlotRange>) {
         let ranges = found.into_iter().map(|range| {
             let node = self.node(&range.host, range.port);
             (range.first, range.last, node)
@@ -254,14 +255,14 @@ fn slots_command() -> redis::Cmd {
 /// Parses a `CLUSTER SLOTS` reply into slot ranges and their primaries. An empty host means the host of the queried
 /// server. A range whose primary has neither a host name nor an IP address is omitted, so calls for its slots fail as
 /// busy.
-fn ranges(reply: &Value, queried_server: &str) -> Option<Vec<SlotRange>> {
+fn parse_slot_ranges(reply: &Value, queried_server: &str) -> Option<Vec<SlotRange>> {
     let Value::Array(reply) = reply else {
         return None;
     };
     let mut ranges = Vec::new();
     for range in reply {
-        let (first, last, server) = self::range(range)?;
-        if let Some((host, port)) = address(&server, queried_server) {
+        let (first, last, server) = parse_slot_range(range)?;
+        if let Some((host, port)) = parse_announced_address(&server, queried_server) {
             ranges.push(SlotRange {
                 first,
                 last,
@@ -274,7 +275,7 @@ fn ranges(reply: &Value, queried_server: &str) -> Option<Vec<SlotRange>> {
 }
 
 /// Parses one range of a `CLUSTER SLOTS` reply into its first slot, its last slot and its primary's `host:port`.
-fn range(range: &Value) -> Option<(u16, u16, String)> {
+fn parse_slot_range(range: &Value) -> Option<(u16, u16, String)> {
     let Value::Array(parts) = range else {
         return None;
     };
@@ -284,21 +285,24 @@ fn range(range: &Value) -> Option<(u16, u16, String)> {
     let [host, Value::Int(port), extra @ ..] = primary.as_slice() else {
         return None;
     };
-    let mut announced = text(host).unwrap_or_default();
-    if announced == UNKNOWN {
-        announced = extra.get(1).and_then(ip).unwrap_or(UNKNOWN);
+    let mut announced_host = text(host).unwrap_or_default();
+    if announced_host == UNKNOWN_HOST {
+        announced_host = extra
+            .get(1)
+            .and_then(ip_from_metadata)
+            .unwrap_or(UNKNOWN_HOST);
     }
     Some((
-        slot_of(first)?,
-        slot_of(last)?,
-        format!("{announced}:{port}"),
+        parse_slot(first)?,
+        parse_slot(last)?,
+        format!("{announced_host}:{port}"),
     ))
 }
 
 /// The host that Redis reports for a server that should have a host name but has none. It can refer to any server. The
 /// server's IP address is in the accompanying metadata, and is empty if the queried server is describing itself and has
 /// not contacted another server yet.
-const UNKNOWN: &str = "?";
+const UNKNOWN_HOST: &str = "?";
 
 fn text(value: &Value) -> Option<&str> {
     match value {
@@ -309,8 +313,8 @@ fn text(value: &Value) -> Option<&str> {
 }
 
 /// Returns the `ip` entry of a server's metadata, which is either a map or an array of alternating names and values.
-fn ip(extra: &Value) -> Option<&str> {
-    let found = match extra {
+fn ip_from_metadata(extra: &Value) -> Option<&str> {
+    let ip_value = match extra {
         Value::Array(extra) => {
             let mut pairs = extra.chunks_exact(2);
             pairs
@@ -325,24 +329,24 @@ fn ip(extra: &Value) -> Option<&str> {
         }
         _ => None,
     };
-    found.and_then(text)
+    ip_value.and_then(text)
 }
 
-fn slot_of(value: &Value) -> Option<u16> {
+fn parse_slot(value: &Value) -> Option<u16> {
     match value {
-        Value::Int(slot) => u16::try_from(*slot).ok().filter(|slot| *slot < SLOTS),
+        Value::Int(slot) => u16::try_from(*slot).ok().filter(|slot| *slot < SLOT_COUNT),
         _ => None,
     }
 }
 
 /// Parses `host:port` as reported by the server `by`. An empty host means that server's own host. Returns `None` if the
 /// host is unknown.
-fn address(announced: &str, by: &str) -> Option<(String, u16)> {
+fn parse_announced_address(announced: &str, by: &str) -> Option<(String, u16)> {
     let (host, port) = announced.rsplit_once(':')?;
-    let by = by.trim_start_matches("redis ").rsplit_once(':')?.0;
+    let queried_host = by.trim_start_matches("redis ").rsplit_once(':')?.0;
     let host = match host {
-        UNKNOWN => return None,
-        "" => by,
+        UNKNOWN_HOST => return None,
+        "" => queried_host,
         host => host,
     };
     Some((host.to_owned(), port.parse().ok()?))
@@ -350,14 +354,14 @@ fn address(announced: &str, by: &str) -> Option<(String, u16)> {
 
 /// Returns the hash slot of a key. If the text between the key's first `{` and the next `}` is not empty, only that
 /// text is hashed.
-fn slot(key: &[u8]) -> u16 {
+fn hash_slot(key: &[u8]) -> u16 {
     let tag = || {
         let open = key.iter().position(|byte| *byte == b'{')?;
         let rest = &key[open + 1..];
         let close = rest.iter().position(|byte| *byte == b'}')?;
         (close > 0).then(|| &rest[..close])
     };
-    crc16(tag().unwrap_or(key)) % SLOTS
+    crc16(tag().unwrap_or(key)) % SLOT_COUNT
 }
 
 /// Computes CRC-16/XMODEM, as required by the Redis Cluster specification.
@@ -379,29 +383,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slots_are_those_of_the_specification() {
+    fn hash_slots_match_the_redis_cluster_specification() {
         assert_eq!(crc16(b"123456789"), 0x31C3);
-        assert_eq!(slot(b"123456789"), 12739);
-        assert_eq!(slot(b"{user1000}.following"), slot(b"user1000"));
-        assert_eq!(slot(b"foo{}{bar}"), crc16(b"foo{}{bar}") % SLOTS);
-        assert_eq!(slot(b"foo{{bar}}zap"), slot(b"{bar"));
-        assert_eq!(slot(b"foo{bar}{zap}"), slot(b"bar"));
+        assert_eq!(hash_slot(b"123456789"), 12739);
+        assert_eq!(hash_slot(b"{user1000}.following"), hash_slot(b"user1000"));
+        assert_eq!(hash_slot(b"foo{}{bar}"), crc16(b"foo{}{bar}") % SLOT_COUNT);
+        assert_eq!(hash_slot(b"foo{{bar}}zap"), hash_slot(b"{bar"));
+        assert_eq!(hash_slot(b"foo{bar}{zap}"), hash_slot(b"bar"));
     }
 
     #[test]
-    fn a_server_without_a_host_is_the_queried_server() {
+    fn an_empty_host_in_the_slot_map_means_the_queried_server() {
         let queried_server = "redis 10.0.0.1:6379";
         assert_eq!(
-            address(":6380", queried_server),
+            parse_announced_address(":6380", queried_server),
             Some(("10.0.0.1".into(), 6380))
         );
         assert_eq!(
-            address("?:6380", queried_server),
+            parse_announced_address("?:6380", queried_server),
             None,
             "that may be any server"
         );
         assert_eq!(
-            address("::1:6380", queried_server),
+            parse_announced_address("::1:6380", queried_server),
             Some(("::1".into(), 6380))
         );
         let nil = Value::Array(vec![
@@ -409,7 +413,7 @@ mod tests {
             Value::Int(5460),
             Value::Array(vec![Value::Nil, Value::Int(7000)]),
         ]);
-        let ranges = ranges(&Value::Array(vec![nil]), queried_server).unwrap();
+        let ranges = parse_slot_ranges(&Value::Array(vec![nil]), queried_server).unwrap();
         assert_eq!(
             (ranges[0].last, ranges[0].host.as_str()),
             (5460, "10.0.0.1")
@@ -418,8 +422,7 @@ mod tests {
 
     /// Redis 7 sends this reply for a server without a host name when `cluster-preferred-endpoint-type` is `hostname`.
     #[test]
-    fn a_server_without_its_name_is_found_at_its_address_and_never_mistaken_for_the_queried_server()
-    {
+    fn a_node_with_an_unknown_hostname_resolves_to_its_ip_and_not_to_the_queried_server() {
         let text = |text: &str| Value::BulkString(text.into());
         let range = |first, last, extra| {
             let server = vec![text("?"), Value::Int(7000), text("id"), extra];
@@ -429,16 +432,16 @@ mod tests {
                 Value::Array(server),
             ])
         };
-        let known = Value::Array(vec![text("ip"), text("10.0.0.7")]);
+        let ip_metadata = Value::Array(vec![text("ip"), text("10.0.0.7")]);
         let reply = Value::Array(vec![
-            range(0, 5460, known),
+            range(0, 5460, ip_metadata),
             range(5461, 16383, Value::Array(Vec::new())),
         ]);
-        let found = ranges(&reply, "redis 10.0.0.1:6379").unwrap();
-        let found: Vec<_> = found
+        let slot_ranges = parse_slot_ranges(&reply, "redis 10.0.0.1:6379").unwrap();
+        let last_slots_and_hosts: Vec<_> = slot_ranges
             .iter()
             .map(|range| (range.last, range.host.as_str()))
             .collect();
-        assert_eq!(found, [(5460, "10.0.0.7")]);
+        assert_eq!(last_slots_and_hosts, [(5460, "10.0.0.7")]);
     }
 }

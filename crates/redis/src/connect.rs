@@ -14,14 +14,14 @@ use redis::{
 use tokio::task::JoinSet;
 
 use super::error::CallError;
-use super::settings::withhold;
+use super::settings::redact_url;
 use super::{Password, RedisOpenError, RedisSettings};
 
 /// The maximum number of requests that can be queued for writing on one connection.
-const WAITING: usize = 1024;
+const MAX_PENDING_COMMANDS: usize = 1024;
 
 /// How much earlier than the other sentinels the most recently successful sentinel is queried.
-const HEAD_START: Duration = Duration::from_millis(100);
+const SENTINEL_HEAD_START: Duration = Duration::from_millis(100);
 
 /// The idle time after which TCP keepalive probes start.
 const KEEPALIVE: Duration = Duration::from_secs(15);
@@ -45,18 +45,18 @@ pub(super) struct ServerAddress {
 
 impl ServerAddress {
     pub fn parse(url: &str) -> Result<Self, RedisOpenError> {
-        let bad = |reason: &str| RedisOpenError::Address {
-            url: withhold(url),
+        let address_error = |reason: &str| RedisOpenError::Address {
+            url: redact_url(url),
             reason: reason.to_owned(),
         };
         if url.contains('@') {
-            return Err(bad(
+            return Err(address_error(
                 "the user name and password must be configured separately, not in the URL",
             ));
         }
         let info = url
             .into_connection_info()
-            .map_err(|error| bad(&error.to_string()))?;
+            .map_err(|error| address_error(&error.to_string()))?;
         let db = info.redis_settings().db();
         match info.addr().clone() {
             ConnectionAddr::Tcp(host, port) => Ok(Self {
@@ -65,16 +65,16 @@ impl ServerAddress {
                 tls: false,
                 db,
             }),
-            ConnectionAddr::TcpTls { insecure: true, .. } => {
-                Err(bad("TLS without certificate verification is not supported"))
-            }
+            ConnectionAddr::TcpTls { insecure: true, .. } => Err(address_error(
+                "TLS without certificate verification is not supported",
+            )),
             ConnectionAddr::TcpTls { host, port, .. } => Ok(Self {
                 host,
                 port,
                 tls: true,
                 db,
             }),
-            _ => Err(bad(
+            _ => Err(address_error(
                 "the address must be redis://host:port or rediss://host:port",
             )),
         }
@@ -87,8 +87,9 @@ impl ConnectOptions {
         addresses: &[ServerAddress],
     ) -> Result<Self, RedisOpenError> {
         let first = addresses.first().ok_or(RedisOpenError::NoNode)?;
-        let alike = |address: &ServerAddress| (address.tls, address.db) == (first.tls, first.db);
-        if !addresses.iter().all(alike) {
+        let matches_first =
+            |address: &ServerAddress| (address.tls, address.db) == (first.tls, first.db);
+        if !addresses.iter().all(matches_first) {
             return Err(RedisOpenError::Mixed(
                 "the servers' addresses differ in TLS or database\n\
                  hint: use the same scheme (redis:// or rediss://) and database number for all of \
@@ -101,7 +102,7 @@ impl ConnectOptions {
                 reason,
             })
         });
-        let login = login(settings.username.as_deref(), settings.password.as_ref());
+        let login = login_info(settings.username.as_deref(), settings.password.as_ref());
         Ok(Self {
             tls: first.tls,
             authorities: authorities.transpose()?,
@@ -116,7 +117,7 @@ impl ConnectOptions {
         Self {
             tls: self.tls,
             authorities: self.authorities.clone(),
-            login: login(None, password),
+            login: login_info(None, password),
             connect: self.connect,
             call: self.call,
         }
@@ -167,20 +168,20 @@ impl ConnectOptions {
         let config = AsyncConnectionConfig::new()
             .set_connection_timeout(Some(self.connect))
             .set_response_timeout(Some(self.call + extra))
-            .set_pipeline_buffer_size(WAITING);
-        let connected = async {
+            .set_pipeline_buffer_size(MAX_PENDING_COMMANDS);
+        let connect_future = async {
             let client = self.client(host, port)?;
             client
                 .get_multiplexed_async_connection_with_config(&config)
                 .await
         };
-        connected
+        connect_future
             .await
             .map_err(|error| CallError::from_connect_error(&name(host, port), &error))
     }
 }
 
-fn login(username: Option<&str>, password: Option<&Password>) -> RedisConnectionInfo {
+fn login_info(username: Option<&str>, password: Option<&Password>) -> RedisConnectionInfo {
     let mut login =
         RedisConnectionInfo::default().set_lib_name("hookgate", env!("CARGO_PKG_VERSION"));
     if let Some(username) = username {
@@ -269,7 +270,7 @@ impl ServerTarget {
             ServerLocation::Primary { sentinels, master } => {
                 let mut queries = sentinels.query_all(master);
                 let mut last = CallError::unknown_master("sentinel", master);
-                let mut tried = Vec::new();
+                let mut tried_addresses = Vec::new();
                 // Try the replies in the order in which they arrive, so that an unresponsive sentinel, or one that
                 // still reports a former primary, does not block the others.
                 while let Some(reply) = queries.join_next().await {
@@ -281,26 +282,30 @@ impl ServerTarget {
                         }
                         Err(_) => continue,
                     };
-                    if tried.contains(&location) {
+                    if tried_addresses.contains(&location) {
                         continue;
                     }
-                    match self.primary(&location.0, location.1).await {
+                    match self.connect_to_primary(&location.0, location.1).await {
                         Ok(connection) => {
                             sentinels.good.store(at, Ordering::Relaxed);
                             return Ok(connection);
                         }
                         Err(fault) => last = fault,
                     }
-                    tried.push(location);
+                    tried_addresses.push(location);
                 }
                 Err(last)
             }
         }
     }
 
-    async fn primary(&self, host: &str, port: u16) -> Result<MultiplexedConnection, CallError> {
+    async fn connect_to_primary(
+        &self,
+        host: &str,
+        port: u16,
+    ) -> Result<MultiplexedConnection, CallError> {
         let mut connection = self.dial.connect(host, port, self.extra).await?;
-        is_primary(&mut connection, &name(host, port)).await?;
+        verify_primary_role(&mut connection, &name(host, port)).await?;
         Ok(connection)
     }
 }
@@ -311,15 +316,15 @@ type SentinelReply = (usize, Result<(String, u16), CallError>);
 impl Sentinels {
     /// Queries all sentinels concurrently, giving the most recently successful one a head start.
     fn query_all(self: &Arc<Self>, master: &str) -> JoinSet<SentinelReply> {
-        let good = self.good.load(Ordering::Relaxed);
+        let last_good_index = self.good.load(Ordering::Relaxed);
         let mut queries = JoinSet::new();
         for at in 0..self.addresses.len() {
             let this = Arc::clone(self);
             let master = master.to_owned();
-            let waits = good < self.addresses.len() && good != at;
+            let should_delay = last_good_index < self.addresses.len() && last_good_index != at;
             queries.spawn(async move {
-                if waits {
-                    tokio::time::sleep(HEAD_START).await;
+                if should_delay {
+                    tokio::time::sleep(SENTINEL_HEAD_START).await;
                 }
                 (at, this.query_primary(&this.addresses[at], &master).await)
             });
@@ -333,10 +338,10 @@ impl Sentinels {
         master: &str,
     ) -> Result<(String, u16), CallError> {
         let sentinel = format!("sentinel {}:{}", address.host, address.port);
-        let connected = self
+        let connect_future = self
             .dial
             .connect(&address.host, address.port, Duration::ZERO);
-        let mut connection = connected.await?;
+        let mut connection = connect_future.await?;
         let mut command = redis::cmd("SENTINEL");
         command.arg("GET-MASTER-ADDR-BY-NAME").arg(master);
         let reply: Option<(String, u16)> = command
@@ -348,7 +353,10 @@ impl Sentinels {
 }
 
 /// Checks that a server is a primary. A sentinel may still report a server that a failover has just demoted.
-async fn is_primary(connection: &mut MultiplexedConnection, name: &str) -> Result<(), CallError> {
+async fn verify_primary_role(
+    connection: &mut MultiplexedConnection,
+    name: &str,
+) -> Result<(), CallError> {
     let role = redis::cmd("ROLE").query_async(connection).await;
     let role: Value = role.map_err(|error| CallError::from_connect_error(name, &error))?;
     let role = match role {
@@ -371,18 +379,18 @@ mod tests {
 
     #[test]
     fn a_password_in_an_address_is_rejected_and_not_echoed() {
-        let refused = ServerAddress::parse("redis://joe:s3cret@cache:6379")
+        let parse_error = ServerAddress::parse("redis://joe:s3cret@cache:6379")
             .err()
             .unwrap();
         assert_eq!(
-            refused.to_string(),
+            parse_error.to_string(),
             "…@cache:6379 is not a valid Redis address: the user name and password must be \
              configured separately, not in the URL"
         );
     }
 
     #[test]
-    fn only_checked_connections_count_as_tls() {
+    fn rediss_urls_use_tls_and_insecure_or_unix_urls_are_rejected() {
         assert!(ServerAddress::parse("rediss://cache:6380/#insecure").is_err());
         assert!(ServerAddress::parse("unix:///run/redis").is_err());
         let address = ServerAddress::parse("rediss://cache").unwrap();

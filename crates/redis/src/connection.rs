@@ -24,7 +24,7 @@ use super::connect::ServerTarget;
 use super::error::{CallError, CallErrorKind};
 
 /// How long after a failed connection attempt callers receive the same error instead of trying again.
-const PAUSE: Duration = Duration::from_millis(100);
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A command to send to a server.
 pub(super) struct RedisRequest {
@@ -86,13 +86,13 @@ impl SharedConnection {
 
     /// Returns whether the next call has to connect first.
     pub fn is_closed(&self) -> bool {
-        self.open().is_none()
+        self.lock_connection().is_none()
     }
 
     /// Starts connecting in the background, unless a connection is already open or being opened.
     pub fn prepare(&self) {
         if self.is_closed() {
-            let _ = self.attempt();
+            let _ = self.join_connect_attempt();
         }
     }
 
@@ -114,18 +114,18 @@ impl SharedConnection {
         watch.has_reply = true;
         reply.map_err(|error| {
             let fault = CallError::from_call_error(self.0.target.name(), &error);
-            if fault.is_of_connection() {
-                self.leave(open.number);
+            if fault.is_connection_error() {
+                self.retire_connection(open.number);
             }
             fault
         })
     }
 
     async fn connection(&self) -> Result<OpenConnection, CallError> {
-        if let Some(open) = self.open().clone() {
+        if let Some(open) = self.lock_connection().clone() {
             return Ok(open);
         }
-        let mut attempt = self.attempt()?;
+        let mut attempt = self.join_connect_attempt()?;
         let result = attempt.wait_for(Option::is_some).await;
         let result = result.ok().and_then(|result| result.clone());
         // The connecting task ends without a result only when the process is exiting.
@@ -139,20 +139,20 @@ impl SharedConnection {
         result.unwrap_or_else(stopped_error)
     }
 
-    /// Returns the connection attempt in progress, or starts a new one. Within [`PAUSE`] of a failed attempt, returns
+    /// Returns the connection attempt in progress, or starts a new one. Within [`RECONNECT_DELAY`] of a failed attempt, returns
     /// that attempt's error instead.
-    fn attempt(&self) -> Result<ConnectResult, CallError> {
-        let mut connecting = self.connecting();
+    fn join_connect_attempt(&self) -> Result<ConnectResult, CallError> {
+        let mut connecting = self.lock_connect_attempts();
         let in_progress = |attempt: &&ConnectResult| attempt.has_changed().is_ok();
         if let Some(attempt) = connecting.attempt.as_ref().filter(in_progress) {
             return Ok(attempt.clone());
         }
         // An attempt may have succeeded since the caller checked. In that case, use its connection.
-        if let Some(open) = self.open().clone() {
+        if let Some(open) = self.lock_connection().clone() {
             return Ok(watch::channel(Some(Ok(open))).1);
         }
         match &connecting.failed {
-            Some((at, fault)) if at.elapsed() < PAUSE => return Err(fault.clone()),
+            Some((at, fault)) if at.elapsed() < RECONNECT_DELAY => return Err(fault.clone()),
             _ => {}
         }
         let (sender, receiver) = watch::channel(None);
@@ -161,33 +161,34 @@ impl SharedConnection {
         // This task always ends, because every step of connecting has a timeout.
         tokio::spawn(async move {
             let result = line.0.target.connect().await;
-            let result = result.map(|connection| line.opened(connection));
-            line.connecting().failed = result.as_ref().err().map(|f| (Instant::now(), f.clone()));
+            let result = result.map(|connection| line.store_connection(connection));
+            line.lock_connect_attempts().failed =
+                result.as_ref().err().map(|f| (Instant::now(), f.clone()));
             let _ = sender.send(Some(result));
         });
         Ok(receiver)
     }
 
-    fn opened(&self, connection: MultiplexedConnection) -> OpenConnection {
+    fn store_connection(&self, connection: MultiplexedConnection) -> OpenConnection {
         let number = self.0.made.fetch_add(1, Ordering::Relaxed);
         let open = OpenConnection { number, connection };
-        *self.open() = Some(open.clone());
+        *self.lock_connection() = Some(open.clone());
         open
     }
 
     /// Retires the connection with this number, so that no new call uses it.
-    fn leave(&self, number: u64) {
-        let mut open = self.open();
+    fn retire_connection(&self, number: u64) {
+        let mut open = self.lock_connection();
         if open.as_ref().is_some_and(|open| open.number == number) {
             *open = None;
         }
     }
 
-    fn open(&self) -> MutexGuard<'_, Option<OpenConnection>> {
+    fn lock_connection(&self) -> MutexGuard<'_, Option<OpenConnection>> {
         self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn connecting(&self) -> MutexGuard<'_, ConnectAttempts> {
+    fn lock_connect_attempts(&self) -> MutexGuard<'_, ConnectAttempts> {
         let connecting = self.0.connecting.lock();
         connecting.unwrap_or_else(PoisonError::into_inner)
     }
@@ -248,7 +249,7 @@ impl Drop for AbandonGuard<'_> {
     fn drop(&mut self) {
         // A call that was dropped early is no evidence that the connection is broken.
         if !self.has_reply && self.since.elapsed() >= self.line.0.target.timeout() / 2 {
-            self.line.leave(self.number);
+            self.line.retire_connection(self.number);
         }
     }
 }

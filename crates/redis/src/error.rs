@@ -7,7 +7,7 @@ use hookgate_backend::store::StoreError;
 use redis::{ErrorKind, RedisError};
 
 /// Error codes for temporary conditions. The command had no effect and can be retried later.
-const BUSY: &[&str] = &[
+const BUSY_ERROR_CODES: &[&str] = &[
     "BUSY",        // another script is running
     "CLUSTERDOWN", // some hash slots have no primary
     "LOADING",     // the server is loading its snapshot or append-only file
@@ -18,7 +18,7 @@ const BUSY: &[&str] = &[
 ];
 
 /// Error codes with which the server rejects a command. The command had no effect.
-const REFUSED: &[&str] = &[
+const REJECTED_ERROR_CODES: &[&str] = &[
     "CROSSSLOT",
     "DENIED",  // the server is in protected mode
     "MISCONF", // the server cannot persist data and has disabled writes
@@ -91,7 +91,7 @@ impl CallError {
     }
 
     /// Returns whether the call might succeed on a new connection or another server.
-    pub fn is_of_connection(&self) -> bool {
+    pub fn is_connection_error(&self) -> bool {
         matches!(self.kind, CallErrorKind::Ambiguous | CallErrorKind::Busy)
     }
 }
@@ -124,8 +124,8 @@ fn kind(error: &RedisError) -> Option<CallErrorKind> {
         {
             None
         }
-        code if BUSY.contains(&code) => Some(CallErrorKind::Busy),
-        code if REFUSED.contains(&code) => Some(CallErrorKind::Refused),
+        code if BUSY_ERROR_CODES.contains(&code) => Some(CallErrorKind::Busy),
+        code if REJECTED_ERROR_CODES.contains(&code) => Some(CallErrorKind::Refused),
         _ => None,
     }
 }
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_that_comes_before_any_write_is_definite() {
+    fn an_error_returned_before_any_write_is_not_ambiguous() {
         for (line, kind) in [
             (
                 "LOADING Redis is loading the dataset in memory",
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_servers_script_error_is_read_by_the_code_within() {
+    fn a_script_error_from_older_redis_is_classified_by_its_embedded_code() {
         let old = "ERR Error running script (call to f_1): @user_script:16: @user_script: 16: ";
         let oom = server_error(&format!("{old}-OOM command not allowed"));
         assert_eq!(oom.kind, CallErrorKind::Refused);
@@ -235,13 +235,14 @@ mod tests {
         ] {
             assert_eq!(server_error(line).kind, CallErrorKind::Ambiguous, "{line}");
         }
-        let cut = RedisError::from(std::io::Error::from(std::io::ErrorKind::ConnectionReset));
+        let reset_error =
+            RedisError::from(std::io::Error::from(std::io::ErrorKind::ConnectionReset));
         assert_eq!(
-            CallError::from_call_error("redis", &cut).kind,
+            CallError::from_call_error("redis", &reset_error).kind,
             CallErrorKind::Ambiguous
         );
         assert_eq!(
-            CallError::from_connect_error("redis", &cut).kind,
+            CallError::from_connect_error("redis", &reset_error).kind,
             CallErrorKind::Refused
         );
     }

@@ -11,7 +11,7 @@ use hookgate_backend::inspect::{Finding, FindingSeverity};
 use super::RedisSettings;
 
 /// The oldest major version of Redis that allows a script to write after it has read the time.
-const OLDEST: u32 = 5;
+const MIN_MAJOR_VERSION: u32 = 5;
 
 /// The fields of one server's `INFO` reply.
 pub(super) struct ServerInfo(HashMap<String, String>);
@@ -35,7 +35,7 @@ impl ServerInfo {
         self.text(key).parse().unwrap_or(0)
     }
 
-    fn is(&self, key: &str) -> bool {
+    fn is_enabled(&self, key: &str) -> bool {
         self.text(key) == "1"
     }
 }
@@ -52,14 +52,14 @@ pub(super) fn check_server(
         settings,
         found: Vec::new(),
     };
-    check.version();
-    check.mode();
-    check.eviction();
-    check.evicted();
-    check.persistence();
-    check.log_failure();
-    check.replication();
-    check.waiting();
+    check.check_version();
+    check.check_mode();
+    check.check_eviction_policy();
+    check.check_evicted_keys();
+    check.check_persistence();
+    check.check_aof_write_status();
+    check.check_replication();
+    check.check_replica_count();
     check.found
 }
 
@@ -76,24 +76,27 @@ impl ServerCheck<'_> {
         self.found.push(Finding::new(severity, message).hint(hint));
     }
 
-    fn version(&mut self) {
+    fn check_version(&mut self) {
         let version = self.info.text("redis_version");
         let major = version
             .split('.')
             .next()
             .and_then(|major| major.parse().ok());
-        if major.is_some_and(|major: u32| major >= OLDEST) {
+        if major.is_some_and(|major: u32| major >= MIN_MAJOR_VERSION) {
             return;
         }
         let message = format!(
             "runs version {version:?}, in which a script cannot write after it has read the time"
         );
-        let hint = format!("use Redis {OLDEST}.0 or newer, or Valkey");
+        let hint = format!("use Redis {MIN_MAJOR_VERSION}.0 or newer, or Valkey");
         self.add_finding(FindingSeverity::Error, &message, &hint);
     }
 
-    fn mode(&mut self) {
-        match (self.info.is("cluster_enabled"), self.settings.cluster) {
+    fn check_mode(&mut self) {
+        match (
+            self.info.is_enabled("cluster_enabled"),
+            self.settings.cluster,
+        ) {
             (true, false) => self.add_finding(
                 FindingSeverity::Error,
                 "is part of a cluster, but is configured as a single server",
@@ -108,7 +111,7 @@ impl ServerCheck<'_> {
         }
     }
 
-    fn eviction(&mut self) {
+    fn check_eviction_policy(&mut self) {
         let policy = self.info.text("maxmemory_policy");
         if policy == "noeviction" {
             return;
@@ -131,7 +134,7 @@ impl ServerCheck<'_> {
         );
     }
 
-    fn evicted(&mut self) {
+    fn check_evicted_keys(&mut self) {
         let evicted = self.info.number("evicted_keys");
         if evicted == 0 {
             return;
@@ -144,8 +147,8 @@ impl ServerCheck<'_> {
         );
     }
 
-    fn persistence(&mut self) {
-        if self.info.is("aof_enabled") {
+    fn check_persistence(&mut self) {
+        if self.info.is_enabled("aof_enabled") {
             return self.add_finding(
                 FindingSeverity::Note,
                 "logs its writes (AOF): a crash loses the claims that have not been synced yet \
@@ -166,7 +169,7 @@ impl ServerCheck<'_> {
         );
     }
 
-    fn log_failure(&mut self) {
+    fn check_aof_write_status(&mut self) {
         let failed = self.info.text("aof_last_write_status") == "err"
             || self.info.text("rdb_last_bgsave_status") == "err";
         if !failed {
@@ -179,7 +182,7 @@ impl ServerCheck<'_> {
         );
     }
 
-    fn replication(&mut self) {
+    fn check_replication(&mut self) {
         let replicas = self.info.number("connected_slaves");
         if self.info.text("role") == "slave" {
             return self.add_finding(
@@ -206,14 +209,14 @@ impl ServerCheck<'_> {
         self.add_finding(FindingSeverity::Note, &message, "");
     }
 
-    fn waiting(&mut self) {
+    fn check_replica_count(&mut self) {
         let replicas = self.info.number("connected_slaves");
-        let wanted = u64::from(self.settings.wait_replicas);
-        if replicas >= wanted {
+        let required_replicas = u64::from(self.settings.wait_replicas);
+        if replicas >= required_replicas {
             return;
         }
         let message = format!(
-            "has {replicas} of the {wanted} replicas that settlements wait for: until there are \
+            "has {replicas} of the {required_replicas} replicas that settlements wait for: until there are \
              enough, a failover may lose the newest claims"
         );
         self.add_finding(
@@ -236,44 +239,47 @@ mod tests {
         check_server("redis a:1", &info, settings)
     }
 
-    fn worst(change: (&str, &str), settings: &RedisSettings) -> Finding {
-        let found = findings_with(change, settings).into_iter();
-        found.max_by_key(|finding| finding.severity).unwrap()
+    fn most_severe_finding(change: (&str, &str), settings: &RedisSettings) -> Finding {
+        let findings = findings_with(change, settings).into_iter();
+        findings.max_by_key(|finding| finding.severity).unwrap()
     }
 
     #[test]
-    fn a_suitable_server_is_only_described() {
-        let found = findings_with(("", ""), &RedisSettings::default());
+    fn a_suitable_server_has_only_informational_findings() {
+        let findings = findings_with(("", ""), &RedisSettings::default());
         assert!(
-            found
+            findings
                 .iter()
                 .all(|finding| finding.severity == FindingSeverity::Note)
         );
-        assert_eq!(found.len(), 2, "{found:?}");
+        assert_eq!(findings.len(), 2, "{findings:?}");
     }
 
     #[test]
     fn an_unsuitable_server_configuration_is_an_error() {
-        let plain = RedisSettings::default;
-        let strict = RedisSettings {
+        let default_settings = RedisSettings::default;
+        let strict_settings = RedisSettings {
             require_persistence: true,
-            ..plain()
+            ..default_settings()
         };
         let cluster = RedisSettings {
             cluster: true,
-            ..plain()
+            ..default_settings()
         };
         for (change, settings) in [
-            (("7.0.15", "4.0.14"), plain()),
-            (("7.0.15", "unknown"), plain()),
-            (("noeviction", "volatile-lru"), plain()),
-            (("aof_enabled:1", "aof_enabled:0"), strict),
-            (("role:master", "role:slave"), plain()),
-            (("cluster_enabled:0", "cluster_enabled:1"), plain()),
+            (("7.0.15", "4.0.14"), default_settings()),
+            (("7.0.15", "unknown"), default_settings()),
+            (("noeviction", "volatile-lru"), default_settings()),
+            (("aof_enabled:1", "aof_enabled:0"), strict_settings),
+            (("role:master", "role:slave"), default_settings()),
+            (
+                ("cluster_enabled:0", "cluster_enabled:1"),
+                default_settings(),
+            ),
             (("", ""), cluster),
         ] {
             assert_eq!(
-                worst(change, &settings).severity,
+                most_severe_finding(change, &settings).severity,
                 FindingSeverity::Error,
                 "{change:?}"
             );
@@ -282,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_risky_server_configuration_is_a_warning() {
-        let lenient = RedisSettings {
+        let lenient_settings = RedisSettings {
             allow_eviction: true,
             ..RedisSettings::default()
         };
@@ -293,7 +299,7 @@ mod tests {
             ("# Memory", "aof_last_write_status:err"),
         ] {
             assert_eq!(
-                worst(change, &lenient).severity,
+                most_severe_finding(change, &lenient_settings).severity,
                 FindingSeverity::Warning,
                 "{change:?}"
             );
@@ -302,11 +308,14 @@ mod tests {
 
     #[test]
     fn a_missing_replica_does_not_prevent_startup() {
-        let waiting = RedisSettings {
+        let replica_wait_settings = RedisSettings {
             wait_replicas: 2,
             ..RedisSettings::default()
         };
-        let reported = worst(("connected_slaves:0", "connected_slaves:1"), &waiting);
+        let reported = most_severe_finding(
+            ("connected_slaves:0", "connected_slaves:1"),
+            &replica_wait_settings,
+        );
         assert_eq!(
             reported.severity,
             FindingSeverity::Warning,
@@ -318,9 +327,12 @@ mod tests {
             "{}",
             reported.message
         );
-        let enough = findings_with(("connected_slaves:0", "connected_slaves:2"), &waiting);
+        let findings_with_replicas = findings_with(
+            ("connected_slaves:0", "connected_slaves:2"),
+            &replica_wait_settings,
+        );
         assert!(
-            enough
+            findings_with_replicas
                 .iter()
                 .all(|finding| finding.severity == FindingSeverity::Note)
         );
@@ -328,9 +340,9 @@ mod tests {
 
     #[test]
     fn a_newer_server_is_suitable() {
-        let found = findings_with(("7.0.15", "10.2.1"), &RedisSettings::default());
+        let findings = findings_with(("7.0.15", "10.2.1"), &RedisSettings::default());
         assert!(
-            found
+            findings
                 .iter()
                 .all(|finding| finding.severity == FindingSeverity::Note)
         );

@@ -51,14 +51,14 @@ pub use settings::{Password, RedisOpenError, RedisSettings, RedisTimeouts};
 const LOG_TARGET: &str = "hookgate::store::redis";
 
 /// The resolution of the server time in script replies.
-const RESOLUTION: Duration = Duration::from_millis(1);
+const CLOCK_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// The maximum duration that is passed to a script: 100 years. Lua numbers are floating point, and are exact only up to
 /// 2^53.
 const MAX_DURATION_MS: u64 = 100 * 365 * 86_400 * 1000;
 
 /// The latest expiry time for a key, in seconds since the Unix epoch (the year 5138).
-const LAST_SECOND: u64 = 100_000_000_000;
+const MAX_UNIX_SECONDS: u64 = 100_000_000_000;
 
 /// A claim store backed by Redis.
 pub struct RedisStore {
@@ -155,7 +155,9 @@ impl RedisStore {
                 wait: None,
             };
             let reply = node.call(&request, false).await?;
-            let info = ServerInfo::parse(record::text(&reply.value).map_err(unreadable)?);
+            let info = ServerInfo::parse(
+                record::parse_text(&reply.value).map_err(unexpected_reply_error)?,
+            );
             findings.extend(inspect::check_server(node.name(), &info, &self.settings));
         }
         if findings.iter().all(|found| !found.is_error()) {
@@ -178,11 +180,11 @@ impl RedisStore {
             ttl: Duration::from_secs(1),
             take_over: None,
         };
-        let tried = async {
+        let probe_future = async {
             self.claim(&request).await?;
             self.release(&request.key, token, Release::Delete).await
         };
-        let error = tried.await.err()?;
+        let error = probe_future.await.err()?;
         let finding = Finding::error(format!("a test claim failed: {error}"));
         let text = error.to_string();
         // Inside a script, a permission error can occur after a write and is then classified as ambiguous, so check the
@@ -195,7 +197,7 @@ impl RedisStore {
                 // A transient error does not prevent startup, because real claims are retried too.
                 finding
                     .hint("check the network, and `store.redis.nodes`")
-                    .passing()
+                    .mark_temporary()
             }
             _ => finding.hint(
                 "the Redis user needs EVAL, EVALSHA, TIME, HSET, HGET, HMGET, HGETALL, HDEL, DEL \
@@ -206,7 +208,7 @@ impl RedisStore {
     }
 
     /// Runs a script on one key and returns the reply. The server time in the reply is also used to measure clock skew.
-    async fn run(
+    async fn run_script(
         &self,
         script: &Script,
         key: &str,
@@ -220,7 +222,7 @@ impl RedisStore {
             command
         };
         match self
-            .attempt(&key, command("EVALSHA", &script.hash), wait)
+            .send_command(&key, command("EVALSHA", &script.hash), wait)
             .await
         {
             // The server does not have the script, so nothing was executed. `EVAL` runs the script and caches it for
@@ -229,13 +231,13 @@ impl RedisStore {
                 kind: CallErrorKind::NoScript,
                 ..
             }) => Ok(self
-                .attempt(&key, command("EVAL", script.code), wait)
+                .send_command(&key, command("EVAL", script.code), wait)
                 .await?),
             other => Ok(other?),
         }
     }
 
-    async fn attempt(
+    async fn send_command(
         &self,
         key: &str,
         command: Cmd,
@@ -244,15 +246,15 @@ impl RedisStore {
         let request = RedisRequest { command, wait };
         let sent_at = self.clock.wall_ms();
         let reply = self.route.call(key, &request).await?;
-        if let Ok((time, _)) = record::timed(&reply.value) {
+        if let Ok((time, _)) = record::split_server_time(&reply.value) {
             self.skew
-                .observe(sent_at, self.clock.wall_ms(), time, RESOLUTION);
+                .observe(sent_at, self.clock.wall_ms(), time, CLOCK_RESOLUTION);
         }
         Ok(reply)
     }
 
     /// Returns the replica confirmation that settlements wait for, if any is configured.
-    fn wait(&self) -> Option<ReplicaWait> {
+    fn replica_wait(&self) -> Option<ReplicaWait> {
         (self.settings.wait_replicas > 0).then_some(ReplicaWait {
             replicas: self.settings.wait_replicas,
             timeout: self.settings.timeouts.replicas,
@@ -265,8 +267,8 @@ impl ServerRouter {
         let addresses = settings.nodes.iter().map(|url| ServerAddress::parse(url));
         let mut addresses = addresses.collect::<Result<Vec<_>, _>>()?;
         let first = addresses.first().ok_or(RedisOpenError::NoNode)?;
-        let dial = Arc::new(ConnectOptions::new(settings, &addresses)?);
-        let extra = match settings.wait_replicas {
+        let connect_options = Arc::new(ConnectOptions::new(settings, &addresses)?);
+        let extra_timeout = match settings.wait_replicas {
             0 => Duration::ZERO,
             _ => settings.timeouts.replicas,
         };
@@ -276,23 +278,33 @@ impl ServerRouter {
                  hint: list the cluster's servers without a sentinel master name, or remove \
                  cluster = true",
             )),
-            (None, true) => Ok(Self::Cluster(Cluster::new(&dial, &addresses, extra))),
+            (None, true) => Ok(Self::Cluster(Cluster::new(
+                &connect_options,
+                &addresses,
+                extra_timeout,
+            ))),
             (None, false) if addresses.len() > 1 => Err(RedisOpenError::Mixed(
                 "several servers are configured, but neither Cluster nor Sentinel is enabled\n\
                  hint: set cluster = true, or set the master name that the sentinels use",
             )),
             (None, false) => {
-                let target =
-                    |extra| ServerTarget::for_address(&dial, &first.host, first.port, extra);
-                Ok(Self::single(target, extra))
+                let target = |extra| {
+                    ServerTarget::for_address(&connect_options, &first.host, first.port, extra)
+                };
+                Ok(Self::single(target, extra_timeout))
             }
             (Some(master), false) => {
                 let addresses: Arc<[ServerAddress]> = addresses.drain(..).collect();
                 let password = settings.sentinel_password.as_ref();
                 let target = |extra| {
-                    ServerTarget::via_sentinels(&dial, &addresses, (master, password), extra)
+                    ServerTarget::via_sentinels(
+                        &connect_options,
+                        &addresses,
+                        (master, password),
+                        extra,
+                    )
                 };
-                Ok(Self::single(target, extra))
+                Ok(Self::single(target, extra_timeout))
             }
         }
     }
@@ -317,17 +329,17 @@ impl ServerRouter {
 }
 
 /// Converts an unparsable script reply into an ambiguous error, because the script ran but its effect is unknown.
-fn unreadable(foreign: UnexpectedReply) -> StoreError {
+fn unexpected_reply_error(foreign: UnexpectedReply) -> StoreError {
     StoreError::Ambiguous(foreign.0)
 }
 
 /// Returns the elements of a script's reply that follow the server time.
 fn reply_values(reply: &RedisReply) -> Result<&[Value], StoreError> {
-    let (_, values) = record::timed(&reply.value).map_err(unreadable)?;
+    let (_, values) = record::split_server_time(&reply.value).map_err(unexpected_reply_error)?;
     Ok(values)
 }
 
-fn ms(duration: Duration) -> String {
+fn millis_argument(duration: Duration) -> String {
     millis(duration).min(MAX_DURATION_MS).to_string()
 }
 
@@ -336,7 +348,7 @@ impl Inspect for RedisStore {
         let findings = self.inspect_servers().await.unwrap_or_else(|error| {
             let finding = Finding::error(error.to_string());
             let hint = "check the network, and `store.redis.nodes`";
-            vec![finding.hint(hint).passing()]
+            vec![finding.hint(hint).mark_temporary()]
         });
         findings.into()
     }
@@ -345,11 +357,11 @@ impl Inspect for RedisStore {
 impl ClaimStore for RedisStore {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         let token = record::token_text(request.token);
-        let lease = ms(request.lease);
-        let ttl = ms(request.ttl);
+        let lease = millis_argument(request.lease);
+        let ttl = millis_argument(request.ttl);
         let take_over = request.take_over.map(record::token_text);
         let version = RECORD_VERSION.to_string();
-        let longest = ms(IMPOSSIBLE_LEASE);
+        let longest = millis_argument(IMPOSSIBLE_LEASE);
         let arguments = [
             &*token,
             &lease,
@@ -360,25 +372,29 @@ impl ClaimStore for RedisStore {
             take_over.as_deref().unwrap_or_default(),
             &version,
             &longest,
-            request.content.in_version(1),
+            request.content.digest_for_version(1),
             if request.any_content { "1" } else { "0" },
         ];
         let script = &self.scripts.claim;
-        let reply = self.run(script, &request.key, &arguments, None).await?;
-        record::claimed(reply_values(&reply)?).map_err(unreadable)
+        let reply = self
+            .run_script(script, &request.key, &arguments, None)
+            .await?;
+        record::parse_claim_result(reply_values(&reply)?).map_err(unexpected_reply_error)
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let claim = &settlement.claim;
         let fields = record::fields(claim);
-        let wait = self.wait();
+        let wait = self.replica_wait();
         let generation = claim.generation.to_string();
-        let end = claim.expires_at.min(LAST_SECOND).to_string();
+        let end = claim.expires_at.min(MAX_UNIX_SECONDS).to_string();
         let in_any_case = if wait.is_some() { "1" } else { "0" };
         let mut arguments = vec![generation.as_str(), &end, in_any_case];
         arguments.extend(fields.iter().flat_map(|(field, value)| [*field, &**value]));
         let script = &self.scripts.settle;
-        let reply = self.run(script, &settlement.key, &arguments, wait).await?;
+        let reply = self
+            .run_script(script, &settlement.key, &arguments, wait)
+            .await?;
         reply_values(&reply)?;
         Ok(if reply.confirmed < self.settings.wait_replicas {
             Replication::UnderReplicated
@@ -394,7 +410,7 @@ impl ClaimStore for RedisStore {
         };
         let arguments = [&record::token_text(token), mode];
         let reply = self
-            .run(&self.scripts.release, key, &arguments, None)
+            .run_script(&self.scripts.release, key, &arguments, None)
             .await?;
         reply_values(&reply).map(drop)
     }
@@ -406,17 +422,23 @@ impl ClaimStore for RedisStore {
             request.queue.as_deref().unwrap_or_default(),
         ];
         let reply = self
-            .run(&self.scripts.forget, key, &arguments, None)
+            .run_script(&self.scripts.forget, key, &arguments, None)
             .await?;
         match reply_values(&reply)? {
-            [forgotten] => Ok(record::text(forgotten).map_err(unreadable)? == "1"),
-            _ => Err(unreadable(UnexpectedReply::new(&reply.value))),
+            [forgotten] => {
+                Ok(record::parse_text(forgotten).map_err(unexpected_reply_error)? == "1")
+            }
+            _ => Err(unexpected_reply_error(UnexpectedReply::new(&reply.value))),
         }
     }
 
     async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        let reply = self.run(&self.scripts.get_claim, key, &[], None).await?;
+        let reply = self
+            .run_script(&self.scripts.get_claim, key, &[], None)
+            .await?;
         let hash = reply_values(&reply)?.first();
-        hash.map(record::claim).transpose().map_err(unreadable)
+        hash.map(record::parse_claim)
+            .transpose()
+            .map_err(unexpected_reply_error)
     }
 }

@@ -17,7 +17,7 @@ use super::connection::{RedisReply, RedisRequest, ReplicaWait, SharedConnection}
 use super::error::CallError;
 
 /// The number of connections per server on which settlements can wait for replicas concurrently.
-pub(super) const WAITING_LINES: usize = 8;
+pub(super) const REPLICA_WAIT_CONNECTIONS: usize = 8;
 
 pub(super) struct Node {
     target: Arc<ServerTarget>,
@@ -37,14 +37,15 @@ impl Node {
     /// allows for waiting for replicas.
     pub fn new(target: ServerTarget, waiting: ServerTarget) -> Self {
         let target = Arc::new(target);
-        let waiting = Arc::new(waiting);
-        let waits = waiting.timeout() > target.timeout();
-        let lines = (0..WAITING_LINES).map(|_| SharedConnection::new(Arc::clone(&waiting)));
+        let wait_target = Arc::new(waiting);
+        let waits_for_replicas = wait_target.timeout() > target.timeout();
+        let lines =
+            (0..REPLICA_WAIT_CONNECTIONS).map(|_| SharedConnection::new(Arc::clone(&wait_target)));
         Self {
             line: SharedConnection::new(Arc::clone(&target)),
             waiting: lines.collect(),
             turn: AtomicUsize::default(),
-            waits,
+            waits: waits_for_replicas,
             replicas: CircuitBreaker::new(1, Duration::from_secs(1)),
             since: Instant::now(),
             target,
@@ -69,25 +70,25 @@ impl Node {
             None => self.line.call(request, asking).await,
             Some(_) if self.replicas.should_skip(self.since.elapsed()) => {
                 let command = request.command.clone();
-                let unheard = RedisRequest {
+                let request_without_wait = RedisRequest {
                     command,
                     wait: None,
                 };
-                self.line.call(&unheard, asking).await
+                self.line.call(&request_without_wait, asking).await
             }
-            Some(wait) => self.wait(request, wait, asking).await,
+            Some(wait) => self.call_and_wait_for_replicas(request, wait, asking).await,
         }
     }
 
     /// Sends a request on a pooled connection and waits for replicas to confirm it.
-    async fn wait(
+    async fn call_and_wait_for_replicas(
         &self,
         request: &RedisRequest,
         wait: ReplicaWait,
         asking: bool,
     ) -> Result<RedisReply, CallError> {
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        let reply = self.waiting[turn % WAITING_LINES]
+        let round_robin_index = self.turn.fetch_add(1, Ordering::Relaxed);
+        let reply = self.waiting[round_robin_index % REPLICA_WAIT_CONNECTIONS]
             .call(request, asking)
             .await?;
         if reply.confirmed < wait.replicas {

@@ -24,7 +24,7 @@ impl RedisStore {
             ("PEXPIREAT", &[key, "1"]),
             ("DEL", &[key]),
         ];
-        let wait = self.wait().map(|_| ("WAIT", &["0", "1"][..]));
+        let wait = self.replica_wait().map(|_| ("WAIT", &["0", "1"][..]));
         let mut results = Vec::new();
         for (name, arguments) in commands.into_iter().chain(wait) {
             let mut command = redis::cmd(name);

@@ -10,7 +10,7 @@ use redis::Value;
 use serde_json::Value as Json;
 
 /// The numeric fields. All other fields are plain text, except for the response.
-const NUMBERS: &[&str] = &[
+const NUMERIC_FIELDS: &[&str] = &[
     "version",
     "lease_until",
     "first_at",
@@ -39,7 +39,7 @@ pub(super) fn token_text(token: ClaimToken) -> String {
     }
 }
 
-fn token(text: &str) -> Result<ClaimToken, UnexpectedReply> {
+fn parse_token(text: &str) -> Result<ClaimToken, UnexpectedReply> {
     serde_json::from_value(Json::from(text)).map_err(|_| UnexpectedReply::new(&text))
 }
 
@@ -84,64 +84,64 @@ pub(super) fn fields(claim: &Claim) -> Vec<(&'static str, Cow<'_, str>)> {
 }
 
 /// Parses the reply of `HGETALL` as a claim.
-pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
-    let foreign = || UnexpectedReply::new(hash);
+pub(super) fn parse_claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
+    let unexpected_reply = || UnexpectedReply::new(hash);
     let Value::Array(flat) = hash else {
-        return Err(foreign());
+        return Err(unexpected_reply());
     };
     let mut record = serde_json::Map::new();
     for pair in flat.chunks_exact(2) {
-        let field = text(&pair[0])?;
-        let value = text(&pair[1])?;
+        let field = parse_text(&pair[0])?;
+        let value = parse_text(&pair[1])?;
         let value = match field {
-            "response" => serde_json::from_str(value).map_err(|_| foreign())?,
-            number if NUMBERS.contains(&number) => {
-                Json::from(value.parse::<u64>().map_err(|_| foreign())?)
+            "response" => serde_json::from_str(value).map_err(|_| unexpected_reply())?,
+            number if NUMERIC_FIELDS.contains(&number) => {
+                Json::from(value.parse::<u64>().map_err(|_| unexpected_reply())?)
             }
             _ => Json::from(value),
         };
         record.insert(field.to_owned(), value);
     }
-    serde_json::from_value(Json::Object(record)).map_err(|_| foreign())
+    serde_json::from_value(Json::Object(record)).map_err(|_| unexpected_reply())
 }
 
 /// Parses the elements of the claim script's reply that follow the server time.
-pub(super) fn claimed(reply: &[Value]) -> Result<ClaimResult, UnexpectedReply> {
-    let foreign = || UnexpectedReply::new(&reply);
-    let (outcome, rest) = reply.split_first().ok_or_else(foreign)?;
-    match (text(outcome)?, rest) {
+pub(super) fn parse_claim_result(reply: &[Value]) -> Result<ClaimResult, UnexpectedReply> {
+    let unexpected_reply = || UnexpectedReply::new(&reply);
+    let (outcome, rest) = reply.split_first().ok_or_else(unexpected_reply)?;
+    match (parse_text(outcome)?, rest) {
         ("owner", [generation, group, queue, first_at, taken_over]) => {
             Ok(ClaimResult::Owner(Grant {
-                generation: number(generation)?,
-                group: text(group)?.to_owned(),
-                queue: text(queue)?.to_owned(),
-                first_at: number(first_at)?,
-                taken_over: text(taken_over)? == "1",
+                generation: parse_number(generation)?,
+                group: parse_text(group)?.to_owned(),
+                queue: parse_text(queue)?.to_owned(),
+                first_at: parse_number(first_at)?,
+                taken_over: parse_text(taken_over)? == "1",
             }))
         }
-        ("duplicate", [hash]) => Ok(ClaimResult::Duplicate(Box::new(claim(hash)?))),
+        ("duplicate", [hash]) => Ok(ClaimResult::Duplicate(Box::new(parse_claim(hash)?))),
         ("other event", []) => Ok(ClaimResult::OtherEvent),
         ("in flight", [left, owner]) => Ok(ClaimResult::InFlight {
-            lease_left: Duration::from_millis(number(left)?),
-            owner: token(text(owner)?)?,
+            lease_left: Duration::from_millis(parse_number(left)?),
+            owner: parse_token(parse_text(owner)?)?,
         }),
-        _ => Err(foreign()),
+        _ => Err(unexpected_reply()),
     }
 }
 
 /// Splits a script's reply into its first element, which is the server time in milliseconds since the Unix epoch, and
 /// the remaining elements.
-pub(super) fn timed(reply: &Value) -> Result<(u64, &[Value]), UnexpectedReply> {
+pub(super) fn split_server_time(reply: &Value) -> Result<(u64, &[Value]), UnexpectedReply> {
     match reply {
         Value::Array(parts) => match parts.split_first() {
-            Some((time, rest)) => Ok((number(time)?, rest)),
+            Some((time, rest)) => Ok((parse_number(time)?, rest)),
             None => Err(UnexpectedReply::new(reply)),
         },
         _ => Err(UnexpectedReply::new(reply)),
     }
 }
 
-pub(super) fn text(value: &Value) -> Result<&str, UnexpectedReply> {
+pub(super) fn parse_text(value: &Value) -> Result<&str, UnexpectedReply> {
     match value {
         Value::BulkString(bytes) => {
             std::str::from_utf8(bytes).map_err(|_| UnexpectedReply::new(value))
@@ -151,8 +151,8 @@ pub(super) fn text(value: &Value) -> Result<&str, UnexpectedReply> {
     }
 }
 
-fn number<N: std::str::FromStr>(value: &Value) -> Result<N, UnexpectedReply> {
-    text(value)?
+fn parse_number<N: std::str::FromStr>(value: &Value) -> Result<N, UnexpectedReply> {
+    parse_text(value)?
         .parse()
         .map_err(|_| UnexpectedReply::new(value))
 }
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    fn full() -> Claim {
+    fn claim_with_all_fields() -> Claim {
         Claim {
             version: RECORD_VERSION,
             state: ClaimState::Accepted,
@@ -186,11 +186,11 @@ mod tests {
     }
 
     fn hash(claim: &Claim) -> Value {
-        let flat = fields(claim).into_iter().flat_map(|(field, value)| {
-            let flat = [field.to_owned(), value.into_owned()];
-            flat.map(|text| Value::BulkString(text.into_bytes()))
+        let hash_values = fields(claim).into_iter().flat_map(|(field, value)| {
+            let field_and_value = [field.to_owned(), value.into_owned()];
+            field_and_value.map(|text| Value::BulkString(text.into_bytes()))
         });
-        Value::Array(flat.collect())
+        Value::Array(hash_values.collect())
     }
 
     #[test]
@@ -199,20 +199,20 @@ mod tests {
             accepted_at: None,
             response: None,
             state: ClaimState::Processing,
-            ..full()
+            ..claim_with_all_fields()
         };
-        for record in [full(), open] {
-            assert_eq!(claim(&hash(&record)), Ok(record));
+        for record in [claim_with_all_fields(), open] {
+            assert_eq!(parse_claim(&hash(&record)), Ok(record));
         }
     }
 
     #[test]
     fn a_record_is_readable_by_a_person() {
-        let full = full();
-        let record = fields(&full);
+        let full_claim = claim_with_all_fields();
+        let record = fields(&full_claim);
         let value = |name: &str| {
-            let found = record.iter().find(|(field, _)| *field == name);
-            found.map(|(_, value)| &**value)
+            let entry = record.iter().find(|(field, _)| *field == name);
+            entry.map(|(_, value)| &**value)
         };
         assert_eq!(value("state"), Some("accepted"));
         assert_eq!(value("first_at"), Some("1700000000000"));
@@ -225,7 +225,7 @@ mod tests {
         let reply = ["in flight", "150", &token_text(owner)];
         let reply = reply.map(|text| Value::BulkString(text.into()));
         assert_eq!(
-            claimed(&reply),
+            parse_claim_result(&reply),
             Ok(ClaimResult::InFlight {
                 lease_left: Duration::from_millis(150),
                 owner,
@@ -235,11 +235,11 @@ mod tests {
 
     #[test]
     fn a_malformed_record_is_an_error() {
-        let wrong = Value::Array(vec![Value::BulkString(b"state".to_vec()), Value::Nil]);
-        assert!(claim(&wrong).is_err());
-        assert!(claim(&Value::Array(Vec::new())).is_err());
-        assert!(timed(&Value::Nil).is_err());
-        assert!(claimed(&[Value::BulkString(b"owner".to_vec())]).is_err());
+        let malformed_reply = Value::Array(vec![Value::BulkString(b"state".to_vec()), Value::Nil]);
+        assert!(parse_claim(&malformed_reply).is_err());
+        assert!(parse_claim(&Value::Array(Vec::new())).is_err());
+        assert!(split_server_time(&Value::Nil).is_err());
+        assert!(parse_claim_result(&[Value::BulkString(b"owner".to_vec())]).is_err());
     }
 
     #[test]
@@ -248,7 +248,7 @@ mod tests {
             Value::BulkString(b"1700000000123".to_vec()),
             Value::BulkString(b"kept".to_vec()),
         ]);
-        let (time, rest) = timed(&reply).unwrap();
+        let (time, rest) = split_server_time(&reply).unwrap();
         assert_eq!((time, rest.len()), (1_700_000_000_123, 1));
     }
 }

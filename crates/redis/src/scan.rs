@@ -15,13 +15,13 @@ use super::connection::RedisRequest;
 use super::error::CallError;
 use super::node::Node;
 use super::record::{self, UnexpectedReply};
-use super::{RedisStore, unreadable};
+use super::{RedisStore, unexpected_reply_error};
 
 /// The approximate number of keys that one `SCAN` visits. It keeps the server from delaying the gateways' calls.
 const PAGE_SIZE: u32 = 500;
 
 /// The cursor with which `SCAN` starts, and which it returns when it has finished.
-const START: &str = "0";
+const START_CURSOR: &str = "0";
 
 const PERMISSION_HINT: &str = "a search by a provider's id needs the Redis commands SCAN and HMGET: add `+scan +hmget` \
      to the user's ACL, or use the message's full `ce-id` as the ID";
@@ -43,14 +43,16 @@ impl RedisStore {
     ) -> Result<(String, Vec<String>), StoreError> {
         let mut command = redis::cmd("SCAN");
         command.arg(position);
-        command.arg("MATCH").arg(pattern(&self.settings.key_prefix));
+        command
+            .arg("MATCH")
+            .arg(prefix_glob(&self.settings.key_prefix));
         command.arg("COUNT").arg(PAGE_SIZE);
         let request = RedisRequest {
             command,
             wait: None,
         };
         let reply = node.call(&request, false).await.map_err(with_hint)?;
-        parse_page(&reply.value).map_err(unreadable)
+        parse_page(&reply.value).map_err(unexpected_reply_error)
     }
 
     /// Reads the claim at a Redis key. Returns `None` if the claim has expired or was deleted after `SCAN` listed it.
@@ -80,13 +82,13 @@ impl ScanClaims for RedisStore {
     ) -> Result<ScanPage<RedisCursor>, StoreError> {
         let (mut primaries, position) = match cursor {
             Some(cursor) => (cursor.primaries, cursor.position),
-            None => (self.route.primaries().await?, START.to_owned()),
+            None => (self.route.primaries().await?, START_CURSOR.to_owned()),
         };
         let Some(node) = primaries.last() else {
             return Err(StoreError::Busy("the cluster reported no primary".into()));
         };
         let (position, keys) = self.scan_keys(node, &position).await?;
-        if position == START {
+        if position == START_CURSOR {
             primaries.pop();
         }
         // Concurrent calls are pipelined on the shared connection.
@@ -105,7 +107,7 @@ impl ScanClaims for RedisStore {
 }
 
 /// Returns the glob pattern for the keys under `prefix` that are digests.
-fn pattern(prefix: &str) -> String {
+fn prefix_glob(prefix: &str) -> String {
     let mut pattern = String::new();
     for character in prefix.chars() {
         if matches!(character, '*' | '?' | '[' | ']' | '\\') {
@@ -124,9 +126,9 @@ fn parse_page(reply: &Value) -> Result<(String, Vec<String>), UnexpectedReply> {
     let [position, Value::Array(keys)] = parts.as_slice() else {
         return Err(UnexpectedReply::new(reply));
     };
-    let keys = keys.iter().filter_map(|key| record::text(key).ok());
+    let keys = keys.iter().filter_map(|key| record::parse_text(key).ok());
     let keys = keys.map(str::to_owned).collect();
-    Ok((record::text(position)?.to_owned(), keys))
+    Ok((record::parse_text(position)?.to_owned(), keys))
 }
 
 /// Returns the content digest from the reply of `HMGET`, or `None` if the record is absent or has expired.
@@ -134,8 +136,8 @@ fn unexpired_digest(reply: &Value, now_ms: u64) -> Option<&str> {
     let Value::Array(fields) = reply else {
         return None;
     };
-    let expires_at: u64 = record::text(fields.get(1)?).ok()?.parse().ok()?;
-    let digest = record::text(fields.first()?).ok()?;
+    let expires_at: u64 = record::parse_text(fields.get(1)?).ok()?.parse().ok()?;
+    let digest = record::parse_text(fields.first()?).ok()?;
     (expires_at > now_ms / 1000).then_some(digest)
 }
 

@@ -97,7 +97,7 @@ impl Default for RedisSettings {
 
 impl fmt::Debug for RedisSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes: Vec<_> = self.nodes.iter().map(|url| withhold(url)).collect();
+        let nodes: Vec<_> = self.nodes.iter().map(|url| redact_url(url)).collect();
         f.debug_struct("RedisSettings")
             .field("nodes", &nodes)
             .field("cluster", &self.cluster)
@@ -139,17 +139,17 @@ pub enum RedisOpenError {
     #[error("the claim store cannot be reached: {0}")]
     Unreachable(String),
     /// A server is reachable but unsuitable for storing claims.
-    #[error("{}", list(.0))]
+    #[error("{}", format_findings(.0))]
     Unsuitable(Vec<Finding>),
 }
 
-fn list(findings: &[Finding]) -> String {
+fn format_findings(findings: &[Finding]) -> String {
     let lines: Vec<_> = findings.iter().map(Finding::to_string).collect();
     lines.join("\n")
 }
 
 /// Returns the URL with everything before the last `@` redacted, because that part may contain a password.
-pub(super) fn withhold(url: &str) -> String {
+pub(super) fn redact_url(url: &str) -> String {
     match url.rsplit_once('@') {
         Some((_, address)) => format!("…@{address}"),
         None => url.to_owned(),

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_loses_its_blanks_and_only_a_shop_domain_ignores_case() {
+    fn an_account_id_is_trimmed_and_only_a_shop_domain_ignores_case() {
         for (written, id) in [
             ("\u{feff} 4711\r\n", "4711"),
             ("acct_1Ab", "acct_1Ab"),

@@ -87,7 +87,7 @@ impl ApiService {
             metrics.clone(),
         );
         let follower = follower.map_err(|error| ServiceError::from_error(&error))?;
-        worker.follow(follower.clone());
+        worker.set_follower(follower.clone());
         let handler = Arc::new(Api::new(
             Arc::clone(&host) as _,
             follower.clone(),
@@ -119,25 +119,25 @@ impl ApiService {
     /// Rejects a reload that would move the store, take over a tenant or an account of the API, or drop a key that tenants need.
     /// If the store is unreachable, the reload is accepted. This method blocks.
     pub fn validate(&self, control: &ControlSettings) -> Result<(), String> {
-        let before = self.host.settings();
-        if control.location.to_string() != before.location.to_string() {
+        let old_settings = self.host.settings();
+        if control.location.to_string() != old_settings.location.to_string() {
             return Err(format!(
                 "the control store cannot move from {} to {} without a restart",
-                before.location, control.location
+                old_settings.location, control.location
             ));
         }
         let has_new_names = control.file_tenants.iter().any(|(name, document)| {
-            let known = before.file_tenants.get(name);
-            known.is_none_or(|known| known.all_accounts().ne(document.all_accounts()))
+            let old_document = old_settings.file_tenants.get(name);
+            old_document.is_none_or(|known| known.all_accounts().ne(document.all_accounts()))
         });
-        if !has_new_names && before.keys.ids().eq(control.keys.ids()) {
+        if !has_new_names && old_settings.keys.ids().eq(control.keys.ids()) {
             return Ok(());
         }
         let mut errors = check::problems(control);
         errors.retain(|problem| problem.severity == Severity::Error);
         if !errors.is_empty() {
-            let known = check::problems(&before);
-            errors.retain(|error| !known.contains(error));
+            let old_problems = check::problems(&old_settings);
+            errors.retain(|error| !old_problems.contains(error));
         }
         errors
             .first()
@@ -161,7 +161,7 @@ impl ApiService {
     }
 
     /// Sets the defaults of `api.ingress_url` and `api.console_url`.
-    pub fn listens_at(&self, ingress: String, api: String) {
+    pub fn set_default_urls(&self, ingress: String, api: String) {
         self.host.listener_url.get_or_init(|| ingress);
         self.host.api_listener_url.get_or_init(|| api);
     }
@@ -170,17 +170,20 @@ impl ApiService {
     pub fn report(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
         let context = self.host.context.load();
         let settings = &context.active.loaded.settings;
-        let mut all = self.follower.problems();
+        let mut problems = self.follower.problems();
         let is_severe = settings.role != Role::Worker
             && settings.sources.is_empty()
             && !self.follower.has_loaded();
         if is_severe {
-            all.push(
+            problems.push(
                 "this gateway has no sources until it has loaded the tenants of the management API"
                     .into(),
             );
         }
-        readiness.set_control_problems(HealthProblems { all, is_severe });
+        readiness.set_control_problems(HealthProblems {
+            all: problems,
+            is_severe,
+        });
         // The history is usually in the same database, where new tables would make a restore fail.
         let is_shared = settings.api.as_ref().is_some_and(|api| api.is_shared);
         gateway

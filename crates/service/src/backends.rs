@@ -38,7 +38,7 @@ use hookgate_telemetry::Telemetry;
 
 /// The maximum number of claims or messages in a memory backend, which drops the oldest beyond that. These backends
 /// exist for benchmarks, where unbounded growth would distort the results.
-const IN_MEMORY: usize = 16_384;
+const MEMORY_CAPACITY: usize = 16_384;
 
 /// A claim store of any supported kind.
 pub enum AnyStore {
@@ -131,24 +131,23 @@ impl Backends {
     ) -> Result<Self, BackendOpenError> {
         let embedded = |path| {
             let policy = settings.policy.clone();
-            let opened = Embedded::open_with(path, Arc::clone(clock), timing.window, policy);
-            opened.map(Arc::new)
+            Embedded::open_with(path, Arc::clone(clock), timing.window, policy).map(Arc::new)
         };
         let postgres = |queue: &PostgresQueueSettings, skew| {
             let database = queue.database.settings(secrets);
             let policy = queue.policy.clone();
-            let opened = database
+            let postgres_queue = database
                 .map(|database| PostgresQueue::new(database, policy, timing.window, Some(skew)));
-            opened.map_err(BackendOpenError::Database)
+            postgres_queue.map_err(BackendOpenError::Database)
         };
         let mut skews = Vec::new();
-        let mut compared = |backend| {
+        let mut track_skew = |backend| {
             let skew = Arc::new(ClockSkew::new(backend));
             skews.push(Arc::clone(&skew));
             (skew, Arc::clone(clock))
         };
         if let Some(queue) = settings.shared_postgres() {
-            let skew = compared("postgres").0;
+            let skew = track_skew("postgres").0;
             let pair = PostgresPair::new(postgres(queue, skew)?, timing.window);
             return Ok(Self {
                 store: AnyStore::Postgres(Arc::clone(&pair.store)),
@@ -160,21 +159,21 @@ impl Backends {
         let store = match &settings.store {
             StoreSettings::Embedded { path } => AnyStore::Embedded(embedded(path)?),
             StoreSettings::Memory => {
-                AnyStore::Memory(MemoryStore::bounded(Arc::clone(clock), IN_MEMORY))
+                AnyStore::Memory(MemoryStore::bounded(Arc::clone(clock), MEMORY_CAPACITY))
             }
             StoreSettings::DynamoDb(dynamodb) => {
                 let shared = aws::configuration(&dynamodb.aws, dynamodb.timeout).await;
-                AnyStore::DynamoDb(DynamoStore::new(&shared, dynamodb, compared("dynamodb")))
+                AnyStore::DynamoDb(DynamoStore::new(&shared, dynamodb, track_skew("dynamodb")))
             }
             StoreSettings::Redis(servers) => {
                 let redis = redis_settings(servers, secrets)?;
-                let store = RedisStore::connect(redis, compared("redis").0)?;
+                let store = RedisStore::connect(redis, track_skew("redis").0)?;
                 AnyStore::Redis(Box::new(store))
             }
             StoreSettings::Postgres(database) => {
                 let database = database.settings(secrets);
                 let database = database.map_err(BackendOpenError::Database)?;
-                AnyStore::Postgres(PostgresStore::new(database, compared("postgres").0).into())
+                AnyStore::Postgres(PostgresStore::new(database, track_skew("postgres").0).into())
             }
         };
         let mut atomic = None;
@@ -187,14 +186,14 @@ impl Backends {
             QueueSettings::Embedded { path } => AnyQueue::Embedded(embedded(path)?),
             QueueSettings::Sqs(sqs) => {
                 let shared = aws::configuration(&sqs.aws, sqs.timeout).await;
-                AnyQueue::Sqs(Box::new(SqsQueue::new(&shared, sqs, compared("sqs"))))
+                AnyQueue::Sqs(Box::new(SqsQueue::new(&shared, sqs, track_skew("sqs"))))
             }
             QueueSettings::Postgres(queue) => {
-                AnyQueue::Postgres(postgres(queue, compared("postgres-queue").0)?.into())
+                AnyQueue::Postgres(postgres(queue, track_skew("postgres-queue").0)?.into())
             }
             QueueSettings::Memory => {
                 let clock = Arc::clone(clock);
-                AnyQueue::Memory(MemoryQueue::bounded(clock, timing.window, IN_MEMORY))
+                AnyQueue::Memory(MemoryQueue::bounded(clock, timing.window, MEMORY_CAPACITY))
             }
         };
         Ok(Self {
@@ -232,11 +231,11 @@ impl Backends {
             }
         };
         let (store, queue) = tokio::join!(Box::pin(store), Box::pin(self.queue.inspect()));
-        let of =
+        let with_section =
             |section, found: Vec<Finding>| found.into_iter().map(move |found| (section, found));
         BackendFindings {
-            findings: of("store", store.findings)
-                .chain(of("queue", queue.findings))
+            findings: with_section("store", store.findings)
+                .chain(with_section("queue", queue.findings))
                 .collect(),
             queue: queue.queue,
         }
@@ -246,14 +245,15 @@ impl Backends {
     pub(crate) async fn depth(&self, telemetry: &Telemetry) -> DepthReading {
         let (total, by_tenant) = match &self.queue {
             AnyQueue::Sqs(sqs) => (Some(sqs.depth().await), None),
-            AnyQueue::Embedded(embedded) => {
-                (embedded.pressing().await, Some(embedded.depth_by_tenant()))
-            }
+            AnyQueue::Embedded(embedded) => (
+                embedded.backpressure_depth().await,
+                Some(embedded.depth_by_tenant()),
+            ),
             AnyQueue::Postgres(queue) => match Box::pin(queue.state()).await {
                 Ok(state) => {
                     let dead_letters = Some(state.dead_letters);
-                    telemetry.queue_state(QueueId::Events.name(), state.oldest, None);
-                    telemetry.queue_state(
+                    telemetry.set_queue_state(QueueId::Events.name(), state.oldest, None);
+                    telemetry.set_queue_state(
                         QueueId::Dead.name(),
                         state.oldest_dead_letter,
                         dead_letters,
@@ -271,7 +271,7 @@ impl Backends {
     /// Returns the depth of each separate queue.
     pub(crate) async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
         match &self.queue {
-            AnyQueue::Sqs(sqs) => sqs.separate_depths().await,
+            AnyQueue::Sqs(sqs) => sqs.separate_queue_depths().await,
             AnyQueue::Embedded(_) | AnyQueue::Postgres(_) | AnyQueue::Memory(_) => Vec::new(),
         }
     }
@@ -281,34 +281,37 @@ impl Backends {
         if let AnyQueue::Postgres(queue) = &self.queue {
             queue.start_maintenance();
         }
-        if let Some(embedded) = self.consumed().as_ref().or(self.store.database()) {
+        if let Some(embedded) = self.embedded_queues().as_ref().or(self.store.database()) {
             embedded.request_maintenance();
         }
     }
 
     /// Returns the embedded database, whether it contains the claims, the queue or both.
     pub fn embedded(&self) -> Option<Arc<Embedded>> {
-        self.consumed().or_else(|| self.store.database().cloned())
+        self.embedded_queues()
+            .or_else(|| self.store.database().cloned())
     }
 
     /// Updates the metrics of the embedded database and its queues.
     pub(crate) fn report_state(&self, telemetry: &Telemetry) {
-        if let Some((bytes, failures)) = self.embedded().map(|embedded| embedded.storage_figures())
+        if let Some((bytes, failures)) = self
+            .embedded()
+            .map(|embedded| embedded.storage_statistics())
         {
-            telemetry.storage(bytes, failures);
+            telemetry.set_storage_stats(bytes, failures);
         }
-        if let Some(embedded) = self.consumed() {
+        if let Some(embedded) = self.embedded_queues() {
             let [events, dead] = QueueId::ALL.map(|queue| embedded.state(queue));
-            telemetry.queue_depth(events.depth);
-            telemetry.disk_full(embedded.summary().is_some_and(|queue| queue.disk_full));
+            telemetry.set_queue_depth(events.depth);
+            telemetry.set_disk_full(embedded.summary().is_some_and(|queue| queue.disk_full));
             let total = Some(dead.depth.total());
-            telemetry.queue_state(QueueId::Events.name(), events.oldest, None);
-            telemetry.queue_state(QueueId::Dead.name(), dead.oldest, total);
+            telemetry.set_queue_state(QueueId::Events.name(), events.oldest, None);
+            telemetry.set_queue_state(QueueId::Dead.name(), dead.oldest, total);
         }
     }
 
     /// Returns the embedded database if it contains the queues, which this process then serves to consumers.
-    pub(crate) fn consumed(&self) -> Option<Arc<Embedded>> {
+    pub(crate) fn embedded_queues(&self) -> Option<Arc<Embedded>> {
         match &self.queue {
             AnyQueue::Embedded(embedded) => Some(Arc::clone(embedded)),
             AnyQueue::Sqs(_) | AnyQueue::Postgres(_) | AnyQueue::Memory(_) => None,
@@ -321,13 +324,13 @@ fn redis_settings(
     servers: &RedisServers,
     secrets: &impl Environment,
 ) -> Result<RedisSettings, BackendOpenError> {
-    let read = |at: &Option<SecretRef>| {
+    let read_password = |at: &Option<SecretRef>| {
         let password = at.as_ref().map(|at| password(at, secrets));
         password.transpose().map_err(BackendOpenError::Secret)
     };
     Ok(RedisSettings {
-        password: read(&servers.password)?,
-        sentinel_password: read(&servers.sentinel_password)?,
+        password: read_password(&servers.password)?,
+        sentinel_password: read_password(&servers.sentinel_password)?,
         ..servers.settings.clone()
     })
 }
@@ -453,10 +456,10 @@ impl EventQueue for AnyQueue {
         }
     }
 
-    fn name_of(&self, separate: Option<usize>) -> &str {
+    fn separate_queue_name(&self, separate: Option<usize>) -> &str {
         match self {
             Self::Embedded(_) | Self::Postgres(_) | Self::Memory(_) => self.name(),
-            Self::Sqs(queue) => queue.name_of(separate),
+            Self::Sqs(queue) => queue.separate_queue_name(separate),
         }
     }
 }
@@ -469,15 +472,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_queue_that_its_store_cannot_hold_is_rejected_and_not_kept_in_memory() {
+    async fn a_queue_that_its_store_does_not_support_fails_instead_of_falling_back_to_memory() {
         let settings = BackendSettings {
             store: StoreSettings::Memory,
             queue: QueueSettings::Store,
             policy: QueuePolicy::default(),
         };
         let clock: SharedClock = Arc::new(SystemClock);
-        let opened =
+        let open_result =
             Backends::open(&settings, &ProcessEnvironment, &clock, &Timing::default()).await;
-        assert!(matches!(opened, Err(BackendOpenError::NoQueue)));
+        assert!(matches!(open_result, Err(BackendOpenError::NoQueue)));
     }
 }

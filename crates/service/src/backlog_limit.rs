@@ -15,7 +15,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use super::backends::Backends;
 
 /// The time between two readings, and the timeout of each.
-const POLL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The age from which a reading is ignored.
 const STALE_AFTER: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ pub(super) async fn watch(
 ) {
     let is_unusable = remote.is_err();
     let remote = remote.as_ref().ok().and_then(Option::as_ref);
-    let mut polls = interval(POLL);
+    let mut polls = interval(POLL_INTERVAL);
     let mut read_at = Instant::now();
     let mut is_failing = false;
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -68,13 +68,13 @@ pub(super) async fn watch(
         let Some(store) = local.as_ref().or(remote) else {
             gateway
                 .telemetry
-                .backlog_limits(0, has_limit && is_unusable);
+                .set_backlog_limits(0, has_limit && is_unusable);
             continue;
         };
-        let read = timeout(POLL, store.backlog_counts())
+        let counts_result = timeout(POLL_INTERVAL, store.backlog_counts())
             .await
             .map_err(|_| "no response".to_owned());
-        match read.and_then(|counts| counts.map_err(|error| error.to_string())) {
+        match counts_result.and_then(|counts| counts.map_err(|error| error.to_string())) {
             Ok(counts) => {
                 (read_at, is_failing) = (Instant::now(), false);
                 apply(gateway, &counts, false);
@@ -95,7 +95,7 @@ fn apply(gateway: &Gateway<Backends>, counts: &HashMap<String, u64>, is_stale: b
     let tenants = gateway.tenants.load();
     let storage = &gateway.pressure.storage;
     storage.record(counts, |usage, events| usage.waiting_events = events);
-    let mut full = 0;
+    let mut full_backlogs = 0;
     for (tenant, quota) in tenants.quotas() {
         let tenant = tenant.as_str();
         let usage = storage.usage(tenant);
@@ -109,7 +109,9 @@ fn apply(gateway: &Gateway<Backends>, counts: &HashMap<String, u64>, is_stale: b
             }
             None => {}
         }
-        full += usize::from(quota.is_backlog_full());
+        full_backlogs += usize::from(quota.is_backlog_full());
     }
-    gateway.telemetry.backlog_limits(full, is_stale);
+    gateway
+        .telemetry
+        .set_backlog_limits(full_backlogs, is_stale);
 }

@@ -113,7 +113,7 @@ impl Certificates {
             current: Some(current),
             error: None,
         };
-        let all = Self {
+        let all_certificates = Self {
             listeners: listeners
                 .map(|listener| (listener, ListenerTls::default()))
                 .collect(),
@@ -126,8 +126,8 @@ impl Certificates {
             clock: Arc::clone(clock),
             telemetry: Arc::clone(telemetry),
         };
-        all.update(settings, |_, _, _| {});
-        Arc::new(all)
+        all_certificates.update(settings, |_, _, _| {});
+        Arc::new(all_certificates)
     }
 
     /// Returns a listener's TLS state, or `None` if it does not use TLS.

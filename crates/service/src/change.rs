@@ -42,10 +42,11 @@ impl ProblemPolicy for ReloadPolicy<'_> {
             // Only new warnings about the file are logged. `check` prints all of them.
             StartStage::Configuration => {
                 let identity = |problem: &Problem| (problem.path.clone(), problem.what.clone());
-                let known: HashSet<_> = self.problems_before.iter().map(identity).collect();
+                let known_problems: HashSet<_> =
+                    self.problems_before.iter().map(identity).collect();
                 let new = found
                     .iter()
-                    .filter(|problem| !known.contains(&identity(problem)));
+                    .filter(|problem| !known_problems.contains(&identity(problem)));
                 self.warnings.add_all(new.cloned().collect());
                 Ok(())
             }
@@ -71,11 +72,11 @@ impl ProblemPolicy for ReloadPolicy<'_> {
         }
     }
 
-    fn unreadable(&mut self, found: Problems) -> String {
+    fn unreadable_config_error(&mut self, found: Problems) -> String {
         found.to_string()
     }
 
-    fn no_sandbox(&mut self, error: &SandboxError) -> String {
+    fn sandbox_error(&mut self, error: &SandboxError) -> String {
         error.to_string()
     }
 
@@ -102,11 +103,11 @@ pub(super) fn validate_sources(
     before: &Tenants,
     object: Option<&[u8]>,
 ) -> Result<(), String> {
-    let loses_all = now.sources().next().is_none() && before.sources().next().is_some();
-    if loses_all && object.is_some_and(|text| !s3_cache::is_marked(text)) {
-        return Err(truncated("sources"));
+    let loses_all_sources = now.sources().next().is_none() && before.sources().next().is_some();
+    if loses_all_sources && object.is_some_and(|text| !s3_cache::is_marked(text)) {
+        return Err(truncated_object_message("sources"));
     }
-    fail_if_any(&newly_broken(now, before))
+    fail_if_any(&newly_broken_sources(now, before))
 }
 
 /// Rejects a configuration that has lost all its routes and may be incomplete. The worker would park every event.
@@ -115,10 +116,10 @@ pub(super) fn validate_routes(
     before: &LoadedConfig,
     object: Option<&[u8]>,
 ) -> Result<(), String> {
-    let delivers = |loaded: &LoadedConfig| loaded.settings.worker.sections.has_routing();
+    let has_routing = |loaded: &LoadedConfig| loaded.settings.worker.sections.has_routing();
     match object {
-        _ if delivers(now) || !delivers(before) => Ok(()),
-        Some(text) if !s3_cache::is_marked(text) => Err(truncated("routes")),
+        _ if has_routing(now) || !has_routing(before) => Ok(()),
+        Some(text) if !s3_cache::is_marked(text) => Err(truncated_object_message("routes")),
         None if now.is_empty() => Err("the configuration is empty, and may still be being written
 \
             hint: write a new file and rename it, so that it is never seen incomplete"
@@ -127,7 +128,7 @@ pub(super) fn validate_routes(
     }
 }
 
-fn truncated(missing: &str) -> String {
+fn truncated_object_message(missing: &str) -> String {
     format!(
         "the object in S3 has no {missing} any more, and may be truncated\n\
          hint: if this is intended, add `# begin` as the object's first line and `# end` as its last"
@@ -144,26 +145,27 @@ fn fail_if_any(reasons: &[String]) -> Result<(), String> {
 
 /// Describes each rejected plugin file, unless the same file with the same content was already rejected before.
 fn new_rejections(now: &Registry, before: &Registry) -> Vec<String> {
-    let was = |file: &&RejectedPlugin| {
-        let same = |old: &RejectedPlugin| old.path == file.path && old.digest == file.digest;
+    let was_rejected = |file: &&RejectedPlugin| {
+        let is_same_file =
+            |old: &RejectedPlugin| old.path == file.path && old.digest == file.digest;
         // An entry that is not a regular file only causes a warning, because it cannot be a partly written plugin.
-        !file.is_not_regular_file() && !before.rejected.iter().any(same)
+        !file.is_not_regular_file() && !before.rejected.iter().any(is_same_file)
     };
     now.rejected
         .iter()
-        .filter(was)
+        .filter(was_rejected)
         .map(ToString::to_string)
         .collect()
 }
 
 /// Describes each source that is broken in `now`, but worked or did not exist in `before`.
-fn newly_broken(now: &Tenants, before: &Tenants) -> Vec<String> {
+fn newly_broken_sources(now: &Tenants, before: &Tenants) -> Vec<String> {
     let was_broken = |source: &Source| {
         let old = before.find(source.tenant.as_str(), source.name.as_str());
         old.is_some_and(|old| old.state.is_err())
     };
-    let broken = now.sources().filter(|source| !was_broken(source));
-    let mut reasons: Vec<_> = broken
+    let candidates = now.sources().filter(|source| !was_broken(source));
+    let mut reasons: Vec<_> = candidates
         .filter_map(|source| {
             let reason = &source.state.as_ref().err()?.reason;
             Some(format!("/{}/{}: {reason}", source.tenant, source.name))

@@ -64,27 +64,27 @@ impl ProblemPolicy for CheckPolicy {
         }
         if stage == StartStage::Sources && self.lacks_plugins {
             // Still report a misspelled plugin name, which the error in `[plugins]` does not explain.
-            let is_slip = |hint: &String| hint.starts_with("did you mean");
+            let is_typo_hint = |hint: &String| hint.starts_with("did you mean");
             found.retain(|problem| {
-                problem.hint.as_ref().is_some_and(is_slip)
+                problem.hint.as_ref().is_some_and(is_typo_hint)
                     || !matches!(problem.path.keys(), [_, _, _, _, key] if key == "plugin")
             });
         }
-        add_found(&mut self.problems, found);
+        add_problems(&mut self.problems, found);
         Ok(())
     }
 
-    fn unreadable(&mut self, found: Problems) -> Problems {
+    fn unreadable_config_error(&mut self, found: Problems) -> Problems {
         found
     }
 
-    fn no_sandbox(&mut self, error: &SandboxError) -> Problems {
-        let mut all = self.problems.clone();
-        all.add(Problem::error(
+    fn sandbox_error(&mut self, error: &SandboxError) -> Problems {
+        let mut all_problems = self.problems.clone();
+        all_problems.add(Problem::error(
             KeyPath::new(&["plugins"]),
             error.to_string(),
         ));
-        all
+        all_problems
     }
 
     fn validate_plugins(&mut self, plugins: &Registry) -> Result<(), Problems> {
@@ -94,9 +94,9 @@ impl ProblemPolicy for CheckPolicy {
 }
 
 /// Adds problems to `all`. A secret that was not read because of `--offline` is only a note.
-fn add_found(all: &mut Problems, mut found: Problems) {
-    let is_unasked = |problem: &Problem| problem.what.ends_with(OFFLINE);
-    for unasked in found.iter().filter(|problem| is_unasked(problem)) {
+fn add_problems(all: &mut Problems, mut found: Problems) {
+    let is_skipped_offline = |problem: &Problem| problem.what.ends_with(OFFLINE);
+    for unasked in found.iter().filter(|problem| is_skipped_offline(problem)) {
         let note = Problem {
             severity: Severity::Note,
             ..unasked.clone()
@@ -105,7 +105,7 @@ fn add_found(all: &mut Problems, mut found: Problems) {
             all.add(note);
         }
     }
-    found.retain(|problem| !is_unasked(problem));
+    found.retain(|problem| !is_skipped_offline(problem));
     all.extend_new(found);
 }
 
@@ -135,7 +135,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         problems: Problems::of(file),
         lacks_plugins: false,
     };
-    let mut fetched = AwsEnvironment::text_of(file);
+    let mut fetched = AwsEnvironment::with_config_text(file);
     if reach == CheckScope::Offline {
         fetched.go_offline();
     }
@@ -145,24 +145,24 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
     };
     let loaded = &parts.loaded;
     let mut problems = collect.problems;
-    problems.extend(loaded.located(rules(loaded, &parts.tenants)));
+    problems.extend(loaded.with_line_numbers(deduplication_notes(loaded, &parts.tenants)));
     let mut found = problems.none();
     found.add_all(loaded.settings.ignored_proxies());
     found.add_all(Vec::from_iter(
         hookgate_trace::problem().map(|message| Problem::warning(KeyPath::new(&[]), message)),
     ));
-    found.add_all(stores::unshared(&loaded.settings));
+    found.add_all(stores::unshared_store_warnings(&loaded.settings));
     found.add_all(payloads::unprotected_sources(
         &loaded.settings,
         &parts.tenants,
     ));
 
-    problems.extend(loaded.located(found));
+    problems.extend(loaded.with_line_numbers(found));
     if !problems.has_errors_in(&["store", "queue"]) {
-        problems.extend(loaded.embedded_limits());
+        problems.extend(loaded.check_embedded_limits());
     }
     let history = loaded.history(&fetched).unwrap_or_else(|found| {
-        add_found(&mut problems, found);
+        add_problems(&mut problems, found);
         None
     });
     if reach != CheckScope::Offline {
@@ -190,11 +190,11 @@ fn check_online(
             &loaded.settings.pins,
         ));
     }
-    problems.extend(loaded.located(found));
-    problems.extend(loaded.databases());
+    problems.extend(loaded.with_line_numbers(found));
+    problems.extend(loaded.check_database_directories());
     let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
     let (mut found, retention) = if knows_backends && loaded.settings.backend.is_remote() {
-        backends(loaded, fetched)
+        inspect_backends(loaded, fetched)
     } else {
         (problems.none(), None)
     };
@@ -204,11 +204,11 @@ fn check_online(
     found.add_all(damage::problems(&loaded.settings));
     found.add_all(stores::problems(&loaded.settings, fetched));
     found.add_all(payloads::inspect(&loaded.settings, retention));
-    problems.extend(loaded.located(found));
+    problems.extend(loaded.with_line_numbers(found));
     if let Some(worker) = parts.worker.as_ref().filter(|_| knows_backends) {
-        problems.extend_new(worker_backends(loaded, worker));
+        problems.extend_new(inspect_worker_backends(loaded, worker));
     }
-    problems.extend(unstable_ids(loaded, fetched));
+    problems.extend(unstable_id_problems(loaded, fetched));
     if reach == CheckScope::Live && knows_backends {
         let control = parts.control.as_ref();
         let stores = [
@@ -225,11 +225,13 @@ fn check_online(
 }
 
 /// Returns a note for each source that explains how its events are identified for deduplication.
-fn rules(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
+fn deduplication_notes(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
     let mut notes = loaded.problems.none();
     for settings in loaded.settings.sources.as_slice() {
         let source = tenants.find(settings.tenant.as_str(), settings.name.as_str());
-        if let Some(rule) = source.and_then(|source| hookgate_settings::rule(source)) {
+        if let Some(rule) =
+            source.and_then(|source| hookgate_settings::describe_identity_rule(source))
+        {
             notes.add(Problem::note(settings.path(), rule));
         }
     }
@@ -238,7 +240,7 @@ fn rules(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
 
 /// Warns about sources whose event ids seem to change between retries, according to the metrics of a running gateway.
 /// Returns no problems if no gateway is running.
-fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
+fn unstable_id_problems(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -256,7 +258,7 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     };
     let metrics = String::from_utf8_lossy(&metrics);
     for source in loaded.settings.sources.as_slice() {
-        let name = hookgate_telemetry::unstable_ids_of(&source.tenant, &source.name);
+        let name = hookgate_telemetry::unstable_ids_series(&source.tenant, &source.name);
         let line = metrics.lines().find_map(|line| line.strip_prefix(&name));
         let count = line
             .and_then(|count| count.trim().parse().ok())
@@ -276,7 +278,7 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
 }
 
 /// Inspects the worker's queue, parking store and databases.
-fn worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Problems {
+fn inspect_worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Problems {
     let WorkerParts {
         plan,
         queues,
@@ -308,11 +310,14 @@ fn worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Problems {
         (Err(error), _) => vec![Problem::error(KeyPath::new(&["worker"]), error.to_string())],
     };
     problems.add_all(found);
-    loaded.located(problems)
+    loaded.with_line_numbers(problems)
 }
 
 /// Inspects the remote backends and returns the problems found, and the queue's retention.
-fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Problems, Option<Retention>) {
+fn inspect_backends(
+    loaded: &LoadedConfig,
+    fetched: &AwsEnvironment,
+) -> (Problems, Option<Retention>) {
     let settings = &loaded.settings;
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -326,9 +331,9 @@ fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Problems, Optio
         }
     };
     let backend_findings = runtime.block_on(async {
-        let opened = Backends::open_remote(settings, fetched).await;
-        let opened = opened.map_err(|error| error.to_string())?;
-        let backend_findings = timeout(TIMEOUT, opened.inspect()).await;
+        let open_result = Backends::open_remote(settings, fetched).await;
+        let remote_backends = open_result.map_err(|error| error.to_string())?;
+        let backend_findings = timeout(TIMEOUT, remote_backends.inspect()).await;
         backend_findings.map_err(|_| "the backends did not respond in time".to_owned())
     });
     match backend_findings {

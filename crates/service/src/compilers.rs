@@ -2,7 +2,7 @@
 
 /// Runs `work`, and with it any compilation, on threads that give way to deliveries.
 pub(super) fn compile<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    match compilers() {
+    match build_compiler_pool() {
         Some(compilers) => compilers.install(work),
         None => work(),
     }
@@ -12,9 +12,9 @@ pub(super) fn compile<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 ///
 /// Compilation must not delay deliveries, so the pool uses all cores but one and runs at a low priority. A plugin of
 /// 100 KB takes about 0.1 s of CPU time, and a plugin that includes a language runtime takes tens of seconds.
-fn compilers() -> Option<rayon::ThreadPool> {
+fn build_compiler_pool() -> Option<rayon::ThreadPool> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let built = rayon::ThreadPoolBuilder::new()
+    let build_result = rayon::ThreadPoolBuilder::new()
         .num_threads(threads_for_cores(cores))
         .thread_name(|n| format!("compile-{n}"))
         // On Linux, `nice` affects only the calling thread.
@@ -22,7 +22,7 @@ fn compilers() -> Option<rayon::ThreadPool> {
             let _ = rustix::process::nice(NICENESS);
         })
         .build();
-    built.ok()
+    build_result.ok()
 }
 
 /// The niceness of compiler threads. At this value, a thread gets about a tenth of a contended core.
@@ -40,7 +40,7 @@ mod tests {
     fn compiling_leaves_a_core_to_deliveries_and_yields_on_the_others() {
         assert_eq!([1, 2, 3, 8].map(threads_for_cores), [1, 1, 2, 7]);
         let initial_priority = rustix::process::getpriority_process(None).unwrap();
-        let compilers = compilers().unwrap();
+        let compilers = build_compiler_pool().unwrap();
         let (threads, niceness) = compilers.install(|| {
             let niceness = rustix::process::getpriority_process(None).unwrap();
             (rayon::current_num_threads(), niceness)

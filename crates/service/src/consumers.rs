@@ -45,7 +45,7 @@ pub(super) struct RunningListener {
 impl ConsumerListenerConfig {
     /// Reads the listener's access keys.
     pub(super) fn read(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Self, Problems) {
-        let (keys, problems) = loaded.consumers(fetched);
+        let (keys, problems) = loaded.load_access_keys(fetched);
         let address = loaded.settings.consumers.as_ref();
         let address = address.map(|settings| settings.listen);
         let keys = Arc::new(ArcSwap::from_pointee(keys));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hookgate_backend::queue::TenantId;
 use hookgate_ingest::pipeline::Gateway;
-use hookgate_ingest::spill::DAMAGED;
+use hookgate_ingest::spill::DAMAGED_SUFFIX;
 use hookgate_payloads::SPILL;
 use hookgate_settings::Role;
 use hookgate_telemetry::target;
@@ -17,10 +17,10 @@ use tokio::time::sleep;
 use super::Service;
 use super::backends::Backends;
 
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause after a failure.
-const RETRY: Duration = Duration::from_mins(1);
+const RETRY_DELAY: Duration = Duration::from_mins(1);
 
 /// Never returns. No store records an erasure, so a new process repeats those of all names that are still reserved.
 pub(super) async fn watch(service: &Service) {
@@ -34,14 +34,14 @@ pub(super) async fn watch(service: &Service) {
     };
     let mut erased = HashSet::new();
     loop {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
         let mut deletions = api.follower.deletions(gateway.clock.wall_ms());
         deletions.retain(|deletion| {
             deletion.is_finished
                 && !erased.contains(&(deletion.tenant.clone(), deletion.reserved_until))
         });
         // Consumers of SQS that are not workers still get the tenant's messages, and need their bodies.
-        let can_erase = gateway.backend.consumed().is_some()
+        let can_erase = gateway.backend.embedded_queues().is_some()
             || service
                 .live
                 .load()
@@ -60,7 +60,7 @@ pub(super) async fn watch(service: &Service) {
         }
         if let Some((tenant, error)) = failure {
             tracing::warn!(target: target::MONITOR, tenant, %error, "the data of a deleted tenant cannot be removed yet");
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -69,10 +69,10 @@ pub(super) async fn watch(service: &Service) {
 fn is_unused(gateway: &Gateway<Backends>, tenant: &str) -> bool {
     !gateway.tenants.load().is_in_file(tenant)
         && !gateway.spill_by_tenant().contains_key(tenant)
-        && gateway.backend.consumed().is_none_or(|queue| {
+        && gateway.backend.embedded_queues().is_none_or(|queue| {
             !queue
                 .bytes_by_tenant()
-                .contains_key(&TenantId::named(tenant))
+                .contains_key(&TenantId::from_name(tenant))
         })
 }
 
@@ -82,7 +82,7 @@ async fn erase(
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     if let Some(store) = &gateway.messages.payloads {
         for object in store.list(&format!("{SPILL}{tenant}/")).await? {
-            if object.key.ends_with(DAMAGED) {
+            if object.key.ends_with(DAMAGED_SUFFIX) {
                 store.delete(&object.key).await?;
             }
         }
@@ -92,7 +92,7 @@ async fn erase(
             deleted?;
         }
     }
-    if let Some(queue) = gateway.backend.consumed() {
+    if let Some(queue) = gateway.backend.embedded_queues() {
         queue.erase_deleted().await?;
     }
     Ok(())

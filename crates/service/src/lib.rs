@@ -151,7 +151,7 @@ impl ProblemPolicy for ServePolicy {
     type Refusal = ServiceError;
 
     fn validate(&mut self, stage: StartStage, found: Problems) -> Result<(), ServiceError> {
-        let refuses = match stage {
+        let stops_start = match stage {
             StartStage::Configuration
             | StartStage::Tls
             | StartStage::AdminToken
@@ -164,23 +164,23 @@ impl ProblemPolicy for ServePolicy {
             | StartStage::Sources
             | StartStage::Destinations => false,
         };
-        if refuses && found.has_errors() {
+        if stops_start && found.has_errors() {
             return Err(ServiceError::Configuration(found));
         }
-        log(&found);
+        log_problems(&found);
         Ok(())
     }
 
-    fn unreadable(&mut self, found: Problems) -> ServiceError {
+    fn unreadable_config_error(&mut self, found: Problems) -> ServiceError {
         ServiceError::Configuration(found)
     }
 
-    fn no_sandbox(&mut self, error: &SandboxError) -> ServiceError {
+    fn sandbox_error(&mut self, error: &SandboxError) -> ServiceError {
         ServiceError::from_error(error)
     }
 }
 
-fn log(problems: &Problems) {
+fn log_problems(problems: &Problems) {
     for problem in problems.iter() {
         match problem.severity {
             Severity::Error => tracing::error!(target: target::SERVE, "{problem}"),
@@ -194,14 +194,14 @@ fn log(problems: &Problems) {
 ///
 /// A restart must not accept a configuration that a running gateway would reject. If the S3 object cannot be read, has
 /// errors or breaks sources, the gateway starts with its last good copy instead.
-fn first_parts(
+fn assemble_initial_parts(
     file: &Path,
     inputs: &StartInputs<'_>,
     fetched: &mut AwsEnvironment,
 ) -> Result<(GatewayParts, Option<String>), ServiceError> {
     let new = start::assemble(file, inputs, fetched, &mut ServePolicy);
     let text = fetched.text().map(<[u8]>::to_vec);
-    let objection = |before: &GatewayParts| match &new {
+    let rejection_reason = |before: &GatewayParts| match &new {
         Ok(new) => {
             let database_error = new
                 .control_database_error
@@ -214,7 +214,7 @@ fn first_parts(
         Err(error) => Some(error.to_string()),
     };
     let is_valid = new.as_ref().is_ok_and(|new| {
-        new.tenants.unavailable() == 0
+        new.tenants.unavailable_count() == 0
             && new.tenants.sources().next().is_some()
             && new.control_database_error.is_none()
     });
@@ -224,7 +224,7 @@ fn first_parts(
     {
         fetched.set_text(kept);
         if let Ok(old) = start::assemble(file, inputs, fetched, &mut ServePolicy)
-            && let Some(reason) = objection(&old)
+            && let Some(reason) = rejection_reason(&old)
         {
             let copy = copy.path.display();
             tracing::error!(
@@ -257,17 +257,17 @@ async fn open_backends(
             .await
             .map_err(|error| ServiceError::from_error(&error))?;
     }
-    let opened = Backends::open(&settings.backend, fetched, clock, &settings.timing).await;
-    let opened = opened.map_err(|error| ServiceError::from_error(&error))?;
-    let backend_findings = opened.inspect().await;
+    let open_result = Backends::open(&settings.backend, fetched, clock, &settings.timing).await;
+    let opened_backends = open_result.map_err(|error| ServiceError::from_error(&error))?;
+    let backend_findings = opened_backends.inspect().await;
     // Only a permanent error aborts the start. A temporary error, such as an outage, becomes a warning.
     let mut problems = monitor::problems(loaded, &backend_findings, |found| !found.is_transient);
-    problems.add_all(stores::damaged_record(settings));
+    problems.add_all(stores::damaged_record_problems(settings));
     if problems.has_errors() {
         return Err(ServiceError::Configuration(problems));
     }
-    log(&problems);
-    Ok((opened, backend_findings))
+    log_problems(&problems);
+    Ok((opened_backends, backend_findings))
 }
 
 /// Opens the worker, if this process has one, and checks that the parking store belongs to the queue. `shared` is the
@@ -279,7 +279,7 @@ fn open_worker(
     shared: Option<ParkingHandle>,
     runtime: &Runtime,
 ) -> Result<Arc<WorkerHost>, ServiceError> {
-    let embedded = gateway.backend.consumed();
+    let embedded = gateway.backend.embedded_queues();
     let stores = StoreGuard::new(pair, embedded.clone());
     let worker = WorkerHost::new(
         embedded,
@@ -312,8 +312,8 @@ fn build_gateway(
         .filter(|_| settings.role != Role::Worker);
     gateway.payloads = payloads
         .map(|location| PayloadStore::new(location, gateway.telemetry.payloads.errors.clone()));
-    gateway.pressure.limit(settings.pressure.clone());
-    for queue in settings.backend.queue.separate() {
+    gateway.pressure.set_limits(settings.pressure.clone());
+    for queue in settings.backend.queue.separate_queues() {
         gateway.pressure.add_queue(&queue.name, &queue.tenants);
     }
     gateway.build()
@@ -328,7 +328,7 @@ impl Service {
     /// Like [`Self::start`], for a process that runs only one part of the configuration.
     pub fn start_role(file: &Path, role: Role) -> Result<Self, ServiceError> {
         // This must happen before any secret is read.
-        process_limits::shield();
+        process_limits::protect_process_memory();
         let clock: SharedClock = Arc::new(SystemClock);
         let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
         let inputs = StartInputs {
@@ -338,14 +338,14 @@ impl Service {
             telemetry: &telemetry,
             running: None,
         };
-        let mut fetched = AwsEnvironment::text_of(file);
-        let (parts, refused) = first_parts(file, &inputs, &mut fetched)?;
+        let mut fetched = AwsEnvironment::with_config_text(file);
+        let (parts, refused) = assemble_initial_parts(file, &inputs, &mut fetched)?;
         expect_finished(&parts.loaded.settings)
             .map_err(|error| ServiceError::from_error(&error))?;
         let parking = backlog_limit::remote_store(&parts.loaded, &mut fetched);
         fetched.secrets.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
-        telemetry.sources(tenants.unavailable(), tenants.forgeable());
+        telemetry.set_source_problems(tenants.unavailable_count(), tenants.forgeable_count());
         let settings = &parts.loaded.settings;
         let certificates = Certificates::new(settings, parts.certificates, &clock, &telemetry);
         let access = AdminAccess {
@@ -366,13 +366,13 @@ impl Service {
         let worker = open_worker(parts.worker, &builder, pair, shared, &runtime)?;
         let gateway = Arc::new(build_gateway(builder, &parts.loaded));
         gateway.tenants.store(Arc::new(tenants));
-        let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
+        let live_config = Arc::new(ArcSwap::from_pointee(ActiveConfig {
             loaded: parts.loaded,
             registry: parts.registry,
             keys: parts.keys,
         }));
         let api = ApiService::start(
-            &live.load(),
+            &live_config.load(),
             parts.control,
             &parts.sandbox,
             &gateway,
@@ -385,19 +385,19 @@ impl Service {
             api.report(&gateway, &readiness);
         }
         // The report has decided whether the history may be created.
-        history::configure(&gateway.log.history, &live.load().loaded, &fetched);
+        history::configure(&gateway.log.history, &live_config.load().loaded, &fetched);
         let reload = Reloader::new(
             file,
             fetched,
             parts.sandbox,
-            Arc::clone(&live),
+            Arc::clone(&live_config),
             (Arc::clone(&gateway), Arc::clone(&worker), api.clone()),
             Arc::clone(&readiness),
             (Arc::clone(&parts.consumers.keys), Arc::clone(&certificates)),
         );
         Ok(Self {
             runtime,
-            live,
+            live: live_config,
             certificates,
             gateway,
             readiness,

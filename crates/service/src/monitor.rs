@@ -23,13 +23,13 @@ use super::ActiveConfig;
 use super::backends::{BackendFindings, Backends};
 
 /// The time between full inspections of the backends.
-const CHECK: Duration = Duration::from_secs(60);
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time between inspections while a backend is unusable.
-const RECHECK: Duration = Duration::from_secs(5);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The clock skew at which a warning is logged.
-const SKEW_WARNED: Duration = Duration::from_secs(2);
+const SKEW_WARNING_THRESHOLD: Duration = Duration::from_secs(2);
 
 /// Converts backend findings into problems located in the configuration file. An error finding stays an error if
 /// `refuses` returns true for it, and otherwise becomes a warning.
@@ -51,12 +51,12 @@ pub(super) fn problems(
         problems.add(problem.hint(found.hint.clone()));
     }
     if let Some(facts) = &backend_findings.queue {
-        problems.extend(loaded.outlives(facts.retention).0);
+        problems.extend(loaded.check_claim_ttls(facts.retention).0);
         let queue_limit = facts.max_message;
-        let wanted = loaded.settings.max_message;
-        if queue_limit < wanted {
+        let configured_max = loaded.settings.max_message;
+        if queue_limit < configured_max {
             let message = format!(
-                "this limit is {wanted} bytes, but the queue accepts messages of at most {queue_limit} bytes: \
+                "this limit is {configured_max} bytes, but the queue accepts messages of at most {queue_limit} bytes: \
                  larger deliveries are rejected with 413"
             );
             let path = KeyPath::new(&["queue", "max_message"]);
@@ -66,7 +66,7 @@ pub(super) fn problems(
                 ));
         }
     }
-    loaded.located(problems)
+    loaded.with_line_numbers(problems)
 }
 
 /// Inspects the backends periodically, and updates readiness and metrics.
@@ -91,7 +91,7 @@ impl Monitor {
             QueueLimits {
                 max_message: settings.max_message,
                 retention: None,
-                claims_live: retention::follows_unknown(&settings.backend.queue),
+                claims_live: retention::fallback_auto_claim_ttl(&settings.backend.queue),
             }
         };
         gateway.messages.queue_limits.store(Arc::new(limits));
@@ -105,17 +105,17 @@ impl Monitor {
     }
 
     /// Updates the queue limits and readiness from an inspection. Returns `false` if a backend was unusable.
-    pub(super) fn take(&self, backend_findings: &BackendFindings) -> bool {
+    pub(super) fn apply_inspection(&self, backend_findings: &BackendFindings) -> bool {
         if let Some(facts) = &backend_findings.queue {
-            let wanted = self.live.load().loaded.settings.max_message;
+            let configured_max = self.live.load().loaded.settings.max_message;
             let limits = QueueLimits {
-                max_message: wanted.min(facts.max_message),
+                max_message: configured_max.min(facts.max_message),
                 retention: Some(facts.retention),
-                claims_live: retention::follows(facts.retention),
+                claims_live: retention::auto_claim_ttl(facts.retention),
             };
             self.gateway.messages.queue_limits.store(Arc::new(limits));
-            let (problems, shortfall) = self.live.load().loaded.outlives(facts.retention);
-            self.gateway.telemetry.claim_ttl_missing(shortfall);
+            let (problems, shortfall) = self.live.load().loaded.check_claim_ttls(facts.retention);
+            self.gateway.telemetry.set_claim_ttl_shortfall(shortfall);
             for problem in problems.iter() {
                 tracing::error!(target: target::MONITOR, "{problem}");
             }
@@ -142,7 +142,7 @@ impl Monitor {
     /// configured to forward events without a claim. If a source spills, the gateway is also ready when it starts during
     /// an outage, because that source's provider may not retry.
     fn report_readiness(&self) {
-        let skewed = self.skewed();
+        let skewed = self.clock_skew_problems();
         self.gateway
             .authenticator
             .clock_is_wrong
@@ -156,22 +156,24 @@ impl Monitor {
         };
         let is_severe = !skewed.is_empty() || !(self.was_usable.load(Ordering::SeqCst) || spills());
         let unreachable = self.unreachable.lock();
-        let mut all = unreachable.unwrap_or_else(PoisonError::into_inner).clone();
-        all.extend(skewed);
-        self.readiness
-            .set_problems(HealthProblems { all, is_severe });
+        let mut problems = unreachable.unwrap_or_else(PoisonError::into_inner).clone();
+        problems.extend(skewed);
+        self.readiness.set_problems(HealthProblems {
+            all: problems,
+            is_severe,
+        });
     }
 
     /// Describes each backend whose clock skew is too large to accept deliveries. Logs a warning for smaller skews from
-    /// `SKEW_WARNED` up.
-    fn skewed(&self) -> Vec<String> {
+    /// `SKEW_WARNING_THRESHOLD` up.
+    fn clock_skew_problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         for skew in &self.gateway.backend.skews {
             let backend = skew.backend();
             let difference = skew.magnitude();
             self.gateway
                 .telemetry
-                .clock_skew(backend, skew.ahead_seconds());
+                .set_clock_skew(backend, skew.ahead_seconds());
             let text = format!(
                 "the clocks of this machine and of {backend} are {:.1} s apart",
                 difference.as_secs_f64()
@@ -182,7 +184,7 @@ impl Monitor {
                     "{text}: the gateway is not ready until the clocks agree"
                 );
                 problems.push(text);
-            } else if difference >= SKEW_WARNED {
+            } else if difference >= SKEW_WARNING_THRESHOLD {
                 tracing::warn!(target: target::MONITOR, "{text}");
             }
         }
@@ -193,7 +195,7 @@ impl Monitor {
     pub(super) async fn watch(&self) {
         let pressure = &self.gateway.pressure;
         let mut polls = interval(pressure.interval());
-        let mut checks = interval(RECHECK);
+        let mut checks = interval(RECHECK_INTERVAL);
         for ticks in [&mut polls, &mut checks] {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         }
@@ -209,15 +211,15 @@ impl Monitor {
                     self.gateway.backend.request_maintenance();
                 }
                 _ = checks.tick() => {
-                    since += RECHECK;
-                    if is_usable && since < CHECK {
+                    since += RECHECK_INTERVAL;
+                    if is_usable && since < INSPECTION_INTERVAL {
                         self.report_readiness();
                         continue;
                     }
                     since = Duration::ZERO;
-                    let look = self.gateway.backend.inspect().await;
-                    Self::report_problems(&look, &mut reported);
-                    is_usable = self.take(&look);
+                    let findings = self.gateway.backend.inspect().await;
+                    Self::report_problems(&findings, &mut reported);
+                    is_usable = self.apply_inspection(&findings);
                 }
             }
         }
@@ -235,7 +237,7 @@ impl Monitor {
             let tenants = self.gateway.tenants.load();
             self.gateway
                 .telemetry
-                .sources(tenants.unavailable(), tenants.forgeable());
+                .set_source_problems(tenants.unavailable_count(), tenants.forgeable_count());
         }
         // A gateway's only tenant has nobody to leave room for.
         let is_shared = self.gateway.tenants.load().quotas().nth(1).is_some();

@@ -17,10 +17,10 @@ use super::backends::Backends;
 use super::unused_bodies::BodyCollector;
 
 /// The time by which a large body outlives the retention of its message.
-const MARGIN: Duration = Duration::from_hours(24);
+const RETENTION_MARGIN: Duration = Duration::from_hours(24);
 
 /// The interval between clean-ups of a directory.
-const CLEAN_UP: Duration = Duration::from_hours(1);
+const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Reads the spill, and starts draining it and cleaning up. The tasks run until the result is dropped.
 pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings) -> JoinSet<()> {
@@ -42,7 +42,7 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
                 if let Ok(Err(error)) = spawn_blocking(move || clean_up(&gateway, &directory)).await {
                     tracing::warn!(target: target::MONITOR, %error, "expired objects cannot be removed from the payload store");
                 }
-                tokio::time::sleep(CLEAN_UP).await;
+                tokio::time::sleep(CLEANUP_INTERVAL).await;
             }
         });
     }
@@ -57,12 +57,13 @@ fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Resu
     let earliest = LazyCell::new(|| {
         gateway
             .backend
-            .consumed()
+            .embedded_queues()
             .map_or(now, |queue| queue.earliest_sent_at(now).unwrap_or(0))
     });
     directory.clean_up(time(now), |written| {
-        retention.is_some_and(|retention| written + retention.total() + MARGIN < time(now))
-            && written + MARGIN < time(*earliest)
+        retention
+            .is_some_and(|retention| written + retention.total() + RETENTION_MARGIN < time(now))
+            && written + RETENTION_MARGIN < time(*earliest)
     })
 }
 
@@ -103,7 +104,7 @@ pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
 
 /// Tries the store, and compares a bucket's lifecycle rules with the retention that a remote queue has `reported`.
 pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<Problem> {
-    let at = || KeyPath::new(&["payloads"]);
+    let key_path = || KeyPath::new(&["payloads"]);
     let backend = &settings.backend;
     let Some(location) = settings
         .payloads
@@ -114,14 +115,14 @@ pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<P
     };
     let retention = reported
         .or(backend.queue.longest_retention())
-        .or(backend.policy.limited());
+        .or(backend.policy.effective_retention());
     let warnings = async {
         location
             .check(SPILL)
             .await
             .map_err(|error| error.to_string())?;
         Ok(location
-            .lifecycle_warnings(retention.map(|retention| retention.total() + MARGIN))
+            .lifecycle_warnings(retention.map(|retention| retention.total() + RETENTION_MARGIN))
             .await)
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -133,8 +134,8 @@ pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<P
     {
         Ok(warnings) => warnings
             .into_iter()
-            .map(|message| Problem::warning(at(), message))
+            .map(|message| Problem::warning(key_path(), message))
             .collect(),
-        Err(error) => vec![Problem::error(at(), error)],
+        Err(error) => vec![Problem::error(key_path(), error)],
     }
 }

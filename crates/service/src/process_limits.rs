@@ -8,12 +8,12 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 
 /// Protects secrets by disabling core dumps and preventing other processes of the same user from reading this process's
 /// memory and environment. If the system does not allow that, logs a warning and continues.
-pub(super) fn shield() {
-    let none = Rlimit {
+pub(super) fn protect_process_memory() {
+    let zero_limit = Rlimit {
         current: Some(0),
         maximum: Some(0),
     };
-    if let Err(error) = setrlimit(Resource::Core, none) {
+    if let Err(error) = setrlimit(Resource::Core, zero_limit) {
         tracing::warn!(
             target: target::SERVE,
             %error, "cannot disable core dumps: a core dump would contain secrets"
@@ -33,8 +33,8 @@ const OTHER_FILES: u64 = 64;
 
 /// Raises the limit on open files. Returns `max_connections`, reduced if the limit does not allow that many.
 pub(super) fn raise_file_limit(max_connections: usize) -> usize {
-    let have = hookgate_process::limits::raise_open_files();
-    let Some(have) = have.filter(|have| *have < max_connections as u64 + OTHER_FILES) else {
+    let file_limit = hookgate_process::limits::raise_open_files();
+    let Some(have) = file_limit.filter(|have| *have < max_connections as u64 + OTHER_FILES) else {
         return max_connections;
     };
     tracing::warn!(

@@ -23,9 +23,9 @@ impl<'a> RateSharing<'a> {
     pub async fn start(service: &'a Service) -> Self {
         let rates = Arc::clone(&service.gateway.pressure.rates);
         let reports = ReportExchange::new(rates, ProcessGroup::Gateways);
-        let mut sharing = Self { service, reports };
-        sharing.exchange().await;
-        sharing
+        let mut rate_sharing = Self { service, reports };
+        rate_sharing.exchange().await;
+        rate_sharing
     }
 
     /// Continues the exchange, and follows reloads. Never returns.
@@ -59,17 +59,17 @@ impl<'a> RateSharing<'a> {
         let gateway = &self.service.gateway;
         let active = self.service.live.load_full();
         let settings = &active.loaded.settings;
-        let is_wanted = settings.role != Role::Worker
+        let should_share = settings.role != Role::Worker
             && settings.worker.sections.limit_scope() == LimitScope::Fleet;
-        let store = self.store().filter(|_| is_wanted);
+        let store = self.store().filter(|_| should_share);
         gateway.pressure.rates.set_enabled(store.is_some());
         let (processes, is_failing) = match store {
             Some(store) => {
                 let status = self.reports.exchange(&*store).await;
                 (status.processes, status.is_failing)
             }
-            None => (0, is_wanted && self.service.remote_parking.is_err()),
+            None => (0, should_share && self.service.remote_parking.is_err()),
         };
-        gateway.telemetry.rate_sharing(processes, is_failing);
+        gateway.telemetry.set_rate_sharing(processes, is_failing);
     }
 }

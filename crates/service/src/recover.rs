@@ -27,10 +27,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::backends::Backends;
 
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The time between the starts of two sources' tasks.
-const STAGGER: Duration = Duration::from_millis(10);
+const STAGGER_DELAY: Duration = Duration::from_millis(10);
 
 /// Removes the state of the sources that have lost their `recover`: at once if this gateway has `stopped` their tasks, and otherwise
 /// if no gateway with another configuration still uses it. A source that is missing may be another gateway's, or come back.
@@ -68,22 +68,22 @@ pub(super) async fn watch(
     find_store: impl Fn() -> Option<ParkingHandle>,
     fetch: impl Fn() -> FetchSettings,
 ) {
-    let mut known = Arc::<Tenants>::default();
+    let mut known_tenants = Arc::<Tenants>::default();
     let mut tasks = HashMap::<String, (Arc<Recovery>, AbortOnDropHandle<()>)>::new();
     loop {
         let tenants = gateway.tenants.load_full();
-        if let Some(store) = find_store().filter(|_| !Arc::ptr_eq(&tenants, &known)) {
-            let mut before = std::mem::take(&mut tasks);
+        if let Some(store) = find_store().filter(|_| !Arc::ptr_eq(&tenants, &known_tenants)) {
+            let mut old_tasks = std::mem::take(&mut tasks);
             let mut delay = Duration::ZERO;
             for source in tenants.sources() {
                 let Some(recovery) = &source.policy.recovery else {
                     continue;
                 };
                 let name = format!("{}/{}", source.tenant, source.name);
-                let running = before.remove(&name).filter(|(old, _)| old == recovery);
+                let running = old_tasks.remove(&name).filter(|(old, _)| old == recovery);
                 let running = running.unwrap_or_else(|| {
                     let task = SourceTask::new(gateway, &store, source, recovery, fetch());
-                    delay += STAGGER;
+                    delay += STAGGER_DELAY;
                     (
                         Arc::clone(recovery),
                         AbortOnDropHandle::new(tokio::spawn(task.run(delay))),
@@ -91,14 +91,15 @@ pub(super) async fn watch(
                 });
                 tasks.insert(name, running);
             }
-            let is_first = known.sources().next().is_none() && tenants.sources().next().is_some();
-            if is_first || !before.is_empty() {
-                let stopped = before.into_keys().collect();
+            let is_first =
+                known_tenants.sources().next().is_none() && tenants.sources().next().is_some();
+            if is_first || !old_tasks.is_empty() {
+                let stopped = old_tasks.into_keys().collect();
                 // A gateway that recovers no source need not have access to the store.
                 let _ = forget_removed(&store, &tenants, &stopped, gateway.clock.wall_ms()).await;
             }
-            known = tenants;
+            known_tenants = tenants;
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -11,13 +11,13 @@ use tokio::time::{Instant, sleep};
 
 use super::backends::Backends;
 
-const POLL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The delay before a report that the store has not taken is repeated.
-const RETRY: Duration = Duration::from_mins(1);
+const RETRY_DELAY: Duration = Duration::from_mins(1);
 
 /// The number of rejections without a genuine delivery between them from which a source is reported.
-const REJECTIONS: u64 = 5;
+const REJECTION_THRESHOLD: u64 = 5;
 
 #[derive(Default)]
 struct SourceCounts {
@@ -35,7 +35,7 @@ impl SourceCounts {
         if genuine != self.genuine || rejected < self.rejected {
             (self.genuine, self.rejected) = (genuine, rejected);
         }
-        rejected - self.rejected >= REJECTIONS
+        rejected - self.rejected >= REJECTION_THRESHOLD
     }
 
     fn is_report_due(&self, is_rejecting: bool) -> bool {
@@ -51,10 +51,10 @@ pub(super) async fn watch(
     worker: &WorkerSlot,
     remote: Option<&ParkingHandle>,
 ) {
-    let mut known = HashMap::<_, SourceCounts>::new();
+    let mut source_counts = HashMap::<_, SourceCounts>::new();
     let mut is_failing = false;
     loop {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
         let local = worker
             .get()
             .filter(|worker| worker.has_subscribers())
@@ -63,11 +63,11 @@ pub(super) async fn watch(
             continue;
         };
         let sources: Vec<_> = gateway.tenants.load().sources().cloned().collect();
-        let mut before = std::mem::take(&mut known);
+        let mut previous_counts = std::mem::take(&mut source_counts);
         for source in sources {
             let key = (source.tenant.clone(), source.name.clone());
             let count = |outcome| source.metrics.count(outcome);
-            let mut counts = before.remove(&key).unwrap_or_default();
+            let mut counts = previous_counts.remove(&key).unwrap_or_default();
             let is_rejecting = counts.observe(
                 count(OutcomeLabel::Accepted) + count(OutcomeLabel::Duplicate),
                 count(OutcomeLabel::Rejected),
@@ -90,10 +90,10 @@ pub(super) async fn watch(
                 }
                 match reported {
                     Ok(true) => counts.is_reported = Some(is_rejecting),
-                    _ => counts.retry_at = Some(Instant::now() + RETRY),
+                    _ => counts.retry_at = Some(Instant::now() + RETRY_DELAY),
                 }
             }
-            known.insert(key, counts);
+            source_counts.insert(key, counts);
         }
     }
 }

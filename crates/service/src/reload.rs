@@ -39,13 +39,13 @@ use super::worker::WorkerHost;
 use super::{ActiveConfig, history};
 
 /// The interval between attempts to fetch secrets while the gateway is not ready because they are missing.
-const STARTING: Duration = Duration::from_secs(2);
+const SECRET_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The interval between attempts to write the last good copy of the configuration after a failure.
-const SAVING: Duration = Duration::from_secs(2);
+const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The maximum interval between checks of the certificates.
-const CERTIFICATE_CHECK: Duration = Duration::from_hours(1);
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Replaces the configuration of a running gateway.
 pub(super) struct Reloader {
@@ -96,17 +96,17 @@ impl Reloader {
         readiness: Arc<Readiness>,
         (access_keys, certificates): (Arc<ArcSwap<AccessKeys>>, Arc<Certificates>),
     ) -> Arc<Self> {
-        let mut tried = LastAttempt {
+        let mut attempt = LastAttempt {
             files: WatchedFiles::default(),
             applied: WatchedFiles::default(),
             settings: live.load().loaded.settings.clone(),
             remote: AwsRefresher::new(fetched, file),
         };
-        tried.applied = tried.scan_files(file);
+        attempt.applied = attempt.scan_files(file);
         // If the gateway started with the last good copy, record no files. The first poll then retries the S3 object
         // even if it has not changed.
         if readiness.reload_error().is_none() {
-            tried.files = tried.applied.clone();
+            attempt.files = attempt.applied.clone();
         }
         let reload = Self {
             file: file.to_owned(),
@@ -119,7 +119,7 @@ impl Reloader {
             worker,
             certificates,
             api,
-            last_attempt: Mutex::new(tried),
+            last_attempt: Mutex::new(attempt),
         };
         reload.last_attempt().remote.report_problems(&reload);
         Arc::new(reload)
@@ -133,9 +133,13 @@ impl Reloader {
 
     /// Validates and compiles everything, and then applies the result. Returns the number of sources. After an
     /// error, the previous configuration stays active.
-    fn take(&self, loaded: LoadedConfig, fetched: &mut AwsEnvironment) -> Result<usize, String> {
+    fn validate_and_apply(
+        &self,
+        loaded: LoadedConfig,
+        fetched: &mut AwsEnvironment,
+    ) -> Result<usize, String> {
         let old = self.live.load_full();
-        let tenants = self.gateway.tenants.load().of_file();
+        let tenants = self.gateway.tenants.load().only_file_tenants();
         let telemetry = &self.gateway.telemetry;
         let inputs = StartInputs {
             role: old.loaded.settings.role,
@@ -156,7 +160,7 @@ impl Reloader {
         self.certificates.check_added(&parts.certificates)?;
         change::validate_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
         if let Some(retention) = self.gateway.messages.queue_limits.load().retention {
-            let (short, _) = parts.loaded.outlives(retention);
+            let (short, _) = parts.loaded.check_claim_ttls(retention);
             if short.has_errors() {
                 return Err(short.to_string());
             }
@@ -190,7 +194,7 @@ impl Reloader {
             }
         }
         let count = parts.tenants.sources().count();
-        self.serve(&parts.tenants);
+        self.replace_file_sources(&parts.tenants);
         parts.consumers.publish_keys(&self.access_keys);
         self.live.store(Arc::new(ActiveConfig {
             loaded: parts.loaded,
@@ -210,14 +214,15 @@ impl Reloader {
     }
 
     /// Replaces the sources of the configuration file.
-    fn serve(&self, file: &Tenants) {
+    fn replace_file_sources(&self, file: &Tenants) {
         let gateway = &self.gateway;
-        file.follow(&gateway.tenants.load());
+        file.inherit_state(&gateway.tenants.load());
         gateway.tenants.rcu(|tenants| tenants.with_file(file));
-        let all = gateway.tenants.load();
-        gateway
-            .telemetry
-            .sources(all.unavailable(), all.forgeable());
+        let all_tenants = gateway.tenants.load();
+        gateway.telemetry.set_source_problems(
+            all_tenants.unavailable_count(),
+            all_tenants.forgeable_count(),
+        );
     }
 }
 
@@ -228,20 +233,24 @@ impl Reload for Reloader {
     fn intervals(&self) -> ReloadIntervals {
         let settings = &self.live.load().loaded.settings;
         let lacks_secrets = self.readiness.refresh_problems().is_severe;
-        let retry_save = self.last_attempt().remote.is_unsaved().then_some(SAVING);
+        let retry_save = self
+            .last_attempt()
+            .remote
+            .is_unsaved()
+            .then_some(SAVE_RETRY_INTERVAL);
         ReloadIntervals {
             poll: settings.watch,
             refresh: lacks_secrets
-                .then_some(STARTING)
+                .then_some(SECRET_RETRY_INTERVAL)
                 .or(settings.secret_refresh),
-            idle: retry_save.or(Some(CERTIFICATE_CHECK)),
+            idle: retry_save.or(Some(CERTIFICATE_CHECK_INTERVAL)),
         }
     }
 
-    fn changes(&self) -> Option<WatchedFiles> {
-        let mut tried = self.last_attempt();
-        tried.remote.fetched.fetch_text(&self.file);
-        Some(tried.scan_files(&self.file)).filter(|now| *now != tried.files)
+    fn changed_files(&self) -> Option<WatchedFiles> {
+        let mut attempt = self.last_attempt();
+        attempt.remote.fetched.fetch_text(&self.file);
+        Some(attempt.scan_files(&self.file)).filter(|now| *now != attempt.files)
     }
 
     fn on_hangup(&self) {
@@ -252,17 +261,17 @@ impl Reload for Reloader {
     /// Fetches the secrets from AWS again. This includes the secrets of a rejected change, which may have failed only
     /// because a secret was missing.
     fn refresh(&self) {
-        let tried = &mut *self.last_attempt();
+        let attempt = &mut *self.last_attempt();
         let settings = &self.live.load_full().loaded.settings;
-        let all = settings.secrets().chain(tried.settings.secrets());
-        tried.remote.fetched.fetch_secrets(settings, all);
-        if tried.remote.rotate(self) && self.readiness.reload_error().is_some() {
-            tried.files = WatchedFiles::default();
+        let all_secrets = settings.secrets().chain(attempt.settings.secrets());
+        attempt.remote.fetched.fetch_secrets(settings, all_secrets);
+        if attempt.remote.rotate(self) && self.readiness.reload_error().is_some() {
+            attempt.files = WatchedFiles::default();
         }
     }
 
     fn report(&self, outcome: Result<usize, String>) {
-        let is_taken = outcome.is_ok();
+        let is_applied = outcome.is_ok();
         match &outcome {
             Ok(sources) => tracing::info!(
                 target: target::RELOAD,
@@ -276,45 +285,45 @@ impl Reload for Reloader {
         self.readiness.set_reload_error(outcome.err());
         // Update the metric last, so that a client that sees the new count also finds the reason at `/readyz`.
         if let Some(worker) = self.worker.slot.get() {
-            worker.count_reload(is_taken);
+            worker.count_reload(is_applied);
         }
-        self.gateway.telemetry.reloaded(is_taken);
+        self.gateway.telemetry.count_reload(is_applied);
     }
 
     fn reload(&self) -> Result<usize, String> {
-        let tried = &mut *self.last_attempt();
+        let attempt = &mut *self.last_attempt();
         // Record the files' state before loading them, so that the next poll detects a change made during the reload.
         // The configuration names the other files, so it is recorded first, and they are recorded after it is parsed.
-        let config_files = files::configuration(&self.file, &tried.files);
-        let read = hookgate_settings::read(&self.file, &tried.remote.fetched);
-        let is_valid = read
+        let config_files = files::configuration(&self.file, &attempt.files);
+        let read_result = hookgate_settings::read(&self.file, &attempt.remote.fetched);
+        let is_valid = read_result
             .as_ref()
             .is_ok_and(|loaded| !loaded.problems.has_errors());
-        let read = read.map(|loaded| loaded.for_role(tried.settings.role));
-        if is_valid && let Ok(loaded) = &read {
-            tried.settings = loaded.settings.clone();
+        let read_result = read_result.map(|loaded| loaded.for_role(attempt.settings.role));
+        if is_valid && let Ok(loaded) = &read_result {
+            attempt.settings = loaded.settings.clone();
         }
-        tried.files = files::with_referenced(config_files, &tried.settings, &tried.files)
-            .with_object(&self.file, tried.remote.fetched.text());
-        let remote = &mut tried.remote;
-        let outcome = match read {
-            Ok(loaded) => compile(|| self.take(loaded, &mut remote.fetched)),
+        attempt.files = files::with_referenced(config_files, &attempt.settings, &attempt.files)
+            .with_object(&self.file, attempt.remote.fetched.text());
+        let remote = &mut attempt.remote;
+        let outcome = match read_result {
+            Ok(loaded) => compile(|| self.validate_and_apply(loaded, &mut remote.fetched)),
             Err(problems) => Err(problems.to_string()),
         };
         if outcome.is_ok() {
-            remote.taken(self);
+            remote.mark_applied(self);
         } else {
             remote.rotate(self);
         }
         let settings = &self.live.load_full().loaded.settings;
         if outcome.is_ok() {
-            log_rotated_files(settings, &tried.files, &tried.applied);
-            tried.applied.clone_from(&tried.files);
+            log_rotated_files(settings, &attempt.files, &attempt.applied);
+            attempt.applied.clone_from(&attempt.files);
         }
         remote
             .fetched
             .secrets
-            .keep(settings.secrets().chain(tried.settings.secrets()));
+            .keep(settings.secrets().chain(attempt.settings.secrets()));
         outcome
     }
 

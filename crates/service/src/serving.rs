@@ -35,7 +35,7 @@ use super::{
 
 /// How long events in flight may take to finish after the gateway stops accepting deliveries. A claim that is still
 /// unsettled after that is safe to abandon.
-const DRAIN: Duration = Duration::from_secs(30);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of connections to the management API. Its clients must not use up the file descriptors.
 const API_CONNECTIONS: usize = 256;
@@ -68,7 +68,7 @@ impl Service {
         let admin = admin.map_err(|error| ServiceError::from_error(&error))?;
         let clock = &self.gateway.clock;
         let telemetry = &self.gateway.telemetry;
-        let consumed = self.gateway.backend.consumed();
+        let consumed = self.gateway.backend.embedded_queues();
         let consumers = consumers.open(
             self.certificates.for_listener(TlsListener::Queue),
             consumed,
@@ -141,7 +141,7 @@ impl Service {
         };
         let listener = hookgate_listeners::listen(api_settings.listen, "api.listen");
         let listener = listener.map_err(|error| ServiceError::from_error(&error))?;
-        api.listens_at(
+        api.set_default_urls(
             url(ingress, settings.is_tls),
             url(&listener, api_settings.is_tls),
         );
@@ -168,7 +168,7 @@ impl Service {
             handler,
             limits,
             telemetry,
-            closed(stopped),
+            wait_until_closed(stopped),
         )))
     }
 
@@ -208,7 +208,7 @@ impl Service {
             () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
             () = Box::pin(self.recover_missed_events()) => Ok(()),
             foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::from_error(&foreign)),
-            () = self.gateway.telemetry.summarize() => Ok(()),
+            () = self.gateway.telemetry.log_summaries() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
             // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.
             () = self.worker.stopped() => Err(ServiceError::Failed("the worker stopped unexpectedly".into())),
@@ -230,7 +230,7 @@ impl Service {
             Arc::clone(&self.gateway),
             Arc::clone(&readiness),
         );
-        monitor.take(&self.backend_findings);
+        monitor.apply_inspection(&self.backend_findings);
         let _usage_tasks = usage::start(self, &settings);
         let silence = self.watch_silence();
         let payload_tasks = payloads::start(&self.gateway, &settings).await;
@@ -248,7 +248,7 @@ impl Service {
                 Arc::new(handler.with_follower(follower)),
                 limits.clone(),
                 telemetry(),
-                closed(ingress_stopped),
+                wait_until_closed(ingress_stopped),
             ))
         });
         let handler = AdminHandler::new(Arc::clone(&self.gateway), Arc::clone(&readiness), access);
@@ -264,7 +264,7 @@ impl Service {
             Arc::new(handler),
             limits,
             telemetry(),
-            closed(admin_stopped),
+            wait_until_closed(admin_stopped),
         ));
         let result = self.run_until_stopped(&monitor, &mut signals).await;
         tracing::info!(
@@ -281,7 +281,7 @@ impl Service {
                 let _ = listener.await;
             }
             drop(payload_tasks);
-            let is_settled = self.gateway.drain(DRAIN).await;
+            let is_settled = self.gateway.drain(DRAIN_TIMEOUT).await;
             silence.stop().await;
             self.worker.stop().await;
             self.gateway.log.history.close().await;
@@ -318,6 +318,6 @@ fn url(listener: &TcpListener, is_tls: bool) -> String {
 }
 
 /// Resolves when the channel's sender has been dropped.
-async fn closed(mut channel: watch::Receiver<()>) {
+async fn wait_until_closed(mut channel: watch::Receiver<()>) {
     while channel.changed().await.is_ok() {}
 }

@@ -22,16 +22,16 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::backends::Backends;
 
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The pause after a failure of the store. With [`POLL`], it is within [`GRACE`].
-const RETRY: Duration = Duration::from_secs(1);
+/// The pause after a failure of the store. With [`POLL_INTERVAL`], it is within [`GRACE_PERIOD_MS`].
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The time for which a shutdown waits for the store.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The milliseconds that another gateway has to record an event that it accepted at the last moment.
-const GRACE: u64 = 2000;
+const GRACE_PERIOD_MS: u64 = 2000;
 
 /// The longest time in milliseconds for which a gateway keeps an event to itself, or misses the end of a silence.
 const MAX_INTERVAL: u64 = 60_000;
@@ -61,13 +61,13 @@ impl WatchedSource {
 
     fn observation(&self, now: u64) -> Observation {
         // Other gateways may have events that they could not store.
-        let is_uncertain = now.abs_diff(self.failed_at) < millis(RETRY) + GRACE;
+        let is_uncertain = now.abs_diff(self.failed_at) < millis(RETRY_DELAY) + GRACE_PERIOD_MS;
         Observation {
             last_event_at: self.last_event_at.min(now),
             limit: if is_uncertain {
                 u64::MAX
             } else {
-                self.expect_every().saturating_add(GRACE)
+                self.expect_every().saturating_add(GRACE_PERIOD_MS)
             },
             now,
         }
@@ -87,9 +87,9 @@ impl WatchedSource {
         };
         let next = SourceActivity::after(Some(known), self.observation(now));
         let interval = (self.expect_every() / 10).min(MAX_INTERVAL);
-        let has_news = next.last_event_at != known.last_event_at;
+        let has_new_event = next.last_event_at != known.last_event_at;
         next.is_silent != known.is_silent
-            || (has_news && (is_stopping || now.abs_diff(known.last_event_at) >= interval))
+            || (has_new_event && (is_stopping || now.abs_diff(known.last_event_at) >= interval))
             || (known.is_silent && now.abs_diff(self.checked_at) >= interval)
     }
 
@@ -148,14 +148,14 @@ impl SilenceWatcher<'_> {
         if Arc::ptr_eq(&tenants, &self.tenants) {
             return;
         }
-        let mut before = std::mem::take(&mut self.watched);
+        let mut previously_watched = std::mem::take(&mut self.watched);
         for source in tenants
             .sources()
             .filter(|source| source.policy.expect_every.is_some())
         {
             let name = format!("{}/{}", source.tenant, source.name);
             let source = Arc::clone(source);
-            let watched = match before.remove(&name) {
+            let watched_source = match previously_watched.remove(&name) {
                 Some(known) => WatchedSource { source, ..known },
                 None => WatchedSource {
                     source,
@@ -166,12 +166,12 @@ impl SilenceWatcher<'_> {
                     failed_at: 0,
                 },
             };
-            self.watched.insert(name, watched);
+            self.watched.insert(name, watched_source);
         }
-        for (name, removed) in before {
+        for (name, removed) in previously_watched {
             self.gateway
                 .telemetry
-                .source_silent(&removed.source.metrics, None);
+                .set_source_silent(&removed.source.metrics, None);
             self.unwatched.push(name);
         }
         self.tenants = tenants;
@@ -206,14 +206,14 @@ impl SilenceWatcher<'_> {
         is_stopping: bool,
     ) -> Result<(), Failure> {
         let now = self.gateway.clock.wall_ms();
-        let mut due = Vec::new();
+        let mut due_checks = Vec::new();
         for watched in self.watched.values_mut() {
             watched.count_events(now);
             if watched.is_due(now, is_stopping) {
-                due.push(watched.check(store, now));
+                due_checks.push(watched.check(store, now));
             }
         }
-        let mut checks = stream::iter(due).buffer_unordered(CONCURRENCY);
+        let mut checks = stream::iter(due_checks).buffer_unordered(CONCURRENCY);
         while let Some(checked) = checks.next().await {
             checked?;
         }
@@ -227,7 +227,7 @@ impl SilenceWatcher<'_> {
             let silence = watched.silence(now);
             self.gateway
                 .telemetry
-                .source_silent(&watched.source.metrics, Some(silence.is_some()));
+                .set_source_silent(&watched.source.metrics, Some(silence.is_some()));
             silent.extend(silence);
         }
         silent.sort_unstable();
@@ -265,7 +265,12 @@ impl SilenceWatcher<'_> {
                     tracing::warn!(target: target::MONITOR, %error, left_out = line.suppressed, "silent sources are not noticed until the parking store can be used");
                 }
             }
-            sleep(if result.is_ok() { POLL } else { RETRY }).await;
+            sleep(if result.is_ok() {
+                POLL_INTERVAL
+            } else {
+                RETRY_DELAY
+            })
+            .await;
         }
     }
 }

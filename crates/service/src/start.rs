@@ -62,10 +62,10 @@ pub(super) trait ProblemPolicy {
     fn validate(&mut self, stage: StartStage, found: Problems) -> Result<(), Self::Refusal>;
 
     /// Returns the error for a configuration file that cannot be read or parsed.
-    fn unreadable(&mut self, found: Problems) -> Self::Refusal;
+    fn unreadable_config_error(&mut self, found: Problems) -> Self::Refusal;
 
     /// Returns the error for a plugin sandbox that cannot be created.
-    fn no_sandbox(&mut self, error: &SandboxError) -> Self::Refusal;
+    fn sandbox_error(&mut self, error: &SandboxError) -> Self::Refusal;
 
     /// Examines the loaded plugins. Returning an error aborts the remaining stages.
     fn validate_plugins(&mut self, _plugins: &Registry) -> Result<(), Self::Refusal> {
@@ -136,8 +136,8 @@ pub(super) fn assemble<P: ProblemPolicy>(
     fetched: &mut AwsEnvironment,
     policy: &mut P,
 ) -> Result<GatewayParts, P::Refusal> {
-    let loaded =
-        hookgate_settings::read(file, fetched).map_err(|found| policy.unreadable(found))?;
+    let loaded = hookgate_settings::read(file, fetched)
+        .map_err(|found| policy.unreadable_config_error(found))?;
     assemble_from(loaded.for_role(inputs.role), inputs, fetched, policy)
 }
 
@@ -151,8 +151,8 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
     policy.validate(StartStage::Configuration, loaded.problems.clone())?;
     // A reload fetches secrets from the region that the gateway started with, because the same names may have different
     // values in another region.
-    let in_force = inputs.running.map_or(&loaded, |(_, live, _)| &live.loaded);
-    fetched.fetch_secrets(&in_force.settings, loaded.settings.secrets());
+    let effective_config = inputs.running.map_or(&loaded, |(_, live, _)| &live.loaded);
+    fetched.fetch_secrets(&effective_config.settings, loaded.settings.secrets());
     let (certificates, found) = loaded.certificates(fetched, inputs.clock.wall_ms() / 1000);
     policy.validate(StartStage::Tls, found)?;
     let (admin_token, found) = loaded.admin_token(fetched);
@@ -160,14 +160,16 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
     let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
     policy.validate(StartStage::Consumers, found)?;
     let (sandbox, fixed) = if let Some((sandbox, live, _)) = inputs.running {
-        let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
-        (Arc::clone(sandbox), fixed)
+        let fixed_settings = loaded.settings.keep_fixed(&live.loaded.settings);
+        (Arc::clone(sandbox), fixed_settings)
     } else {
         let sandbox = Sandbox::new(loaded.settings.plugin.clone());
-        let sandbox = sandbox.map_err(|error| policy.no_sandbox(&error))?;
+        let sandbox = sandbox.map_err(|error| policy.sandbox_error(&error))?;
         (Arc::new(sandbox), Vec::new())
     };
-    inputs.telemetry.show_idle(loaded.settings.idle_metrics);
+    inputs
+        .telemetry
+        .set_show_idle_sources(loaded.settings.idle_metrics);
     let (control, control_database_error) = control_settings(&loaded, fetched, policy)?;
     let (registry, found) = match inputs.running {
         Some((_, live, _)) => loaded.plugins_after(&sandbox, &live.registry),
@@ -175,8 +177,8 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
     };
     policy.validate(StartStage::Plugins, found)?;
     policy.validate_plugins(&registry)?;
-    let kept = inputs.running.and_then(|(_, live, _)| live.keys.clone());
-    let (keys, found) = match kept {
+    let existing_keys = inputs.running.and_then(|(_, live, _)| live.keys.clone());
+    let (keys, found) = match existing_keys {
         Some(keys) => (Some(keys), loaded.problems.none()),
         None => loaded.keys(inputs.clock, inputs.telemetry),
     };
@@ -254,7 +256,7 @@ mod tests {
         let text = "[api]\nencryption_keys = ['file:key']\ndatabase = 'main'\n\
             [databases.main]\nurl = 'postgres://user@127.0.0.1:1/main'\npassword = 'file:password'\n";
         fs::write(&file, text).unwrap();
-        let fetched = AwsEnvironment::text_of(&file);
+        let fetched = AwsEnvironment::with_config_text(&file);
         let loaded = hookgate_settings::read(&file, &fetched).unwrap();
         let start = || control_settings(&loaded, &fetched, &mut ServePolicy).ok();
         assert!(start().is_none());

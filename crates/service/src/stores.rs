@@ -39,7 +39,7 @@ pub(super) fn guarded_pair(
 }
 
 /// Warns of each store on this machine that the other processes of a shared queue would need too.
-pub(super) fn unshared(settings: &Settings) -> Vec<Problem> {
+pub(super) fn unshared_store_warnings(settings: &Settings) -> Vec<Problem> {
     let is_shared = match &settings.worker_queue {
         WorkerQueue::Local => false,
         WorkerQueue::Sqs { .. } | WorkerQueue::Postgres(_) => true,
@@ -65,7 +65,7 @@ pub(super) fn unshared(settings: &Settings) -> Vec<Problem> {
 }
 
 /// Warns if the queue's record of the other stores cannot be read. The next change replaces it.
-pub(super) fn damaged_record(settings: &Settings) -> Vec<Problem> {
+pub(super) fn damaged_record_problems(settings: &Settings) -> Vec<Problem> {
     let queue = settings
         .embedded_queue()
         .filter(|queue| QueueIdentity::is_damaged(queue));
@@ -80,7 +80,11 @@ pub(super) fn damaged_record(settings: &Settings) -> Vec<Problem> {
 
 /// Records the history and payload directories, and returns the warnings for a start. Call this before either is used.
 pub(super) fn prepare_directories(settings: &Settings) -> Vec<Problem> {
-    let problems = [unshared(settings), directories::problems(settings)].concat();
+    let problems = [
+        unshared_store_warnings(settings),
+        directories::problems(settings),
+    ]
+    .concat();
     directories::record(settings);
     problems
 }
@@ -88,7 +92,7 @@ pub(super) fn prepare_directories(settings: &Settings) -> Vec<Problem> {
 /// Returns the findings of `check`. They are warnings, because the command may run on another machine than the gateway.
 pub(super) fn problems(settings: &Settings, environment: &impl Environment) -> Vec<Problem> {
     let mut problems = directories::problems(settings);
-    problems.extend(damaged_record(settings));
+    problems.extend(damaged_record_problems(settings));
     let findings = StorePair::from_settings(settings, environment).map(|pair| pair.findings());
     let warning = |message| Problem::warning(KeyPath::new(&["parking"]), message);
     problems.extend(findings.into_iter().flatten().map(warning));

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use hookgate_embedded::Embedded;
 use hookgate_embedded::pointers::PointerScan;
 use hookgate_ingest::pipeline::Gateway;
-use hookgate_ingest::spill::DAMAGED;
+use hookgate_ingest::spill::DAMAGED_SUFFIX;
 use hookgate_payloads::Directory;
 use hookgate_telemetry::target;
 use tokio::task::spawn_blocking;
@@ -43,7 +43,7 @@ impl BodyCollector {
         has_consumer_listener: bool,
     ) -> Option<Self> {
         let collector = Self {
-            queue: gateway.backend.consumed()?,
+            queue: gateway.backend.embedded_queues()?,
             directory: Directory::new(gateway.messages.payloads.as_ref()?.location().directory()?),
             gateway: Arc::clone(gateway),
             keeps_unfetched: has_consumer_listener,
@@ -65,7 +65,7 @@ impl BodyCollector {
     /// Returns the pause before the next pass.
     fn timed_pass(&mut self) -> Duration {
         let started_at = Instant::now();
-        if let Err(error) = self.pass() {
+        if let Err(error) = self.run_pass() {
             tracing::warn!(target: target::MONITOR, %error, "unused objects cannot be removed from the payload store");
             return MAX_INTERVAL;
         }
@@ -73,7 +73,7 @@ impl BodyCollector {
     }
 
     /// Follows the path of a reference, from the upload through the queue to the history, so that none is missed as it moves.
-    fn pass(&mut self) -> Result<(), Box<dyn Error>> {
+    fn run_pass(&mut self) -> Result<(), Box<dyn Error>> {
         let uploads = &self.gateway.messages.uploads;
         let mut uploaded = std::mem::take(&mut self.uploaded);
         uploaded.extend(uploads.take_finished());
@@ -86,7 +86,7 @@ impl BodyCollector {
         }
         bodies.retain(|body| body.is_fetched || self.uploaded.contains(&body.sha256));
         // These are the originals that a repair has set aside.
-        bodies.retain(|body| !body.sha256.ends_with(DAMAGED));
+        bodies.retain(|body| !body.sha256.ends_with(DAMAGED_SUFFIX));
         if bodies.is_empty() {
             self.unused.clear();
             return Ok(());

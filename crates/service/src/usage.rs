@@ -19,7 +19,7 @@ use super::Service;
 use super::backends::Backends;
 
 /// The percentage from which a tenant's share of a disk is shown. A smaller one says more about the other tenants.
-const DISK_SHOWN_FROM: u64 = 50;
+const MIN_SHOWN_DISK_PERCENT: u64 = 50;
 
 /// The gateway owns this value, so the references are weak.
 struct RunningTenants {
@@ -126,30 +126,30 @@ pub(super) fn start(service: &Service, settings: &Settings) -> JoinSet<()> {
         .ledger()
         .is_incomplete
         .store(sources.parking().is_none(), Relaxed);
-    tasks.spawn(measure::local_stores(
+    tasks.spawn(measure::measure_local_stores(
         sources.clone(),
         Arc::clone(&service.live),
     ));
-    tasks.spawn(measure::shared_parking(sources.clone()));
+    tasks.spawn(measure::measure_shared_parking(sources.clone()));
     tasks.spawn(report::watch(sources));
     tasks
 }
 
 /// Returns a tenant's usage without that of the history.
-pub(super) fn of_tenant(ledger: &StorageLedger, tenant: &str, limits: &TenantLimits) -> Usage {
-    let measured = ledger.usage(tenant);
+pub(super) fn tenant_usage(ledger: &StorageLedger, tenant: &str, limits: &TenantLimits) -> Usage {
+    let measured_usage = ledger.usage(tenant);
     let usage = |used, limit| LimitUsage { used, limit };
     let disk = ledger
         .disk_share(tenant)
         .map(|(used, share)| usage(used, Some(share)));
     Usage {
         backlog: usage(
-            measured.waiting_events + measured.parked_events,
+            measured_usage.waiting_events + measured_usage.parked_events,
             limits.max_backlog,
         ),
-        stored: usage(measured.stored(), limits.max_stored),
-        spill: usage(measured.local.spilled, limits.max_spill),
-        disk: disk.filter(|disk| disk.percent() >= DISK_SHOWN_FROM),
+        stored: usage(measured_usage.stored_bytes(), limits.max_stored),
+        spill: usage(measured_usage.local.spilled, limits.max_spill),
+        disk: disk.filter(|disk| disk.percent() >= MIN_SHOWN_DISK_PERCENT),
         history: None,
         is_complete: !ledger.is_incomplete.load(Relaxed),
     }

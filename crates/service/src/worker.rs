@@ -102,12 +102,12 @@ impl WorkerHost {
             .expect_parking_file(&parking)
             .map_err(|error| error.to_string())?;
         self.warn_of_new_parking_store(&plan);
-        let opened = self.runtime.block_on(WorkerInstance::open(
+        let open_result = self.runtime.block_on(WorkerInstance::open(
             plan,
             self.stop.clone(),
             Some(self.history.clone()),
         ));
-        let worker = opened.map_err(|error| error.to_string())?;
+        let worker = open_result.map_err(|error| error.to_string())?;
         let attached = self
             .stores
             .attach(&parking, ParkingHandle::from_worker(&worker));
@@ -148,7 +148,7 @@ impl WorkerHost {
     }
 
     /// Makes the worker refresh the API's tenants through `follower`. Call this before [`Self::start`].
-    pub fn follow(&self, follower: Follower) {
+    pub fn set_follower(&self, follower: Follower) {
         self.follower.get_or_init(|| follower);
     }
 

@@ -72,9 +72,9 @@ fn read_until(stream: &mut TcpStream, is_complete: impl Fn(&[u8]) -> bool) {
     let mut buffer = [0; 8192];
     let mut length = 0;
     while !is_complete(&buffer[..length]) {
-        let read = stream.read(&mut buffer[length..]).unwrap();
-        assert_ne!(read, 0, "{}", buffer[..length].escape_ascii());
-        length += read;
+        let bytes_read = stream.read(&mut buffer[length..]).unwrap();
+        assert_ne!(bytes_read, 0, "{}", buffer[..length].escape_ascii());
+        length += bytes_read;
     }
 }
 
@@ -110,7 +110,7 @@ fn a_delivered_event_stays_within_its_budgets() {
     let mut costs = Vec::new();
     let first_commit = commits(&sequence_file);
     for request in (1000..1000 + EVENTS).map(request) {
-        let before = commits(&sequence_file);
+        let commits_before = commits(&sequence_file);
         let started = Instant::now();
         let region = Region::new(ALLOCATOR);
         provider.write_all(request.as_bytes()).unwrap();
@@ -123,7 +123,7 @@ fn a_delivered_event_stays_within_its_budgets() {
             );
             is_complete
         });
-        while commits(&sequence_file) < before + COMMITS {
+        while commits(&sequence_file) < commits_before + COMMITS {
             assert!(started.elapsed() < TIMEOUT, "the message was not deleted");
             #[expect(
                 clippy::disallowed_methods,

@@ -31,23 +31,26 @@ pub(super) fn shared_name(source: &str) -> Option<Name> {
 }
 
 /// Converts the accounts of a tenant of the management API, which has validated them.
-pub(super) fn of_api(accounts: &BoundAccounts) -> TenantAccounts {
+pub(super) fn convert_api_accounts(accounts: &BoundAccounts) -> TenantAccounts {
     let convert = |(source, ids): (&String, &_)| Some((shared_name(source)?, Clone::clone(ids)));
     accounts.iter().filter_map(convert).collect()
 }
 
 /// Validates the accounts of the file's tenants.
-pub(super) fn of_file(config: &Config, problems: &mut Problems) -> Vec<AccountHolder> {
+pub(super) fn validate_file_accounts(
+    config: &Config,
+    problems: &mut Problems,
+) -> Vec<AccountHolder> {
     let mut holders = Vec::new();
     let mut tenant_of = HashMap::new();
     for (tenant, section) in &config.tenants {
         let mut accounts = TenantAccounts::new();
         for (source, written) in &section.accounts {
-            let at = KeyPath::new(&["tenants", tenant, "accounts", source]);
+            let key_path = KeyPath::new(&["tenants", tenant, "accounts", source]);
             let name = match check_source(config, source.trim()) {
                 Ok(name) => name,
                 Err(message) => {
-                    problems.add_new(Problem::error(at, message));
+                    problems.add_new(Problem::error(key_path, message));
                     continue;
                 }
             };
@@ -67,12 +70,12 @@ pub(super) fn of_file(config: &Config, problems: &mut Problems) -> Vec<AccountHo
                     },
                     Err(error) => error.to_string(),
                 };
-                if !problems.has_error_at(&at) {
-                    problems.add_new(Problem::error(at.clone(), message));
+                if !problems.has_error_at(&key_path) {
+                    problems.add_new(Problem::error(key_path.clone(), message));
                 }
             }
         }
-        let limits = super::limits::effective(&section.limits, &config.limits);
+        let limits = super::limits::effective_limits(&section.limits, &config.limits);
         holders.extend(AccountHolder::new(tenant, limits, accounts));
     }
     holders
@@ -114,7 +117,7 @@ fn check_source(config: &Config, source: &str) -> Result<Name, String> {
 }
 
 /// Returns the rule of a shared source.
-pub(super) fn rule(source: &SourceSettings, manifest: &Manifest) -> Option<AccountRule> {
+pub(super) fn account_rule(source: &SourceSettings, manifest: &Manifest) -> Option<AccountRule> {
     Some(AccountRule {
         locator: match source.account.as_ref()? {
             AccountSetting::At(locator) => locator.clone(),
@@ -151,29 +154,32 @@ pub(super) fn check(
     if source.account.is_none() {
         return Vec::new();
     }
-    let at = || source.path().then("account");
+    let key_path = || source.path().then("account");
     let plugin = &manifest.name;
-    let Some(rule) = rule(source, manifest) else {
+    let Some(rule) = account_rule(source, manifest) else {
         let message = format!("the plugin `{plugin}` does not know where an event's account is");
         return vec![
-            Problem::error(at(), message).hint("write the location, such as \"json:/account/id\""),
+            Problem::error(key_path(), message)
+                .hint("write the location, such as \"json:/account/id\""),
         ];
     };
     if has_signature_in_body(manifest, options) {
         let message = "the source cannot be shared, because the provider's signature is in the body, where every tenant would see it";
-        return vec![Problem::error(at(), message).hint("give each tenant a source of its own")];
+        return vec![
+            Problem::error(key_path(), message).hint("give each tenant a source of its own"),
+        ];
     }
     let mut problems = Vec::new();
     if let Some(unsigned) = rule
         .locator
         .alternatives()
-        .find(|at| !manifest.signs(options, at))
+        .find(|at| !manifest.signs_locator(options, at))
     {
         let message = format!(
             "the account at `{unsigned}` is not signed, so anyone who captures a delivery can send it again for another account"
         );
         let hint = "accept deliveries only over HTTPS, and keep their signatures out of the logs of proxies";
-        problems.push(Problem::warning(at(), message).hint(hint));
+        problems.push(Problem::warning(key_path(), message).hint(hint));
     }
     if !spills {
         let message = "the source has no spill, so one tenant's limits cause 429 responses, after which the provider may disable the URL for all tenants";

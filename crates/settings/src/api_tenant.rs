@@ -53,7 +53,7 @@ pub struct ApiTenant {
     delivery: tables::Tenant,
 }
 
-fn received(config: &TenantConfig) -> Vec<ReceivedSource<'_>> {
+fn received_sources(config: &TenantConfig) -> Vec<ReceivedSource<'_>> {
     let plugins = config.shared_plugins.iter();
     plugins
         .filter_map(|(path, plugin)| ReceivedSource::new(&config.name, path.clone(), plugin))
@@ -72,7 +72,7 @@ impl LoadedConfig {
                 .unwrap_or_default();
             api.read(database, environment, &mut problems)
         });
-        (control, self.located(problems))
+        (control, self.with_line_numbers(problems))
     }
 
     /// Like [`Self::control`], with a store that cannot be reached in place of the database. Returns `None` if the store is
@@ -92,7 +92,7 @@ impl LoadedConfig {
         let Some(api) = &self.settings.api else {
             return Ok(None);
         };
-        let fetched = AwsEnvironment::secrets_of(&self.settings, &api.database_secrets);
+        let fetched = AwsEnvironment::with_secrets(&self.settings, &api.database_secrets);
         let database = self
             .settings
             .worker
@@ -101,7 +101,7 @@ impl LoadedConfig {
             .map_err(|found| {
                 let mut problems = self.problems.none();
                 problems.add_all(found);
-                self.located(problems)
+                self.with_line_numbers(problems)
             })?;
         Ok(database.or_else(|| Some(Location::Directory(api.directory.clone()))))
     }
@@ -112,14 +112,14 @@ impl LoadedConfig {
         let mut config: Config = Document::parse(&tenant.text, &mut problems)
             .map(|(_, config)| config)
             .unwrap_or_default();
-        let written = config.tenants.entry(tenant.name.clone()).or_default();
-        let delivery = written.take_delivery();
+        let tenant_table = config.tenants.entry(tenant.name.clone()).or_default();
+        let delivery = tenant_table.take_delivery();
         let limits = self
             .settings
             .api
             .as_ref()
-            .map(|api| api.tenant_limits(&written.limits));
-        let accounts = accounts::of_api(&tenant.accounts);
+            .map(|api| api.tenant_limits(&tenant_table.limits));
+        let accounts = accounts::convert_api_accounts(&tenant.accounts);
         let skipped = tenant
             .skipped
             .as_ref()
@@ -164,8 +164,8 @@ impl LoadedConfig {
     pub fn route_coverage(&self, config: &TenantConfig) -> RouteCoverage {
         let tenant = self.api_tenant(config);
         // The API shows a tenant of the file without some of its keys, so its errors mean nothing.
-        let received = received(config);
-        let sources = worker::routed(&tenant.sources, &received, &self.problems.none());
+        let received = received_sources(config);
+        let sources = worker::routed_sources(&tenant.sources, &received, &self.problems.none());
         let sections = &self.settings.worker.sections;
         RouteCoverage {
             skips_by_default: sections.unmatched() == hookgate_schema::Unmatched::Skip,
@@ -175,14 +175,14 @@ impl LoadedConfig {
 
     /// Builds a tenant's destinations and routes, and adds their problems to its own.
     pub fn tenant_plan(&self, config: &TenantConfig, tenant: &mut ApiTenant) -> TenantPlan {
-        let received = received(config);
-        let sources = worker::routed(&tenant.sources, &received, &tenant.problems);
+        let received = received_sources(config);
+        let sources = worker::routed_sources(&tenant.sources, &received, &tenant.problems);
         let delivery = take(&mut tenant.delivery);
         let urls = delivery.destinations.iter().filter_map(|(name, to)| {
-            let at = KeyPath::new(&["tenants", &config.name, "destinations", name]);
-            Some((at, to.url.as_deref()?))
+            let key_path = KeyPath::new(&["tenants", &config.name, "destinations", name]);
+            Some((key_path, to.url.as_deref()?))
         });
-        let loops = crate::loops::warnings(&self.settings, &tenant.sources, urls);
+        let loops = crate::loops::loop_warnings(&self.settings, &tenant.sources, urls);
         let sections = &self.settings.worker.sections;
         let (plan, found) = sections.tenant_plan(
             (&config.name, delivery),
@@ -193,7 +193,7 @@ impl LoadedConfig {
         let mut problems = tenant.problems.none();
         problems.add_all(found);
         problems.add_all(loops);
-        problems.add_all(worker::unsearchable(&tenant.sources, sections).collect());
+        problems.add_all(worker::unsearchable_warnings(&tenant.sources, sections).collect());
         tenant.problems.extend_new(problems);
         plan
     }

@@ -32,8 +32,8 @@ pub(crate) struct Aws {
 impl Aws {
     /// Returns the interval at which secrets are refreshed, or `None` if periodic refresh is disabled.
     pub(super) fn secret_refresh(&self) -> Option<Duration> {
-        let every = self.secret_refresh.unwrap_or(Time::seconds(60)).0;
-        (!every.is_zero()).then_some(every)
+        let interval = self.secret_refresh.unwrap_or(Time::seconds(60)).0;
+        (!interval.is_zero()).then_some(interval)
     }
 
     /// Validates the section and returns the settings for an AWS client. `url_region` is the region in the queue's URL, if
@@ -44,8 +44,8 @@ impl Aws {
         directory: &Path,
         problems: &mut Problems,
     ) -> AwsSettings {
-        let written = self.region.as_deref();
-        if let (Some(written), Some(url_region)) = (written, url_region)
+        let configured_region = self.region.as_deref();
+        if let (Some(written), Some(url_region)) = (configured_region, url_region)
             && written != url_region
         {
             let message = format!(
@@ -60,12 +60,16 @@ impl Aws {
             let message = format!("{endpoint:?} does not start with http:// or https://");
             problems.add_new(Problem::error(KeyPath::new(&["aws", "endpoint"]), message));
         }
-        self.unchecked(url_region, directory)
+        self.unchecked_settings(url_region, directory)
     }
 
     /// Like `settings`, but without validation. This is for a client that may never be used, and that reports any error
     /// on first use.
-    pub(super) fn unchecked(&self, url_region: Option<&str>, directory: &Path) -> AwsSettings {
+    pub(super) fn unchecked_settings(
+        &self,
+        url_region: Option<&str>,
+        directory: &Path,
+    ) -> AwsSettings {
         let proxy = self.proxy.as_deref();
         AwsSettings {
             region: self.region.as_deref().or(url_region).map(str::to_owned),

@@ -36,14 +36,14 @@ pub struct AwsEnvironment {
 
 impl AwsEnvironment {
     /// Creates an environment, and fetches the configuration's text if `file` is an S3 URL.
-    pub fn text_of(file: &Path) -> Self {
+    pub fn with_config_text(file: &Path) -> Self {
         let mut fetched = Self::default();
         fetched.fetch_text(file);
         fetched
     }
 
     /// Creates an environment, and fetches the secrets in `references` that are stored in AWS.
-    pub fn secrets_of<'a>(
+    pub fn with_secrets<'a>(
         settings: &Settings,
         references: impl IntoIterator<Item = &'a SecretRef>,
     ) -> Self {
@@ -78,8 +78,8 @@ impl AwsEnvironment {
         // The `[aws]` section is inside the object, so the region and endpoint can only come from the environment.
         let settings = AwsSettings::default();
         let timeout = self.timeout;
-        let read = async |round: &ReadSession<'_>| object.read(round).await;
-        if let Some(text) = self.to_s3.run(&settings, timeout, read)?? {
+        let fetch_object = async |round: &ReadSession<'_>| object.read(round).await;
+        if let Some(text) = self.to_s3.run(&settings, timeout, fetch_object)?? {
             self.text.value = Some(text);
         }
         Ok(())
@@ -125,7 +125,7 @@ impl Environment for AwsEnvironment {
 
     fn object(&self) -> Result<Vec<u8>, String> {
         let text = self.text.get()?;
-        s3_cache::check_whole(text)?;
+        s3_cache::check_not_truncated(text)?;
         Ok(text.clone())
     }
 

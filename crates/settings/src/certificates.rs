@@ -32,7 +32,7 @@ impl Settings {
             return Ok(None);
         };
         Ok(files
-            .chain(&AwsEnvironment::secrets_of(self, [&files.certificate]))?
+            .chain(&AwsEnvironment::with_secrets(self, [&files.certificate]))?
             .into_iter()
             .next())
     }
@@ -45,7 +45,7 @@ impl LoadedConfig {
         environment: &impl Environment,
         now: u64,
     ) -> (Vec<(String, ServerCertificate)>, Problems) {
-        let mut all = Vec::new();
+        let mut usable_certificates = Vec::new();
         let mut problems = self.problems.none();
         for CertificateSettings {
             name,
@@ -63,12 +63,12 @@ impl LoadedConfig {
                         );
                     }
                     if *listener == TlsListener::Ingress
-                        && !all.is_empty()
+                        && !usable_certificates.is_empty()
                         && loaded.names.is_empty()
                     {
                         problems.add(Problem::warning(at[0].clone(), "the certificate has no DNS name among its subject alternative names, so it is never chosen"));
                     }
-                    all.push((name.clone(), loaded));
+                    usable_certificates.push((name.clone(), loaded));
                 }
                 Err(error) => problems.add(Problem::error(
                     at[usize::from(error.is_of_key)].clone(),
@@ -77,6 +77,6 @@ impl LoadedConfig {
             }
         }
         problems.add_all(super::acme::problems(&self.settings, environment, now));
-        (all, self.located(problems))
+        (usable_certificates, self.with_line_numbers(problems))
     }
 }

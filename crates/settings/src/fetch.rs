@@ -35,9 +35,9 @@ impl LoadedConfig {
         }
         let fetch = &self.settings.fetch;
         let (roots, found) = match &fetch.certificate_authorities {
-            Some(path) => read(path),
-            None if is_needed => system(),
-            None => (system().0, Vec::new()),
+            Some(path) => read_root_certificates(path),
+            None if is_needed => system_root_certificates(),
+            None => (system_root_certificates().0, Vec::new()),
         };
         problems.add_all(found);
         self.document.locate(&mut problems);
@@ -57,7 +57,7 @@ impl FetchSettings {
         let Some(path) = &self.certificate_authorities else {
             return Ok(hookgate_net::tls::shared_system_roots());
         };
-        let (roots, mut problems) = read(path);
+        let (roots, mut problems) = read_root_certificates(path);
         problems
             .pop()
             .map_or(Ok(Arc::new(roots)), |problem| Err(problem.what))
@@ -68,9 +68,9 @@ fn key_path() -> KeyPath {
     KeyPath::new(&["fetch", "certificate_authorities"])
 }
 
-fn read(path: &Path) -> (RootCertStore, Vec<Problem>) {
+fn read_root_certificates(path: &Path) -> (RootCertStore, Vec<Problem>) {
     let mut roots = RootCertStore::empty();
-    let refused = |reason: &dyn std::fmt::Display| {
+    let load_error = |reason: &dyn std::fmt::Display| {
         let message = format!(
             "cannot load certificate authorities from {}: {reason}",
             path.display()
@@ -80,18 +80,18 @@ fn read(path: &Path) -> (RootCertStore, Vec<Problem>) {
     let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     let certificates: Vec<_> = match certificates {
         Ok(certificates) => certificates,
-        Err(error) => return (roots, vec![refused(&error)]),
+        Err(error) => return (roots, vec![load_error(&error)]),
     };
     match roots.add_parsable_certificates(certificates) {
         (0, _) => (
             roots,
-            vec![refused(&"the file contains no valid certificate")],
+            vec![load_error(&"the file contains no valid certificate")],
         ),
         _ => (roots, Vec::new()),
     }
 }
 
-fn system() -> (RootCertStore, Vec<Problem>) {
+fn system_root_certificates() -> (RootCertStore, Vec<Problem>) {
     let roots = hookgate_net::tls::system_roots();
     if !roots.is_empty() {
         return (roots, Vec::new());

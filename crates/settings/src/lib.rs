@@ -54,7 +54,7 @@ pub(crate) use file::Config;
 use hookgate_config::document::{Document, in_s3};
 pub use hookgate_config::problem;
 use hookgate_config::units;
-pub use policy::rule;
+pub use policy::describe_identity_rule;
 pub use problem::{Problem, Problems, Severity};
 use secret::{Environment, SecretRefs};
 pub use settings::{Role, Settings};
@@ -88,7 +88,7 @@ impl LoadedConfig {
 
     /// Sets each problem's line number to the line of the key that it concerns.
     #[must_use]
-    pub fn located(&self, mut problems: Problems) -> Problems {
+    pub fn with_line_numbers(&self, mut problems: Problems) -> Problems {
         self.document.locate(&mut problems);
         problems
     }
@@ -96,7 +96,7 @@ impl LoadedConfig {
 
 /// Loads the configuration from a file, an environment variable or S3. Blocks during the request to S3.
 pub fn open(file: &Path) -> Result<LoadedConfig, Problems> {
-    load(file, &AwsEnvironment::text_of(file))
+    load(file, &AwsEnvironment::with_config_text(file))
 }
 
 /// Reads a configuration and runs every check that needs no plugins or secrets. If a check finds an error, the
@@ -130,15 +130,17 @@ pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
     let parking_limits = limits::parking_limits(&config);
     let mut settings = validate::validate(config, directory, &mut problems);
     if let Some(api) = &mut settings.api {
-        let written: Option<(_, api::FileTenants)> =
+        let raw_file: Option<(_, api::FileTenants)> =
             Document::read(file, environment, &mut problems.none());
         // The file may have changed since it was first read, and the names must be those of the settings.
-        let mut written = written
+        let mut raw_tenants = raw_file
             .map(|(_, written)| written.tenants)
             .unwrap_or_default();
-        let tenants = names
-            .into_iter()
-            .map(|name| written.remove_entry(&name).unwrap_or((name, false.into())));
+        let tenants = names.into_iter().map(|name| {
+            raw_tenants
+                .remove_entry(&name)
+                .unwrap_or((name, false.into()))
+        });
         api.file_tenants = api::FileTenants {
             tenants: tenants.collect(),
         }

@@ -39,7 +39,7 @@ fn with_burst(rate: EventRate, burst: Option<u32>) -> Option<RateLimit> {
 }
 
 /// Returns the limits that result if `overrides` overrides `defaults`. A `rate` also replaces the default `burst`.
-pub(super) fn effective(overrides: &LimitsTable, defaults: &LimitsTable) -> TenantLimits {
+pub(super) fn effective_limits(overrides: &LimitsTable, defaults: &LimitsTable) -> TenantLimits {
     let burst = overrides
         .burst
         .or(defaults.burst.filter(|_| overrides.rate.is_none()));
@@ -71,7 +71,7 @@ pub(super) fn effective(overrides: &LimitsTable, defaults: &LimitsTable) -> Tena
 impl ApiSettings {
     /// Returns the limits of a tenant that has set `overrides`.
     pub fn tenant_limits(&self, overrides: &LimitsTable) -> TenantLimits {
-        effective(overrides, &self.default_limits)
+        effective_limits(overrides, &self.default_limits)
     }
 }
 
@@ -85,7 +85,7 @@ pub(super) fn validate<'a>(
     let tenants =
         tenants.map(|(name, limits)| (KeyPath::new(&["tenants", name, "limits"]), limits));
     for (at, limits) in std::iter::once((KeyPath::new(&["limits"]), defaults)).chain(tenants) {
-        let rate = effective(limits, defaults).rate;
+        let rate = effective_limits(limits, defaults).rate;
         let max_body = limits.max_body.map(|size| size.0);
         for (key, is_zero) in [
             ("burst", limits.burst == Some(0)),
@@ -104,7 +104,7 @@ pub(super) fn validate<'a>(
         }
         if limits
             .max_spill
-            .zip(effective(limits, defaults).max_stored)
+            .zip(effective_limits(limits, defaults).max_stored)
             .is_some_and(|(spill, stored)| spill.0 as u64 > stored)
         {
             let problem = Problem::warning(
@@ -226,12 +226,12 @@ pub(super) fn validate_retention(
         let Some(own) = limits.history_retention else {
             continue;
         };
-        let at = at.then("history_retention");
+        let key_path = at.then("history_retention");
         problems.add_new(match max_age {
-            _ if own.0.is_zero() => Problem::error(at, "the value must be greater than zero"),
-            None => Problem::warning(at, "this key has no effect without `[history]`"),
+            _ if own.0.is_zero() => Problem::error(key_path, "the value must be greater than zero"),
+            None => Problem::warning(key_path, "this key has no effect without `[history]`"),
             Some(max_age) if max_age < own.0 => {
-                Problem::warning(at, "`history.retention` is shorter, and also applies")
+                Problem::warning(key_path, "`history.retention` is shorter, and also applies")
             }
             Some(_) => continue,
         });
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_read_as_people_write_it() {
+    fn a_rate_is_parsed_in_common_notations() {
         for (text, interval, burst) in [
             ("100", 10, 100),
             ("0.5", 2_000, 1),
@@ -268,7 +268,9 @@ mod tests {
             ("'30/10m'", 20_000, 30),
         ] {
             let overrides = limits(&format!("rate = {text}")).unwrap();
-            let rate = effective(&overrides, &LimitsTable::default()).rate.unwrap();
+            let rate = effective_limits(&overrides, &LimitsTable::default())
+                .rate
+                .unwrap();
             assert_eq!(
                 (rate.interval, rate.burst.get()),
                 (Duration::from_millis(interval), burst),
@@ -286,7 +288,7 @@ mod tests {
     #[test]
     fn a_tenant_overrides_single_keys() {
         let defaults = limits("rate = 10\nburst = 50\nmax_body = '1KiB'").unwrap();
-        let effective_for = |text| effective(&limits(text).unwrap(), &defaults);
+        let effective_for = |text| effective_limits(&limits(text).unwrap(), &defaults);
         let burst = |text| effective_for(text).rate.map(|rate| rate.burst.get());
         assert_eq!(
             ["", "burst = 2", "rate = 1000", "rate = 0"].map(burst),

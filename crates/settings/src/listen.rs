@@ -33,7 +33,7 @@ fn key_path(key: &str) -> KeyPath {
 }
 
 /// Validates `[queue.listen]` and returns its settings, or `None` if the section is absent.
-pub(super) fn consumers(
+pub(super) fn consumer_settings(
     config: &Config,
     directory: &Path,
     problems: &mut Problems,
@@ -85,7 +85,11 @@ fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
 
 /// Validates `[queue.embedded]` and returns the retention and visibility settings. `delivers` says whether the file
 /// configures a worker.
-pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -> QueuePolicy {
+pub(super) fn queue_policy(
+    config: &Config,
+    delivers: bool,
+    problems: &mut Problems,
+) -> QueuePolicy {
     let embedded = &config.queue.embedded;
     let policy = QueuePolicy {
         retention: embedded.retention.0,
@@ -110,7 +114,7 @@ pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -
 
 impl LoadedConfig {
     /// Loads the consumers' access keys. Reports a problem for each that cannot be loaded.
-    pub fn consumers(&self, environment: &impl Environment) -> (AccessKeys, Problems) {
+    pub fn load_access_keys(&self, environment: &impl Environment) -> (AccessKeys, Problems) {
         let mut problems = self.problems.none();
         let mut keys = AccessKeys::new();
         let Some(settings) = &self.settings.consumers else {
@@ -149,6 +153,6 @@ impl LoadedConfig {
                 }
             }
         }
-        (keys, self.located(problems))
+        (keys, self.with_line_numbers(problems))
     }
 }

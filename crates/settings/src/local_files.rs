@@ -6,17 +6,17 @@ use super::problem::{KeyPath, Problem, Problems};
 impl LoadedConfig {
     /// Checks that the directories of embedded databases are usable. Changes nothing, because a running gateway may be
     /// using them.
-    pub fn databases(&self) -> Problems {
+    pub fn check_database_directories(&self) -> Problems {
         let mut problems = self.problems.none();
         let backend = &self.settings.backend;
         for (section, directory) in [
             ("store", backend.store.directory()),
             ("queue", backend.queue.directory()),
         ] {
-            if let Some(Err(error)) = directory.map(hookgate_embedded::try_directory) {
-                let at = KeyPath::new(&[section, "path"]);
+            if let Some(Err(error)) = directory.map(hookgate_embedded::probe_directory) {
+                let key_path = KeyPath::new(&[section, "path"]);
                 // This is only a warning, because the gateway may run as another user or on another machine.
-                problems.add(Problem::warning(at, error.to_string()));
+                problems.add(Problem::warning(key_path, error.to_string()));
             }
         }
         let (section, directory) = match backend.store.directory() {
@@ -37,13 +37,13 @@ impl LoadedConfig {
             .settings
             .acme
             .as_ref()
-            .map(|acme| hookgate_embedded::try_directory(&acme.path))
+            .map(|acme| hookgate_embedded::probe_directory(&acme.path))
         {
             problems.add(Problem::warning(
                 KeyPath::new(&["server", "acme", "path"]),
                 error.to_string(),
             ));
         }
-        self.located(problems)
+        self.with_line_numbers(problems)
     }
 }

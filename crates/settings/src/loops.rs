@@ -13,7 +13,7 @@ fn without_query(url: &str) -> &str {
 }
 
 /// Returns whether a URL names a source at the listener with this address.
-fn reaches(url: &Uri, listener: SocketAddr) -> bool {
+fn targets_own_listener(url: &Uri, listener: SocketAddr) -> bool {
     let default_port = if url.scheme_str() == Some("https") {
         443
     } else {
@@ -31,7 +31,7 @@ fn reaches(url: &Uri, listener: SocketAddr) -> bool {
 }
 
 /// Checks destinations, each given by its table and its URL. The result does not reveal whether another tenant's source exists.
-pub(super) fn warnings<'a>(
+pub(super) fn loop_warnings<'a>(
     settings: &Settings,
     sources: &[SourceSettings],
     destinations: impl Iterator<Item = (KeyPath, &'a str)>,
@@ -44,18 +44,20 @@ pub(super) fn warnings<'a>(
         .iter()
         .filter_map(|source| source.public_url.as_deref());
     let public_urls: HashSet<_> = public_urls.map(without_query).collect();
-    let is_own = |url: &str| {
+    let is_own_source = |url: &str| {
         let path = ingress.and_then(|ingress| url.strip_prefix(ingress));
         path.is_some_and(|path| path.starts_with("/in/"))
             || public_urls.contains(without_query(url))
-            || url.parse().is_ok_and(|url| reaches(&url, settings.listen))
+            || url
+                .parse()
+                .is_ok_and(|url| targets_own_listener(&url, settings.listen))
     };
     let warning = |(at, _): (KeyPath, _)| {
         Problem::warning(at.then("url"), "this URL points at a source of this gateway, so events can loop")
             .hint("make sure that no route sends that source's events back here; events that loop are parked")
     };
     destinations
-        .filter(|(_, url)| is_own(url))
+        .filter(|(_, url)| is_own_source(url))
         .map(warning)
         .collect()
 }
@@ -65,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_source_at_the_listeners_address_is_an_own_source() {
+    fn a_url_is_a_loop_only_if_it_names_a_source_at_the_listeners_address() {
         for (url, listener, is_own) in [
             ("http://127.0.0.1:8080/in/a/b", "127.0.0.1:8080", true),
             ("https://localhost/in/a/b", "0.0.0.0:443", true),
@@ -75,7 +77,7 @@ mod tests {
             ("http://example.com/in/a/b", "0.0.0.0:80", false),
         ] {
             assert_eq!(
-                reaches(&url.parse().unwrap(), listener.parse().unwrap()),
+                targets_own_listener(&url.parse().unwrap(), listener.parse().unwrap()),
                 is_own,
                 "{url}"
             );

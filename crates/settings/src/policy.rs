@@ -15,7 +15,7 @@ use hookgate_plugin_host::manifest::{Sample, SignedTime};
 use hookgate_schema::{InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
 
 use super::problem::{KeyPath, Problem};
-use super::settings::{SourceSettings, TOLERANCE};
+use super::settings::{DEFAULT_TIME_TOLERANCE, SourceSettings};
 use super::units::{MAX_DURATION, format_duration};
 
 /// The maximum lease, which is also used if the provider's retry delay is unknown. A lease is the time for which one
@@ -82,7 +82,7 @@ impl ProviderFacts {
                 .map(|seconds| MAX_DURATION.min(Duration::from_secs(seconds))),
             signs_time: manifest.signed_time.is_some()
                 || has_default(manifest, "timestamp")
-                || manifest.sample.as_ref().is_some_and(holds_time),
+                || manifest.sample.as_ref().is_some_and(contains_timestamp),
         }
     }
 
@@ -95,7 +95,7 @@ impl ProviderFacts {
         floor.max(self.first_retry.unwrap_or(MAX_LEASE).min(MAX_LEASE))
     }
 
-    fn answer_deadline(&self) -> Duration {
+    fn response_deadline(&self) -> Duration {
         self.timeout.map_or(MAX_RESPONSE_TIME, |timeout| {
             MAX_RESPONSE_TIME.min(timeout * 7 / 10)
         })
@@ -103,10 +103,10 @@ impl ProviderFacts {
 
     /// Chooses `TakeOver` if the provider retries at most once, or sooner than a claim's owner can finish. Such a
     /// provider cannot be relied on to retry after the lease has expired.
-    fn in_flight(&self, floor: Duration) -> InFlightPolicy {
+    fn in_flight_policy(&self, floor: Duration) -> InFlightPolicy {
         let at_most_once = self.max_attempts.is_some_and(|attempts| attempts <= 2);
-        let too_soon = self.first_retry.is_some_and(|delay| delay < floor);
-        if at_most_once || too_soon {
+        let retries_too_soon = self.first_retry.is_some_and(|delay| delay < floor);
+        if at_most_once || retries_too_soon {
             InFlightPolicy::TakeOver
         } else {
             InFlightPolicy::Wait
@@ -114,13 +114,13 @@ impl ProviderFacts {
     }
 
     /// Returns the provider's retry period, or zero if it is unknown.
-    fn retries_for(&self) -> Duration {
+    fn retry_period(&self) -> Duration {
         self.retry_window.unwrap_or_default()
     }
 
     /// Creates the problem for a duration that is shorter than the provider's retry period. It is an error unless the
     /// manifest sets `retry_window_warns`.
-    fn outlasts(&self, path: KeyPath, message: String) -> Problem {
+    fn shorter_than_retries_problem(&self, path: KeyPath, message: String) -> Problem {
         if self.retry_window_warns {
             Problem::warning(path, message)
         } else {
@@ -134,11 +134,11 @@ impl ProviderFacts {
 }
 
 fn has_default(manifest: &Manifest, option: &str) -> bool {
-    let mut all = manifest.options.iter();
-    all.any(|spec| spec.name == option && spec.default.is_some())
+    let mut option_specs = manifest.options.iter();
+    option_specs.any(|spec| spec.name == option && spec.default.is_some())
 }
 
-fn holds_time(sample: &Sample) -> bool {
+fn contains_timestamp(sample: &Sample) -> bool {
     let mut parts = sample
         .headers
         .iter()
@@ -169,7 +169,10 @@ pub(super) fn policy(
     let redelivery_after = REDELIVERY_AFTER.max(provider.retry_window.unwrap_or_default());
     SourcePolicy {
         ordering: source.ordering,
-        max_age: source.max_age.or(provider.max_age).unwrap_or(TOLERANCE),
+        max_age: source
+            .max_age
+            .or(provider.max_age)
+            .unwrap_or(DEFAULT_TIME_TOLERANCE),
         max_future: source.max_future,
         no_event_id: (source.no_event_id)
             .or(provider.no_event_id)
@@ -180,12 +183,12 @@ pub(super) fn policy(
         claim_ttl_follows_queue: source.claim_ttl.is_none(),
         content_ttl: source
             .content_ttl
-            .unwrap_or_else(|| provider.retries_for().max(minimum)),
+            .unwrap_or_else(|| provider.retry_period().max(minimum)),
         lease,
-        answer_deadline: provider.answer_deadline(),
+        answer_deadline: provider.response_deadline(),
         in_flight: source
             .in_flight
-            .unwrap_or_else(|| provider.in_flight(floor)),
+            .unwrap_or_else(|| provider.in_flight_policy(floor)),
         claim_outage: source.claim_outage,
         max_body: None,
         spills: false,
@@ -221,9 +224,9 @@ fn check_redelivery(
     provider: &ProviderFacts,
     source: &KeyPath,
 ) -> Option<Problem> {
-    let after = policy.redelivery_after?;
+    let redelivery_after = policy.redelivery_after?;
     let window = provider.retry_window;
-    if window.is_some_and(|window| window <= after) {
+    if window.is_some_and(|window| window <= redelivery_after) {
         return None;
     }
     let path = source.then("redelivery");
@@ -237,13 +240,17 @@ fn check_redelivery(
     let message = format!(
         "the provider retries automatically for {}, so its retries after {} would be queued again",
         format_duration(window),
-        format_duration(after)
+        format_duration(redelivery_after)
     );
     let hint = format!(
         "use \"suppress\", or a `redelivery_after` of \"{}\" or more, which the default ensures",
         format_duration(window)
     );
-    Some(provider.outlasts(path, message).hint(hint))
+    Some(
+        provider
+            .shorter_than_retries_problem(path, message)
+            .hint(hint),
+    )
 }
 
 fn check_claim_ttl(
@@ -263,7 +270,7 @@ fn check_claim_ttl(
         let problem = if ttl < minimum {
             Problem::error(path, message)
         } else {
-            provider.outlasts(path, message)
+            provider.shorter_than_retries_problem(path, message)
         };
         return Some(problem.hint(TTL_HINT));
     }
@@ -348,7 +355,7 @@ fn check_max_age(
 }
 
 /// Returns the rules that distinguish the source's events from one another.
-pub(super) fn identity(
+pub(super) fn identity_rules(
     manifest: &Manifest,
     options: &BTreeMap<String, String>,
     source: &SourceSettings,
@@ -358,14 +365,14 @@ pub(super) fn identity(
     // option.
     let replaces_id = has_default(manifest, "id") && source.options.contains_key("id");
     // If the signature is in the query, a timestamp in the query also changes with each attempt and is not content.
-    let in_query = options.get("header").filter(|at| at.starts_with("query:"));
+    let query_locator = options.get("header").filter(|at| at.starts_with("query:"));
     let locations = ["token", "header"]
         .into_iter()
-        .chain(in_query.map(|_| "timestamp"))
+        .chain(query_locator.map(|_| "timestamp"))
         .filter_map(|name| options.get(name));
     let hidden = locations.flat_map(|locations| locations.split('|'));
     let hidden = hidden.filter_map(|location| location.strip_prefix("query:"));
-    let account = crate::accounts::rule(source, manifest);
+    let account = crate::accounts::account_rule(source, manifest);
     // Unless the provider's ids are known to tell them apart, equal bodies from two accounts would count as one event.
     let account_headers = account
         .iter()
@@ -374,9 +381,11 @@ pub(super) fn identity(
         .filter_map(|at| at.strip_prefix("header:"));
     let headers = manifest.content_headers.iter().map(String::as_str);
     let headers = headers.chain(account_headers);
-    let mut unsigned = manifest.unsigned(options);
+    let mut unsigned = manifest.unsigned_parts(options);
     if let Some(key) = &source.ordering_key
-        && !key.alternatives().all(|at| manifest.signs(options, at))
+        && !key
+            .alternatives()
+            .all(|at| manifest.signs_locator(options, at))
     {
         unsigned.insert(EventPart::Ordering);
     }
@@ -394,7 +403,7 @@ pub(super) fn identity(
 
 /// Describes for the operator how the source's events are identified, and why. Returns `None` if the source is
 /// unavailable.
-pub fn rule(source: &Source) -> Option<String> {
+pub fn describe_identity_rule(source: &Source) -> Option<String> {
     let ready = source.state.as_ref().ok()?;
     let rules = &ready.identity;
     let policy = &source.policy;
@@ -416,7 +425,7 @@ pub fn rule(source: &Source) -> Option<String> {
     let mut text = if rules.id_per_attempt {
         format!("an event is {without_id}, because each attempt has a different id")
     } else {
-        let by = match policy.same_id {
+        let identified_by = match policy.same_id {
             SameIdPolicy::Compared => {
                 "its id; different content under a known id is a separate event, flagged `same-id`"
             }
@@ -424,7 +433,7 @@ pub fn rule(source: &Source) -> Option<String> {
             SameIdPolicy::Alone => "its id, regardless of content",
         };
         format!(
-            "an event is identified by {by} (`same_id_other_body`); without an id it is {without_id}"
+            "an event is identified by {identified_by} (`same_id_other_body`); without an id it is {without_id}"
         )
     };
     if !rules.unsigned.is_empty() {

@@ -16,15 +16,15 @@ pub(super) fn read(
     directory: &Path,
     problems: &mut Problems,
 ) -> Option<Proxy> {
-    let at = KeyPath::new(&[section, "proxy"]);
+    let key_path = KeyPath::new(&[section, "proxy"]);
     let text = text?;
     match Proxy::from_setting(text, directory) {
         Ok(proxy) => {
-            problems.add_all(proxy.warning(text, at).into_iter().collect());
+            problems.add_all(proxy.warning(text, key_path).into_iter().collect());
             Some(proxy)
         }
         Err(message) => {
-            problems.add_new(Problem::error(at, message));
+            problems.add_new(Problem::error(key_path, message));
             None
         }
     }
@@ -48,11 +48,15 @@ impl Settings {
             ("aws", uses_aws && self.secrets_at.proxy.is_none()),
             ("fetch", fetches && self.fetch.proxy.is_none()),
         ];
-        let direct = sections.into_iter().filter(|(_, is_direct)| *is_direct);
+        let direct_sections = sections.into_iter().filter(|(_, is_direct)| *is_direct);
         let note = |(section, _)| {
             proxy::ignored_variables(KeyPath::new(&[section, "proxy"]), &ProcessEnvironment)
         };
-        let of_worker = (self.role != Role::Gateway).then(|| self.worker.sections.ignored_proxy());
-        direct.filter_map(note).chain(of_worker.flatten()).collect()
+        let worker_problem =
+            (self.role != Role::Gateway).then(|| self.worker.sections.ignored_proxy());
+        direct_sections
+            .filter_map(note)
+            .chain(worker_problem.flatten())
+            .collect()
     }
 }

@@ -274,9 +274,9 @@ impl QueueKind {
     }
 
     /// Returns a warning if this kind of queue performs poorly when it contains `high_water` messages.
-    pub(super) fn too_deep(self, high_water: u64) -> Option<Problem> {
+    pub(super) fn high_water_problem(self, high_water: u64) -> Option<Problem> {
         match self {
-            Self::Sqs => (high_water > SQS_SCAN_LIMIT).then(sqs_too_deep),
+            Self::Sqs => (high_water > SQS_SCAN_LIMIT).then(sqs_high_water_problem),
             Self::Embedded | Self::Postgres | Self::Memory => None,
         }
     }
@@ -316,13 +316,13 @@ impl QueueSettings {
                 queue: SQS_MAX_RETENTION,
                 dead_letters: Some(SQS_MAX_RETENTION),
             }),
-            Self::Postgres(queue) => queue.policy.limited(),
+            Self::Postgres(queue) => queue.policy.effective_retention(),
             Self::Store | Self::Embedded { .. } | Self::Memory => None,
         }
     }
 
     /// Returns the queues of chosen tenants.
-    pub fn separate(&self) -> &[SeparateQueue] {
+    pub fn separate_queues(&self) -> &[SeparateQueue] {
         match self {
             Self::Sqs(sqs) => &sqs.separate,
             Self::Store | Self::Embedded { .. } | Self::Postgres(_) | Self::Memory => &[],
@@ -348,8 +348,8 @@ pub(super) fn settings(
     problems: &mut Problems,
 ) -> QueueSettings {
     if queue.database.is_some() && queue.database_in_use().is_none() {
-        let at = KeyPath::new(&["queue", "database"]);
-        let problem = Problem::error(at, "this key is only for a queue in PostgreSQL");
+        let key_path = KeyPath::new(&["queue", "database"]);
+        let problem = Problem::error(key_path, "this key is only for a queue in PostgreSQL");
         problems.add_new(problem.hint("set `kind = \"postgres\"`, or remove this key"));
     }
     match queue.kind {
@@ -360,7 +360,7 @@ pub(super) fn settings(
             path: data_directory(directory, queue.path.as_deref()),
         },
         QueueKind::Memory => QueueSettings::Memory,
-        QueueKind::Sqs => QueueSettings::Sqs(sqs(queue, aws, directory, problems)),
+        QueueKind::Sqs => QueueSettings::Sqs(sqs_settings(queue, aws, directory, problems)),
     }
 }
 
@@ -386,19 +386,19 @@ fn fifo_url(url: Option<&str>, at: &KeyPath, problems: &mut Problems) -> String 
     url
 }
 
-fn separate(sqs: &Sqs, problems: &mut Problems) -> Vec<SeparateQueue> {
+fn validate_separate_queues(sqs: &Sqs, problems: &mut Problems) -> Vec<SeparateQueue> {
     let mut urls = HashSet::from([&sqs.url]);
     let mut queues_of = HashMap::new();
-    let all = sqs.separate.iter().map(|(name, written)| {
-        let at = KeyPath::new(&["queue", "sqs", "separate", name]);
+    let queues = sqs.separate.iter().map(|(name, written)| {
+        let key_path = KeyPath::new(&["queue", "sqs", "separate", name]);
         if Name::new(name).is_none() {
-            let problem = Problem::error(at.clone(), format!("{name:?} is not a valid name"));
+            let problem = Problem::error(key_path.clone(), format!("{name:?} is not a valid name"));
             problems.add_new(problem.hint("use at most 63 lower-case letters, digits and hyphens"));
         }
-        let url = fifo_url(written.url.as_deref(), &at.then("url"), problems);
+        let url = fifo_url(written.url.as_deref(), &key_path.then("url"), problems);
         if written.url.is_some() && !urls.insert(&written.url) {
             problems.add_new(Problem::error(
-                at.then("url"),
+                key_path.then("url"),
                 "this queue is already configured",
             ));
         }
@@ -408,7 +408,7 @@ fn separate(sqs: &Sqs, problems: &mut Problems) -> Vec<SeparateQueue> {
                 .filter(|other| *other != name)
             {
                 let message = format!("the tenant {tenant:?} already has the queue `{other}`");
-                problems.add_new(Problem::error(at.then("tenants"), message));
+                problems.add_new(Problem::error(key_path.then("tenants"), message));
             }
         }
         let dead_letters = written.dead_letters.as_deref();
@@ -416,14 +416,19 @@ fn separate(sqs: &Sqs, problems: &mut Problems) -> Vec<SeparateQueue> {
             name: name.clone(),
             url,
             dead_letters: dead_letters
-                .map(|url| fifo_url(Some(url), &at.then("dead_letters"), problems)),
+                .map(|url| fifo_url(Some(url), &key_path.then("dead_letters"), problems)),
             tenants: written.tenants.clone(),
         }
     });
-    all.collect()
+    queues.collect()
 }
 
-fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> SqsSettings {
+fn sqs_settings(
+    queue: &Queue,
+    aws: &Aws,
+    directory: &Path,
+    problems: &mut Problems,
+) -> SqsSettings {
     let sqs = &queue.sqs;
     let url = fifo_url(
         sqs.url.as_deref(),
@@ -448,12 +453,12 @@ fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> S
         timeout: Timing::default().enqueue_timeout,
         linger: sqs.linger.0,
         batches: sqs.batches,
-        separate: separate(sqs, problems),
+        separate: validate_separate_queues(sqs, problems),
         max_bytes: queue.max_message.0.min(MAX_MESSAGE),
     }
 }
 
-fn sqs_too_deep() -> Problem {
+fn sqs_high_water_problem() -> Problem {
     let message = format!(
         "SQS FIFO scans only the first {SQS_SCAN_LIMIT} messages for available groups: a backlog of that size in one \
          group blocks all other groups"

@@ -12,8 +12,8 @@ use http::Uri;
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::secret::{Environment, SecretRef};
 
-const EVERY: Duration = Duration::from_mins(5);
-const EVERY_RANGE: std::ops::RangeInclusive<Duration> =
+const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
+const INTERVAL_RANGE: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(24);
 
 /// GitHub asks for a second between two requests that change something.
@@ -35,7 +35,7 @@ fn is_identifier(text: &str) -> bool {
     text.bytes().any(|byte| byte != b'.') && text.bytes().all(is_allowed)
 }
 
-fn github(table: &RecoverTable) -> Result<ProviderWebhook, Invalid> {
+fn github_webhook(table: &RecoverTable) -> Result<ProviderWebhook, Invalid> {
     let path = table
         .webhook
         .as_deref()
@@ -66,7 +66,7 @@ fn github(table: &RecoverTable) -> Result<ProviderWebhook, Invalid> {
     }
 }
 
-fn stripe(table: &RecoverTable, source: &Source) -> Result<ProviderWebhook, Invalid> {
+fn stripe_webhook(table: &RecoverTable, source: &Source) -> Result<ProviderWebhook, Invalid> {
     match table.webhook.as_deref().map(str::trim) {
         _ if table.app_id.is_some() => Err(("app_id", "only a GitHub source has this key")),
         _ if source.account.is_some() => Err((
@@ -119,8 +119,8 @@ fn parse(
                 "a redelivery that recovery requests could be forwarded as a second event\nhint: remove the source's `redelivery`",
             ));
         }
-        Some("github") => (github(table)?, "https://api.github.com"),
-        Some("stripe") => (stripe(table, source)?, "https://api.stripe.com"),
+        Some("github") => (github_webhook(table)?, "https://api.github.com"),
+        Some("stripe") => (stripe_webhook(table, source)?, "https://api.stripe.com"),
         _ => {
             return Err((
                 "",
@@ -134,8 +134,8 @@ fn parse(
             "a source with `repeat = \"deliver\"` does not remember which events have arrived",
         ));
     }
-    let every = table.every.map_or(EVERY, |time| time.0);
-    if !EVERY_RANGE.contains(&every) {
+    let interval = table.every.map_or(DEFAULT_INTERVAL, |time| time.0);
+    if !INTERVAL_RANGE.contains(&interval) {
         return Err(("every", "the value must be from 1s to 1d"));
     }
     let url = api_url(
@@ -151,7 +151,7 @@ fn parse(
             webhook,
             api_url: url.map_err(|message| ("api_url", message))?,
             allow_private: table.allow_private,
-            every,
+            every: interval,
             request_interval: table.max_per_second.map_or(REQUEST_INTERVAL, |rate| rate.0),
         },
         credential: credential.below(directory),
@@ -168,13 +168,13 @@ impl UnreadRecovery {
     ) -> Option<Self> {
         let report = |(key, message): Invalid| {
             let table = path.then("recover");
-            let at = if key.is_empty() {
+            let key_path = if key.is_empty() {
                 table
             } else {
                 table.then(key)
             };
-            if !problems.has_error_at(&at) {
-                problems.add_new(Problem::error(at, message));
+            if !problems.has_error_at(&key_path) {
+                problems.add_new(Problem::error(key_path, message));
             }
         };
         parse(source.recover.as_ref()?, source, directory)

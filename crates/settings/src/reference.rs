@@ -126,7 +126,7 @@ const ENUMS: [&str; 14] = [
 
 /// Appends the section that the struct `name` represents, and then its subsections.
 fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name: &str) {
-    let this = &all[name];
+    let this_section = &all[name];
     let subsection = |key: &Key| {
         let values = key.rust_type.strip_prefix("BTreeMap<String, ");
         let values = values.map(|values| values.trim_start_matches("Box<").trim_end_matches('>'));
@@ -137,7 +137,7 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
         all.contains_key(name)
             .then(|| (format!("{}{placeholder}", key.name), name.to_owned()))
     };
-    let keys: Vec<_> = this
+    let keys: Vec<_> = this_section
         .keys
         .iter()
         // The worker's tables are written by `worker_part`.
@@ -148,12 +148,12 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
         reference::write_section(
             page,
             &format!("[{path}]"),
-            &this.documentation,
+            &this_section.documentation,
             keys,
             &ENUMS,
         );
     }
-    for (key, name) in this.keys.iter().filter_map(subsection) {
+    for (key, name) in this_section.keys.iter().filter_map(subsection) {
         let dot = if path.is_empty() { "" } else { "." };
         section(page, all, &format!("{path}{dot}{key}"), &name);
     }
@@ -179,14 +179,14 @@ fn worker_part(headings: &[(&str, &str)]) -> String {
     let source = tables
         .iter()
         .fold(lists, |source, name| source.replace(name, "toml::Table"));
-    let all = reference::sections(&source);
+    let all_sections = reference::sections(&source);
     let mut part = String::new();
     for &(heading, name) in headings {
         reference::write_section(
             &mut part,
             heading,
-            &all[name].documentation,
-            &all[name].keys,
+            &all_sections[name].documentation,
+            &all_sections[name].keys,
             &[
                 "Unmatched",
                 "LimitScope",
@@ -220,16 +220,16 @@ fn index(part: &str) -> String {
 fn the_stored_reference_is_current() {
     let mut receiving = String::new();
     section(&mut receiving, &reference::sections(SOURCE), "", "Config");
-    let delivering = worker_part(&WORKER_TABLES);
+    let worker_reference = worker_part(&WORKER_TABLES);
     let worker_file = worker_part(&WORKER_FILE_TABLES).replace("\n## ", "\n### ");
     let page = format!(
         "{INTRO}\n\
          - Receiving and queueing: {}\n\
          - Delivering and storing: {}\n\
          - [Keys of `worker.toml` only](#keys-of-workertoml-only)\n\
-         {receiving}{delivering}{WORKER_FILE_INTRO}{worker_file}",
+         {receiving}{worker_reference}{WORKER_FILE_INTRO}{worker_file}",
         index(&receiving),
-        index(&delivering),
+        index(&worker_reference),
     );
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     reference::assert_current(&path, &page);
@@ -241,14 +241,14 @@ fn every_table_of_the_worker_is_in_the_reference() {
     for (_, name) in WORKER_TABLES.into_iter().chain(WORKER_FILE_TABLES) {
         unlisted.remove(name);
     }
-    let not_tables = ["ApiUse", "DeclaredDestination<'a>", "File"];
-    assert_eq!(unlisted.into_keys().collect::<Vec<_>>(), not_tables);
+    let non_table_types = ["ApiUse", "DeclaredDestination<'a>", "File"];
+    assert_eq!(unlisted.into_keys().collect::<Vec<_>>(), non_table_types);
 }
 
 #[test]
 fn every_key_is_in_the_reference_and_documented() {
-    let all = reference::sections(SOURCE);
-    let keys = || all.values().flat_map(|section| &section.keys);
+    let all_sections = reference::sections(SOURCE);
+    let keys = || all_sections.values().flat_map(|section| &section.keys);
     for key in keys() {
         assert!(
             key.documentation.ends_with('.'),

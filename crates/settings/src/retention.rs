@@ -19,80 +19,80 @@ const DAY: Duration = Duration::from_hours(24);
 
 /// Returns the minimum lifetime of claims under `claim_ttl = "auto"`: the total retention plus two days, which is a day
 /// more than the limit that `outlives` checks.
-pub fn follows(retention: Retention) -> Duration {
+pub fn auto_claim_ttl(retention: Retention) -> Duration {
     retention.total() + 2 * DAY
 }
 
-/// Like [`follows`], for use before the queue has reported its retention. Assumes the maximum possible retention.
-pub fn follows_unknown(queue: &QueueSettings) -> Duration {
-    queue.longest_retention().map_or(AUTO_TTL, follows)
+/// Like [`auto_claim_ttl`], for use before the queue has reported its retention. Assumes the maximum possible retention.
+pub fn fallback_auto_claim_ttl(queue: &QueueSettings) -> Duration {
+    queue.longest_retention().map_or(AUTO_TTL, auto_claim_ttl)
 }
 
 impl LoadedConfig {
     /// Reports the embedded queue's retention and depth limits, and any claim TTL that is too short for that retention.
-    pub fn embedded_limits(&self) -> Problems {
+    pub fn check_embedded_limits(&self) -> Problems {
         let mut problems = self.problems.none();
         let backend = &self.settings.backend;
         let Some(directory) = backend.queue_directory() else {
             return problems;
         };
         let policy = &backend.policy;
-        let at = KeyPath::new(&["queue"]);
+        let key_path = KeyPath::new(&["queue"]);
         let so_far = hookgate_embedded::last_sequence(directory)
             .map(|last| format!(" (up to sequence number {last} in {})", directory.display()))
             .unwrap_or_default();
-        let Some(retention) = policy.limited() else {
+        let Some(retention) = policy.effective_retention() else {
             let message = format!(
                 "without a destination or `[queue.listen]`, nothing consumes the queue: all messages are kept{so_far}, and the queue's \
                  depth never causes a 429"
             );
             if !so_far.is_empty() {
-                problems.add(Problem::note(at, message));
+                problems.add(Problem::note(key_path, message));
             }
-            return self.located(problems);
+            return self.with_line_numbers(problems);
         };
-        let from = match policy.limits_from {
+        let start_text = match policy.limits_from {
             LimitsFrom::FirstConsumer => "a consumer first receives",
             LimitsFrom::Start => "the gateway starts",
         };
-        let kept = format_duration(retention.queue);
+        let retention_text = format_duration(retention.queue);
         let max = self.settings.pressure.high_water;
         let message = format!(
-            "once {from}, messages are deleted after {kept}, and new events get 429 while {max} messages are \
-             queued; earlier messages{so_far} are kept for {kept} from that moment and do not count towards this \
+            "once {start_text}, messages are deleted after {retention_text}, and new events get 429 while {max} messages are \
+             queued; earlier messages{so_far} are kept for {retention_text} from that moment and do not count towards this \
              limit"
         );
         problems.add(if policy.is_consumed {
-Problem::note(at, message)
+Problem::note(key_path, message)
 } else {
-Problem::warning(at, message)
+Problem::warning(key_path, message)
                 .hint("nothing consumes the queue, so messages would expire unread: add a destination or `[queue.listen]`, or remove `queue.embedded.limits_from`")
 });
-        problems.extend(self.outlives(retention).0);
-        self.located(problems)
+        problems.extend(self.check_claim_ttls(retention).0);
+        self.with_line_numbers(problems)
     }
 
     /// Returns an error for each fixed claim TTL that is too short for `retention`, and the largest shortfall among
     /// them.
-    pub fn outlives(&self, retention: Retention) -> (Problems, Duration) {
-        self.outlives_for(&self.settings.sources, retention)
+    pub fn check_claim_ttls(&self, retention: Retention) -> (Problems, Duration) {
+        self.check_claim_ttls_for(&self.settings.sources, retention)
     }
 
-    /// Like [`Self::outlives`], for these sources.
-    pub fn outlives_for(
+    /// Like [`Self::check_claim_ttls`], for these sources.
+    pub fn check_claim_ttls_for(
         &self,
         sources: &[super::settings::SourceSettings],
         retention: Retention,
     ) -> (Problems, Duration) {
-        let needs = retention.total() + DAY;
+        let required_ttl = retention.total() + DAY;
         let mut problems = self.problems.none();
         let mut shortfall = Duration::ZERO;
         let mut check = |path: KeyPath, ttl: Option<Duration>| {
-            let Some(ttl) = ttl.filter(|ttl| *ttl <= needs) else {
+            let Some(ttl) = ttl.filter(|ttl| *ttl <= required_ttl) else {
                 return;
             };
-            shortfall = shortfall.max(needs.saturating_sub(ttl).max(Duration::from_secs(1)));
-            problems.add(too_short(path, ttl, retention));
+            shortfall = shortfall.max(required_ttl.saturating_sub(ttl).max(Duration::from_secs(1)));
+            problems.add(short_ttl_problem(path, ttl, retention));
         };
         let store_ttl = self.settings.claim_ttl;
         check(KeyPath::new(&["store", "claim_ttl"]), store_ttl);
@@ -106,7 +106,7 @@ Problem::warning(at, message)
     }
 }
 
-fn too_short(path: KeyPath, ttl: Duration, retention: Retention) -> Problem {
+fn short_ttl_problem(path: KeyPath, ttl: Duration, retention: Retention) -> Problem {
     let dead_letters = retention.dead_letters.map_or_else(
         || "it has no dead-letter queue".to_owned(),
         |kept| {
@@ -124,7 +124,7 @@ fn too_short(path: KeyPath, ttl: Duration, retention: Retention) -> Problem {
     );
     let hint = format!(
         "use \"auto\", or at least \"{}\", or shorten the retention of the queues",
-        format_duration(follows(retention))
+        format_duration(auto_claim_ttl(retention))
     );
     Problem::error(path, message).hint(hint)
 }

@@ -25,7 +25,7 @@ impl LoadedConfig {
         if lacks_disk_shares(&self.settings) {
             found.add(LocalStores::missing_disk_shares());
         }
-        let found = self.located(found);
+        let found = self.with_line_numbers(found);
         self.problems.extend_new(found);
         match role {
             Role::All => {}
@@ -55,9 +55,9 @@ fn lacks_disk_shares(settings: &Settings) -> bool {
 }
 
 fn problem(settings: &Settings, role: Role) -> Option<Problem> {
-    let delivers = settings.worker.sections.delivers();
+    let has_delivery = settings.worker.sections.delivers();
     let is_embedded = settings.backend.queue_directory().is_some();
-    let at = KeyPath::new(&["queue", "listen"]);
+    let key_path = KeyPath::new(&["queue", "listen"]);
     let has_listener = settings.consumers.is_some();
     let add_listener = "omit `--role` to run both in one process, or add [queue.listen] with `hookgate queue keys new`";
     let port = settings
@@ -65,23 +65,23 @@ fn problem(settings: &Settings, role: Role) -> Option<Problem> {
         .as_ref()
         .map(|consumers| consumers.listen.port());
     match role {
-        Role::Worker if !delivers => Some(
+        Role::Worker if !has_delivery => Some(
             Problem::error(KeyPath::new(&["routes"]), "`--role worker` needs destinations and routes")
                 .hint("add [tenants.TENANT.destinations.NAME] and [[tenants.TENANT.routes]]"),
         ),
         Role::Worker if is_embedded && !has_listener => Some(
-            Problem::error(at, "a worker in another process needs this listener to reach the embedded queue").hint(add_listener),
+            Problem::error(key_path, "a worker in another process needs this listener to reach the embedded queue").hint(add_listener),
         ),
         Role::Worker if port == Some(0) => Some(
-            Problem::error(at.then("address"), "the worker cannot find a gateway that listens on port 0")
+            Problem::error(key_path.then("address"), "the worker cannot find a gateway that listens on port 0")
                 .hint("set a fixed port, such as 9324"),
         ),
-        Role::Gateway if delivers && is_embedded && !has_listener => Some(
-            Problem::warning(at, "no worker can reach the embedded queue, so no events will be delivered").hint(add_listener),
+        Role::Gateway if has_delivery && is_embedded && !has_listener => Some(
+            Problem::warning(key_path, "no worker can reach the embedded queue, so no events will be delivered").hint(add_listener),
         ),
-        Role::All if delivers && has_listener => Some(
+        Role::All if has_delivery && has_listener => Some(
             Problem::warning(
-                at,
+                key_path,
                 "the worker in this process reads the same queue, and each event goes to only one of the consumers",
             )
             .hint("remove this section unless the worker runs separately, with `--role worker`"),

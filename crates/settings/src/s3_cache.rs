@@ -13,17 +13,17 @@ use super::problem::io_reason;
 
 /// The environment variable that sets the cache directory. This cannot be a configuration key, because the cache is
 /// needed when the configuration cannot be read.
-const DIRECTORY: &str = "HOOKGATE_CONFIG_CACHE";
+const DIRECTORY_VARIABLE: &str = "HOOKGATE_CONFIG_CACHE";
 
 /// Returns whether the first line is `# begin`, which requires the last line to be `# end`.
 pub fn is_marked(text: &[u8]) -> bool {
-    is_comment(lines(text).next(), "begin")
+    is_comment(non_blank_lines(text).next(), "begin")
 }
 
 /// Rejects text that is empty or lacks its `# end` marker. The marker is needed because TOML that is truncated between
 /// two lines still parses.
-pub(super) fn check_whole(text: &[u8]) -> Result<(), &'static str> {
-    match lines(text).next_back() {
+pub(super) fn check_not_truncated(text: &[u8]) -> Result<(), &'static str> {
+    match non_blank_lines(text).next_back() {
         None => Err("the S3 object is empty\nhint: upload the whole configuration"),
         last if is_marked(text) && !is_comment(last, "end") => Err(
             "the S3 object is truncated: its first line is `# begin`, but its last is not `# end`\n\
@@ -34,7 +34,7 @@ pub(super) fn check_whole(text: &[u8]) -> Result<(), &'static str> {
 }
 
 /// Returns the lines that are not blank.
-fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
+fn non_blank_lines(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     let lines = text.split(|b| b"\r\n".contains(b)).map(<[u8]>::trim_ascii);
     lines.filter(|line| !line.is_empty())
@@ -55,7 +55,7 @@ impl LastGoodCopy {
     /// Locates the copy of a configuration. Returns `None` if `file` is not an S3 URL.
     pub fn for_file(file: &Path) -> Option<Self> {
         let name = HEXLOWER.encode(&crypto::sha256(in_s3(file)?.as_bytes())[..8]);
-        let directory = std::env::var_os(DIRECTORY).filter(|named| !named.is_empty());
+        let directory = std::env::var_os(DIRECTORY_VARIABLE).filter(|named| !named.is_empty());
         let directory = PathBuf::from(directory.unwrap_or_else(|| "config-cache".into()));
         let path = directory.join(name).with_extension("toml");
         Some(Self { path })
@@ -76,7 +76,7 @@ impl LastGoodCopy {
             let reason = io_reason(&error);
             format!(
                 "cannot save the configuration's last good copy as {path}: {reason}\n\
-                 hint: set {DIRECTORY} to a directory that the gateway can write to"
+                 hint: set {DIRECTORY_VARIABLE} to a directory that the gateway can write to"
             )
         })
     }
@@ -99,21 +99,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_marked_text_is_rejected_wherever_it_is_cut() {
+    fn a_config_with_markers_is_rejected_if_truncated_at_any_position() {
         for (first, rest) in [
             ("# begin", "\n[a]\nb = 1\n\n# end"),
             ("\u{feff}\r\n #BEGIN", " \r\n[a]\r\n#  End"),
             ("# Begin", "\r[a]\r# end"),
         ] {
-            let cut = |at| check_whole(format!("{first}{}", &rest[..at]).as_bytes());
-            assert!((0..rest.len()).all(|at| cut(at).is_err()), "{first:?}");
-            assert_eq!(cut(rest.len()), Ok(()));
+            let check_truncated_at =
+                |at| check_not_truncated(format!("{first}{}", &rest[..at]).as_bytes());
+            assert!(
+                (0..rest.len()).all(|at| check_truncated_at(at).is_err()),
+                "{first:?}"
+            );
+            assert_eq!(check_truncated_at(rest.len()), Ok(()));
         }
     }
 
     #[test]
-    fn a_text_without_the_mark_is_rejected_only_when_blank() {
-        assert_eq!(check_whole(b"# begin with the server\n[server]\n"), Ok(()));
-        assert!(check_whole(b" \r\n").unwrap_err().contains("empty"));
+    fn a_config_without_markers_is_rejected_only_when_blank() {
+        assert_eq!(
+            check_not_truncated(b"# begin with the server\n[server]\n"),
+            Ok(())
+        );
+        assert!(check_not_truncated(b" \r\n").unwrap_err().contains("empty"));
     }
 }

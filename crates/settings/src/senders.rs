@@ -14,7 +14,7 @@ use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef, SecretValue};
 use super::tls::{is_pem, reference};
 
-fn ranges(texts: &[String], at: &KeyPath, problems: &mut Problems) -> Vec<IpNet> {
+fn parse_ranges(texts: &[String], at: &KeyPath, problems: &mut Problems) -> Vec<IpNet> {
     let parsed: Result<_, _> = texts
         .iter()
         .map(|text| AddressRanges::parse_range(text).ok_or(text))
@@ -32,15 +32,19 @@ fn ranges(texts: &[String], at: &KeyPath, problems: &mut Problems) -> Vec<IpNet>
     })
 }
 
-pub(super) fn proxies(server: &Server, problems: &mut Problems) -> TrustedProxies {
-    let at = |key| KeyPath::new(&["server", key]);
+pub(super) fn trusted_proxies(server: &Server, problems: &mut Problems) -> TrustedProxies {
+    let key_path = |key| KeyPath::new(&["server", key]);
     let hint =
         "list only the addresses from which your proxies connect in `server.trusted_proxies`";
-    let ranges = ranges(&server.trusted_proxies, &at("trusted_proxies"), problems);
+    let ranges = parse_ranges(
+        &server.trusted_proxies,
+        &key_path("trusted_proxies"),
+        problems,
+    );
     if let Some(all) = ranges.iter().find(|range| range.prefix_len() == 0) {
         problems.add(
             Problem::warning(
-                at("trusted_proxies"),
+                key_path("trusted_proxies"),
                 format!("{all} lets every sender choose its address"),
             )
             .hint(hint),
@@ -49,10 +53,10 @@ pub(super) fn proxies(server: &Server, problems: &mut Problems) -> TrustedProxie
     if server.trusted_proxies.is_empty() {
         let message = "this key needs `server.trusted_proxies`";
         if server.proxy_protocol {
-            problems.add_new(Problem::error(at("proxy_protocol"), message).hint(hint));
+            problems.add_new(Problem::error(key_path("proxy_protocol"), message).hint(hint));
         }
         if server.forwarded_header.is_some() {
-            problems.add_new(Problem::warning(at("forwarded_header"), message).hint(hint));
+            problems.add_new(Problem::warning(key_path("forwarded_header"), message).hint(hint));
         }
     }
     TrustedProxies {
@@ -80,17 +84,19 @@ impl SenderSettings {
         problems: &mut Problems,
     ) -> Self {
         let addresses = source.allow_from.as_ref().map(|texts| {
-            let at = path.then("allow_from");
+            let key_path = path.then("allow_from");
             if texts.is_empty() {
                 problems.add_new(
                     Problem::error(
-                        at.clone(),
+                        key_path.clone(),
                         "the list is empty, so every delivery would be rejected",
                     )
                     .hint("omit this key to allow all addresses"),
                 );
             }
-            ranges(texts, &at, problems).into_iter().collect()
+            parse_ranges(texts, &key_path, problems)
+                .into_iter()
+                .collect()
         });
         let mut certificate = source.client_certificate.clone();
         if let Some(ClientCertificateTable {
@@ -133,10 +139,10 @@ impl SenderSettings {
         environment: &impl Environment,
     ) -> Result<SenderRules, Problem> {
         let rule = |written: &ClientCertificateTable| {
-            let at = path.then("client_certificate");
+            let key_path = path.then("client_certificate");
             if !is_tls {
                 let problem = Problem::error(
-                    at,
+                    key_path,
                     "the listener does not use TLS, so no sender can present a certificate",
                 );
                 return Err(problem.hint("set `server.tls_certificate` or `server.acme` and restart, and let any proxy pass TLS through"));
@@ -162,7 +168,7 @@ impl SenderSettings {
                     .ok_or("the authority must be certificates in PEM format".into())
             });
             rule.map(Arc::new)
-                .map_err(|message| Problem::error(at.then("authority"), message))
+                .map_err(|message| Problem::error(key_path.then("authority"), message))
         };
         Ok(SenderRules {
             addresses: self.addresses.clone(),

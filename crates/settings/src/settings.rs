@@ -40,7 +40,7 @@ pub use super::store::{RedisServers, StoreSettings};
 use super::tls::{CertificateSettings, TlsListener};
 
 /// The default for a signature's `max_age` and `max_future`.
-pub(super) const TOLERANCE: Duration = Duration::from_mins(5);
+pub(super) const DEFAULT_TIME_TOLERANCE: Duration = Duration::from_mins(5);
 
 /// The part of a configuration that a process runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -301,9 +301,12 @@ impl Settings {
         let mut sections = Vec::new();
         // These settings have defaults that depend on whether there are destinations.
         let policy = &mut self.backend.policy;
-        let fixed = &before.backend.policy;
-        if (policy.is_consumed, policy.max_receives) != (fixed.is_consumed, fixed.max_receives) {
-            (policy.is_consumed, policy.max_receives) = (fixed.is_consumed, fixed.max_receives);
+        let running_policy = &before.backend.policy;
+        if (policy.is_consumed, policy.max_receives)
+            != (running_policy.is_consumed, running_policy.max_receives)
+        {
+            (policy.is_consumed, policy.max_receives) =
+                (running_policy.is_consumed, running_policy.max_receives);
             sections.push("the queue's retention, water marks and `max_receives`");
         }
         let listener = |settings: &Self| {

@@ -8,23 +8,23 @@ use super::problem::{KeyPath, Problem};
 
 /// Upper bound on the size of a message's attributes, in bytes. The `hookgate` attribute has at most 8 KiB, and all
 /// other attributes together are smaller.
-const ATTRIBUTES: usize = 12 << 10;
+const MAX_ATTRIBUTE_BYTES: usize = 12 << 10;
 
 /// Compares the maximum body size with the maximum message size. The check is skipped if the body limit has its default
 /// value and the message limit was not lowered.
-pub(super) fn contradiction(config: &Config) -> Option<Problem> {
+pub(super) fn size_limit_conflict(config: &Config) -> Option<Problem> {
     let body = config.server.max_body();
     let message = config.queue.max_message.0;
     let is_chosen = body != ConnectionLimits::default().max_body || message < MAX_MESSAGE;
     if !is_chosen || config.payloads.is_some() || body == 0 || message == 0 {
         return None;
     }
-    let text = message.saturating_sub(ATTRIBUTES);
+    let text = message.saturating_sub(MAX_ATTRIBUTE_BYTES);
     // Binary bodies are base64-encoded, which uses four characters for every three bytes.
     let binary = text / 4 * 3;
-    let at = || KeyPath::new(&["server", "max_body"]);
+    let key_path = || KeyPath::new(&["server", "max_body"]);
     let capacity_text = format!(
-        "attributes use up to {ATTRIBUTES} bytes of `queue.max_message` ({message} bytes), which leaves {text} \
+        "attributes use up to {MAX_ATTRIBUTE_BYTES} bytes of `queue.max_message` ({message} bytes), which leaves {text} \
          bytes for a text body and {binary} for a binary body, which is sent in base64"
     );
     if body > text {
@@ -34,15 +34,15 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
         let hint =
             "lower this limit, or raise `queue.max_message` if the queue accepts larger messages";
         return Some(match config.server.max_body {
-            Some(_) => Problem::warning(at(), description).hint(hint),
+            Some(_) => Problem::warning(key_path(), description).hint(hint),
             // Without an explicit `max_body`, the operator presumably accepts the queue's limit.
-            None => Problem::note(at(), description),
+            None => Problem::note(key_path(), description),
         });
     }
     (body > binary).then(|| {
         let description =
             format!("binary bodies may get 413 even below {body} bytes: {capacity_text}");
-        Problem::note(at(), description)
+        Problem::note(key_path(), description)
     })
 }
 
@@ -56,7 +56,7 @@ mod tests {
         let mut config = Config::default();
         config.server.max_body = Some(Size(body));
         config.queue.max_message = Size(message);
-        contradiction(&config)
+        size_limit_conflict(&config)
     }
 
     #[test]
@@ -64,11 +64,11 @@ mod tests {
         assert_eq!(problem_for(1 << 20, 1 << 20), None, "the defaults");
         let smaller_queue = problem_for(1 << 20, 256 << 10).unwrap();
         assert_eq!(smaller_queue.severity, Severity::Warning);
-        let mut left_out = Config::default();
-        left_out.queue.max_message = Size(256 << 10);
-        let left_out = contradiction(&left_out).unwrap();
+        let mut default_config = Config::default();
+        default_config.queue.max_message = Size(256 << 10);
+        let default_problem = size_limit_conflict(&default_config).unwrap();
         assert_eq!(
-            (left_out.severity, left_out.what),
+            (default_problem.severity, default_problem.what),
             (Severity::Note, smaller_queue.what)
         );
         assert_eq!(problem_for(700_000, 1 << 20), None, "any body fits");

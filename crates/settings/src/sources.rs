@@ -62,7 +62,7 @@ impl LoadedConfig {
         let mut sources = Vec::new();
         let mut changed = Vec::new();
         for settings in self.settings.sources.iter() {
-            match previous.unchanged(settings, plugins, environment) {
+            match previous.find_unchanged_source(settings, plugins, environment) {
                 Some(source) => sources.push(source),
                 None => changed.push(settings),
             }
@@ -75,7 +75,10 @@ impl LoadedConfig {
         }
         let tenants: Tenants = sources.into_iter().collect();
         let bindings = super::accounts::bindings(&self.settings.accounts, &tenants);
-        (tenants.with_file_bindings(bindings), self.located(problems))
+        (
+            tenants.with_file_bindings(bindings),
+            self.with_line_numbers(problems),
+        )
     }
 
     /// Builds these sources, which need not be in the file.
@@ -153,9 +156,13 @@ fn prepare(
     let Some(plugin) = plugins.plugin(&source.plugin) else {
         let mut problems =
             vec![plugins.missing_plugin_problem(&source.plugin, path.then("plugin"))];
-        problems.extend(secrets::unreadable(source, environment, &path));
+        problems.extend(secrets::unreadable_secret_errors(
+            source,
+            environment,
+            &path,
+        ));
         let policy = policy::policy(source, &ProviderFacts::default(), &settings.timing);
-        return (Err(unavailable(&problems)), policy, problems);
+        return (Err(unavailable_source(&problems)), policy, problems);
     };
     let manifest = plugin.manifest();
     let provider = ProviderFacts::from_manifest(manifest);
@@ -169,7 +176,7 @@ fn prepare(
         policy.spills,
         settings,
     ));
-    problems.extend(without_parking_store(source, settings));
+    problems.extend(parking_store_problems(source, settings));
     let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let senders = source
@@ -182,11 +189,11 @@ fn prepare(
         .filter(|p| p.severity == Severity::Error)
         .collect();
     if !errors.is_empty() {
-        return (Err(unavailable(errors)), policy, problems);
+        return (Err(unavailable_source(errors)), policy, problems);
     }
     options.extend(key_names(source, manifest, &options, environment));
     let digest = secrets.digest;
-    let mut ready = ready(
+    let mut ready = ready_source(
         source,
         Arc::clone(&plugin),
         secrets,
@@ -195,12 +202,12 @@ fn prepare(
         context,
     );
     let found = options::run_trial(source, &ready, &path, trials)
-        .map(|found| options::merged(found, &mut problems));
+        .map(|found| options::merge_with_warning(found, &mut problems));
     // Each reload repeats warnings, and reads certificate authorities again.
-    let can_be_kept = problems.is_empty() && found.is_none() && ready.senders.certificate.is_none();
-    ready.secrets_digest = can_be_kept.then_some(digest);
+    let is_reusable = problems.is_empty() && found.is_none() && ready.senders.certificate.is_none();
+    ready.secrets_digest = is_reusable.then_some(digest);
     let state = match &found {
-        Some(error) if error.severity == Severity::Error => Err(unavailable([error])),
+        Some(error) if error.severity == Severity::Error => Err(unavailable_source([error])),
         _ => Ok(ready),
     };
     problems.extend(found);
@@ -208,7 +215,7 @@ fn prepare(
 }
 
 /// Warns of the keys whose state is kept in the parking store, if the gateway has none.
-fn without_parking_store(source: &SourceSettings, settings: &Settings) -> Vec<Problem> {
+fn parking_store_problems(source: &SourceSettings, settings: &Settings) -> Vec<Problem> {
     let sections = &settings.worker.sections;
     let hint = match sections.parking_directory() {
         Some(_) if !sections.delivers() => {
@@ -237,7 +244,7 @@ fn without_parking_store(source: &SourceSettings, settings: &Settings) -> Vec<Pr
     keys.into_iter().flatten().map(warning).collect()
 }
 
-fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {
+fn unavailable_source<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {
     let reason = |error: &Problem| match &error.hint {
         Some(hint) if hint.starts_with("did you mean") => {
             format!("{error} ({})", hint.lines().next().unwrap_or_default())
@@ -250,7 +257,7 @@ fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> Unavailable
     }
 }
 
-fn ready(
+fn ready_source(
     source: &SourceSettings,
     plugin: Arc<dyn Plugin>,
     secrets: SourceSecrets,
@@ -262,20 +269,30 @@ fn ready(
     let kept_signatures = source
         .keep_signature
         .then(|| signatures::kept_signatures(plugin.manifest(), &options));
-    let identity = policy::identity(plugin.manifest(), &options, source);
-    let unguarded = unguarded(source, &options, plugin.manifest());
-    let unguarded = unguarded.map(|(option, without)| (option.name.clone(), without.to_owned()));
-    let unguarded = unguarded.collect();
-    let signs = source.sign_challenges && signs_challenges(plugin.manifest(), &options);
-    let challenge = plugin.manifest().challenge.clone().filter(|_| signs);
+    let identity = policy::identity_rules(plugin.manifest(), &options, source);
+    let unset_guards = unset_guard_options(source, &options, plugin.manifest());
+    let unset_guards =
+        unset_guards.map(|(option, without)| (option.name.clone(), without.to_owned()));
+    let unset_guards = unset_guards.collect();
+    let does_sign = source.sign_challenges && signs_challenges(plugin.manifest(), &options);
+    let challenge = plugin.manifest().challenge.clone().filter(|_| does_sign);
     let approved = source.key_hosts.clone();
     let certificates = plugin.manifest().certificates.clone();
-    let named = plugin.manifest().key_hosts.iter();
-    let named = named.filter_map(|host| HostPattern::new(host)).collect();
+    let manifest_hosts = plugin.manifest().key_hosts.iter();
+    let manifest_hosts = manifest_hosts
+        .filter_map(|host| HostPattern::new(host))
+        .collect();
     let remote = context.keys.filter(|_| !approved.is_empty());
     let label = format!("/{}/{}", source.tenant, source.name);
-    let remote =
-        remote.map(|keys| RemoteKeys::new(Arc::clone(keys), &label, approved, named, certificates));
+    let remote = remote.map(|keys| {
+        RemoteKeys::new(
+            Arc::clone(keys),
+            &label,
+            approved,
+            manifest_hosts,
+            certificates,
+        )
+    });
     let setup = SourceSetup {
         label,
         keys: secrets.keys,
@@ -296,7 +313,7 @@ fn ready(
         signature_headers,
         kept_signatures,
         identity,
-        unguarded,
+        unguarded: unset_guards,
         long_until: AtomicU64::default(),
         rejections: RejectionRate::default(),
         secrets_digest: None,
@@ -341,9 +358,11 @@ fn key_names(
     };
     let options = manifest.options.iter();
     let options = options.filter(|option| !configured.contains_key(&option.name));
-    let named =
+    let names_by_option =
         options.filter_map(|option| Some((option.name.clone(), names(option.names_of.as_ref()?))));
-    named.filter(|(_, names)| !names.is_empty()).collect()
+    names_by_option
+        .filter(|(_, names)| !names.is_empty())
+        .collect()
 }
 
 /// Checks the source against the manifest, and reports missing, unknown and invalid settings.
@@ -371,10 +390,10 @@ fn check_manifest(
         );
         problems.push(Problem::warning(path.then("plugin"), message).hint(hint));
     }
-    problems.extend(key_hosts(source, manifest, path));
+    problems.extend(check_key_hosts(source, manifest, path));
     let options = with_defaults(manifest, source);
-    let signs = signs_challenges(manifest, &options);
-    if signs && !source.sign_challenges {
+    let does_sign = signs_challenges(manifest, &options);
+    if does_sign && !source.sign_challenges {
         let message = format!(
             "the provider of `{plugin}` verifies the endpoint with a handshake, which will be rejected because the \
              response must contain a MAC"
@@ -397,14 +416,14 @@ fn check_manifest(
         problems.push(Problem::warning(path.then("repeat"), message).hint(hint));
     }
     problems.extend(
-        unguarded(source, &options, manifest).map(|(option, without)| {
+        unset_guard_options(source, &options, manifest).map(|(option, without)| {
             let message = format!("this option is missing: without it {without}");
             Problem::warning(path.then("options").then(&option.name), message)
                 .hint(option.description.as_str())
         }),
     );
     problems.extend(missing_secrets(source, manifest, path));
-    let known = || manifest.secrets.iter().map(|secret| secret.name.as_str());
+    let known_secrets = || manifest.secrets.iter().map(|secret| secret.name.as_str());
     for name in source
         .secrets
         .keys()
@@ -412,7 +431,7 @@ fn check_manifest(
     {
         let message = format!("the plugin `{plugin}` has no secret of that name");
         let problem = Problem::error(path.then("secrets").then(name), message);
-        problems.push(problem.hint(nearest(name, "its secrets", known())));
+        problems.push(problem.hint(nearest(name, "its secrets", known_secrets())));
     }
     problems
 }
@@ -421,16 +440,16 @@ fn check_manifest(
 /// whether the option contains `{mac}`.
 fn signs_challenges(manifest: &Manifest, options: &BTreeMap<String, String>) -> bool {
     let has_answer_option = manifest.options.iter().any(|known| known.name == "answer");
-    let answer = options
+    let answer_template = options
         .get("answer")
         .map(String::as_str)
         .unwrap_or_default();
-    manifest.challenge.is_some() && (!has_answer_option || answer.contains("{mac}"))
+    manifest.challenge.is_some() && (!has_answer_option || answer_template.contains("{mac}"))
 }
 
 /// Returns the unset options that would prevent forged events, such as events from another customer of the same
 /// provider. Each is paired with a description of the risk.
-pub(super) fn unguarded<'a>(
+pub(super) fn unset_guard_options<'a>(
     source: &'a SourceSettings,
     options: &'a BTreeMap<String, String>,
     manifest: &'a Manifest,
@@ -446,26 +465,30 @@ pub(super) fn unguarded<'a>(
 
 /// Checks `key_hosts`. Reports hosts that the plugin does not list, and an empty list if the plugin needs to fetch
 /// keys.
-fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Vec<Problem> {
+fn check_key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Vec<Problem> {
     let plugin = &manifest.name;
     let path = path.then("key_hosts");
-    let known: Vec<_> = manifest
+    let manifest_hosts: Vec<_> = manifest
         .key_hosts
         .iter()
         .filter_map(|host| HostPattern::new(host))
         .collect();
-    let all = manifest.key_hosts.join("\", \"");
+    let host_list = manifest.key_hosts.join("\", \"");
     let is_token = |name: &String| {
         manifest
             .secret(name)
             .is_some_and(|it| it.kind == SecretKind::Token)
     };
-    if source.key_hosts.is_empty() && !known.is_empty() && source.secrets.keys().all(is_token) {
+    if source.key_hosts.is_empty()
+        && !manifest_hosts.is_empty()
+        && source.secrets.keys().all(is_token)
+    {
         let message = format!(
             "this key is missing, but the plugin `{plugin}` must fetch keys to verify signatures"
         );
-        let hint =
-            format!("write it as key_hosts = [\"{all}\"], or list only the hosts that you use");
+        let hint = format!(
+            "write it as key_hosts = [\"{host_list}\"], or list only the hosts that you use"
+        );
         // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
         let problem = if source.secrets.entries().is_empty() {
             Problem::error(path, message)
@@ -474,17 +497,17 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
         };
         return vec![problem.hint(&hint)];
     }
-    let is_named = |host: &&HostPattern| !known.iter().any(|known| known.covers(host));
-    let foreign = source.key_hosts.iter().filter(is_named);
+    let is_named = |host: &&HostPattern| !manifest_hosts.iter().any(|known| known.covers(host));
+    let foreign_hosts = source.key_hosts.iter().filter(is_named);
     let problem = |host: &HostPattern| {
         let message = format!("the plugin `{plugin}` does not fetch keys from {host}");
-        let hint = match all.as_str() {
+        let hint = match host_list.as_str() {
             "" => "the plugin does not fetch any keys".into(),
             all => format!("the plugin fetches keys from \"{all}\""),
         };
         Problem::error(path.clone(), message).hint(&hint)
     };
-    foreign.map(problem).collect()
+    foreign_hosts.map(problem).collect()
 }
 
 fn missing_secrets(
@@ -492,27 +515,34 @@ fn missing_secrets(
     manifest: &Manifest,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
-    let missing_ones = manifest
+    let unset_secrets = manifest
         .secrets
         .iter()
         .filter(|secret| secret.required && !source.secrets.contains_key(&secret.name));
-    let missing_ones = missing_ones.map(|secret| {
+    let errors = unset_secrets.map(|secret| {
         let path = path.then("secrets").then(&secret.name);
         let example = format!("secrets.{} = [\"env:NAME\"]", secret.name);
-        missing(path, &manifest.name, &secret.description, &example)
+        missing_setting_error(path, &manifest.name, &secret.description, &example)
     });
-    missing_ones.chain(no_secret(source, manifest, path))
+    errors.chain(check_any_secret_set(source, manifest, path))
 }
 
 /// Checks that at least one secret is configured if all of the plugin's secrets are optional. No secret is needed if
 /// the plugin fetches keys, or if the source sets an option that replaces secrets.
-fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Option<Problem> {
+fn check_any_secret_set(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    path: &KeyPath,
+) -> Option<Problem> {
     let specs = &manifest.secrets;
     let is_served = |spec: &SecretSpec| spec.required || source.secrets.contains_key(&spec.name);
     let fetches_keys = !manifest.key_hosts.is_empty();
     let configured = |option: &OptionSpec| source.options.contains_key(&option.name);
-    let mut replacing = manifest.options.iter().filter(|o| o.replaces_secrets);
-    if replacing.any(configured) || fetches_keys || specs.is_empty() || specs.iter().any(is_served)
+    let mut secret_replacements = manifest.options.iter().filter(|o| o.replaces_secrets);
+    if secret_replacements.any(configured)
+        || fetches_keys
+        || specs.is_empty()
+        || specs.iter().any(is_served)
     {
         return None;
     }
@@ -527,7 +557,7 @@ fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Op
 }
 
 /// Creates the error for a required secret or option that the source does not set.
-fn missing(path: KeyPath, plugin: &str, description: &str, example: &str) -> Problem {
+fn missing_setting_error(path: KeyPath, plugin: &str, description: &str, example: &str) -> Problem {
     let message = format!("this key is required by the plugin `{plugin}`");
     let hint = format!("{description}\nwrite it as {example}");
     Problem::error(path, message).hint(hint.trim_start())

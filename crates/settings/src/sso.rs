@@ -27,7 +27,7 @@ fn key_path(key: &str) -> KeyPath {
     KeyPath::new(&["api", "sso", key])
 }
 
-fn range(text: &str) -> Result<IpNet, Problem> {
+fn parse_range(text: &str) -> Result<IpNet, Problem> {
     let (message, hint) = match AddressRanges::parse_range(text) {
         Some(range) if range.prefix_len() > 0 => return Ok(range),
         Some(_) => (
@@ -42,7 +42,7 @@ fn range(text: &str) -> Result<IpNet, Problem> {
     Err(Problem::error(key_path("proxies"), format!("{text:?} {message}")).hint(hint))
 }
 
-fn users(key: &str, entries: &[String], problems: &mut Problems) -> Vec<String> {
+fn validate_users(key: &str, entries: &[String], problems: &mut Problems) -> Vec<String> {
     let entries: Vec<_> = entries
         .iter()
         .map(|entry| entry.trim().to_owned())
@@ -59,7 +59,7 @@ fn users(key: &str, entries: &[String], problems: &mut Problems) -> Vec<String> 
 
 impl Sso {
     pub(super) fn settings(&self, problems: &mut Problems) -> Option<SingleSignOn> {
-        let ranges = self.proxies.iter().map(|text| range(text.trim()));
+        let ranges = self.proxies.iter().map(|text| parse_range(text.trim()));
         let proxies = ranges
             .filter_map(|range| range.map_err(|problem| problems.add(problem)).ok())
             .collect();
@@ -71,8 +71,8 @@ impl Sso {
                 ),
             );
         }
-        let admins = users("admins", &self.admins, problems);
-        let viewers = users("viewers", &self.viewers, problems);
+        let admins = validate_users("admins", &self.admins, problems);
+        let viewers = validate_users("viewers", &self.viewers, problems);
         if admins.is_empty() && viewers.is_empty() {
             let problem = Problem::error(key_path("admins"), "no user has a role");
             problems.add_new(problem.hint("list users in `admins` or `viewers`"));

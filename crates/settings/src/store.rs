@@ -223,9 +223,12 @@ pub(super) fn settings(
     directory: &Path,
     problems: &mut Problems,
 ) -> StoreSettings {
-    let at = KeyPath::new(&["store", "database"]);
+    let key_path = KeyPath::new(&["store", "database"]);
     if store.database.is_some() && store.database_in_use().is_none() {
-        let problem = Problem::error(at.clone(), "this key is only for a store in PostgreSQL");
+        let problem = Problem::error(
+            key_path.clone(),
+            "this key is only for a store in PostgreSQL",
+        );
         problems.add_new(problem.hint("set `kind = \"postgres\"`, or remove this key"));
     }
     match store.kind {
@@ -233,11 +236,13 @@ pub(super) fn settings(
             path: data_directory(directory, store.path.as_deref()),
         },
         StoreKind::Memory => StoreSettings::Memory,
-        StoreKind::DynamoDb => StoreSettings::DynamoDb(dynamodb(store, aws, directory, problems)),
-        StoreKind::Redis => StoreSettings::Redis(redis(store, directory, problems)),
+        StoreKind::DynamoDb => {
+            StoreSettings::DynamoDb(dynamodb_settings(store, aws, directory, problems))
+        }
+        StoreKind::Redis => StoreSettings::Redis(redis_servers(store, directory, problems)),
         StoreKind::Postgres => {
             if store.database.is_none() {
-                let problem = Problem::error(at, "this key is required");
+                let problem = Problem::error(key_path, "this key is required");
                 problems.add_new(
                     problem.hint("add [databases.NAME] with a `url`, and write that NAME here"),
                 );
@@ -248,7 +253,12 @@ pub(super) fn settings(
     }
 }
 
-fn dynamodb(store: &Store, aws: &Aws, directory: &Path, problems: &mut Problems) -> DynamoSettings {
+fn dynamodb_settings(
+    store: &Store,
+    aws: &Aws,
+    directory: &Path,
+    problems: &mut Problems,
+) -> DynamoSettings {
     let table = store.dynamodb.table.clone().unwrap_or_default();
     if table.is_empty() {
         let path = KeyPath::new(&["store", "dynamodb", "table"]);
@@ -263,7 +273,7 @@ fn dynamodb(store: &Store, aws: &Aws, directory: &Path, problems: &mut Problems)
     }
 }
 
-fn redis(store: &Store, directory: &Path, problems: &mut Problems) -> RedisServers {
+fn redis_servers(store: &Store, directory: &Path, problems: &mut Problems) -> RedisServers {
     let redis = &store.redis;
     let path = KeyPath::new(&["store", "redis", "nodes"]);
     if redis.nodes.is_empty() && !problems.has_error_at(&path) {
@@ -273,12 +283,12 @@ fn redis(store: &Store, directory: &Path, problems: &mut Problems) -> RedisServe
                 .hint("specify the servers, as in [store.redis] nodes = [\"redis://HOST:6379\"]"),
         );
     }
-    let below = |at: &Option<SecretRef>| at.as_ref().map(|at| at.below(directory));
+    let resolve_path = |at: &Option<SecretRef>| at.as_ref().map(|at| at.below(directory));
     let authorities = redis.certificate_authorities.as_ref();
     let timing = Timing::default();
     RedisServers {
-        password: below(&redis.password),
-        sentinel_password: below(&redis.sentinel_password),
+        password: resolve_path(&redis.password),
+        sentinel_password: resolve_path(&redis.sentinel_password),
         settings: RedisSettings {
             nodes: redis.nodes.clone(),
             cluster: redis.cluster,

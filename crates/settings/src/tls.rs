@@ -50,11 +50,11 @@ pub(super) fn certificates(
     directory: &Path,
     problems: &mut Problems,
 ) -> Vec<CertificateSettings> {
-    let mut all = Vec::new();
+    let mut all_certificates = Vec::new();
     let server = &config.server;
     let mut add = |listener, section: &[&str], keys: [&str; 2], values: [&Option<String>; 2]| {
         let name = section.join(".");
-        let at = keys.map(|key| KeyPath::new(section).then(key));
+        let setting_paths = keys.map(|key| KeyPath::new(section).then(key));
         let (index, message) = match values {
             [None, None] if keys[0] == "certificate" => (0, "this key is required".into()),
             [None, None] => return,
@@ -66,10 +66,13 @@ pub(super) fn certificates(
             }
             [Some(certificate), Some(key)] => {
                 let files = CertificateFiles { certificate: reference(certificate, directory), key: reference(key, directory) };
-                return all.push(CertificateSettings { listener, name, files, key_paths: at });
+                return all_certificates.push(CertificateSettings { listener, name, files, key_paths: setting_paths });
             }
         };
-        problems.add_new(Problem::error(KeyPath::clone(&at[index]), message));
+        problems.add_new(Problem::error(
+            KeyPath::clone(&setting_paths[index]),
+            message,
+        ));
     };
     let keys = ["tls_certificate", "tls_key"];
     add(
@@ -112,5 +115,5 @@ pub(super) fn certificates(
             "the name may have only letters, digits, `-`, `_` and `.`",
         ));
     }
-    all
+    all_certificates
 }

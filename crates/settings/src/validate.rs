@@ -29,17 +29,17 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     let aws_proxy = super::proxy::read("aws", config.aws.proxy.as_deref(), directory, problems);
     let worker = WorkerSettings::take(&mut config, directory, aws_proxy.clone());
     let config = &config;
-    positive(config, problems);
+    check_limits_not_zero(config, problems);
     let queue_region = config
         .queue
         .sqs
         .url
         .as_deref()
         .and_then(hookgate_aws::queue_region);
-    let backend = backends::backend(config, &worker.sections, directory, problems);
+    let backend = backends::backend_settings(config, &worker.sections, directory, problems);
     let aws = AwsSettings {
         proxy: aws_proxy,
-        ..config.aws.unchecked(queue_region, directory)
+        ..config.aws.unchecked_settings(queue_region, directory)
     };
     let server = &config.server;
     let settings = Settings {
@@ -60,17 +60,17 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
             .acme
             .as_ref()
             .map(|acme| acme.settings(&backend, directory, problems)),
-        proxies: senders::proxies(server, problems),
+        proxies: senders::trusted_proxies(server, problems),
         http: http_limits(config),
         drain_delay: config.server.drain_delay.0,
         plugin_directory: PluginDirectory::new(directory, config.plugins.directory.as_deref()),
-        pins: pins(config, problems),
+        pins: pinned_digests(config, problems),
         watch: Some(config.plugins.watch.0).filter(|every| !every.is_zero()),
         plugin: plugin_limits(config, directory),
         backend,
-        pressure: backends::pressure(config, problems),
-        consumers: listen::consumers(config, directory, problems),
-        fetch: fetch(config, directory, problems),
+        pressure: backends::pressure_limits(config, problems),
+        consumers: listen::consumer_settings(config, directory, problems),
+        fetch: fetch_settings(config, directory, problems),
         aws_endpoint: config.aws.endpoint.clone(),
         payloads: config.payloads.as_ref().and_then(|written| {
             written
@@ -80,22 +80,22 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         }),
         secrets_at: aws,
         secret_refresh: config.aws.secret_refresh(),
-        claim_ttl: fixed(config.store.claim_ttl),
+        claim_ttl: fixed_ttl(config.store.claim_ttl),
         timing: backends::timing(config, problems),
         tenant_retentions: limits::retentions(config),
         max_message: config.queue.max_message.0,
         sources: sources::sources(config, directory, problems).into(),
-        accounts: super::accounts::of_file(config, problems).into(),
+        accounts: super::accounts::validate_file_accounts(config, problems).into(),
     };
-    backends::store_ttl(config, &settings.timing, problems);
-    problems.add_all(sizes::contradiction(config).into_iter().collect());
+    backends::check_store_ttl(config, &settings.timing, problems);
+    problems.add_all(sizes::size_limit_conflict(config).into_iter().collect());
     validate_limits(config, &settings, problems);
     limits::warn_of_unshared_rates(&settings, problems);
     if settings.api.is_none() {
-        unknown_queue_tenants(config, problems);
+        check_queue_tenants(config, problems);
     }
-    relations(&settings, problems);
-    api::relations(&settings, problems);
+    validate_related_settings(&settings, problems);
+    api::validate_related_settings(&settings, problems);
     worker::validate(&settings, problems);
     settings
 }
@@ -141,7 +141,7 @@ fn validate_limits(config: &Config, settings: &Settings, problems: &mut Problems
     );
 }
 
-fn relations(settings: &Settings, problems: &mut Problems) {
+fn validate_related_settings(settings: &Settings, problems: &mut Problems) {
     let http = &settings.http;
     if http.memory_budget < http.max_body {
         let message = format!(
@@ -169,29 +169,30 @@ fn relations(settings: &Settings, problems: &mut Problems) {
     }
 }
 
-fn unknown_queue_tenants(config: &Config, problems: &mut Problems) {
+fn check_queue_tenants(config: &Config, problems: &mut Problems) {
     for (name, queue) in &config.queue.sqs.separate {
         for tenant in queue
             .tenants
             .iter()
             .filter(|tenant| !config.tenants.contains_key(*tenant))
         {
-            let at = KeyPath::new(&["queue", "sqs", "separate", name, "tenants"]);
+            let key_path = KeyPath::new(&["queue", "sqs", "separate", name, "tenants"]);
             let hint = nearest(tenant, "tenants", config.tenants.keys().map(String::as_str));
-            problems
-                .add_new(Problem::warning(at, format!("there is no tenant {tenant:?}")).hint(hint));
+            problems.add_new(
+                Problem::warning(key_path, format!("there is no tenant {tenant:?}")).hint(hint),
+            );
         }
     }
 }
 
-fn fixed(ttl: Ttl) -> Option<Duration> {
+fn fixed_ttl(ttl: Ttl) -> Option<Duration> {
     match ttl {
         Ttl::Auto => None,
         Ttl::Fixed(ttl) => Some(ttl),
     }
 }
 
-fn pins(config: &Config, problems: &mut Problems) -> PinnedDigests {
+fn pinned_digests(config: &Config, problems: &mut Problems) -> PinnedDigests {
     let mut pins = PinnedDigests::new();
     for (name, text) in &config.plugins.pinned {
         let digest = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok();
@@ -211,7 +212,7 @@ fn pins(config: &Config, problems: &mut Problems) -> PinnedDigests {
     pins
 }
 
-fn fetch(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSettings {
+fn fetch_settings(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSettings {
     let mut addresses = HashMap::new();
     for (host, text) in &config.fetch.addresses {
         let path = KeyPath::new(&["fetch", "addresses"]).then(host);
@@ -234,7 +235,7 @@ fn fetch(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSet
 }
 
 /// Reports limits that are zero, which would block every request.
-fn positive(config: &Config, problems: &mut Problems) {
+fn check_limits_not_zero(config: &Config, problems: &mut Problems) {
     let server = &config.server;
     let plugins = &config.plugins;
     let zero = [
@@ -283,10 +284,10 @@ fn address(text: &str, section: &str, problems: &mut Problems) -> SocketAddr {
 
 fn http_limits(config: &Config) -> hookgate_listeners::ConnectionLimits {
     let server = &config.server;
-    let plain = hookgate_listeners::ConnectionLimits::default();
+    let defaults = hookgate_listeners::ConnectionLimits::default();
     // Released configurations raise `header_timeout` to keep a load balancer's idle connections open, so the default
     // idle timeout is never shorter than `header_timeout`.
-    let idle_timeout = plain.idle_timeout.max(server.header_timeout.0);
+    let idle_timeout = defaults.idle_timeout.max(server.header_timeout.0);
     hookgate_listeners::ConnectionLimits {
         max_body: server.max_body(),
         max_header_bytes: server.max_header_bytes.0,
@@ -299,7 +300,7 @@ fn http_limits(config: &Config) -> hookgate_listeners::ConnectionLimits {
         max_connections_per_address: server.max_connections_per_address,
         max_requests: server.max_requests,
         memory_budget: server.memory_budget.0,
-        ..plain
+        ..defaults
     }
 }
 

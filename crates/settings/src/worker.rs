@@ -78,7 +78,7 @@ impl WorkerSettings {
 
 impl WorkerQueue {
     /// Returns the separate queues. Unlike the gateway's settings, this has them in every role.
-    pub fn separate(&self) -> &[SeparateQueue] {
+    pub fn separate_queues(&self) -> &[SeparateQueue] {
         match self {
             Self::Sqs { separate, .. } => separate,
             Self::Local | Self::Postgres(_) | Self::Listener { .. } => &[],
@@ -130,7 +130,7 @@ fn needs_type_option(registry: &Registry, plugin: &str) -> bool {
 
 /// Returns the sources to compare with the routes. After an error there are none, because sources or routes may be missing,
 /// and warnings about them would only be consequences.
-pub(super) fn routed<'a>(
+pub(super) fn routed_sources<'a>(
     sources: &'a [SourceSettings],
     received: &'a [ReceivedSource<'a>],
     problems: &Problems,
@@ -152,7 +152,7 @@ pub(super) fn routed<'a>(
         at: source.path(),
     });
     routed
-        .chain(received.iter().map(ReceivedSource::routed))
+        .chain(received.iter().map(ReceivedSource::to_routed_source))
         .collect()
 }
 
@@ -177,7 +177,7 @@ impl<'a> ReceivedSource<'a> {
         })
     }
 
-    pub(super) fn routed(&self) -> RoutedSource<'_> {
+    pub(super) fn to_routed_source(&self) -> RoutedSource<'_> {
         RoutedSource {
             tenant: self.tenant,
             name: self.name.as_str(),
@@ -190,7 +190,7 @@ impl<'a> ReceivedSource<'a> {
 }
 
 /// Returns the shared sources of the file at which its tenants have accounts.
-fn received(settings: &Settings) -> Vec<ReceivedSource<'_>> {
+fn received_sources(settings: &Settings) -> Vec<ReceivedSource<'_>> {
     let shared = settings
         .sources
         .iter()
@@ -213,14 +213,14 @@ fn received(settings: &Settings) -> Vec<ReceivedSource<'_>> {
 }
 
 /// Warns of each source that has `search` although there is no history.
-pub(super) fn unsearchable(
+pub(super) fn unsearchable_warnings(
     sources: &[SourceSettings],
     sections: &WorkerSections,
 ) -> impl Iterator<Item = Problem> {
-    let searched = sources
+    let searchable_sources = sources
         .iter()
         .filter(|source| !source.history.fields.is_empty() && !sections.has_history());
-    searched.map(|source| {
+    searchable_sources.map(|source| {
         Problem::warning(
             source.path().then("search"),
             "this key has no effect without a history",
@@ -232,8 +232,8 @@ pub(super) fn unsearchable(
 /// Adds the problems of the worker's sections that can be found without secrets.
 pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
     let sections = &settings.worker.sections;
-    let received = received(settings);
-    let sources = routed(&settings.sources, &received, problems);
+    let received = received_sources(settings);
+    let sources = routed_sources(&settings.sources, &received, problems);
     let mut found = problems.none();
     found.add_all(sections.validate(&sources));
     // A queue whose database is not defined has been reported, and is replaced by one in memory.
@@ -251,12 +251,12 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
             message,
         ));
     }
-    found.add_all(crate::loops::warnings(
+    found.add_all(crate::loops::loop_warnings(
         settings,
         &settings.sources,
         sections.destination_urls(),
     ));
-    found.add_all(unsearchable(&settings.sources, sections).collect());
+    found.add_all(unsearchable_warnings(&settings.sources, sections).collect());
     problems.extend_new(found);
 }
 
@@ -305,7 +305,7 @@ impl LoadedConfig {
             .map_err(|found| {
                 let mut problems = self.problems.none();
                 problems.add_all(found);
-                self.located(problems)
+                self.with_line_numbers(problems)
             })
     }
 
@@ -327,7 +327,7 @@ impl LoadedConfig {
                 queues,
             })
         });
-        (parts, self.located(problems))
+        (parts, self.with_line_numbers(problems))
     }
 
     fn database_queue(

@@ -36,10 +36,10 @@ impl<T: Send + 'static> IdleSlot<T> {
             is_in_transaction: false,
         }));
         let (stop, stopped) = mpsc::channel::<()>();
-        let watched = Arc::downgrade(&state);
+        let weak_state = Arc::downgrade(&state);
         let watch = move || {
             while stopped.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout) {
-                let Some(shared) = watched.upgrade() else {
+                let Some(shared) = weak_state.upgrade() else {
                     return;
                 };
                 let mut locked = shared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -57,7 +57,7 @@ impl<T: Send + 'static> IdleSlot<T> {
     }
 
     /// Runs `work` with the connection. Calls `open` first if it has been closed.
-    pub fn with<R, E>(
+    pub fn with_connection<R, E>(
         &self,
         open: impl FnOnce() -> Result<T, E>,
         work: impl FnOnce(&T) -> Result<R, E>,
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn a_connection_is_replaced_only_when_idle_outside_a_transaction() {
         let slot = IdleSlot::new("first", LONG).unwrap();
-        let current = || slot.with(|| Ok::<_, ()>("second"), |name| Ok(*name));
+        let current = || slot.with_connection(|| Ok::<_, ()>("second"), |name| Ok(*name));
         slot.lock().close_if_idle(LONG);
         assert_eq!(current(), Ok("first"));
         slot.set_in_transaction(true);

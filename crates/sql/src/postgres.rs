@@ -72,7 +72,7 @@ fn scalar(value: &Value) -> Parameter<'_> {
 }
 
 /// Converts rows to one array for each column.
-pub fn arrays(rows: &[Row]) -> Result<Vec<Parameter<'_>>> {
+pub fn to_column_arrays(rows: &[Row]) -> Result<Vec<Parameter<'_>>> {
     fn array<'a, T: ToSql + Sync + 'a>(
         values: impl Iterator<Item = Result<T>>,
         sql_type: Type,
@@ -126,20 +126,20 @@ impl Session {
         let result = self
             .runtime
             .block_on(async { tokio::time::timeout(limit, work).await });
-        let late =
+        let timeout_error =
             |_| SqlError::no_response(format!("PostgreSQL did not respond within {limit:?}"));
-        Ok(result.map_err(late)??)
+        Ok(result.map_err(timeout_error)??)
     }
 
     fn run(&self, statements: &[(String, Vec<Parameter<'_>>)]) -> Result<Vec<Row>> {
-        let all = statements.iter().map(async |(sql, parameters)| {
+        let queries = statements.iter().map(async |(sql, parameters)| {
             let parameters: Vec<_> = parameters
                 .iter()
                 .map(|(value, sql_type)| (&**value, sql_type.clone()))
                 .collect();
             self.client.query_typed(sql, &parameters).await
         });
-        self.wait(try_join_all(all))?
+        self.wait(try_join_all(queries))?
             .iter()
             .flatten()
             .map(convert)
@@ -160,7 +160,7 @@ impl PostgresConnection {
 
     fn with_session<T>(&self, work: impl FnOnce(&Session) -> Result<T>) -> Result<T> {
         self.session
-            .with(|| Session::open(&self.connect, self.timeout), work)
+            .with_connection(|| Session::open(&self.connect, self.timeout), work)
     }
 
     /// Starts a transaction that the server ends if this process stalls, and runs the statements `first` in it. End it by

@@ -87,24 +87,24 @@ impl Drop for WaitingReceive<'_> {
 
 impl Telemetry {
     /// Counts a consumer's request. `code` is `ok` or the SQS error code of the response.
-    pub fn consumer_request(&self, operation: &'static str, code: &'static str) {
+    pub fn count_consumer_request(&self, operation: &'static str, code: &'static str) {
         let labels = RequestLabels { operation, code };
         self.consumers.requests.get_or_create(&labels).inc();
     }
 
     /// Counts a `ReceiveMessage` request as waiting until the returned guard is dropped.
-    pub fn consumer_waits(&self) -> WaitingReceive<'_> {
+    pub fn track_waiting_receive(&self) -> WaitingReceive<'_> {
         self.consumers.waiting.inc();
         WaitingReceive(&self.consumers.waiting)
     }
 
     /// Records whether the embedded queue's disk is full.
-    pub fn disk_full(&self, is_full: bool) {
+    pub fn set_disk_full(&self, is_full: bool) {
         self.consumers.disk_full.set(is_full.into());
     }
 
     /// Records the size of the embedded database, and the total number of its failed maintenance steps.
-    pub fn storage(&self, bytes: u64, failures: u64) {
+    pub fn set_storage_stats(&self, bytes: u64, failures: u64) {
         let metrics = &self.consumers;
         metrics
             .storage
@@ -115,7 +115,7 @@ impl Telemetry {
             .fetch_max(failures, Relaxed);
     }
 
-    /// Returns the age in seconds and the number of dead letters that [`Self::queue_state`] last recorded, if it has.
+    /// Returns the age in seconds and the number of dead letters that [`Self::set_queue_state`] last recorded, if it has.
     pub fn last_queue_state(&self, queue: &'static str) -> Option<(u64, u64)> {
         let oldest = self.consumers.oldest.get(&QueueLabels { queue })?.get();
         Some((
@@ -125,7 +125,12 @@ impl Telemetry {
     }
 
     /// Records the age of the oldest message in a queue and, if given, the number of dead letters.
-    pub fn queue_state(&self, queue: &'static str, oldest: Duration, dead_letters: Option<u64>) {
+    pub fn set_queue_state(
+        &self,
+        queue: &'static str,
+        oldest: Duration,
+        dead_letters: Option<u64>,
+    ) {
         let oldest = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
         let labels = QueueLabels { queue };
         self.consumers.oldest.get_or_create(&labels).set(oldest);

@@ -41,7 +41,7 @@ use source::SourceSteps;
 
 pub use labels::{OutcomeLabel, Step};
 pub use log_limit::LogLimiter;
-pub use source::{SourceMetrics, unstable_ids_of};
+pub use source::{SourceMetrics, unstable_ids_series};
 
 /// Responses that take longer than this are counted as slow. If more than 1% are slow, the 99th percentile is above
 /// this value. That allows a latency alarm in monitoring systems that cannot alarm on histograms.
@@ -121,28 +121,29 @@ impl Telemetry {
     }
 
     /// Counts an event that was sent to the queue without a claim.
-    pub fn unclaimed(&self, source: &SourceMetrics) {
+    pub fn count_unclaimed(&self, source: &SourceMetrics) {
         self.increment(&source.tenant, &self.unclaimed, source.labels());
     }
 
     /// Counts a known event that was sent to the queue again because its redelivery was requested.
-    pub fn redelivered(&self, source: &SourceMetrics) {
+    pub fn count_redelivered(&self, source: &SourceMetrics) {
         self.increment(&source.tenant, &self.redelivered, source.labels());
     }
 
     /// Counts an event whose body recently arrived with a different id.
-    pub fn unstable_id(&self, source: &SourceMetrics) {
+    pub fn count_unstable_id(&self, source: &SourceMetrics) {
         self.increment(&source.tenant, &self.unstable_ids, source.labels());
     }
 
     /// Returns the numbers of visible and in-flight messages that were last recorded, if any were.
     pub fn last_queue_depth(&self) -> Option<[u64; 2]> {
-        let read = |state| Some(self.depth.get(&DepthLabels { state })?.get().unsigned_abs());
-        Some([read("visible")?, read("in-flight")?])
+        let depth_in_state =
+            |state| Some(self.depth.get(&DepthLabels { state })?.get().unsigned_abs());
+        Some([depth_in_state("visible")?, depth_in_state("in-flight")?])
     }
 
     /// Records the number of messages in the queue.
-    pub fn queue_depth(&self, depth: QueueDepth) {
+    pub fn set_queue_depth(&self, depth: QueueDepth) {
         let states = [
             ("visible", depth.visible),
             ("in-flight", depth.in_flight),
@@ -157,31 +158,31 @@ impl Telemetry {
     }
 
     /// Records the backpressure level, and whether the queue depth that it is based on is stale.
-    pub fn pressure(&self, level: i64, is_stale: bool) {
+    pub fn set_backpressure(&self, level: i64, is_stale: bool) {
         self.pressure.set(level);
         self.depth_stale.set(i64::from(is_stale));
     }
 
     /// Records by how many seconds a backend's clock is ahead of the local clock.
-    pub fn clock_skew(&self, backend: &'static str, ahead: f64) {
+    pub fn set_clock_skew(&self, backend: &'static str, ahead: f64) {
         self.skew
             .get_or_create(&BackendLabels { backend })
             .set(ahead);
     }
 
     /// Records by how much the claim TTL is too short for the queue's retention.
-    pub fn claim_ttl_missing(&self, shortfall: Duration) {
+    pub fn set_claim_ttl_shortfall(&self, shortfall: Duration) {
         let seconds = i64::try_from(shortfall.as_secs()).unwrap_or(i64::MAX);
         self.ttl_missing.set(seconds);
     }
 
     /// Sets whether the sources that are created from now on have series before their first delivery.
-    pub fn show_idle(&self, is_shown: bool) {
+    pub fn set_show_idle_sources(&self, is_shown: bool) {
         self.shows_idle.store(is_shown, Relaxed);
     }
 
     /// Returns whether sources and destinations without activity have series.
-    pub fn shows_idle(&self) -> bool {
+    pub fn shows_idle_sources(&self) -> bool {
         self.shows_idle.load(Relaxed)
     }
 
@@ -202,14 +203,14 @@ impl Telemetry {
             .or_default()
             .sources
             .insert(metrics.source.clone());
-        if self.shows_idle() {
+        if self.shows_idle_sources() {
             metrics.counters();
         }
         metrics
     }
 
     /// Logs a summary of delivery outcomes once a minute. Never returns.
-    pub async fn summarize(&self) {
+    pub async fn log_summaries(&self) {
         log_limit::summarize(&self.lines).await;
     }
 
@@ -220,14 +221,14 @@ impl Telemetry {
 
     /// Counts a connection that was closed before it sent a valid request. Returns a permit if a log line may be
     /// written.
-    pub fn connection_line(&self, kind: &'static str) -> Option<LogPermit> {
-        self.connection_lines.line(kind)
+    pub fn count_closed_connection(&self, kind: &'static str) -> Option<LogPermit> {
+        self.connection_lines.permit_for_kind(kind)
     }
 
     /// Records the duration of one processing step of the current delivery, also in its trace.
-    pub fn step(&self, source: &SourceMetrics, step: Step, elapsed: Duration) {
+    pub fn record_step_duration(&self, source: &SourceMetrics, step: Step, elapsed: Duration) {
         self.steps[step as usize].observe(elapsed.as_secs_f64());
-        source.step(step, elapsed);
+        source.record_step_duration(step, elapsed);
         if hookgate_trace::is_on()
             && let Some(trace) = LogContext::current_delivery().and_then(Trace::for_delivery)
         {
@@ -236,7 +237,7 @@ impl Telemetry {
     }
 
     /// Counts a rejected delivery.
-    pub fn rejected(&self, source: &SourceMetrics, reason: &'static str) {
+    pub fn count_rejected(&self, source: &SourceMetrics, reason: &'static str) {
         let labels = RejectLabels {
             tenant: source.tenant.clone(),
             source: source.source.clone(),
@@ -246,7 +247,7 @@ impl Telemetry {
     }
 
     /// Counts a new event that was rejected at a limit.
-    pub fn limited(&self, tenant: &str, limit: &'static str) {
+    pub fn count_limited(&self, tenant: &str, limit: &'static str) {
         let labels = labels::LimitLabels {
             tenant: tenant.to_owned(),
             limit,
@@ -255,7 +256,7 @@ impl Telemetry {
     }
 
     /// Records whether a source's latest recovery has failed. `None` removes the series.
-    pub fn recovery_failing(&self, source: &SourceMetrics, is_failing: Option<bool>) {
+    pub fn set_recovery_failing(&self, source: &SourceMetrics, is_failing: Option<bool>) {
         let labels = source.labels();
         match is_failing {
             Some(is_failing) => {
@@ -269,12 +270,12 @@ impl Telemetry {
     }
 
     /// Counts a missed event that has been fetched, or whose redelivery has been requested.
-    pub fn recovered(&self, source: &SourceMetrics) {
+    pub fn count_recovered(&self, source: &SourceMetrics) {
         self.increment(&source.tenant, &self.recovered, source.labels());
     }
 
     /// Records whether a source is silent. `None` removes the series of a source that is no longer watched.
-    pub fn source_silent(&self, source: &SourceMetrics, is_silent: Option<bool>) {
+    pub fn set_source_silent(&self, source: &SourceMetrics, is_silent: Option<bool>) {
         match is_silent {
             Some(is_silent) => {
                 _ = self
@@ -287,7 +288,7 @@ impl Telemetry {
     }
 
     /// Counts an accepted event of a shared source. `account` is `bound`, `unbound` or `none`.
-    pub fn account_event(&self, source: &SourceMetrics, account: &'static str) {
+    pub fn count_account_event(&self, source: &SourceMetrics, account: &'static str) {
         let labels = labels::AccountLabels {
             tenant: source.tenant.clone(),
             source: source.source.clone(),
@@ -297,27 +298,27 @@ impl Telemetry {
     }
 
     /// Records the number of tenants whose backlog is full, and whether the counts are too old to be used.
-    pub fn backlog_limits(&self, full: usize, is_stale: bool) {
+    pub fn set_backlog_limits(&self, full: usize, is_stale: bool) {
         self.backlogs_full
             .set(i64::try_from(full).unwrap_or(i64::MAX));
         self.backlog_stale.set(is_stale.into());
     }
 
     /// Records the number of gateways that share the tenants' rates, and whether the latest exchange with them has failed.
-    pub fn rate_sharing(&self, processes: usize, is_failing: bool) {
+    pub fn set_rate_sharing(&self, processes: usize, is_failing: bool) {
         self.rate_sharing_processes
             .set(i64::try_from(processes).unwrap_or(i64::MAX));
         self.rate_sharing_failing.set(is_failing.into());
     }
 
     /// Records the number of tenants that are moving to another queue.
-    pub fn tenants_moving(&self, tenants: usize) {
+    pub fn set_tenants_moving(&self, tenants: usize) {
         self.tenants_moving
             .set(i64::try_from(tenants).unwrap_or(i64::MAX));
     }
 
     /// Records the number of messages in a separate queue.
-    pub fn separate_queue_depth(&self, queue: &str, depth: u64) {
+    pub fn set_separate_queue_depth(&self, queue: &str, depth: u64) {
         let labels = labels::SeparateQueueLabels {
             queue: queue.to_owned(),
         };
@@ -327,7 +328,7 @@ impl Telemetry {
     }
 
     /// Counts a plugin call that failed to complete.
-    pub fn plugin_fault(&self, plugin: &str, kind: &'static str) {
+    pub fn count_plugin_fault(&self, plugin: &str, kind: &'static str) {
         self.faults
             .get_or_create(&FaultLabels {
                 plugin: plugin.to_owned(),
@@ -344,26 +345,26 @@ impl Telemetry {
     }
 
     /// Counts a reload of the configuration and plugins. `is_applied` is true if the reload was applied.
-    pub fn reloaded(&self, is_applied: bool) {
+    pub fn count_reload(&self, is_applied: bool) {
         let result = if is_applied { "taken" } else { "refused" };
         self.reloads.get_or_create(&ResultLabels { result }).inc();
         self.reload_refused.set(i64::from(!is_applied));
     }
 
     /// Counts a backup that the admin listener started to send. `is_sent` is true if it was sent completely.
-    pub fn backup_ended(&self, is_sent: bool) {
+    pub fn count_backup(&self, is_sent: bool) {
         let result = if is_sent { "sent" } else { "failed" };
         self.backups.get_or_create(&ResultLabels { result }).inc();
     }
 
     /// Records the number of current problems with refreshing the configuration or secrets from AWS.
-    pub fn refresh_problems(&self, count: usize) {
+    pub fn set_refresh_problems(&self, count: usize) {
         self.refresh_problems
             .set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     /// Counts a delivery that was verified with the value at index `index` of the named secret.
-    pub fn key_matched(&self, source: &SourceMetrics, secret: &str, index: usize) {
+    pub fn count_key_match(&self, source: &SourceMetrics, secret: &str, index: usize) {
         let labels = KeyLabels {
             tenant: source.tenant.clone(),
             source: source.source.clone(),
@@ -374,12 +375,12 @@ impl Telemetry {
     }
 
     /// Counts an event whose id was seen before with different content.
-    pub fn same_id(&self, source: &SourceMetrics) {
+    pub fn count_reused_id(&self, source: &SourceMetrics) {
         self.increment(&source.tenant, &self.same_id, source.labels());
     }
 
     /// Records the age of a signature in milliseconds. The age is negative if the timestamp is in the future.
-    pub fn signed_age(&self, ms: i64) {
+    pub fn record_signature_age(&self, ms: i64) {
         #[allow(
             clippy::cast_precision_loss,
             reason = "the histogram's buckets are coarser than the lost precision"
@@ -388,24 +389,24 @@ impl Telemetry {
     }
 
     /// Counts a request whose path matches no source. Returns a permit if a log line may be written.
-    pub fn unroutable(&self) -> Option<LogPermit> {
+    pub fn count_unroutable(&self) -> Option<LogPermit> {
         self.unroutable.inc();
-        self.lines.unroutable();
-        self.unroutable_lines.line()
+        self.lines.count_unroutable();
+        self.unroutable_lines.try_permit()
     }
 
     /// Counts a claim that was settled, but was confirmed by fewer replicas than required.
-    pub fn unreplicated(&self) {
+    pub fn count_unreplicated(&self) {
         self.unreplicated.inc();
     }
 
     /// Counts an accepted event whose claim could not be settled (marked as accepted) before the retries ran out.
-    pub fn unsettled(&self) {
+    pub fn count_unsettled(&self) {
         self.unsettled.inc();
     }
 
     /// Records the number of events in flight and the bytes of memory that deliveries use.
-    pub fn load(&self, running: usize, bytes: usize) {
+    pub fn set_in_flight(&self, running: usize, bytes: usize) {
         let signed = |count| i64::try_from(count).unwrap_or(i64::MAX);
         self.running.set(signed(running));
         self.bytes.set(signed(bytes));
@@ -417,13 +418,13 @@ impl Telemetry {
     }
 
     /// Counts a connection that was closed because its IP address had reached the connection limit.
-    pub fn connection_refused(&self) {
+    pub fn count_refused_connection(&self) {
         self.connections_refused.inc();
     }
 
     /// Records how many sources are unavailable, and how many lack an option that is needed to reject forged
     /// deliveries.
-    pub fn sources(&self, unavailable: usize, forgeable: usize) {
+    pub fn set_source_problems(&self, unavailable: usize, forgeable: usize) {
         let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         self.sources_unavailable.set(gauge(unavailable));
         self.sources_forgeable.set(gauge(forgeable));
@@ -441,7 +442,7 @@ impl Telemetry {
 /// Limits the log lines about keys that could not be fetched.
 impl LogRateLimit for Telemetry {
     fn permit(&self) -> Option<LogPermit> {
-        self.key_lines.line()
+        self.key_lines.try_permit()
     }
 }
 

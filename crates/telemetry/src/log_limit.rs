@@ -67,7 +67,7 @@ impl LogBudget {
         self.outcomes[outcome as usize].fetch_add(1, Relaxed);
     }
 
-    pub(super) fn unroutable(&self) {
+    pub(super) fn count_unroutable(&self) {
         self.unroutable.fetch_add(1, Relaxed);
     }
 
@@ -77,12 +77,12 @@ impl LogBudget {
             let count = self.outcomes[outcome as usize].swap(0, Relaxed);
             (count, outcome.name())
         });
-        let others = [
+        let other_counts = [
             (self.unroutable.swap(0, Relaxed), "to unknown sources"),
             (self.left_out.swap(0, Relaxed), "lines left out"),
         ];
         let mut text = String::new();
-        for (count, label) in outcomes.into_iter().chain(others) {
+        for (count, label) in outcomes.into_iter().chain(other_counts) {
             if count > 0 {
                 let separator = if text.is_empty() { "" } else { ", " };
                 let _ = write!(text, "{separator}{count} {label}");
@@ -128,24 +128,24 @@ impl LogLimiter {
 
     /// Returns a permit to write one line now, or `None` if the rate limit is exceeded. Callers should get the permit
     /// before they do any expensive work to build the line.
-    pub fn line(&self) -> Option<LogPermit> {
-        let has = |rate: &DefaultDirectRateLimiter| rate.check().is_ok();
-        let is_news = || has(&self.first) && has(&self.lines.firsts);
-        if !(has(&self.rate) && (is_news() || has(&self.lines.others))) {
+    pub fn try_permit(&self) -> Option<LogPermit> {
+        let has_capacity = |rate: &DefaultDirectRateLimiter| rate.check().is_ok();
+        let is_first_allowed = || has_capacity(&self.first) && has_capacity(&self.lines.firsts);
+        if !(has_capacity(&self.rate) && (is_first_allowed() || has_capacity(&self.lines.others))) {
             self.left_out.fetch_add(1, Relaxed);
             self.lines.left_out.fetch_add(1, Relaxed);
             return None;
         }
-        let left_out = self.left_out.swap(0, Relaxed);
+        let suppressed_count = self.left_out.swap(0, Relaxed);
         Some(LogPermit {
-            suppressed: (left_out > 0).then_some(left_out),
+            suppressed: (suppressed_count > 0).then_some(suppressed_count),
         })
     }
 }
 
 impl LogRateLimit for LogLimiter {
     fn permit(&self) -> Option<LogPermit> {
-        self.line()
+        self.try_permit()
     }
 }
 
@@ -165,15 +165,15 @@ impl RejectionLimiters {
     }
 
     /// Counts a rejection for the summary line. Returns a permit if the rejection may also be logged individually.
-    pub(super) fn line(&self, kind: &'static str) -> Option<LogPermit> {
+    pub(super) fn permit_for_kind(&self, kind: &'static str) -> Option<LogPermit> {
         *lock(&self.lines.rejections).entry(kind).or_default() += 1;
         let mut limiters = lock(&self.limiters);
-        let known = limiters.iter().position(|(known, _)| *known == kind);
-        let at = known.unwrap_or_else(|| {
+        let existing_index = limiters.iter().position(|(known, _)| *known == kind);
+        let index = existing_index.unwrap_or_else(|| {
             limiters.push((kind, LogLimiter::new(&self.lines)));
             limiters.len() - 1
         });
-        limiters[at].1.line()
+        limiters[index].1.try_permit()
     }
 }
 
@@ -243,32 +243,37 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_leaves_few_lines_and_the_next_reports_how_many_were_left_out() {
+    fn a_log_flood_is_rate_limited_and_the_next_line_reports_the_suppressed_count() {
         let lines = Arc::new(LogBudget::default());
         let limiter = LogLimiter::new(&lines);
-        let written = (0..10_000).filter(|_| limiter.line().is_some()).count();
-        assert!((10..20).contains(&written), "{written} lines");
-        let left_out = limiter.left_out.load(Relaxed);
-        assert_eq!(left_out, 10_000 - written as u64);
+        let logged_count = (0..10_000)
+            .filter(|_| limiter.try_permit().is_some())
+            .count();
+        assert!((10..20).contains(&logged_count), "{logged_count} lines");
+        let suppressed_count = limiter.left_out.load(Relaxed);
+        assert_eq!(suppressed_count, 10_000 - logged_count as u64);
         let limiters: Vec<_> = (0..100).map(|_| LogLimiter::new(&lines)).collect();
         let mut total = 0;
         for limiter in &limiters {
-            total += (0..100).filter(|_| limiter.line().is_some()).count();
+            total += (0..100).filter(|_| limiter.try_permit().is_some()).count();
         }
         assert!((150..300).contains(&total), "{total} lines of all");
     }
 
     #[test]
-    fn a_flood_hides_neither_another_kind_nor_another_source() {
+    fn a_log_flood_does_not_suppress_lines_of_other_kinds_or_sources() {
         let lines = Arc::new(LogBudget::default());
         let flooded: Vec<_> = (0..50).map(|_| RejectionLimiters::new(&lines)).collect();
         for source in &flooded {
-            let written = (0..100).filter_map(|_| source.line("bad-signature"));
-            assert!((1..20).contains(&written.count()));
+            let permits = (0..100).filter_map(|_| source.permit_for_kind("bad-signature"));
+            assert!((1..20).contains(&permits.count()));
         }
-        let news = Some(LogPermit { suppressed: None });
-        assert_eq!(flooded[0].line("stale"), news);
-        assert_eq!(RejectionLimiters::new(&lines).line("bad-signature"), news);
+        let first_permit = Some(LogPermit { suppressed: None });
+        assert_eq!(flooded[0].permit_for_kind("stale"), first_permit);
+        assert_eq!(
+            RejectionLimiters::new(&lines).permit_for_kind("bad-signature"),
+            first_permit
+        );
         let sum = lines.summarize().unwrap();
         assert!(
             sum.ends_with(" lines left out; refused as: 5001 bad-signature, 1 stale"),
@@ -278,14 +283,14 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_is_summarized_and_forgotten() {
+    fn counts_are_reset_after_each_minutes_summary() {
         let lines = LogBudget::default();
         assert_eq!(lines.summarize(), None);
         for _ in 0..3 {
             lines.record_outcome(OutcomeLabel::Accepted);
         }
         lines.record_outcome(OutcomeLabel::Duplicate);
-        lines.unroutable();
+        lines.count_unroutable();
         let sum = "3 accepted, 1 duplicate, 1 to unknown sources";
         assert_eq!(lines.summarize().as_deref(), Some(sum));
         assert_eq!(lines.summarize(), None);

@@ -31,7 +31,7 @@ impl Default for Telemetry {
         let steps: Family<StepLabels, Histogram, fn() -> Histogram> =
             Family::new_with_constructor(|| Histogram::new(STEP_BUCKETS));
         let lines = Arc::<LogBudget>::default();
-        let mut all = Self {
+        let mut telemetry = Self {
             registry: Registry::with_prefix("hookgate"),
             shows_idle: AtomicBool::new(true),
             series: std::sync::Mutex::default(),
@@ -89,14 +89,14 @@ impl Default for Telemetry {
             key_lines: LogLimiter::new(&lines),
             lines,
         };
-        all.registry.register_with_unit(
+        telemetry.registry.register_with_unit(
             "step",
             "Duration of each processing step of a delivery",
             Unit::Seconds,
             steps,
         );
-        all.register_all();
-        all
+        telemetry.register_all();
+        telemetry
     }
 }
 
@@ -134,18 +134,18 @@ impl Telemetry {
     }
 
     fn register_missed_events(&mut self) {
-        let to = &mut self.registry;
-        to.register(
+        let registry = &mut self.registry;
+        registry.register(
             "source_silent",
             "1 while a source has accepted no event for its `expect_every`, in the whole fleet",
             self.silent.clone(),
         );
-        to.register(
+        registry.register(
             "recovered_events",
             "Missed events that recovery has fetched, or whose redelivery it has requested",
             self.recovered.clone(),
         );
-        to.register(
+        registry.register(
             "recovery_failing",
             "1 if the latest scheduled recovery of a source has failed, at any gateway",
             self.recovery_failing.clone(),
@@ -153,18 +153,18 @@ impl Telemetry {
     }
 
     fn register_changes(&mut self) {
-        let to = &mut self.registry;
-        to.register(
+        let registry = &mut self.registry;
+        registry.register(
             "reloads",
             "Reloads of the configuration and plugins, by result: `taken` (applied) or `refused`",
             self.reloads.clone(),
         );
-        to.register(
+        registry.register(
             "reload_refused",
             "1 if the last reload was rejected, so that the previous configuration is still in use",
             self.reload_refused.clone(),
         );
-        to.register(
+        registry.register(
             "refresh_troubles",
             "Current problems with refreshing the configuration from S3 or secrets from AWS. `/readyz` lists them",
             self.refresh_problems.clone(),
@@ -172,74 +172,74 @@ impl Telemetry {
     }
 
     fn register(&mut self) {
-        let to = &mut self.registry;
-        to.register(
+        let registry = &mut self.registry;
+        registry.register(
             "deliveries",
             "Deliveries by outcome",
             self.deliveries.clone(),
         );
-        to.register(
+        registry.register(
             "rejected",
             "Rejected deliveries by reason",
             self.rejected.clone(),
         );
-        to.register(
+        registry.register(
             "plugin_faults",
             "Plugin calls that failed to complete, by kind of fault",
             self.faults.clone(),
         );
-        to.register(
+        registry.register(
             "key_matches",
             "Verified deliveries by the secret that matched. `place` is the index of the matching value",
             self.keys.clone(),
         );
-        to.register(
+        registry.register(
             "key_fetches",
             "Attempts to fetch a key or certificate from a URL, by result",
             self.fetches.clone(),
         );
-        to.register(
+        registry.register(
             "slow_answers",
             "Deliveries whose response took more than one second, measured from the arrival of the request headers",
             self.slow_responses.clone(),
         );
-        to.register(
+        registry.register(
             "same_id_other_body",
             "Events whose id was seen before with different content",
             self.same_id.clone(),
         );
-        to.register(
+        registry.register(
             "account_events",
             "Accepted events of shared sources, by whether their account is `bound`, `unbound` or `none`",
             self.account_events.clone(),
         );
-        to.register_with_unit(
+        registry.register_with_unit(
             "signed_age",
             "Age of a signature when its delivery arrived. Negative if the timestamp is in the future",
             Unit::Seconds,
             self.age.clone(),
         );
-        to.register(
+        registry.register(
             "unroutable",
             "Deliveries to unknown sources",
             self.unroutable.clone(),
         );
-        to.register(
+        registry.register(
             "unsettled",
             "Accepted events whose claim could not be settled (marked as accepted in the claim store)",
             self.unsettled.clone(),
         );
-        to.register(
+        registry.register(
             "unreplicated",
             "Accepted events whose claim was confirmed by fewer replicas than required. A failover may lose the claim",
             self.unreplicated.clone(),
         );
-        to.register(
+        registry.register(
             "running_deliveries",
             "Events that are being processed",
             self.running.clone(),
         );
-        to.register_with_unit(
+        registry.register_with_unit(
             "in_flight",
             "Memory used by deliveries in flight",
             Unit::Bytes,
@@ -248,38 +248,38 @@ impl Telemetry {
     }
 
     fn register_limits(&mut self) {
-        let to = &mut self.registry;
-        to.register(
+        let registry = &mut self.registry;
+        registry.register(
             "limited",
             "New events that were rejected with 429, by tenant and limit",
             self.limited.clone(),
         );
-        to.register(
+        registry.register(
             "backlogs_full",
             "Tenants that have reached `max_backlog`",
             self.backlogs_full.clone(),
         );
-        to.register(
+        registry.register(
             "backlog_counts_stale",
             "1 if the size of the backlog cannot be read, so that `max_backlog` does not apply",
             self.backlog_stale.clone(),
         );
-        to.register(
+        registry.register(
             "rate_sharing_processes",
             "Gateways that share the tenants' rates, or 0 if they are not shared",
             self.rate_sharing_processes.clone(),
         );
-        to.register(
+        registry.register(
             "rate_sharing_failing",
             "1 while the other gateways cannot be reached, so that the rates are divided equally",
             self.rate_sharing_failing.clone(),
         );
-        to.register(
+        registry.register(
             "tenants_moving",
             "Tenants that are moving to another SQS queue, and whose new events wait for the previous queue",
             self.tenants_moving.clone(),
         );
-        to.register(
+        registry.register(
             "separate_queue_depth",
             "Messages in each separate SQS queue, as of the last poll",
             self.separate_depth.clone(),
@@ -287,24 +287,24 @@ impl Telemetry {
     }
 
     fn register_listeners(&mut self) {
-        let to = &mut self.registry;
-        to.register(
+        let registry = &mut self.registry;
+        registry.register(
             "backups",
             "Backups requested from the admin listener, by result: `sent` (completely) or `failed`",
             self.backups.clone(),
         );
-        to.register("connections", "Open connections", self.connections.clone());
-        to.register(
+        registry.register("connections", "Open connections", self.connections.clone());
+        registry.register(
             "connections_refused",
             "Connections closed because their IP address had reached `server.max_connections_per_address`",
             self.connections_refused.clone(),
         );
-        to.register(
+        registry.register(
             "sources_unavailable",
             "Sources that are unavailable, for example because their plugin or a secret is missing",
             self.sources_unavailable.clone(),
         );
-        to.register(
+        registry.register(
             "sources_forgeable",
             "Sources that lack an option that is needed to reject deliveries from the provider's other customers",
             self.sources_forgeable.clone(),
@@ -312,45 +312,45 @@ impl Telemetry {
     }
 
     fn register_backends(&mut self) {
-        let to = &mut self.registry;
-        to.register(
+        let registry = &mut self.registry;
+        registry.register(
             "unclaimed",
             "Events sent without a claim while the claim store was unreachable",
             self.unclaimed.clone(),
         );
-        to.register(
+        registry.register(
             "redelivered",
             "Events sent to the queue again because their redelivery was requested from the provider",
             self.redelivered.clone(),
         );
-        to.register(
+        registry.register(
             "unstable_ids",
             "Accepted events whose body arrived with a different id minutes earlier. The id may change with each retry",
             self.unstable_ids.clone(),
         );
-        to.register(
+        registry.register(
             "queue_depth",
             "Messages in the queue by state, as of the last poll",
             self.depth.clone(),
         );
-        to.register(
+        registry.register(
             "queue_depth_stale",
             "1 if the last poll of the queue depth is too old to be used",
             self.depth_stale.clone(),
         );
-        to.register(
+        registry.register(
             "pressure",
             "Backpressure level of the shared queue. New events are accepted from all tenants (0), only from tenants within their fair \
              share (1), or from no tenant (2). Except with SQS, only the tenants that filled the queue are limited",
             self.pressure.clone(),
         );
-        to.register_with_unit(
+        registry.register_with_unit(
             "clock_skew",
             "Minimum amount by which a backend's clock is ahead of the gateway's. Negative if it is behind",
             Unit::Seconds,
             self.skew.clone(),
         );
-        to.register_with_unit(
+        registry.register_with_unit(
             "claim_ttl_missing",
             "Amount by which the claim TTL is too short to outlast messages in the queue and its dead-letter queue",
             Unit::Seconds,

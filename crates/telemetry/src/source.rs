@@ -21,7 +21,7 @@ pub(super) struct SourceSteps {
 }
 
 /// Returns the prefix of the line in the encoded metrics that contains a source's count of unstable ids.
-pub fn unstable_ids_of(tenant: &Name, source: &Name) -> String {
+pub fn unstable_ids_series(tenant: &Name, source: &Name) -> String {
     format!("hookgate_unstable_ids_total{{tenant=\"{tenant}\",source=\"{source}\"}} ")
 }
 
@@ -65,7 +65,7 @@ impl SourceMetrics {
         })
     }
 
-    pub(super) fn step(&self, step: Step, elapsed: Duration) {
+    pub(super) fn record_step_duration(&self, step: Step, elapsed: Duration) {
         let (count, seconds) = self.steps[step as usize].get_or_init(|| {
             let labels = SourceStepLabels {
                 tenant: self.tenant.clone(),
@@ -92,13 +92,13 @@ impl SourceMetrics {
         }
         // The source may have had deliveries before a reload replaced this handle.
         let labels = self.outcome_labels(outcome);
-        let known = self.all_outcomes.get(&labels);
-        known.map_or(0, |counter| counter.get())
+        let existing_counter = self.all_outcomes.get(&labels);
+        existing_counter.map_or(0, |counter| counter.get())
     }
 
     /// Counts a rejection of this kind for the log's summary line. Returns a permit if the rejection may also be logged
     /// individually.
     pub fn record_rejection(&self, kind: &'static str) -> Option<LogPermit> {
-        self.rejections.line(kind)
+        self.rejections.permit_for_kind(kind)
     }
 }

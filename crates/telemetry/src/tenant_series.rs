@@ -27,8 +27,8 @@ impl Telemetry {
     where
         L: Clone + Eq + Hash + Send + Sync + 'static,
     {
-        let before = family.get_or_create(&labels).inc();
-        if before == 0 {
+        let previous_count = family.get_or_create(&labels).inc();
+        if previous_count == 0 {
             let family = family.clone();
             let removal = Box::new(move || _ = family.remove(&labels));
             self.series()

@@ -13,34 +13,34 @@ struct Metric {
 }
 
 /// Returns telemetry in which every metric has at least one sample.
-fn used() -> Telemetry {
+fn populated_telemetry() -> Telemetry {
     let telemetry = Telemetry::default();
     let name = |name| Name::new(name).unwrap();
     let source = telemetry.source(&name("t"), &name("s"));
     source.record_outcome(OutcomeLabel::Accepted);
-    telemetry.step(&source, Step::Accept, Duration::from_millis(5));
-    telemetry.rejected(&source, "stale");
-    telemetry.plugin_fault("p", "fuel");
-    telemetry.key_matched(&source, "secret", 0);
-    telemetry.same_id(&source);
-    telemetry.source_silent(&source, Some(true));
-    telemetry.recovery_failing(&source, Some(true));
-    telemetry.recovered(&source);
-    telemetry.account_event(&source, "bound");
-    telemetry.signed_age(-1500);
-    telemetry.unclaimed(&source);
-    telemetry.redelivered(&source);
-    telemetry.unstable_id(&source);
-    telemetry.queue_depth(QueueDepth::default());
-    telemetry.clock_skew("sqs", 0.5);
-    telemetry.queue_state("events.fifo", Duration::ZERO, None);
-    telemetry.consumer_request("ReceiveMessage", "ok");
+    telemetry.record_step_duration(&source, Step::Accept, Duration::from_millis(5));
+    telemetry.count_rejected(&source, "stale");
+    telemetry.count_plugin_fault("p", "fuel");
+    telemetry.count_key_match(&source, "secret", 0);
+    telemetry.count_reused_id(&source);
+    telemetry.set_source_silent(&source, Some(true));
+    telemetry.set_recovery_failing(&source, Some(true));
+    telemetry.count_recovered(&source);
+    telemetry.count_account_event(&source, "bound");
+    telemetry.record_signature_age(-1500);
+    telemetry.count_unclaimed(&source);
+    telemetry.count_redelivered(&source);
+    telemetry.count_unstable_id(&source);
+    telemetry.set_queue_depth(QueueDepth::default());
+    telemetry.set_clock_skew("sqs", 0.5);
+    telemetry.set_queue_state("events.fifo", Duration::ZERO, None);
+    telemetry.count_consumer_request("ReceiveMessage", "ok");
     telemetry.key_fetched("ok");
-    telemetry.limited(&source.tenant, "rate");
+    telemetry.count_limited(&source.tenant, "rate");
     telemetry.usage.set("t", "stored", 1, Some(2));
-    telemetry.separate_queue_depth("large", 0);
-    telemetry.reloaded(true);
-    telemetry.backup_ended(true);
+    telemetry.set_separate_queue_depth("large", 0);
+    telemetry.count_reload(true);
+    telemetry.count_backup(true);
     telemetry.certificates.set_expiry("server", 1, true);
     telemetry.certificates.set_failing("server", true);
     telemetry.control_metrics().count_request(200);
@@ -86,7 +86,7 @@ fn the_documented_metrics_match_the_code() {
          `_bucket`, `_sum` and `_count`.\n\n\
          | Metric | Type | Labels | Meaning |\n|---|---|---|---|\n",
     );
-    for metric in metrics(&used().encode()) {
+    for metric in metrics(&populated_telemetry().encode()) {
         let labels: Vec<_> = metric
             .labels
             .iter()
@@ -117,7 +117,7 @@ fn the_documented_metrics_match_the_code() {
 
 #[test]
 fn a_deleted_tenant_leaves_no_series() {
-    let telemetry = used();
+    let telemetry = populated_telemetry();
     // The measurement removes these, once the tenant is gone.
     telemetry.usage.set("t", "stored", 0, Some(2));
     for (deleted, remains) in [("other", true), ("t", false)] {
@@ -127,22 +127,27 @@ fn a_deleted_tenant_leaves_no_series() {
 }
 
 #[test]
-fn a_sample_carries_its_labels_in_lower_case_words() {
-    let text = used().encode();
-    let has = |line: &str| assert!(text.lines().any(|found| found == line), "{line}\n{text}");
-    has(r#"hookgate_deliveries_total{tenant="t",source="s",outcome="accepted"} 1"#);
-    has(r#"hookgate_rejected_total{tenant="t",source="s",reason="stale"} 1"#);
-    has(r#"hookgate_key_matches_total{tenant="t",source="s",secret="secret",place="0"} 1"#);
-    has("hookgate_signed_age_seconds_sum -1.5");
-    has(r#"hookgate_source_steps_total{tenant="t",source="s",step="accept"} 1"#);
-    has(r#"hookgate_source_step_seconds_total{tenant="t",source="s",step="accept"} 0.005"#);
+fn metric_label_values_are_lower_case_words() {
+    let text = populated_telemetry().encode();
+    let assert_has_line =
+        |line: &str| assert!(text.lines().any(|found| found == line), "{line}\n{text}");
+    assert_has_line(r#"hookgate_deliveries_total{tenant="t",source="s",outcome="accepted"} 1"#);
+    assert_has_line(r#"hookgate_rejected_total{tenant="t",source="s",reason="stale"} 1"#);
+    assert_has_line(
+        r#"hookgate_key_matches_total{tenant="t",source="s",secret="secret",place="0"} 1"#,
+    );
+    assert_has_line("hookgate_signed_age_seconds_sum -1.5");
+    assert_has_line(r#"hookgate_source_steps_total{tenant="t",source="s",step="accept"} 1"#);
+    assert_has_line(
+        r#"hookgate_source_step_seconds_total{tenant="t",source="s",step="accept"} 0.005"#,
+    );
 }
 
 #[test]
-fn a_sources_unstable_ids_are_found_again() {
+fn the_unstable_id_series_of_a_source_is_found_in_the_encoded_metrics() {
     let name = |name| Name::new(name).unwrap();
-    let encoded = used().encode();
-    let prefix = unstable_ids_of(&name("t"), &name("s"));
+    let encoded = populated_telemetry().encode();
+    let prefix = unstable_ids_series(&name("t"), &name("s"));
     let count = encoded.lines().find_map(|line| line.strip_prefix(&prefix));
     assert_eq!(count, Some("1"));
 }
@@ -157,11 +162,11 @@ fn a_response_is_slow_above_a_second() {
 }
 
 #[test]
-fn a_hidden_idle_source_gets_all_outcomes_with_its_first_delivery() {
+fn a_hidden_idle_source_exports_all_outcome_series_after_its_first_delivery() {
     let name = |name| Name::new(name).unwrap();
     let telemetry = Telemetry::default();
     let series = || telemetry.encode().matches("deliveries_total{").count();
-    telemetry.show_idle(false);
+    telemetry.set_show_idle_sources(false);
     let source = telemetry.source(&name("t"), &name("s"));
     assert_eq!(source.count(OutcomeLabel::Accepted), 0);
     assert_eq!(series(), 0);

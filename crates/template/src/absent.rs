@@ -13,7 +13,7 @@ thread_local! {
 }
 
 /// Returns the result of a calculation that lacks an operand. Fails in a path, which would otherwise name another resource.
-pub(crate) fn incomplete<T>(result: T) -> Result<T, Error> {
+pub(crate) fn missing_operand_result<T>(result: T) -> Result<T, Error> {
     if IS_IN_PATH.get() {
         return Err(Error::new(
             ErrorKind::InvalidOperation,

@@ -6,7 +6,7 @@ use minijinja::value::Kwargs;
 use minijinja::{Error, ErrorKind, Value};
 
 /// Returns the named arguments, if this value holds them.
-pub(crate) fn named(value: &Value) -> Option<impl Iterator<Item = (String, Value)>> {
+pub(crate) fn named_arguments(value: &Value) -> Option<impl Iterator<Item = (String, Value)>> {
     let pairs = value
         .as_object()
         .filter(|_| value.is_kwargs())?
@@ -16,7 +16,7 @@ pub(crate) fn named(value: &Value) -> Option<impl Iterator<Item = (String, Value
 
 /// Converts one positional argument, or all named ones.
 pub(crate) fn map_argument(argument: &Value, mut convert: impl FnMut(&Value) -> Value) -> Value {
-    match named(argument) {
+    match named_arguments(argument) {
         Some(pairs) => pairs
             .map(|(name, value)| (name, convert(&value)))
             .collect::<Kwargs>()
@@ -26,7 +26,10 @@ pub(crate) fn map_argument(argument: &Value, mut convert: impl FnMut(&Value) -> 
 }
 
 /// Converts a filter's arguments to the form that its implementation takes. The first operand is the filter's input.
-pub(crate) fn arrange<'a>(filter: &str, operands: &'a [Value]) -> Result<Cow<'a, [Value]>, Error> {
+pub(crate) fn normalize_arguments<'a>(
+    filter: &str,
+    operands: &'a [Value],
+) -> Result<Cow<'a, [Value]>, Error> {
     let (parameters, is_by_name): (&[&str], _) = match filter {
         "batch" => (&["linecount", "fill_with"], false),
         "d" | "default" => (&["default_value", "boolean"], false),
@@ -45,20 +48,20 @@ pub(crate) fn arrange<'a>(filter: &str, operands: &'a [Value]) -> Result<Cow<'a,
         "sort" => (&["reverse", "case_sensitive", "attribute"], true),
         _ => return Ok(operands.into()),
     };
-    let named = operands.last().and_then(named);
-    let count = operands.len() - usize::from(named.is_some());
+    let keyword_arguments = operands.last().and_then(named_arguments);
+    let count = operands.len() - usize::from(keyword_arguments.is_some());
     if count > 1 + parameters.len() {
         return Err(ErrorKind::TooManyArguments.into());
     }
     if if is_by_name {
         count <= 1
     } else {
-        named.is_none()
+        keyword_arguments.is_none()
     } {
         return Ok(operands.into());
     }
-    let mut arranged = operands[..count].to_vec();
-    for (name, value) in named.into_iter().flatten() {
+    let mut new_operands = operands[..count].to_vec();
+    for (name, value) in keyword_arguments.into_iter().flatten() {
         let position = parameters.iter().position(|parameter| *parameter == name);
         let position = position
             .map(|index| index + 1)
@@ -69,16 +72,16 @@ pub(crate) fn arrange<'a>(filter: &str, operands: &'a [Value]) -> Result<Cow<'a,
                     format!("`{name}` is unknown or given twice"),
                 )
             })?;
-        arranged.resize(arranged.len().max(position + 1), Value::UNDEFINED);
-        arranged[position] = value;
+        new_operands.resize(new_operands.len().max(position + 1), Value::UNDEFINED);
+        new_operands[position] = value;
     }
     if is_by_name {
-        let named: Kwargs = parameters
+        let keyword_arguments: Kwargs = parameters
             .iter()
             .copied()
-            .zip(arranged.drain(1..))
+            .zip(new_operands.drain(1..))
             .collect();
-        arranged.push(named.into());
+        new_operands.push(keyword_arguments.into());
     }
-    Ok(arranged.into())
+    Ok(new_operands.into())
 }

@@ -11,7 +11,7 @@ use crate::input::is_form;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Charset(&'static Encoding);
 
-fn by_label(label: &[u8]) -> Option<&'static Encoding> {
+fn encoding_for_label(label: &[u8]) -> Option<&'static Encoding> {
     match label.to_ascii_lowercase().as_slice() {
         b"latin-1" => Some(WINDOWS_1252),
         label => Encoding::for_label_no_replacement(label),
@@ -19,31 +19,31 @@ fn by_label(label: &[u8]) -> Option<&'static Encoding> {
 }
 
 /// Reads a parameter such as `charset="utf-8"`.
-fn in_parameters<'a>(
+fn charset_in_parameters<'a>(
     parameters: impl Iterator<Item = &'a str>,
     wanted: &str,
 ) -> Option<&'static Encoding> {
     let (_, label) = parameters
         .filter_map(|parameter| parameter.split_once('='))
         .find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted))?;
-    by_label(label.trim_matches([' ', '"', '\'']).as_bytes())
+    encoding_for_label(label.trim_matches([' ', '"', '\'']).as_bytes())
 }
 
-fn in_content_type(content_type: &str) -> Option<&'static Encoding> {
-    in_parameters(content_type.split(';'), "charset")
+fn charset_in_content_type(content_type: &str) -> Option<&'static Encoding> {
+    charset_in_parameters(content_type.split(';'), "charset")
 }
 
 /// PayPal uses the first of these fields, and HTML forms the second.
-fn in_field(name: &[u8], value: &[u8]) -> Option<&'static Encoding> {
-    matches!(name, b"charset" | b"_charset_").then(|| by_label(value))?
+fn charset_in_field(name: &[u8], value: &[u8]) -> Option<&'static Encoding> {
+    matches!(name, b"charset" | b"_charset_").then(|| encoding_for_label(value))?
 }
 
-fn in_xml(body: &[u8]) -> Option<&'static Encoding> {
+fn charset_in_xml(body: &[u8]) -> Option<&'static Encoding> {
     let declaration = body
         .strip_prefix(b"<?xml")?
         .split(|byte| *byte == b'?')
         .next()?;
-    in_parameters(
+    charset_in_parameters(
         std::str::from_utf8(declaration).ok()?.split_whitespace(),
         "encoding",
     )
@@ -67,31 +67,33 @@ fn fields(form: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
 
 /// Returns the bytes of a name or value in a URL-encoded form.
 pub fn unescape(text: &[u8]) -> Vec<u8> {
-    let spaced: Vec<_> = text
+    let with_spaces: Vec<_> = text
         .iter()
         .map(|byte| if *byte == b'+' { b' ' } else { *byte })
         .collect();
-    percent_decode(&spaced).collect()
+    percent_decode(&with_spaces).collect()
 }
 
 impl Charset {
     /// Returns the charset that a byte order mark, the content type, a form's field or an XML declaration names, or UTF-8.
     pub fn detect(content_type: &str, body: &[u8]) -> Self {
-        let declared = Encoding::for_bom(body)
+        let declared_charset = Encoding::for_bom(body)
             .map(|(encoding, _)| encoding)
-            .or_else(|| in_content_type(content_type));
+            .or_else(|| charset_in_content_type(content_type));
         if !is_form(content_type, body) {
-            return Self::confirmed(declared.or_else(|| in_xml(body)), body);
+            return Self::from_declared(declared_charset.or_else(|| charset_in_xml(body)), body);
         }
-        let declared = declared.filter(|encoding| *encoding != UTF_8);
-        match declared.or_else(|| fields(body).find_map(|(name, value)| in_field(name, value))) {
+        let declared = declared_charset.filter(|encoding| *encoding != UTF_8);
+        match declared
+            .or_else(|| fields(body).find_map(|(name, value)| charset_in_field(name, value)))
+        {
             None => Self(UTF_8),
-            declared => Self::confirmed(declared, &unescape(body)),
+            declared => Self::from_declared(declared, &unescape(body)),
         }
     }
 
     /// Some HTTP libraries declare ISO-8859-1 for any body. Text in another charset is rarely valid UTF-8 by chance.
-    fn confirmed(declared: Option<&'static Encoding>, text: &[u8]) -> Self {
+    fn from_declared(declared: Option<&'static Encoding>, text: &[u8]) -> Self {
         const ESCAPE: u8 = 0x1b;
         Self(match declared.unwrap_or(UTF_8) {
             encoding if encoding == UTF_8 => UTF_8,
@@ -178,10 +180,11 @@ pub fn to_utf8(content_type: &str, body: &[u8]) -> Option<Vec<u8>> {
 pub fn multipart_to_form(content_type: &str, parts: &[(Vec<u8>, Vec<u8>, String)]) -> Vec<u8> {
     let default = parts
         .iter()
-        .find_map(|(name, value, _)| in_field(name, value))
-        .or_else(|| in_content_type(content_type));
+        .find_map(|(name, value, _)| charset_in_field(name, value))
+        .or_else(|| charset_in_content_type(content_type));
     url_encode(parts.iter().map(|(name, value, content_type)| {
-        let charset = Charset::confirmed(in_content_type(content_type).or(default), value);
+        let charset =
+            Charset::from_declared(charset_in_content_type(content_type).or(default), value);
         (String::from_utf8_lossy(name), charset.decode(value))
     }))
 }

@@ -6,20 +6,20 @@ use minijinja::Error;
 use minijinja::machinery::{CodeGenerator, Instruction, Instructions, parse};
 use minijinja::syntax::SyntaxConfig;
 
-use crate::environment::{FILTERS, TESTS, wrapper};
+use crate::environment::{FILTER_WRAPPERS, TEST_WRAPPERS, find_wrapper};
 
-pub(crate) const NAME: &str = "template";
+pub(crate) const TEMPLATE_NAME: &str = "template";
 
 /// Returns MiniJinja's own instructions.
 pub(crate) fn generate(source: &str) -> Result<Instructions<'_>, Error> {
-    let mut generator = CodeGenerator::new(NAME, source);
-    generator.compile_stmt(&parse(source, NAME, SyntaxConfig::default())?);
+    let mut generator = CodeGenerator::new(TEMPLATE_NAME, source);
+    generator.compile_stmt(&parse(source, TEMPLATE_NAME, SyntaxConfig::default())?);
     Ok(generator.finish().0)
 }
 
 pub(crate) fn compile(source: &str, keeps_digits: bool) -> Result<Instructions<'_>, Error> {
     let original = generate(source)?;
-    let mut code = Instructions::new(NAME, source);
+    let mut code = Instructions::new(TEMPLATE_NAME, source);
     // The new position of each original instruction, and of the end.
     let mut positions = vec![0];
     let mut length = 0;
@@ -53,12 +53,16 @@ fn replace<'a>(instruction: &Instruction<'a>, keeps_digits: bool) -> Vec<Instruc
     // The last field is a slot in a cache, and its maximum means none.
     let test = |name| Instruction::PerformTest(name, Some(2), u8::MAX);
     vec![match *instruction {
-        Instruction::ApplyFilter(name, count, slot) => {
-            Instruction::ApplyFilter(wrapper(FILTERS, name).unwrap_or(name), count, slot)
-        }
-        Instruction::PerformTest(name, count, slot) => {
-            Instruction::PerformTest(wrapper(TESTS, name).unwrap_or(name), count, slot)
-        }
+        Instruction::ApplyFilter(name, count, slot) => Instruction::ApplyFilter(
+            find_wrapper(FILTER_WRAPPERS, name).unwrap_or(name),
+            count,
+            slot,
+        ),
+        Instruction::PerformTest(name, count, slot) => Instruction::PerformTest(
+            find_wrapper(TEST_WRAPPERS, name).unwrap_or(name),
+            count,
+            slot,
+        ),
         Instruction::CallMethod("cycle", count) => Instruction::CallFunction("#cycle", count),
         Instruction::CallMethod("changed", count) => Instruction::CallFunction("#changed", count),
         Instruction::Add => call("#+", 2),

@@ -3,7 +3,7 @@
 use minijinja::value::{DynObject, Kwargs, Tuple, ValueKind};
 use minijinja::{Error, ErrorKind, State, Value};
 
-use crate::absent::{incomplete, is_absent};
+use crate::absent::{is_absent, missing_operand_result};
 use crate::arguments::map_argument;
 use crate::decimal::{self, Decimal};
 use crate::group::ItemGroup;
@@ -21,7 +21,7 @@ fn depends_on_data(error: &Error) -> bool {
 ///
 /// After a failure, the call is repeated with absent operands as missing ones, and with the result of `tojson` as a string. If
 /// it fails again, its result is missing. A wrong type remains a failure, because a false filter would drop the event.
-pub(crate) fn tolerate(
+pub(crate) fn call_tolerating_absent(
     operands: &[Value],
     call: &mut dyn FnMut(&[Value]) -> Result<Value, Error>,
 ) -> Result<Value, Error> {
@@ -50,7 +50,9 @@ pub(crate) fn tolerate(
         return Err(error);
     }
     match call(&replaced) {
-        Err(error) if has_absent && depends_on_data(&error) => incomplete(Value::UNDEFINED),
+        Err(error) if has_absent && depends_on_data(&error) => {
+            missing_operand_result(Value::UNDEFINED)
+        }
         result => result,
     }
 }

@@ -6,24 +6,24 @@ use minijinja::value::{Rest, ValueOrKwargs};
 use minijinja::{Environment, State, UndefinedBehavior, Value};
 use minijinja_contrib::filters::{dateformat, datetimeformat, timeformat};
 
-use crate::absent::incomplete;
-use crate::coercion::{tolerate, with_numbers};
+use crate::absent::missing_operand_result;
+use crate::coercion::{call_tolerating_absent, with_numbers};
 use crate::{decimal, filters, json, methods, operators, output, text};
 
 /// MiniJinja counts about five levels for each call of a macro.
 const MAX_RECURSION: usize = 200;
 
 /// The wrappers of all filters. No source can name them, because of the `#`.
-pub(crate) const FILTERS: &str = "#abs #attr #batch #bool #capitalize #chain #count #d #dateformat #datetimeformat #default #dictsort #e #escape \
+pub(crate) const FILTER_WRAPPERS: &str = "#abs #attr #batch #bool #capitalize #chain #count #d #dateformat #datetimeformat #default #dictsort #e #escape \
     #first #float #format #fromjson #groupby #indent #int #items #join #last #length #lines #list #lower #map #max \
     #min #pprint #reject #rejectattr #replace #reverse #round #safe #select #selectattr #slice #sort #split \
     #string #sum #timeformat #title #tojson #trim #truncate #unique #upper #urlencode #zip";
 
 /// The wrappers of the tests that read numbers or text.
-pub(crate) const TESTS: &str = "#divisibleby #endingwith #eq #equalto #even #filter #float #ge #greaterthan #gt #in #int #integer #le \
+pub(crate) const TEST_WRAPPERS: &str = "#divisibleby #endingwith #eq #equalto #even #filter #float #ge #greaterthan #gt #in #int #integer #le \
     #lessthan #lt #ne #number #odd #sameas #startingwith #test";
 
-pub(crate) fn wrapper(wrappers: &'static str, name: &str) -> Option<&'static str> {
+pub(crate) fn find_wrapper(wrappers: &'static str, name: &str) -> Option<&'static str> {
     wrappers.split(' ').find(|wrapper| wrapper[1..] == *name)
 }
 
@@ -59,7 +59,7 @@ fn add_loop_methods(environment: &mut Environment<'static>) {
         |state: &mut State<'_, '_>, target: Value, items: &[Value]| {
             // MiniJinja panics without items.
             if items.is_empty() {
-                incomplete(Value::UNDEFINED)
+                missing_operand_result(Value::UNDEFINED)
             } else {
                 target.call_method(state, "cycle", items)
             }
@@ -76,25 +76,25 @@ fn add_loop_methods(environment: &mut Environment<'static>) {
 }
 
 fn add_wrappers(environment: &mut Environment<'static>) {
-    for name in FILTERS.split(' ') {
+    for name in FILTER_WRAPPERS.split(' ') {
         environment.add_filter(
             name,
             |state: &mut State<'_, '_>, operands: Rest<ValueOrKwargs>| {
                 match (&name[1..], &operands.into_values()[..]) {
                     // The size may be the length of a missing list. `check` calls the filter directly, and so reports a literal 0.
                     ("batch" | "slice", [_, size, ..]) if size.is_integer() && !size.is_true() => {
-                        incomplete(Value::UNDEFINED)
+                        missing_operand_result(Value::UNDEFINED)
                     }
                     (name, operands) => filters::apply(state, name, operands),
                 }
             },
         );
     }
-    for name in TESTS.split(' ') {
+    for name in TEST_WRAPPERS.split(' ') {
         environment.add_test(
             name,
             |state: &mut State<'_, '_>, operands: Rest<ValueOrKwargs>| {
-                operators::test(state, &name[1..], &operands.into_values())
+                operators::perform_test(state, &name[1..], &operands.into_values())
             },
         );
     }
@@ -110,7 +110,7 @@ fn add_wrappers(environment: &mut Environment<'static>) {
                     .iter()
                     .map(|operand| decimal::to_number(operand))
                     .collect();
-                tolerate(&operands, &mut |operands| function.call(state, operands))
+                call_tolerating_absent(&operands, &mut |operands| function.call(state, operands))
             },
         );
     }

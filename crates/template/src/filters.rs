@@ -6,10 +6,10 @@ use minijinja::value::{Kwargs, ValueKind, from_args};
 use minijinja::{Error, ErrorKind, State, Value};
 
 use crate::absent::{is_absent, is_null_or_missing};
-use crate::arguments::{arrange, map_argument};
-use crate::coercion::{tolerate, with_numbers};
+use crate::arguments::{map_argument, normalize_arguments};
+use crate::coercion::{call_tolerating_absent, with_numbers};
 use crate::decimal::to_number;
-use crate::json::invalid;
+use crate::json::invalid_operation;
 use crate::output::or_empty_text;
 use crate::{operators, patterns, text, time};
 
@@ -19,19 +19,19 @@ pub(crate) fn apply(
     name: &str,
     operands: &[Value],
 ) -> Result<Value, Error> {
-    let operands = arrange(name, operands)?;
+    let operands = normalize_arguments(name, operands)?;
     match (name, &*operands) {
         // A blank separator is not an absent value.
         ("join" | "split", [input, separator]) => {
-            tolerate(std::slice::from_ref(input), &mut |input| {
-                attempt(state, name, &[input[0].clone(), separator.clone()])
+            call_tolerating_absent(std::slice::from_ref(input), &mut |input| {
+                try_apply(state, name, &[input[0].clone(), separator.clone()])
             })
         }
-        _ => tolerate(&operands, &mut |operands| attempt(state, name, operands)),
+        _ => call_tolerating_absent(&operands, &mut |operands| try_apply(state, name, operands)),
     }
 }
 
-fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<Value, Error> {
+fn try_apply(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<Value, Error> {
     let (input, arguments) = operands.split_first().ok_or(ErrorKind::MissingArgument)?;
     let argument = |index: usize| arguments.get(index).cloned().unwrap_or_default();
     let option = |name| argument(0).get_attr(name).unwrap_or_default();
@@ -156,15 +156,17 @@ fn map(state: &mut State<'_, '_>, input: &Value, arguments: &[Value]) -> Result<
         let default: Value = named.get("default").unwrap_or_default();
         named.assert_all_used()?;
         return collect(state, input, &mut |_, item| {
-            let found = attribute(item, &path);
-            Ok(Some(if found.is_undefined() || is_null_or_missing(&path) {
-                default.clone()
-            } else {
-                found
-            }))
+            let attribute_value = attribute(item, &path);
+            Ok(Some(
+                if attribute_value.is_undefined() || is_null_or_missing(&path) {
+                    default.clone()
+                } else {
+                    attribute_value
+                },
+            ))
         });
     };
-    let name = name_in(state, "filter", name)?;
+    let name = checked_name(state, "filter", name)?;
     let mut operands = arguments.to_vec();
     collect(state, input, &mut |state, item| {
         operands[0] = item;
@@ -198,23 +200,30 @@ fn select(
     wanted: bool,
 ) -> Result<Value, Error> {
     let name = test.first().filter(|name| !is_null_or_missing(name));
-    let name = name.map(|name| name_in(state, "test", name)).transpose()?;
+    let name = name
+        .map(|name| checked_name(state, "test", name))
+        .transpose()?;
     let mut operands = test.to_vec();
     collect(state, input, &mut |state, item| {
         let mut value = attribute(item.clone(), path);
         if let Some(name) = name {
             text::charge_bytes(state, value.as_str().map_or(0, str::len))?;
             operands[0] = value;
-            value = operators::test(state, name, &operands)?;
+            value = operators::perform_test(state, name, &operands)?;
         }
         Ok((value.is_true() == wanted).then_some(item))
     })
 }
 
 /// Checks that an argument names a `filter` or a `test`.
-fn name_in<'a>(state: &mut State<'_, '_>, kind: &str, name: &'a Value) -> Result<&'a str, Error> {
+fn checked_name<'a>(
+    state: &mut State<'_, '_>,
+    kind: &str,
+    name: &'a Value,
+) -> Result<&'a str, Error> {
     let text = name.as_str().filter(|_| !is_absent(name));
-    let text = text.ok_or_else(|| invalid(format!("the name of a {kind} must be a string")))?;
+    let text =
+        text.ok_or_else(|| invalid_operation(format!("the name of a {kind} must be a string")))?;
     if !text.starts_with('#') && state.perform_test(kind, std::slice::from_ref(name))? {
         return Ok(text);
     }

@@ -118,7 +118,7 @@ impl Object for Attributes {
 struct Headers(Arc<Variables>);
 
 impl Headers {
-    fn all(&self) -> impl Iterator<Item = (&str, &str)> {
+    fn all_headers(&self) -> impl Iterator<Item = (&str, &str)> {
         let event = &self.0.event;
         let content_type = event
             .content_type
@@ -136,7 +136,7 @@ impl Headers {
 impl Object for Headers {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let find = |wanted: &str| {
-            self.all()
+            self.all_headers()
                 .find(|(name, _)| name.eq_ignore_ascii_case(wanted))
         };
         let key = key.as_str()?;
@@ -144,7 +144,10 @@ impl Object for Headers {
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        let mut names: Vec<_> = self.all().map(|(name, _)| Value::from(name)).collect();
+        let mut names: Vec<_> = self
+            .all_headers()
+            .map(|(name, _)| Value::from(name))
+            .collect();
         names.sort();
         names.dedup();
         Enumerator::Values(names)
@@ -198,7 +201,10 @@ fn parse_form(text: &str) -> Value {
         form_urlencoded::parse(text.trim_end_matches(['\r', '\n']).as_bytes()).enumerate()
     {
         if count == json::MAX_ENTRIES {
-            return json::invalid(format!("the form exceeds the limit of {count} fields")).into();
+            return json::invalid_operation(format!(
+                "the form exceeds the limit of {count} fields"
+            ))
+            .into();
         }
         fields.entry(name).or_default().push(value.into());
     }

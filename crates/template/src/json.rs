@@ -22,14 +22,14 @@ pub(crate) const MAX_DEPTH: usize = 64;
 pub(crate) const MAX_ENTRIES: usize = 100_000;
 
 /// Up to this many entries, comparing names is faster than building a map.
-const MAX_SCANNED: usize = 128;
+const MAX_LINEAR_SCAN: usize = 128;
 
-pub(crate) fn invalid(message: impl Into<String>) -> Error {
+pub(crate) fn invalid_operation(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::InvalidOperation, message.into())
 }
 
-fn too_deep() -> Error {
-    invalid(format!("a value exceeds the limit of {MAX_DEPTH} levels"))
+fn too_deep_error() -> Error {
+    invalid_operation(format!("a value exceeds the limit of {MAX_DEPTH} levels"))
 }
 
 /// JSON text that is printed unchanged: the result of `tojson`, or a number that no numeric type can hold.
@@ -66,23 +66,23 @@ struct Entry {
 
 pub(crate) fn parse(text: &str) -> Result<Value, Error> {
     let (text, not_json) = (text.trim(), |error| {
-        invalid(format!("the text is not valid JSON: {error}"))
+        invalid_operation(format!("the text is not valid JSON: {error}"))
     });
     if !text.starts_with(['{', '[']) {
         return scan::validate(text)
-            .map(|()| scalar(text))
+            .map(|()| parse_scalar(text))
             .map_err(not_json);
     }
     let root = Container::new(text.into(), 0..text.len(), 1);
     let entries = match root.parse() {
-        Err(error) if error.is_data() => return Ok(invalid(error.to_string()).into()),
+        Err(error) if error.is_data() => return Ok(invalid_operation(error.to_string()).into()),
         parsed => Ok(parsed.map_err(not_json)?).into(),
     };
     Ok(Value::from_object(Container { entries, ..root }))
 }
 
 /// Converts valid JSON that is neither an object nor an array.
-fn scalar(text: &str) -> Value {
+fn parse_scalar(text: &str) -> Value {
     let value = match text {
         "null" => Some(().into()),
         "true" | "false" => Some((text == "true").into()),
@@ -145,7 +145,7 @@ impl Container {
         } else {
             0
         };
-        let mut entries = Vec::with_capacity(expected.min(MAX_SCANNED));
+        let mut entries = Vec::with_capacity(expected.min(MAX_LINEAR_SCAN));
         scan::for_each_entry(self.text(), |span| {
             if entries.len() == MAX_ENTRIES {
                 return Err(serde_json::Error::custom(format!(
@@ -165,11 +165,11 @@ impl Container {
         self.entries
             .get_or_init(|| self.parse().map_err(|error| error.to_string()))
             .as_deref()
-            .map_err(invalid)
+            .map_err(invalid_operation)
     }
 
     fn names(&self, entries: &[Entry]) -> &Value {
-        let name = |entry: &Entry| scalar(&self.text()[entry.span.name.clone()]);
+        let name = |entry: &Entry| parse_scalar(&self.text()[entry.span.name.clone()]);
         self.names
             .get_or_init(|| Value::from_pairs(entries.iter().map(name).zip(0_usize..)))
     }
@@ -179,19 +179,19 @@ impl Container {
         if !self.is_object() {
             return key.as_usize();
         }
-        if entries.len() > MAX_SCANNED {
+        if entries.len() > MAX_LINEAR_SCAN {
             return self.names(entries).get_item(key).ok()?.as_usize();
         }
         let text = self.text();
-        let wanted = key.as_str()?;
+        let wanted_name = key.as_str()?;
         entries.iter().rposition(|Entry { span, .. }| {
             let inner = span.name.start + 1..span.name.end - 1;
             if span.is_escaped {
                 // An escape sequence makes a name longer, at most sixfold.
-                (wanted.len()..=6 * wanted.len()).contains(&inner.len())
-                    && scalar(&text[span.name.clone()]) == *key
+                (wanted_name.len()..=6 * wanted_name.len()).contains(&inner.len())
+                    && parse_scalar(&text[span.name.clone()]) == *key
             } else {
-                inner.end - inner.start == wanted.len() && text[inner] == *wanted
+                inner.end - inner.start == wanted_name.len() && text[inner] == *wanted_name
             }
         })
     }
@@ -200,10 +200,10 @@ impl Container {
         let range = self.range.start + span.value.start..self.range.start + span.value.end;
         let text = &self.document[range.clone()];
         if !text.starts_with(['{', '[']) {
-            return Ok(scalar(text));
+            return Ok(parse_scalar(text));
         }
         if self.depth == MAX_DEPTH {
-            return Err(too_deep());
+            return Err(too_deep_error());
         }
         let inner = Self::new(Arc::clone(&self.document), range, self.depth + 1);
         // A value with too many entries fails here, because asking for its length cannot fail.
@@ -282,7 +282,7 @@ pub(crate) fn quote(text: &str, out: &mut String) {
     out.push('"');
 }
 
-pub(crate) fn too_large(limit: usize) -> String {
+pub(crate) fn too_large_message(limit: usize) -> String {
     format!("the output exceeds the limit of {limit} bytes")
 }
 
@@ -324,11 +324,11 @@ fn append(
         value.kind(),
     ) {
         (Some(text), _) => out.push_str(text),
-        _ if depth > MAX_DEPTH => return Err(too_deep()),
+        _ if depth > MAX_DEPTH => return Err(too_deep_error()),
         _ if is_null_or_missing(value) => out.push_str("null"),
         (_, ValueKind::Bool) => out.push_str(if value.is_true() { "true" } else { "false" }),
         (_, ValueKind::Number) => write!(out, "{value}")?,
-        (_, ValueKind::Invalid) => return Err(invalid(value.to_string())),
+        (_, ValueKind::Invalid) => return Err(invalid_operation(value.to_string())),
         (_, kind @ (ValueKind::Map | ValueKind::Seq | ValueKind::Iterable)) => {
             let is_map = kind == ValueKind::Map;
             out.push(if is_map { '{' } else { '[' });
@@ -350,7 +350,7 @@ fn append(
         _ => quote(&value.to_string(), out),
     }
     if out.len() > limit {
-        Err(invalid(too_large(limit)))
+        Err(invalid_operation(too_large_message(limit)))
     } else {
         Ok(())
     }

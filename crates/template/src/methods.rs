@@ -5,9 +5,9 @@ use minijinja::{Error, ErrorKind, State, Value};
 use minijinja_contrib::pycompat;
 
 use crate::absent::{is_absent, is_null_or_missing};
-use crate::coercion::tolerate;
+use crate::coercion::call_tolerating_absent;
 use crate::decimal::to_number;
-use crate::json::invalid;
+use crate::json::invalid_operation;
 use crate::output::or_empty_text;
 use crate::{filters, patterns, text};
 
@@ -56,16 +56,16 @@ pub(crate) fn call(
             filters::apply(state, name, &[items.clone(), value.clone()])
         }
         ("format", _) if let Some(pattern) = value.as_str() => {
-            tolerate(arguments, &mut |arguments| {
+            call_tolerating_absent(arguments, &mut |arguments| {
                 format(state, pattern, arguments)
             })
         }
         ("keys" | "values", []) if is_absent(value) => Ok(Value::UNDEFINED),
         ("splitlines", [] | [_]) if is_null_or_missing(value) => Ok(Value::UNDEFINED),
         ("count", [item]) if matches!(value.kind(), ValueKind::Seq | ValueKind::Iterable) => {
-            let equal =
+            let equal_items =
                 filters::apply(state, "select", &[value.clone(), "eq".into(), item.clone()])?;
-            Ok(equal.len().into())
+            Ok(equal_items.len().into())
         }
         ("count", [item])
             if is_null_or_missing(value)
@@ -76,15 +76,15 @@ pub(crate) fn call(
         }
         ("find" | "rfind", [part]) if is_null_or_missing(part) => Ok((-1).into()),
         _ if METHODS.contains(&name) || (name == "count" && !arguments.is_empty()) => {
-            tolerate(&operands(), &mut |operands| {
-                python(state, &or_empty_text(&operands[0]), name, &operands[1..])
+            call_tolerating_absent(&operands(), &mut |operands| {
+                call_python_method(state, &or_empty_text(&operands[0]), name, &operands[1..])
             })
         }
         _ => filters::apply(state, name, &operands()),
     }
 }
 
-fn python(
+fn call_python_method(
     state: &mut State<'_, '_>,
     value: &Value,
     name: &str,
@@ -95,7 +95,7 @@ fn python(
     }
     pycompat::unknown_method_callback(state, value, name, arguments).map_err(|error| {
         match error.kind() {
-            ErrorKind::UnknownMethod => invalid(format!(
+            ErrorKind::UnknownMethod => invalid_operation(format!(
                 "a {} has no method `{name}`",
                 to_number(value).kind()
             )),
@@ -116,21 +116,21 @@ fn has_affix(
     let affix = match affix.kind() {
         ValueKind::String => affix.clone(),
         ValueKind::Seq | ValueKind::Iterable => {
-            let absent = vec![().into(), Value::UNDEFINED];
+            let absent_values = vec![().into(), Value::UNDEFINED];
             filters::apply(
                 state,
                 "reject",
-                &[affix.clone(), "in".into(), absent.into()],
+                &[affix.clone(), "in".into(), absent_values.into()],
             )?
         }
         _ => {
-            return Err(invalid(format!(
+            return Err(invalid_operation(format!(
                 "the argument of `{name}` must be a string or a list of strings"
             )));
         }
     };
     match value.kind() {
-        ValueKind::String => python(state, value, name, &[affix]),
+        ValueKind::String => call_python_method(state, value, name, &[affix]),
         _ => Ok(false.into()),
     }
 }
@@ -149,12 +149,12 @@ fn is_separator(value: &Value, argument: &Value) -> bool {
 
 /// Accepts both Python's `'{}'.format(x)` and the filter's `'%s'.format(x)`.
 fn format(state: &mut State<'_, '_>, pattern: &str, arguments: &[Value]) -> Result<Value, Error> {
-    let filled = patterns::format(state, pattern, arguments);
-    if pattern.contains('%') && (filled.is_err() || !pattern.contains('{')) {
+    let formatted = patterns::format(state, pattern, arguments);
+    if pattern.contains('%') && (formatted.is_err() || !pattern.contains('{')) {
         let printed = patterns::printf(state, &[&[pattern.into()], arguments].concat());
         if printed.is_ok() || !pattern.contains("{:") {
             return printed;
         }
     }
-    filled
+    formatted
 }

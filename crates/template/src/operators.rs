@@ -7,10 +7,10 @@ use minijinja::machinery::{Instruction, Instructions, eval, make_string_output};
 use minijinja::value::{DynObject, Object, ValueKind, ValueOrKwargs};
 use minijinja::{AutoEscape, Environment, Error, State, Value};
 
-use crate::absent::{EmptySlice, incomplete, is_absent, is_null_or_missing};
-use crate::coercion::{tolerate, with_numbers};
+use crate::absent::{EmptySlice, is_absent, is_null_or_missing, missing_operand_result};
+use crate::coercion::{call_tolerating_absent, with_numbers};
 use crate::decimal::{self, to_number};
-use crate::json::invalid;
+use crate::json::invalid_operation;
 use crate::output::or_empty_text;
 use crate::{patterns, text};
 
@@ -82,19 +82,19 @@ pub(crate) fn add_to(environment: &mut Environment<'_>) {
     environment.add_function(
         "#chain",
         |state: &mut State<'_, '_>, left: Value, right: Value, name: &str| {
-            test(state, name, &[left, right.clone()]).map(|result| vec![result, right])
+            perform_test(state, name, &[left, right.clone()]).map(|result| vec![result, right])
         },
     );
 }
 
 /// Performs a test, such as `odd` or `eq`.
-pub(crate) fn test(
+pub(crate) fn perform_test(
     state: &mut State<'_, '_>,
     name: &str,
     operands: &[Value],
 ) -> Result<Value, Error> {
     let perform = |state: &mut State<'_, '_>, operands: &[Value]| {
-        tolerate(operands, &mut |operands| {
+        call_tolerating_absent(operands, &mut |operands| {
             state.perform_test(name, operands).map(Value::from)
         })
     };
@@ -160,7 +160,7 @@ impl Operator {
                     ValueKind::Number | ValueKind::Bool
                 ) =>
             {
-                test(state, "in", operands)
+                perform_test(state, "in", operands)
             }
             (Instruction::StringConcat, [left, right]) => {
                 let [left, right] = [left, right].map(or_empty_text);
@@ -176,7 +176,7 @@ impl Operator {
                 Ok(Value::from_object(EmptySlice))
             }
             (Instruction::Slice, [.., step]) if step.is_integer() && !step.is_true() => {
-                incomplete(Value::from_object(EmptySlice))
+                missing_operand_result(Value::from_object(EmptySlice))
             }
             (Instruction::Slice, [value, start, stop, step]) => {
                 let [start, stop, step] = [start, stop, step].map(|bound| {
@@ -186,7 +186,7 @@ impl Operator {
                         to_number(bound)
                     }
                 });
-                tolerate(&[to_number(value)], &mut |value| {
+                call_tolerating_absent(&[to_number(value)], &mut |value| {
                     self.run(state, &[&value[0], &start, &stop, &step].map(Value::clone))
                 })
             }
@@ -198,11 +198,11 @@ impl Operator {
                 } else {
                     vec![values.clone()]
                 };
-                tolerate(&[vec![pattern.clone()], values].concat(), &mut |operands| {
+                call_tolerating_absent(&[vec![pattern.clone()], values].concat(), &mut |operands| {
                     patterns::printf(state, operands)
                 })
             }
-            _ => tolerate(operands, &mut |operands| self.calculate(state, operands)),
+            _ => call_tolerating_absent(operands, &mut |operands| self.calculate(state, operands)),
         }
     }
 
@@ -211,14 +211,14 @@ impl Operator {
             (Instruction::Add, [absent, other] | [other, absent])
                 if is_null_or_missing(absent) && is_text_or_list(other) =>
             {
-                incomplete(other.clone())
+                missing_operand_result(other.clone())
             }
             (Instruction::Div | Instruction::IntDiv | Instruction::Rem, [left, right])
                 if divides_by_zero(left, right) =>
             {
-                incomplete(Value::UNDEFINED)
+                missing_operand_result(Value::UNDEFINED)
             }
-            (_, [left, right]) if let Some(result) = self.on_integers(left, right) => {
+            (_, [left, right]) if let Some(result) = self.calculate_integers(left, right) => {
                 Ok(result.into())
             }
             _ => self.run(state, &operands.iter().map(to_number).collect::<Vec<_>>()),
@@ -226,7 +226,7 @@ impl Operator {
     }
 
     /// Avoids the cost of [`Self::run`] for the most frequent calculations.
-    fn on_integers(&self, left: &Value, right: &Value) -> Option<i64> {
+    fn calculate_integers(&self, left: &Value, right: &Value) -> Option<i64> {
         let [left, right] =
             [left, right].map(|value| value.is_integer().then(|| value.as_i64())?);
         match self.instruction {
@@ -257,16 +257,16 @@ impl Operator {
             &mut make_string_output(&mut String::new()),
             state.auto_escape().clone(),
         )?;
-        let result = result.ok_or_else(|| invalid("the operator has no result"))?;
+        let result = result.ok_or_else(|| invalid_operation("the operator has no result"))?;
         // The caller is already charged for the instructions, and for the size of a resulting string.
-        let charged = operands.len()
+        let fuel_cost = operands.len()
             + 1
             + result
                 .as_str()
                 .map_or(0, str::len)
                 .div_ceil(text::BYTES_PER_STEP);
         let (consumed, _) = inner.fuel_levels().unwrap_or_default();
-        state.consume_fuel(consumed.saturating_sub(charged as u64))?;
+        state.consume_fuel(consumed.saturating_sub(fuel_cost as u64))?;
         Ok(result)
     }
 }

@@ -15,10 +15,10 @@ use crate::absent::{IS_IN_PATH, is_null_or_missing};
 use crate::{json, scan};
 
 /// The maximum size of a header's value or a path.
-const MAX_LINE: usize = 8 << 10;
+const MAX_LINE_BYTES: usize = 8 << 10;
 
 /// All but the unreserved characters of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+const RESERVED_CHARS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
     .remove(b'.')
@@ -57,17 +57,17 @@ enum Piece {
 
 // MiniJinja passes only text from its formatter to its writer. Both run within one call on one thread.
 thread_local! {
-    static PIECE: Cell<Piece> = const { Cell::new(Piece::Literal) };
-    static LIMIT: Cell<usize> = const { Cell::new(0) };
+    static CURRENT_PIECE: Cell<Piece> = const { Cell::new(Piece::Literal) };
+    static OUTPUT_LIMIT: Cell<usize> = const { Cell::new(0) };
 }
 
 pub(crate) fn set_limit(limit: usize) {
-    LIMIT.set(limit);
+    OUTPUT_LIMIT.set(limit);
 }
 
 /// Converts a value to JSON, within the limit of the template that is being rendered.
 pub(crate) fn to_json(value: &Value, indent: Option<usize>) -> Result<String, Error> {
-    json::print(value, LIMIT.get(), indent)
+    json::print(value, OUTPUT_LIMIT.get(), indent)
 }
 
 /// Replaces null, which MiniJinja would convert to the text `None`. A computed list or object that contains null becomes JSON,
@@ -93,10 +93,10 @@ pub(crate) fn print(out: &mut Output<'_>, value: &Value) -> Result<(), Error> {
         None if is_null_or_missing(value) => (Piece::Missing, ""),
         None => (Piece::Json, &*to_json(value, None)?),
     };
-    PIECE.set(piece);
-    let written = out.write_str(text);
-    PIECE.set(Piece::Literal);
-    Ok(written?)
+    CURRENT_PIECE.set(piece);
+    let write_result = out.write_str(text);
+    CURRENT_PIECE.set(Piece::Literal);
+    Ok(write_result?)
 }
 
 /// Replaces the three characters that have a meaning in XML text and in Slack's messages.
@@ -126,7 +126,7 @@ impl EscapingWriter {
         set_limit(limit);
         IS_IN_PATH.set(format == Format::Path);
         let limit = if matches!(format, Format::Header | Format::Path) {
-            MAX_LINE
+            MAX_LINE_BYTES
         } else {
             limit
         };
@@ -138,7 +138,7 @@ impl EscapingWriter {
         }
     }
 
-    fn json_literal(&mut self, text: &str) {
+    fn append_json_literal(&mut self, text: &str) {
         for character in text.chars() {
             match (self.position, character) {
                 // A string may span lines of the template, whichever line endings it was saved with.
@@ -159,7 +159,7 @@ impl EscapingWriter {
     fn append(&mut self, piece: Piece, text: &str) -> Result<(), &'static str> {
         let out = &mut self.text;
         match (self.format, self.position, piece) {
-            (Format::Json, _, Piece::Literal) => self.json_literal(text),
+            (Format::Json, _, Piece::Literal) => self.append_json_literal(text),
             (Format::Json, Position::InString, _) => json::escape(text, out),
             (Format::Json, Position::AfterBackslash, _) => {
                 return Err("a value follows a backslash");
@@ -182,7 +182,9 @@ impl EscapingWriter {
             (Format::Path, Position::Outside, _) if matches!(text, "" | "." | "..") => {
                 return Err("a value in the path is missing, empty, `.` or `..`");
             }
-            (Format::Path | Format::Form, ..) => out.extend(utf8_percent_encode(text, RESERVED)),
+            (Format::Path | Format::Form, ..) => {
+                out.extend(utf8_percent_encode(text, RESERVED_CHARS));
+            }
             (Format::Xml, ..) => {
                 let is_forbidden = |c: char| c < ' ' && !matches!(c, '\t' | '\n' | '\r');
                 out.push_str(
@@ -217,12 +219,13 @@ impl io::Write for EscapingWriter {
         let has_capacity = self.text.len() + bytes.len() <= self.limit;
         if has_capacity {
             let text = std::str::from_utf8(bytes).map_err(io::Error::other)?;
-            self.append(PIECE.get(), text).map_err(io::Error::other)?;
+            self.append(CURRENT_PIECE.get(), text)
+                .map_err(io::Error::other)?;
         }
         if has_capacity && self.text.len() <= self.limit {
             Ok(())
         } else {
-            Err(io::Error::other(json::too_large(self.limit)))
+            Err(io::Error::other(json::too_large_message(self.limit)))
         }
     }
 

@@ -4,16 +4,16 @@ use minijinja::formatting::{self, FormatStyle};
 use minijinja::value::ValueKind;
 use minijinja::{Error, ErrorKind, State, Value};
 
-use crate::absent::{incomplete, is_absent};
+use crate::absent::{is_absent, missing_operand_result};
 use crate::decimal::to_number;
-use crate::json::invalid;
+use crate::json::invalid_operation;
 use crate::output::or_empty_text;
 use crate::text::{BYTES_PER_STEP, charge_bytes};
 
 /// The letters that end a field for a number.
-const NUMERIC: [char; 11] = ['d', 'i', 'o', 'x', 'X', 'e', 'E', 'f', 'F', 'g', 'G'];
+const NUMERIC_CONVERSIONS: [char; 11] = ['d', 'i', 'o', 'x', 'X', 'e', 'E', 'f', 'F', 'g', 'G'];
 
-fn no_argument(field: &str) -> Error {
+fn missing_argument_error(field: &str) -> Error {
     Error::new(
         ErrorKind::MissingArgument,
         format!("no value for `{field}`"),
@@ -26,20 +26,20 @@ pub(crate) fn printf(state: &mut State<'_, '_>, operands: &[Value]) -> Result<Va
     let original = or_empty_text(original);
     let mut rest = original
         .as_str()
-        .ok_or_else(|| invalid("the pattern is not a string"))?;
+        .ok_or_else(|| invalid_operation("the pattern is not a string"))?;
     let mut positional = arguments.iter();
     let mut pattern = String::new();
     let mut values = Vec::new();
     while let Some((literal, field)) = rest.split_once('%') {
         pattern.push_str(literal);
-        let named = field
+        let named_field = field
             .strip_prefix('(')
             .and_then(|field| field.split_once(')'));
-        let field = named.map_or(field, |(_, field)| field);
+        let field = named_field.map_or(field, |(_, field)| field);
         let end = field.find(|c: char| c == '%' || (c.is_ascii_alphabetic() && !"hlL".contains(c)));
         let (options, after) = field.split_at(end.map_or(field.len(), |end| end + 1));
         rest = after;
-        let value = match (named, arguments) {
+        let value = match (named_field, arguments) {
             (None, _) if options == "%" => {
                 pattern.push_str("%%");
                 continue;
@@ -49,17 +49,17 @@ pub(crate) fn printf(state: &mut State<'_, '_>, operands: &[Value]) -> Result<Va
             {
                 object.get_attr(name).unwrap_or_default()
             }
-            (Some(_), [_, ..]) => return Err(invalid("a named field needs an object")),
+            (Some(_), [_, ..]) => return Err(invalid_operation("a named field needs an object")),
             _ => positional
                 .next()
-                .ok_or_else(|| no_argument(&format!("%{options}")))?
+                .ok_or_else(|| missing_argument_error(&format!("%{options}")))?
                 .clone(),
         };
         charge_bytes(state, value.as_str().map_or(0, str::len) + BYTES_PER_STEP)?;
-        if !options.ends_with(NUMERIC) {
+        if !options.ends_with(NUMERIC_CONVERSIONS) {
             values.push(or_empty_text(&value));
         } else if is_absent(&value) {
-            incomplete(())?;
+            missing_operand_result(())?;
             continue;
         } else {
             values.push(to_number(&value));
@@ -113,16 +113,16 @@ pub(crate) fn format(
             "" => positional.next().cloned(),
             _ => look_up(path, arguments),
         };
-        let value = value.ok_or_else(|| no_argument(&format!("{{{field}}}")))?;
-        let filled = fill(state, options, &value)?;
+        let value = value.ok_or_else(|| missing_argument_error(&format!("{{{field}}}")))?;
+        let formatted = format_field(state, options, &value)?;
         charge_bytes(
             state,
-            filled.as_ref().map_or(0, String::len) + BYTES_PER_STEP,
+            formatted.as_ref().map_or(0, String::len) + BYTES_PER_STEP,
         )?;
-        if filled.is_none() {
-            lacks_number = incomplete(true)?;
+        if formatted.is_none() {
+            lacks_number = missing_operand_result(true)?;
         }
-        text.extend(filled);
+        text.extend(formatted);
     }
     text.push_str(rest);
     Ok(if lacks_number && text.is_empty() {
@@ -158,7 +158,11 @@ fn look_up(path: &str, arguments: &[Value]) -> Option<Value> {
 }
 
 /// Returns `None` if the options need a number, and the value is absent.
-fn fill(state: &State<'_, '_>, options: &str, value: &Value) -> Result<Option<String>, Error> {
+fn format_field(
+    state: &State<'_, '_>,
+    options: &str,
+    value: &Value,
+) -> Result<Option<String>, Error> {
     // MiniJinja does not limit the width or the precision.
     for width in options.split(|c: char| !c.is_ascii_digit()) {
         charge_bytes(state, width.parse().unwrap_or(0))?;

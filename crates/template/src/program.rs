@@ -78,7 +78,7 @@ pub trait ProgramLoader: Send + Sync {
     fn template(&self, source: &str, format: Format) -> Arc<dyn Program>;
 }
 
-fn single(text: String) -> Vec<Item> {
+fn single_item(text: String) -> Vec<Item> {
     vec![Item {
         body: text.into_bytes(),
         ..Item::default()
@@ -87,10 +87,10 @@ fn single(text: String) -> Vec<Item> {
 
 impl Program for Template {
     fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
-        Ok(single(self.render(input)?))
+        Ok(single_item(self.render(input)?))
     }
 
     fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
-        self.render_briefly(input).map(single)
+        self.render_briefly(input).map(single_item)
     }
 }

@@ -9,7 +9,7 @@ use minijinja::machinery::{Instructions, eval};
 use minijinja::value::Object;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, Output, State, Value};
 
-use crate::code::{self, NAME};
+use crate::code::{self, TEMPLATE_NAME};
 use crate::decimal;
 use crate::environment::ENVIRONMENT;
 use crate::input::Input;
@@ -35,7 +35,7 @@ static RENDERER: LazyLock<Result<Environment<'static>, Error>> = LazyLock::new(|
     let mut environment = ENVIRONMENT.clone();
     environment.set_fuel(Some(BRIEF_FUEL));
     environment.set_formatter(print);
-    environment.add_template(NAME, "{{ rendering }}")?;
+    environment.add_template(TEMPLATE_NAME, "{{ rendering }}")?;
     Ok(environment)
 });
 
@@ -93,7 +93,7 @@ pub(crate) fn describe(error: &Error) -> String {
 }
 
 /// Returns a source in the syntax of a template.
-pub(crate) fn complete(source: &str, format: Format) -> String {
+pub(crate) fn to_template_source(source: &str, format: Format) -> String {
     let source = source.trim_start_matches('\u{feff}');
     match format {
         Format::Condition => format!("{{% if ({source}) %}}1{{% endif %}}"),
@@ -110,7 +110,7 @@ fn keeps_digits(format: Format) -> bool {
 impl Template {
     /// Compiles a source that [`validate`](crate::validate) has accepted.
     pub fn compile(source: &str, format: Format) -> Result<Self, String> {
-        let code = Code::try_new(complete(source, format), |source| {
+        let code = Code::try_new(to_template_source(source, format), |source| {
             code::compile(source, keeps_digits(format))
         });
         Ok(Self {
@@ -137,7 +137,7 @@ impl Template {
             variables: input.variables(),
         });
         let mut writer = EscapingWriter::new(self.format, input.max_output());
-        let template = environment.get_template(NAME);
+        let template = environment.get_template(TEMPLATE_NAME);
         template
             .and_then(|template| template.render_captured_to(rendering, &mut writer))
             .map_err(|error| describe(&error))?;

@@ -71,19 +71,19 @@ fn filters_read_the_body_the_headers_and_the_event() {
 
 #[test]
 fn a_body_is_parsed_only_if_it_is_read() {
-    let broken = input("application/json", "{");
+    let invalid_input = input("application/json", "{");
     assert_eq!(
         run(
             Format::Condition,
             "event.type == 'other' and body.a",
-            &broken
+            &invalid_input
         ),
         Ok(String::new())
     );
-    assert!(!broken.is_parsed());
+    assert!(!invalid_input.is_parsed());
     for filter in ["body.a", "body", "body is defined"] {
         assert!(
-            run(Format::Condition, filter, &broken)
+            run(Format::Condition, filter, &invalid_input)
                 .unwrap_err()
                 .contains("not valid JSON")
         );
@@ -101,7 +101,7 @@ fn a_body_is_parsed_only_if_it_is_read() {
 }
 
 #[test]
-fn bodies_are_read_by_their_content() {
+fn the_body_format_is_detected_from_its_content() {
     for (content_type, body, expected) in [
         (
             "Application/JSON; charset=utf-8",
@@ -265,14 +265,17 @@ fn validation_evaluates_no_repetition_and_survives_the_deepest_source() {
         )
         .is_ok()
     );
-    let deep = format!(
+    let deep_source = format!(
         "{}{}{{{{ {}1 }}}}{}",
         "{% if 1 %}".repeat(100),
         "{% elif 1 %}".repeat(100),
         " -".repeat(490),
         "{% endif %}".repeat(100)
     );
-    assert_eq!(validate(&deep, Format::Text), Ok(Analysis::default()));
+    assert_eq!(
+        validate(&deep_source, Format::Text),
+        Ok(Analysis::default())
+    );
 }
 
 proptest! {

@@ -40,15 +40,15 @@ pub(crate) fn truncate(
         return text;
     }
     let end = end.unwrap_or("…");
-    let mut kept: String = text
+    let mut truncated: String = text
         .chars()
         .take(length.saturating_sub(end.chars().count()))
         .collect();
     if cuts_words.is_some_and(|cuts| !cuts.is_true()) {
-        kept.truncate(kept.rfind(' ').unwrap_or(kept.len()));
+        truncated.truncate(truncated.rfind(' ').unwrap_or(truncated.len()));
     }
-    kept.extend(end.chars().take(length));
-    kept
+    truncated.extend(end.chars().take(length));
+    truncated
 }
 
 pub(crate) fn to_json(

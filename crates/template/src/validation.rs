@@ -12,19 +12,19 @@ use minijinja::machinery::{Instruction, Instructions, Token, parse, parse_expr, 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{Error, ErrorKind};
 
-use crate::code::{NAME, generate};
-use crate::environment::{ENVIRONMENT, FILTERS, wrapper};
+use crate::code::{TEMPLATE_NAME, generate};
+use crate::environment::{ENVIRONMENT, FILTER_WRAPPERS, find_wrapper};
 use crate::input::{EVENT_FIELDS, VARIABLES};
 use crate::methods::{LOOP_METHODS, METHODS};
 use crate::output::Format;
-use crate::template::{complete, describe};
+use crate::template::{describe, to_template_source};
 
 /// The maximum number of tokens in a tag, and of `elif` tags. The compiler recurses for each operator and branch.
 const MAX_TOKENS: usize = 500;
 const MAX_BRANCHES: usize = 100;
 
 /// Enough for the deepest source within those limits, also in a debug build. Only the pages that are used take memory.
-const STACK: usize = 64 << 20;
+const STACK_BYTES: usize = 64 << 20;
 
 /// The findings about a valid filter or template.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,20 +60,20 @@ pub fn validate(source: &str, format: Format) -> Result<Analysis, String> {
             .unwrap_or(error)
     };
     let check = || {
-        let bounded = without_repetition(source, is_condition).map_err(explain)?;
+        let bounded_source = without_repetition(source, is_condition).map_err(explain)?;
         let explain = |error: Error| explain(describe(&error));
         let filter = is_condition
-            .then(|| parse_expr(&bounded))
+            .then(|| parse_expr(&bounded_source))
             .transpose()
             .map_err(explain)?;
-        let template = complete(&bounded, format);
+        let template = to_template_source(&bounded_source, format);
         let code = generate(&template).map_err(explain)?;
         check_names(&code)?;
         analyze(&code, filter.as_ref()).map_err(explain)
     };
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new()
-            .stack_size(STACK)
+            .stack_size(STACK_BYTES)
             .spawn_scoped(scope, check);
         thread
             .map_err(|error| error.to_string())?
@@ -115,22 +115,22 @@ fn without_repetition(source: &str, is_condition: bool) -> Result<String, String
 
 fn analyze(code: &Instructions<'_>, filter: Option<&Expr<'_>>) -> Result<Analysis, Error> {
     let instructions = || (0..).map_while(|index| code.get(index));
-    let root = parse(code.source(), NAME, SyntaxConfig::default())?;
+    let root = parse(code.source(), TEMPLATE_NAME, SyntaxConfig::default())?;
     let expressions = tree::expressions(&root);
     // `for event in body.events` gives the name another meaning.
     let hides_event =
         instructions().any(|instruction| matches!(instruction, Instruction::StoreLocal("event")));
-    let of_event = || expressions.iter().copied().filter(|_| !hides_event);
+    let event_expressions = || expressions.iter().copied().filter(|_| !hides_event);
     Ok(Analysis {
         reads_body: instructions()
             .any(|instruction| matches!(instruction, Instruction::Lookup("body"))),
-        constant: filter.and_then(|filter| intent::constant(filter, &expressions)),
-        unknown_fields: of_event()
+        constant: filter.and_then(|filter| intent::constant_filter_warning(filter, &expressions)),
+        unknown_fields: event_expressions()
             .filter_map(intent::event_field)
             .filter(|name| !EVENT_FIELDS.contains(name))
             .map(Into::into)
             .collect(),
-        compared_types: of_event()
+        compared_types: event_expressions()
             .flat_map(intent::compared_types)
             .map(Into::into)
             .collect(),
@@ -144,7 +144,7 @@ fn analyze(code: &Instructions<'_>, filter: Option<&Expr<'_>>) -> Result<Analysi
 
 fn check_names(code: &Instructions<'_>) -> Result<(), String> {
     let instructions = || (0..).map_while(|index| Some((index, code.get(index)?)));
-    let mut known: HashSet<_> = ENVIRONMENT
+    let mut known_names: HashSet<_> = ENVIRONMENT
         .globals()
         .map(|(name, _)| name)
         .chain(VARIABLES)
@@ -152,10 +152,10 @@ fn check_names(code: &Instructions<'_>) -> Result<(), String> {
         .collect();
     for (_, instruction) in instructions() {
         if let Instruction::StoreLocal(name) = instruction {
-            known.insert(name);
+            known_names.insert(name);
         }
     }
-    let is_unknown_filter = |name| wrapper(FILTERS, name).is_none();
+    let is_unknown_filter = |name| find_wrapper(FILTER_WRAPPERS, name).is_none();
     let is_unknown_test = |name| {
         ENVIRONMENT
             .empty_state()
@@ -165,12 +165,14 @@ fn check_names(code: &Instructions<'_>) -> Result<(), String> {
     for (index, instruction) in instructions() {
         let (kind, name, hint) = match *instruction {
             Instruction::Lookup("null") => ("variable", "null", "\nhint: write `none`"),
-            Instruction::Lookup(name) if !known.contains(name) => (
+            Instruction::Lookup(name) if !known_names.contains(name) => (
                 "variable",
                 name,
                 "\nhint: the variables are `body`, `headers` and `event`; text needs quotes",
             ),
-            Instruction::CallFunction(name, _) if !known.contains(name) => ("function", name, ""),
+            Instruction::CallFunction(name, _) if !known_names.contains(name) => {
+                ("function", name, "")
+            }
             Instruction::ApplyFilter(name, ..) if is_unknown_filter(name) => ("filter", name, ""),
             Instruction::CallMethod(name, _)
                 if !METHODS.contains(&name)

@@ -29,7 +29,7 @@ use zeroize::Zeroizing;
 use super::{CertificateFiles, LOG_TARGET, ListenerTls, ServerCertificate};
 
 /// The certificate's name in the log and the metrics.
-const NAME: &str = "server.acme";
+const CERTIFICATE_NAME: &str = "server.acme";
 
 /// A certificate with a shorter lifetime is renewed after half of it, as Let's Encrypt recommends.
 const SHORT_LIFETIME: u64 = 10 * DAY;
@@ -37,7 +37,7 @@ const SHORT_LIFETIME: u64 = 10 * DAY;
 const ORDER_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The interval at which the wall clock is compared with the certificate. A timer would stop while the machine is suspended.
-const TICK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 type AcmeError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -127,13 +127,15 @@ impl AcmeRenewer {
         if let Err(error) = &stored
             && storage::certificate_path(&self.settings).exists()
         {
-            tracing::warn!(target: LOG_TARGET, certificate = NAME, %error, "the stored certificate cannot be used");
+            tracing::warn!(target: LOG_TARGET, certificate = CERTIFICATE_NAME, %error, "the stored certificate cannot be used");
         }
         self.listener
             .certificates
             .automatic
             .store(stored.ok().map(Arc::new));
-        self.telemetry.certificates.set_failing(NAME, false);
+        self.telemetry
+            .certificates
+            .set_failing(CERTIFICATE_NAME, false);
         self.run()
     }
 
@@ -144,24 +146,26 @@ impl AcmeRenewer {
             backoff: OrderBackoff::resume(&stored.unwrap_or_default(), domains),
             ..RenewalState::default()
         };
-        let retry_in = Duration::from_secs(state.backoff.remaining(self.now()));
-        if self.is_due(&state.advice) && !retry_in.is_zero() {
-            self.telemetry.certificates.set_failing(NAME, true);
-            tracing::warn!(target: LOG_TARGET, certificate = NAME, ?retry_in, "the next order waits, because the previous one failed");
+        let retry_in = Duration::from_secs(state.backoff.remaining_delay(self.now()));
+        if self.is_renewal_due(&state.advice) && !retry_in.is_zero() {
+            self.telemetry
+                .certificates
+                .set_failing(CERTIFICATE_NAME, true);
+            tracing::warn!(target: LOG_TARGET, certificate = CERTIFICATE_NAME, ?retry_in, "the next order waits, because the previous one failed");
         }
         loop {
             // This comes first, so that the delay keeps growing if the server advises against each new certificate.
             self.refresh_advice(&mut state.advice).await;
-            if self.is_due(&state.advice) || state.unsaved.is_some() {
-                if state.backoff.remaining(self.now()) == 0 {
-                    self.attempt(&mut state).await;
+            if self.is_renewal_due(&state.advice) || state.unsaved.is_some() {
+                if state.backoff.remaining_delay(self.now()) == 0 {
+                    self.attempt_renewal(&mut state).await;
                     continue;
                 }
             } else if state.backoff.attempts > 0 {
                 state.backoff = OrderBackoff::resume(&[], domains);
                 self.save(&state.backoff).await;
             }
-            sleep(TICK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -185,7 +189,7 @@ impl AcmeRenewer {
 
     async fn refresh_advice(&self, advice: &mut RenewalAdvice) {
         let now = self.now();
-        if self.is_due(advice) || now < advice.refresh_at {
+        if self.is_renewal_due(advice) || now < advice.refresh_at {
             return;
         }
         advice.refresh_at = now + RenewalAdvice::INTERVAL;
@@ -204,31 +208,33 @@ impl AcmeRenewer {
         }
     }
 
-    async fn attempt(&self, state: &mut RenewalState) {
+    async fn attempt_renewal(&self, state: &mut RenewalState) {
         let result = self.renew(state).await;
         self.telemetry
             .certificates
-            .set_failing(NAME, result.is_err());
+            .set_failing(CERTIFICATE_NAME, result.is_err());
         let now = self.now();
         let current = self.current();
         let expires_at = current.as_ref().map_or(0, |current| current.not_after);
         // This also applies to a new certificate that is due at once, for example because the clock is wrong.
-        state.backoff.record(now, state.retry_at, expires_at);
+        state
+            .backoff
+            .record_attempt(now, state.retry_at, expires_at);
         self.save(&state.backoff).await;
         if let Err((message, error)) = result {
             let expires = current.as_deref().map(ServerCertificate::expiry);
-            let retry_in = Duration::from_secs(state.backoff.remaining(now));
-            tracing::error!(target: LOG_TARGET, certificate = NAME, error = error_chain(&*error), expires, ?retry_in, "{message}");
+            let retry_in = Duration::from_secs(state.backoff.remaining_delay(now));
+            tracing::error!(target: LOG_TARGET, certificate = CERTIFICATE_NAME, error = error_chain(&*error), expires, ?retry_in, "{message}");
         }
     }
 
     /// Returns whether a new certificate is needed, and updates the metrics of the current one.
-    fn is_due(&self, advice: &RenewalAdvice) -> bool {
+    fn is_renewal_due(&self, advice: &RenewalAdvice) -> bool {
         let now = self.now();
         let domains = &self.settings.domains;
         self.current().is_none_or(|current| {
             self.telemetry.certificates.set_expiry(
-                NAME,
+                CERTIFICATE_NAME,
                 current.not_after,
                 current.is_expiring(now),
             );
@@ -247,7 +253,7 @@ impl AcmeRenewer {
     /// Orders a certificate if one is due, and stores it. One that cannot be stored is used anyway, and remains in `unsaved`,
     /// because servers limit how many they issue.
     async fn renew(&self, state: &mut RenewalState) -> Result<(), (&'static str, AcmeError)> {
-        if self.is_due(&state.advice) {
+        if self.is_renewal_due(&state.advice) {
             state.unsaved = Some(
                 self.order(state)
                     .await
@@ -258,7 +264,7 @@ impl AcmeRenewer {
             storage::write(storage::certificate_path(&self.settings), text)
                 .await
                 .map_err(|error| ("the certificate could not be stored", error))?;
-            tracing::info!(target: LOG_TARGET, certificate = NAME, "the certificate was issued");
+            tracing::info!(target: LOG_TARGET, certificate = CERTIFICATE_NAME, "the certificate was issued");
         }
         state.unsaved = None;
         Ok(())
@@ -268,7 +274,7 @@ impl AcmeRenewer {
     async fn order(&self, state: &mut RenewalState) -> Result<Zeroizing<String>, AcmeError> {
         let settings = &self.settings;
         let certificates = &self.listener.certificates;
-        tracing::info!(target: LOG_TARGET, certificate = NAME, domains = settings.domains.join(" "), "ordering a certificate");
+        tracing::info!(target: LOG_TARGET, certificate = CERTIFICATE_NAME, domains = settings.domains.join(" "), "ordering a certificate");
         let client = AcmeClient::new(settings, self.proxy.clone(), self.now())?;
         // A server may reject a second order that names the same certificate.
         let replaced = self
@@ -276,7 +282,7 @@ impl AcmeRenewer {
             .filter(|_| state.advice.renew_at.is_some() && state.backoff.attempts == 0);
         let ordered = timeout(
             ORDER_TIMEOUT,
-            Box::pin(order::certificate(
+            Box::pin(order::order_certificate(
                 settings,
                 &client,
                 replaced,

@@ -15,7 +15,7 @@ use x509_parser::extensions::GeneralName;
 const EXPIRY_WARNING: u64 = 14 * 24 * 60 * 60;
 
 /// The end of the year 9999, which RFC 5280 uses for a certificate that does not expire.
-const NEVER: u64 = 253_402_300_799;
+const MAX_UNIX_SECONDS: u64 = 253_402_300_799;
 
 /// The locations of a certificate and its key, both in PEM format.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub struct CertificateError {
     message: String,
 }
 
-fn shown(at: &SecretRef) -> String {
+fn display_location(at: &SecretRef) -> String {
     at.path()
         .map_or_else(|| at.to_string(), |path| path.display().to_string())
 }
@@ -50,13 +50,16 @@ fn read_pem<T>(
     parse(at.read(from)?.expose()).map_err(|error| match error {
         PemError::NoItemsFound => format!(
             "{} contains no {label}\nhint: use PEM format: -----BEGIN {}-----",
-            shown(at),
+            display_location(at),
             label.to_uppercase()
         ),
         PemError::MissingSectionEnd { .. } => {
-            format!("{} is incomplete: a PEM section has no end", shown(at))
+            format!(
+                "{} is incomplete: a PEM section has no end",
+                display_location(at)
+            )
         }
-        _ => format!("{} is not valid PEM", shown(at)),
+        _ => format!("{} is not valid PEM", display_location(at)),
     })
 }
 
@@ -81,8 +84,8 @@ impl CertificateFiles {
             CertifiedKey::from_der(chain, key, &provider()).map_err(|reason| {
                 format!(
                     "the key {} cannot be used with the certificate {}: {reason}",
-                    shown(&self.key),
-                    shown(&self.certificate)
+                    display_location(&self.key),
+                    display_location(&self.certificate)
                 )
             })
         });
@@ -117,9 +120,11 @@ pub struct ServerCertificate {
     pub not_after: u64,
 }
 
-fn date(seconds: u64) -> String {
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds.min(NEVER)))
-        .to_string()
+fn format_date(seconds: u64) -> String {
+    humantime::format_rfc3339_seconds(
+        UNIX_EPOCH + Duration::from_secs(seconds.min(MAX_UNIX_SECONDS)),
+    )
+    .to_string()
 }
 
 impl ServerCertificate {
@@ -136,7 +141,7 @@ impl ServerCertificate {
                 _ => None,
             });
         let names = names.collect();
-        let [not_before, not_after] = parsed.map_or([0, NEVER], |parsed| {
+        let [not_before, not_after] = parsed.map_or([0, MAX_UNIX_SECONDS], |parsed| {
             [parsed.validity.not_before, parsed.validity.not_after]
                 .map(|time| time.timestamp().try_into().unwrap_or(0))
         });
@@ -155,7 +160,7 @@ impl ServerCertificate {
 
     /// Returns the end of the validity period as text.
     pub fn expiry(&self) -> String {
-        date(self.not_after)
+        format_date(self.not_after)
     }
 
     pub(super) fn lifetime(&self) -> u64 {
@@ -169,7 +174,7 @@ impl ServerCertificate {
         } else if now < self.not_before {
             Err(format!(
                 "the certificate is not valid before {}",
-                date(self.not_before)
+                format_date(self.not_before)
             ))
         } else {
             Ok(())
@@ -183,10 +188,10 @@ impl ServerCertificate {
 
     /// Returns a warning if the certificate is not valid, or expires soon.
     pub fn warning(&self, now: u64) -> Option<String> {
-        let soon = || {
+        let expiry_warning = || {
             self.is_expiring(now)
                 .then(|| format!("the certificate expires on {}", self.expiry()))
         };
-        self.check_validity(now).err().or_else(soon)
+        self.check_validity(now).err().or_else(expiry_warning)
     }
 }

@@ -22,10 +22,10 @@ use x509_parser::extensions::GeneralName;
 use super::certificate::alternative_names;
 
 /// The maximum number of a client's certificates that are used. It bounds the work of building a path.
-const MAX_CHAIN: usize = 6;
+const MAX_CHAIN_LENGTH: usize = 6;
 
 /// The maximum number of results that a connection remembers.
-const MAX_RESULTS: usize = 16;
+const MAX_CACHED_RESULTS: usize = 16;
 
 /// How long a connection remembers a result, in seconds.
 const RESULT_LIFETIME: u64 = 60;
@@ -235,7 +235,7 @@ impl ClientChain {
                 .peer_certificates()
                 .into_iter()
                 .flatten()
-                .take(MAX_CHAIN)
+                .take(MAX_CHAIN_LENGTH)
                 .cloned()
                 .collect(),
             ..Self::default()
@@ -250,7 +250,7 @@ impl ClientChain {
             return known.result.clone();
         }
         let result = rule.verify(&self.chain, now);
-        results.truncate(MAX_RESULTS - 1);
+        results.truncate(MAX_CACHED_RESULTS - 1);
         results.insert(
             0,
             RememberedResult {
@@ -283,16 +283,16 @@ mod tests {
     }
 
     #[test]
-    fn a_server_certificate_needs_the_setting_the_authority_and_the_name() {
+    fn a_server_certificate_authenticates_a_client_only_if_allowed_trusted_and_named() {
         let trusted = authority();
-        let foreign = authority();
+        let other_authority = authority();
         // The results are those without and with `allow_server_auth`.
         for (issuer, name, usage, expected) in [
             (&trusted, NAME, ClientAuth, [true, true]),
             (&trusted, NAME, ServerAuth, [false, true]),
             (&trusted, NAME, CodeSigning, [false, false]),
             (&trusted, "other.test", ServerAuth, [false, false]),
-            (&foreign, NAME, ServerAuth, [false, false]),
+            (&other_authority, NAME, ServerAuth, [false, false]),
         ] {
             let mut params = CertificateParams::new([name.to_owned()]).unwrap();
             params.extended_key_usages = vec![usage];

@@ -47,14 +47,14 @@ impl ResolvesServerCert for CertificateSet {
         {
             return self.challenges.get(name).map(|key| Arc::clone(&key));
         }
-        let configured = self.configured.load();
-        let automatic = self.automatic.load();
+        let configured_certificates = self.configured.load();
+        let acme_certificate = self.automatic.load();
         // The automatic certificate is first, so that it takes over from a configured one for the same name.
         let find = |matches: &dyn Fn(&String) -> bool| {
-            automatic
+            acme_certificate
                 .as_deref()
                 .into_iter()
-                .chain(configured.iter())
+                .chain(configured_certificates.iter())
                 .find(|candidate| {
                     candidate.names.iter().any(matches)
                         && candidate
@@ -68,11 +68,11 @@ impl ResolvesServerCert for CertificateSet {
             let (_, parent) = name.split_once('.')?;
             find(&|certificate_name| certificate_name.strip_prefix("*.") == Some(parent))
         };
-        let chosen = find(&|certificate_name| certificate_name == name)
+        let certificate = find(&|certificate_name| certificate_name == name)
             .or_else(wildcard)
-            .or(configured.first())
-            .or(automatic.as_deref());
-        chosen.map(|chosen| Arc::clone(&chosen.key))
+            .or(configured_certificates.first())
+            .or(acme_certificate.as_deref());
+        certificate.map(|chosen| Arc::clone(&chosen.key))
     }
 }
 

@@ -30,7 +30,7 @@ use crate::settings::TraceSettings;
 pub(crate) const LOG_TARGET: &str = "hookgate::trace";
 
 /// The maximum size of the collector's response, in bytes.
-const MAX_RESPONSE: usize = 64 << 10;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 pub(crate) fn processor(
     settings: &TraceSettings,
@@ -71,13 +71,13 @@ pub(crate) fn processor(
 
 /// Returns the resource from the environment, with defaults for the service's name and version.
 fn resource(service: &'static str) -> Resource {
-    let detected = Resource::builder().build();
+    let detected_resource = Resource::builder().build();
     let defaults = [
         ("service.name", service),
         ("service.version", env!("CARGO_PKG_VERSION")),
     ];
     let missing = defaults.into_iter().filter(|(key, _)| {
-        detected
+        detected_resource
             .get(&Key::new(*key))
             .is_none_or(|value| value.as_str().starts_with("unknown_service"))
     });
@@ -138,7 +138,10 @@ impl CollectorClient {
             .into_parts();
         Ok(Response::from_parts(
             head,
-            Limited::new(body, MAX_RESPONSE).collect().await?.to_bytes(),
+            Limited::new(body, MAX_RESPONSE_BYTES)
+                .collect()
+                .await?
+                .to_bytes(),
         ))
     }
 

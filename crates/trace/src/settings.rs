@@ -16,7 +16,7 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 }
 
 /// Returns the name and value of an option of the exporter. The variable for traces takes precedence.
-fn option(variables: Variables<'_>, option: &str) -> Option<(String, String)> {
+fn exporter_option(variables: Variables<'_>, option: &str) -> Option<(String, String)> {
     ["TRACES_", ""].into_iter().find_map(|signal| {
         let name = format!("OTEL_EXPORTER_OTLP_{signal}{option}");
         variables(&name).map(|value| (name, value))
@@ -24,13 +24,13 @@ fn option(variables: Variables<'_>, option: &str) -> Option<(String, String)> {
 }
 
 /// Parses an option of the exporter, if it is set.
-fn parsed<T>(
+fn parse_option<T>(
     variables: Variables<'_>,
     name: &str,
     expected: &str,
     parse: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, String> {
-    option(variables, name)
+    exporter_option(variables, name)
         .map(|(name, value)| parse(&value).ok_or_else(|| format!("{name} must be {expected}")))
         .transpose()
 }
@@ -91,24 +91,24 @@ impl TraceSettings {
         match lowercase("OTEL_TRACES_EXPORTER").as_deref() {
             _ if lowercase("OTEL_SDK_DISABLED").as_deref() == Some("true") => return Ok(None),
             Some("none") => return Ok(None),
-            None if option(variables, "ENDPOINT").is_none() => return Ok(None),
+            None if exporter_option(variables, "ENDPOINT").is_none() => return Ok(None),
             Some(list) if !list.split(',').any(|name| name.trim() == "otlp") => {
                 return Err("OTEL_TRACES_EXPORTER must be `otlp` or `none`".into());
             }
             _ => {}
         }
-        let one_of = |name, expected, values: &[&str]| {
-            parsed(variables, name, expected, |text| {
+        let check_one_of = |name, expected, values: &[&str]| {
+            parse_option(variables, name, expected, |text| {
                 values.contains(&&*text.to_ascii_lowercase()).then_some(())
             })
         };
-        one_of(
+        check_one_of(
             "PROTOCOL",
             "`http/protobuf`, which collectors usually serve on port 4318",
             &["http/protobuf"],
         )?;
-        one_of("COMPRESSION", "`gzip` or `none`", &["gzip", "none"])?;
-        parsed(
+        check_one_of("COMPRESSION", "`gzip` or `none`", &["gzip", "none"])?;
+        parse_option(
             variables,
             "HEADERS",
             "a list of NAME=VALUE, separated by commas",
@@ -123,7 +123,7 @@ impl TraceSettings {
                 })
             },
         )?;
-        let timeout = parsed(variables, "TIMEOUT", "a number of milliseconds", |text| {
+        let timeout = parse_option(variables, "TIMEOUT", "a number of milliseconds", |text| {
             text.parse::<u32>().ok()
         });
         let mut ignored = Vec::from_iter(timeout.clone().err());
@@ -143,8 +143,8 @@ impl TraceSettings {
 }
 
 fn url(variables: Variables<'_>) -> Result<String, String> {
-    let (name, url) =
-        option(variables, "ENDPOINT").unwrap_or((String::new(), "http://localhost:4318".into()));
+    let (name, url) = exporter_option(variables, "ENDPOINT")
+        .unwrap_or((String::new(), "http://localhost:4318".into()));
     let is_usable = |url: Uri| {
         matches!(url.scheme_str(), Some("http" | "https"))
             && url
@@ -162,14 +162,14 @@ fn url(variables: Variables<'_>) -> Result<String, String> {
 
 fn client_config(variables: Variables<'_>) -> Result<ClientConfig, String> {
     let certificates = |name| {
-        parsed(
+        parse_option(
             variables,
             name,
             "the path of a readable PEM file with certificates",
             |path| pem::certificates(&std::fs::read(path).ok()?).ok(),
         )
     };
-    let key = parsed(
+    let key = parse_option(
         variables,
         "CLIENT_KEY",
         "the path of a readable PEM file with a private key",

@@ -124,12 +124,12 @@ impl Span {
 
     /// Links the span to a `traceparent`, if that is valid and belongs to another trace.
     pub fn link(&mut self, traceparent: Option<&str>) {
-        let other = traceparent
+        let linked_ids = traceparent
             .and_then(SpanIds::parse)
             .filter(|other| other.trace != self.ids.trace);
         if let (Some(data), Some(other)) = (
             &mut self.data,
-            other
+            linked_ids
                 .map(|other| other.context(true))
                 .filter(SpanContext::is_valid),
         ) {

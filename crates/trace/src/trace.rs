@@ -27,7 +27,7 @@ impl Trace {
     /// Returns a delivery's trace in the worker, or `None` if tracing is off. `traceparent` is the message's attribute.
     #[inline]
     pub fn of_message(delivery: Uuid, traceparent: Option<&str>) -> Option<Self> {
-        Some(Self::continued(
+        Some(Self::continue_from(
             TRACER.get()?.sampler,
             delivery,
             traceparent,
@@ -49,7 +49,7 @@ impl Trace {
         }
     }
 
-    fn continued(sampler: Sampler, delivery: Uuid, traceparent: Option<&str>) -> Self {
+    fn continue_from(sampler: Sampler, delivery: Uuid, traceparent: Option<&str>) -> Self {
         let mut trace = Self::sampled_by(sampler, delivery);
         // A gateway without tracing passes on the sender's header, which has another trace id.
         let parent = traceparent
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ratio_applies_to_consecutive_delivery_ids() {
+    fn the_sampling_ratio_holds_for_consecutive_delivery_ids() {
         for (ratio, expected) in [(0.0, 0..=0), (0.1, 700..=1300), (1.0, 10_000..=10_000)] {
             let sampled = (0..10_000).filter(|_| {
                 Trace::sampled_by(sampler(ratio, true), Uuid::now_v7())
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_follows_the_gateway_and_not_the_sender() {
+    fn a_worker_continues_the_gateways_trace_and_not_the_senders() {
         let delivery = Uuid::now_v7();
         for (of_header, is_parent_based, expected) in [
             (delivery, true, true),
@@ -134,7 +134,7 @@ mod tests {
         ] {
             let header = Trace::sampled_by(sampler(1.0, true), of_header).traceparent();
             assert_eq!(
-                Trace::continued(sampler(0.0, is_parent_based), delivery, Some(&header))
+                Trace::continue_from(sampler(0.0, is_parent_based), delivery, Some(&header))
                     .root
                     .is_sampled,
                 expected

@@ -289,16 +289,18 @@ fn entry_results<'a>(
         }
         let error = rejected.iter().find(|entry| entry.id.parse() == Ok(n));
         let code = error.map_or("no response", |entry| &entry.code).to_owned();
-        let lost = [
+        let lost_receipt_codes = [
             "ReceiptHandleIsInvalid",
             "InvalidParameterValue",
             "MessageNotInflight",
         ];
-        Err(if lost.iter().any(|lost| code.ends_with(lost)) {
-            BrokerError::Lost(code)
-        } else {
-            BrokerError::Unavailable(code)
-        })
+        Err(
+            if lost_receipt_codes.iter().any(|lost| code.ends_with(lost)) {
+                BrokerError::Lost(code)
+            } else {
+                BrokerError::Unavailable(code)
+            },
+        )
     };
     (0..count).map(result_for).collect()
 }
@@ -401,7 +403,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_entry_that_the_queue_confirms_is_done() {
+    fn only_a_batch_entry_that_sqs_confirms_succeeds() {
         let rejected = [
             ("3", "InternalError"),
             ("0", "AWS.SimpleQueueService.MessageNotInflight"),

@@ -41,7 +41,7 @@ const LOG_TARGET: &str = "hookgate_consumer::admin";
 pub const COMMAND_HEADER: &str = "hookgate-command";
 
 /// The maximum size of a command's request body, in bytes.
-const MAX_COMMAND: usize = 64 << 10;
+const MAX_COMMAND_BYTES: usize = 64 << 10;
 
 /// The timeout for receiving a command's request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,11 +61,11 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
                 let routes = AdminRoutes {
                     stop: &work.stop,
                     telemetry: &work.telemetry,
-                    destinations: listed(&work.destinations),
+                    destinations: list_destinations(&work.destinations),
                     parking: Some(&*work.parking),
                     backlog: None,
                     kept: None,
-                    source: QUEUE,
+                    source: EVENT_SOURCE_NAME,
                 };
                 routes.respond(&AdminAccess::default(), request).await
             }
@@ -110,7 +110,7 @@ pub(crate) async fn serve<F>(
 }
 
 /// The name of a worker's event source in readiness messages.
-const QUEUE: &str = "the queue";
+const EVENT_SOURCE_NAME: &str = "the queue";
 
 /// The part of a destination that the admin listener reports and changes.
 pub(crate) struct ListedDestination<'a> {
@@ -124,17 +124,18 @@ pub(crate) struct ListedDestination<'a> {
 }
 
 /// Lists destinations that are never reloaded.
-pub(crate) fn listed<D>(destinations: &Destinations<D>) -> Vec<ListedDestination<'_>> {
-    let all = destinations.iter();
-    all.map(|(name, to)| ListedDestination {
-        name,
-        breaker: &to.breaker,
-        stored_pause: None,
-        has_metrics: true,
-        has_activity: true,
-        is_refetch_suspended: None,
-    })
-    .collect()
+pub(crate) fn list_destinations<D>(destinations: &Destinations<D>) -> Vec<ListedDestination<'_>> {
+    let all_destinations = destinations.iter();
+    all_destinations
+        .map(|(name, to)| ListedDestination {
+            name,
+            breaker: &to.breaker,
+            stored_pause: None,
+            has_metrics: true,
+            has_activity: true,
+            is_refetch_suspended: None,
+        })
+        .collect()
 }
 
 /// The admin endpoints of a worker or an outbox relay.
@@ -168,7 +169,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             parking: Some(&work.parking),
             backlog: work.backlog.as_deref(),
             kept: work.kept_bodies(),
-            source: QUEUE,
+            source: EVENT_SOURCE_NAME,
         }
     }
 
@@ -183,7 +184,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             (&Method::GET, "/healthz") => admin::healthy(),
             (&Method::GET, "/readyz") => self.readiness(is_authorized),
             (&Method::GET, "/metrics") => admin::metrics(self.metrics()),
-            _ => self.command(&head, body).await,
+            _ => self.handle_command(&head, body).await,
         }
     }
 
@@ -200,7 +201,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
     }
 
     /// Responds to a request for `/destinations` or `/parked`. The caller has checked access.
-    pub async fn command(&self, head: &Parts, body: Incoming) -> AdminResponse {
+    pub async fn handle_command(&self, head: &Parts, body: Incoming) -> AdminResponse {
         let path = head.uri.path();
         if head.method == Method::GET && path == "/destinations" {
             return self.destinations().await;
@@ -208,7 +209,11 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
         if head.method != Method::POST || !head.headers.contains_key(COMMAND_HEADER) {
             return not_found();
         }
-        let Ok(Ok(body)) = timeout(BODY_TIMEOUT, Limited::new(body, MAX_COMMAND).collect()).await
+        let Ok(Ok(body)) = timeout(
+            BODY_TIMEOUT,
+            Limited::new(body, MAX_COMMAND_BYTES).collect(),
+        )
+        .await
         else {
             return text(
                 StatusCode::BAD_REQUEST,
@@ -221,11 +226,12 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
                 self.set_paused(&name, path == "/destinations/pause").await
             }
             (_, Some(parking)) => {
-                let related = RelatedStores {
+                let related_stores = RelatedStores {
                     history: self.telemetry.history.clone(),
                     kept: self.kept.clone(),
                 };
-                let response = parked(parking, &related, path, &body.to_bytes()).await;
+                let response =
+                    run_parked_command(parking, &related_stores, path, &body.to_bytes()).await;
                 response.unwrap_or_else(|error| text(StatusCode::BAD_REQUEST, format!("{error}\n")))
             }
             (_, None) => not_found(),
@@ -247,9 +253,9 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             Some(backlog) => backlog.current().await,
             None => Arc::default(),
         };
-        let mut all: Vec<_> = self.destinations.iter().collect();
-        all.sort_unstable_by_key(|listed| listed.name);
-        let lines = all.iter().map(|listed| {
+        let mut all_destinations: Vec<_> = self.destinations.iter().collect();
+        all_destinations.sort_unstable_by_key(|listed| listed.name);
+        let lines = all_destinations.iter().map(|listed| {
             let backlog = snapshot
                 .sizes
                 .get(listed.name)
@@ -265,9 +271,13 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
     }
 
     async fn set_paused(&self, name: &str, is_paused: bool) -> AdminResponse {
-        let all = &self.destinations;
-        let Some(destination) = all.iter().find(|listed| listed.name == name) else {
-            let hint = nearest(name, "destinations", all.iter().map(|listed| listed.name));
+        let all_destinations = &self.destinations;
+        let Some(destination) = all_destinations.iter().find(|listed| listed.name == name) else {
+            let hint = nearest(
+                name,
+                "destinations",
+                all_destinations.iter().map(|listed| listed.name),
+            );
             return text(
                 StatusCode::NOT_FOUND,
                 format!("there is no destination {name:?}\nhint: {hint}\n"),
@@ -318,7 +328,7 @@ fn authorize(access: &AdminAccess, head: &Parts) -> Result<bool, AccessDenied> {
     access.check_token(head)
 }
 
-async fn parked(
+async fn run_parked_command(
     parking: &impl Parking,
     related: &RelatedStores,
     path: &str,
@@ -326,11 +336,13 @@ async fn parked(
 ) -> serde_json::Result<AdminResponse> {
     let command = || serde_json::from_slice::<Command>(body);
     Ok(match path {
-        "/parked" => json(command()?.run_recorded(parking, related, wall_ms()).await),
-        "/parked/page" => json(command()?.page_at(parking, None, related, wall_ms()).await),
+        "/parked" => json_response(command()?.run_recorded(parking, related, wall_ms()).await),
+        "/parked/page" => {
+            json_response(command()?.page_at(parking, None, related, wall_ms()).await)
+        }
         "/parked/destination-page" => {
             let (destination, command): (String, Command) = serde_json::from_slice(body)?;
-            json(
+            json_response(
                 command
                     .page_at(parking, Some(&destination), related, wall_ms())
                     .await,
@@ -340,14 +352,14 @@ async fn parked(
             let (destination, unit, command): (Option<String>, SkipUnit, Command) =
                 serde_json::from_slice(body)?;
             let scope = scope_of(destination.as_deref());
-            json(Box::pin(command.page_in(parking, scope, unit, related, wall_ms())).await)
+            json_response(Box::pin(command.page_in(parking, scope, unit, related, wall_ms())).await)
         }
-        "/parked/audit" => json(parking.audit(serde_json::from_slice(body)?).await),
+        "/parked/audit" => json_response(parking.audit(serde_json::from_slice(body)?).await),
         _ => not_found(),
     })
 }
 
-fn json(result: Result<impl serde::Serialize, ParkingError>) -> AdminResponse {
+fn json_response(result: Result<impl serde::Serialize, ParkingError>) -> AdminResponse {
     match result.and_then(|result| Ok(serde_json::to_vec(&result)?)) {
         Ok(result) => admin::response(StatusCode::OK, "application/json", result),
         Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),

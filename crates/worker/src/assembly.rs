@@ -145,7 +145,7 @@ fn is_on_this_machine(url: &str) -> bool {
 
 impl<D: Deliver> StandaloneWorker<D> {
     /// Warns of the local stores that other processes would need too.
-    pub(crate) fn unshared_stores(&self) -> Vec<Problem> {
+    pub(crate) fn unshared_store_warnings(&self) -> Vec<Problem> {
         let mut problems = self.stores_beside_shared_queue();
         if self.plan.parking.directory().is_some() && self.plan.limit_scope == LimitScope::Fleet {
             problems.push(LocalStores::unshared_rates());
@@ -185,17 +185,17 @@ impl<D: Deliver> StandaloneWorker<D> {
     }
 
     /// Returns the directory that records the ids of the other two. Several machines may mount the payload directory.
-    fn record_holder(&self) -> Option<&Path> {
+    fn id_record_directory(&self) -> Option<&Path> {
         self.plan
             .parking_directory()
             .or_else(|| self.history_directory())
     }
 
     /// Warns of a history or payload directory that is not the one that this machine used before.
-    pub(crate) fn lost_directories(&self) -> Vec<Problem> {
+    pub(crate) fn lost_directory_warnings(&self) -> Vec<Problem> {
         let directories =
             StoreDirectories::inspect(self.history_directory(), self.payload_directory());
-        self.record_holder()
+        self.id_record_directory()
             .map(|holder| directories.losses_recorded_in(holder))
             .unwrap_or_default()
     }
@@ -207,15 +207,20 @@ impl<D: Deliver> StandaloneWorker<D> {
         listens: impl FnOnce(SocketAddr),
         reload: impl FnOnce(Arc<WorkerInstance<D>>) -> F,
     ) -> Result<(), StartError> {
-        for problem in [self.unshared_stores(), self.lost_directories()].concat() {
+        for problem in [
+            self.unshared_store_warnings(),
+            self.lost_directory_warnings(),
+        ]
+        .concat()
+        {
             tracing::warn!(target: LOG_TARGET, hint = problem.hint.as_deref(), "{problem}");
         }
         // The gateway creates the payload directory, and may run as another user.
         let payloads = self.payload_directory().filter(|path| path.exists());
         let directories = StoreDirectories::inspect(self.history_directory(), payloads);
-        let holder = self.record_holder().map(Path::to_owned);
+        let record_directory = self.id_record_directory().map(Path::to_owned);
         let worker = Arc::new(WorkerInstance::open(self.plan, stop, None).await?);
-        if let Some(Err(error)) = holder.map(|holder| directories.record_in(&holder)) {
+        if let Some(Err(error)) = record_directory.map(|holder| directories.record_in(&holder)) {
             tracing::warn!(target: LOG_TARGET, %error, "the ids of the history and payload directories cannot be recorded");
         }
         worker.history().configure(self.history);

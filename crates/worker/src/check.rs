@@ -23,12 +23,14 @@ impl WorkerPlan {
         let clients = queues.clients().await;
         let mut problems = Vec::new();
         let (has_backlog, parking) = Box::pin(self.check_parking()).await;
-        let at = KeyPath::new(&["queue"]);
+        let key_path = KeyPath::new(&["queue"]);
         let unreachable = |settings: &QueueSettings, error| {
-            Problem::error(at.clone(), format!("{}: {error}", settings.url))
+            Problem::error(key_path.clone(), format!("{}: {error}", settings.url))
                 .hint("check the URL and the access key; an embedded queue needs `hookgate serve`")
         };
-        for ((settings, dead_settings), (queue, dead)) in queues.all().into_iter().zip(&clients) {
+        for ((settings, dead_settings), (queue, dead)) in
+            queues.queue_pairs().into_iter().zip(&clients)
+        {
             match queue.check().await {
                 Ok(redrive) => {
                     if !has_backlog {
@@ -50,7 +52,7 @@ impl WorkerPlan {
                             )
                         };
                         let problem = Problem::warning(
-                            at.clone(),
+                            key_path.clone(),
                             format!("{label} will not be moved to the parking store"),
                         );
                         problems.push(
@@ -115,8 +117,8 @@ impl WorkerPlan {
     /// Warns if the parking store has recorded only other queues than those with these URLs or names.
     pub async fn check_recorded_queues(&self, urls: &[String]) -> Option<Problem> {
         let read = async |store: AnyParking| store.identity().await;
-        let found = AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read).await;
-        let message = found.ok()?.ok()?.changed_queue(urls)?;
+        let inspection = AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read).await;
+        let message = inspection.ok()?.ok()?.changed_queue(urls)?;
         Some(Problem::warning(KeyPath::new(&["parking"]), message))
     }
 
@@ -136,11 +138,11 @@ impl WorkerPlan {
     /// Warns if the queue's limits do not allow an event to wait for `retry.max_age`. With a backlog, events do not wait in the queue.
     fn check_queue_limits(&self, redrive: Option<Redrive>, retention: Duration) -> Vec<Problem> {
         let max_age = self.routing.max_age();
-        let short = max_age.and_then(|max_age| too_short_retention(retention, max_age));
-        let short =
-            short.map(|message| Problem::warning(KeyPath::new(&["retry", "max_age"]), message));
+        let retention_message = max_age.and_then(|max_age| too_short_retention(retention, max_age));
+        let retention_warning = retention_message
+            .map(|message| Problem::warning(KeyPath::new(&["retry", "max_age"]), message));
         let receives_warning = redrive.and_then(|redrive| too_few_receives(redrive, max_age));
-        short
+        retention_warning
             .into_iter()
             .chain(
                 receives_warning.map(|message| Problem::warning(KeyPath::new(&["queue"]), message)),
@@ -150,7 +152,7 @@ impl WorkerPlan {
 
     /// Returns whether the backlog is on, and the parking store's problem if it has one.
     async fn check_parking(&self) -> (bool, Vec<Problem>) {
-        let at = match &self.parking {
+        let key_path = match &self.parking {
             ParkingSettings::File(_) => return (true, Vec::new()),
             ParkingSettings::Table(_) => KeyPath::new(&["parking", "table"]),
             ParkingSettings::Database(_) => KeyPath::new(&["parking", "database"]),
@@ -158,14 +160,14 @@ impl WorkerPlan {
         let problem = match self.is_backlog_enabled().await {
             Ok(true) => return (true, Vec::new()),
             Ok(false) => Problem::warning(
-                at,
+                key_path,
                 "the backlog is off, so one destination can delay the others",
             )
             .hint(format!(
                 "run `{} migrate` after the last worker of an earlier release has stopped",
                 program::name()
             )),
-            Err(error) => Problem::error(at, error.to_string()),
+            Err(error) => Problem::error(key_path, error.to_string()),
         };
         (false, vec![problem])
     }
@@ -187,7 +189,7 @@ impl WorkerPlan {
         let mut problems = Vec::new();
         for (_, active) in self.routing.sorted() {
             problems.extend(
-                Box::pin(destination(
+                Box::pin(check_destination(
                     &active.destination.call,
                     &active.declaration.at,
                     retentions,
@@ -201,7 +203,7 @@ impl WorkerPlan {
 
 /// Checks a destination that is not an HTTP endpoint. Compares a database's `processed_ttl` with the queues' actual
 /// retention periods, if they are known.
-pub(crate) async fn destination(
+pub(crate) async fn check_destination(
     call: &ConfiguredDestination,
     at: &KeyPath,
     retentions: Option<Horizon>,
@@ -215,11 +217,12 @@ pub(crate) async fn destination(
         .and_then(|(rows, seen)| rows.table.ttl_error(&seen));
     let too_short = too_short
         .map(|reason| format!("given the queues' actual retention, a `processed_ttl` of {reason}"));
-    let all = checked
+    let messages = checked
         .err()
         .map(|failure| failure.to_string())
         .into_iter()
         .chain(too_short);
-    all.map(|message| Problem::error(at.then(key), message))
+    messages
+        .map(|message| Problem::error(at.then(key), message))
         .collect()
 }

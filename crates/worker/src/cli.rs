@@ -70,7 +70,7 @@ enum Command {
     /// same directory
     Init {
         /// The configuration file to write
-        #[arg(long, value_name = "FILE", default_value = source::WORKER)]
+        #[arg(long, value_name = "FILE", default_value = source::WORKER_FILE)]
         config: PathBuf,
     },
     /// Check the configuration, the queue and the databases, and report all problems
@@ -92,7 +92,7 @@ enum Command {
         /// The destination's name
         name: String,
         /// The configuration file, or env:NAME to read the configuration from an environment variable
-        #[arg(long, value_name = "FILE", default_value = source::WORKER)]
+        #[arg(long, value_name = "FILE", default_value = source::WORKER_FILE)]
         config: PathBuf,
     },
     /// Deliver events until SIGTERM or SIGINT. Changed destinations and routes are reloaded, immediately on SIGHUP
@@ -145,7 +145,7 @@ enum DestinationsCommand {
         /// The destination's name
         name: String,
         /// The configuration file, or env:NAME to read the configuration from an environment variable
-        #[arg(long, value_name = "FILE", default_value = source::WORKER)]
+        #[arg(long, value_name = "FILE", default_value = source::WORKER_FILE)]
         config: PathBuf,
     },
 }
@@ -176,7 +176,7 @@ impl Cli {
 
     /// Runs the command and returns its exit code.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-        let ran = match &self.command {
+        let command_result = match &self.command {
             Command::Init { config } => init::run(config, out),
             Command::Check {
                 source,
@@ -184,9 +184,9 @@ impl Cli {
                 live,
             } => check::run(source, *offline, *live, out, err),
             Command::Migrate(migrate) => migrate.run(out),
-            Command::Statements { name, config } => statements(name, config, out),
+            Command::Statements { name, config } => print_statements(name, config, out),
             Command::Run(source) => run(source, out),
-            Command::Relay { config } => relay(config, out),
+            Command::Relay { config } => run_relay(config, out),
             // Container health checks support only the exit codes 0 and 1.
             Command::Health(file) => forward(file, Method::GET, "/healthz", "", out)
                 .map_err(|(_, message)| (FAILED, message)),
@@ -202,10 +202,10 @@ impl Cli {
             }
             Command::Parked(command) => command.run(out, err),
             Command::Replay(replay) => replay.run(out, err),
-            Command::Completions(shell) => shell.run(Self::command(), out).map_err(failed),
-            Command::Man(manual) => manual.run(Self::command(), out).map_err(failed),
+            Command::Completions(shell) => shell.run(Self::command(), out).map_err(command_failure),
+            Command::Man(manual) => manual.run(Self::command(), out).map_err(command_failure),
         };
-        match ran {
+        match command_result {
             Ok(()) => OK,
             Err((code, message)) => {
                 let _ = writeln!(err, "{}", message.trim_end());
@@ -219,7 +219,7 @@ impl Cli {
 #[doc(hidden)]
 pub type CommandError = (u8, String);
 
-fn failed(error: impl std::fmt::Display) -> CommandError {
+fn command_failure(error: impl std::fmt::Display) -> CommandError {
     (FAILED, format!("error: {error}"))
 }
 
@@ -227,23 +227,23 @@ fn runtime() -> Result<Runtime, CommandError> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(failed)
+        .map_err(command_failure)
 }
 
-fn statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
+fn print_statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let loaded = config::load_worker(path).map_err(|problems| (CONFIG, problems.to_string()))?;
     destinations::statements(&loaded.settings.plan, name, out)
 }
 
 /// Installs the handler for SIGHUP, which otherwise ends the process.
-fn hangup(runtime: &Runtime) -> Result<Signal, CommandError> {
+fn install_hangup_handler(runtime: &Runtime) -> Result<Signal, CommandError> {
     let _context = runtime.enter();
-    signal(SignalKind::hangup()).map_err(failed)
+    signal(SignalKind::hangup()).map_err(command_failure)
 }
 
 fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let runtime = runtime()?;
-    let hangup = hangup(&runtime)?;
+    let hangup = install_hangup_handler(&runtime)?;
     let (loaded, file) = source.load()?;
     hookgate_process::limits::raise_open_files();
     let _traces = hookgate_trace::start("hookgate-worker");
@@ -264,34 +264,37 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
         {
             let migrated = runtime
                 .block_on(postgres.database.settings().migrate())
-                .map_err(failed)?;
+                .map_err(command_failure)?;
             tracing::info!(target: LOG_TARGET, "the schema `hookgate` {migrated}");
         }
     }
     let queue = worker.queues.events.url.clone();
-    let fixed = FixedSettings::new(&worker);
-    let listens = |at: SocketAddr| {
+    let fixed_settings = FixedSettings::new(&worker);
+    let on_listening = |at: SocketAddr| {
         tracing::info!(target: LOG_TARGET, queue, "taking events");
         announce_ready(&format!("admin http://{at}"), out);
     };
-    let running = worker.run(stop.clone(), listens, async |worker| match file {
-        Some(file) => reload::watch(file, fixed, worker, hangup).await,
-        None => reload::ignore(hangup, "a worker with `--to`").await,
+    let worker_future = worker.run(stop.clone(), on_listening, async |worker| match file {
+        Some(file) => reload::watch(file, fixed_settings, worker, hangup).await,
+        None => reload::log_ignored_hangups(hangup, "a worker with `--to`").await,
     });
-    until_signalled(runtime, &stop, running)
+    run_until_signal(runtime, &stop, worker_future)
 }
 
-fn relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
+fn run_relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let runtime = runtime()?;
-    runtime.spawn(reload::ignore(hangup(&runtime)?, "a relay"));
+    runtime.spawn(reload::log_ignored_hangups(
+        install_hangup_handler(&runtime)?,
+        "a relay",
+    ));
     let loaded = config::load_relay(path).map_err(|problems| (CONFIG, problems.to_string()))?;
     warn_of(&loaded.problems);
     let stop = loaded.settings.stop.clone();
-    let running = loaded.settings.run(|at| {
+    let relay_future = loaded.settings.run(|at| {
         tracing::info!(target: LOG_TARGET, "publishing the outbox");
         announce_ready(&format!("admin http://{at}"), out);
     });
-    until_signalled(runtime, &stop, running)
+    run_until_signal(runtime, &stop, relay_future)
 }
 
 fn warn_of(problems: &Problems) {
@@ -308,22 +311,22 @@ pub fn announce_ready(addresses: &str, out: &mut dyn Write) {
 }
 
 /// Runs until the first stop signal, then drains in-flight work. A second signal returns immediately.
-fn until_signalled(
+fn run_until_signal(
     runtime: Runtime,
     stop: &CancellationToken,
     running: impl Future<Output = Result<(), StartError>>,
 ) -> Result<(), CommandError> {
     let result = runtime.block_on(async {
-        let mut signals = StopSignals::new().map_err(failed)?;
-        let twice = async {
+        let mut signals = StopSignals::new().map_err(command_failure)?;
+        let second_signal = async {
             signals.next().await;
             tracing::info!(target: LOG_TARGET, "stopping: finishing or releasing in-flight events");
             stop.cancel();
             signals.next().await;
         };
         tokio::select! {
-            result = running => result.map_err(failed),
-            () = twice => Err(failed("stopped by a second signal: in-flight events will be redelivered")),
+            result = running => result.map_err(command_failure),
+            () = second_signal => Err(command_failure("stopped by a second signal: in-flight events will be redelivered")),
         }
     });
     // A pending DNS lookup must not delay the exit.

@@ -115,7 +115,7 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
             file.payloads.as_ref().map(|_| message),
         );
         reshape::reject_all(&file, message, loader);
-        Some(only_worker(&file, loader)?.0)
+        Some(read_worker_only(&file, loader)?.0)
     })
 }
 
@@ -123,7 +123,7 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
 pub(crate) fn load_worker(
     path: &Path,
 ) -> Result<Loaded<StandaloneWorker<ConfiguredDestination>>, Problems> {
-    load_file(path, |file, loader| standalone(&file, loader))
+    load_file(path, |file, loader| read_standalone_worker(&file, loader))
 }
 
 /// Loads a file, and applies `aws.proxy` before `make` reads any secret.
@@ -137,25 +137,25 @@ fn load_file<T>(
     })
 }
 
-fn standalone(
+fn read_standalone_worker(
     file: &File,
     loader: &mut Loader<'_>,
 ) -> Option<StandaloneWorker<ConfiguredDestination>> {
-    let access = admin::access(&file.admin, loader);
-    let (worker, declarations, routes) = only_worker(file, loader)?;
+    let access = admin::read_access(&file.admin, loader);
+    let (worker, declarations, routes) = read_worker_only(file, loader)?;
     Some(worker.with_options(WorkerOptions {
         access,
         aws_proxy: loader.aws.proxy.clone(),
         declarations,
         routes: Some(routes),
-        separate_queues: separate_queues(&file.queue, loader),
+        separate_queues: read_separate_queues(&file.queue, loader),
         limit_scope: file.limits.scope,
-        payloads: payloads(file, loader),
+        payloads: read_payloads(file, loader),
         history: history::read_or_unavailable(file, loader),
     }))
 }
 
-fn payloads(file: &File, loader: &mut Loader<'_>) -> Option<PayloadLocation> {
+fn read_payloads(file: &File, loader: &mut Loader<'_>) -> Option<PayloadLocation> {
     let region = file
         .queue
         .region
@@ -170,7 +170,7 @@ fn payloads(file: &File, loader: &mut Loader<'_>) -> Option<PayloadLocation> {
 }
 
 /// Reads the keys `url` and `dead_letters` of the table `at`.
-fn queue_pair(
+fn read_queue_pair(
     queue: &Queue,
     at: &KeyPath,
     [url, dead_letters]: [&Option<String>; 2],
@@ -186,20 +186,24 @@ fn queue_pair(
     })
 }
 
-fn separate_queues(
+fn read_separate_queues(
     queue: &Queue,
     loader: &mut Loader<'_>,
 ) -> BTreeMap<String, (QueueSettings, Option<QueueSettings>)> {
     let mut urls = HashSet::from([&queue.url]);
     let all = queue.separate.iter().filter_map(|(name, section)| {
-        let at = KeyPath::new(&["queue", "separate", name]);
+        let key_path = KeyPath::new(&["queue", "separate", name]);
         let message = match section.url {
             Some(_) => (!urls.insert(&section.url)).then_some("this queue is already configured"),
             None => Some("this key is required"),
         };
-        loader.reject(at.then("url"), message);
-        let [events, dead_letters] =
-            queue_pair(queue, &at, [&section.url, &section.dead_letters], loader);
+        loader.reject(key_path.then("url"), message);
+        let [events, dead_letters] = read_queue_pair(
+            queue,
+            &key_path,
+            [&section.url, &section.dead_letters],
+            loader,
+        );
         Some((name.clone(), (events?, dead_letters)))
     });
     all.collect()
@@ -215,17 +219,17 @@ fn note_ignored_proxies(file: &File, loader: &mut Loader<'_>) {
             .any(|section| section.queue.is_some());
     let aws = (uses_aws && file.aws.proxy.is_none()).then(|| KeyPath::new(&["aws", "proxy"]));
     let aws = aws.and_then(|at| proxy::ignored_variables(at, &ProcessEnvironment));
-    for note in ignored_proxy(file).into_iter().chain(aws) {
+    for note in ignored_proxy_note(file).into_iter().chain(aws) {
         loader.add(note);
     }
 }
 
 /// Returns a note if an HTTP destination ignores a proxy in the environment.
-fn ignored_proxy(file: &File) -> Option<Problem> {
-    let direct = file
+fn ignored_proxy_note(file: &File) -> Option<Problem> {
+    let direct_destination = file
         .all_destinations()
         .find(|to| to.section.url.is_some() && to.section.proxy.is_none())?;
-    proxy::ignored_variables(direct.at.then("proxy"), &ProcessEnvironment)
+    proxy::ignored_variables(direct_destination.at.then("proxy"), &ProcessEnvironment)
 }
 
 /// A worker, the declarations of its destinations, and its routes with their filters.
@@ -235,14 +239,14 @@ type DeclaredWorker = (
     RouteIndex,
 );
 
-fn only_worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
+fn read_worker_only(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
     if file.outbox.is_some() {
         let message = "a file with this section configures a relay, not a worker\n\
             hint: run `hookgate-worker relay` with this file, and use a separate file for the worker";
         loader.error(KeyPath::new(&["outbox"]), message);
         return None;
     }
-    worker(file, loader)
+    read_worker(file, loader)
 }
 
 /// Reads a relay's configuration file.
@@ -250,7 +254,7 @@ pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
     load_file(path, |file, loader| {
         let missing = "this section is required for a relay\n\
             hint: give the relay a separate file that has an [outbox] section with `database`";
-        let outbox = loader.take(
+        let outbox = loader.ok_or_report(
             &KeyPath::new(&["outbox"]),
             file.outbox.as_ref().ok_or(missing),
         )?;
@@ -268,20 +272,23 @@ pub(crate) fn load_either(path: &Path, offline: bool) -> Result<Loaded<Program>,
         if let Some(outbox) = &file.outbox {
             return Some(Program::Relay(relay::read(&file, outbox, loader)?.into()));
         }
-        Some(Program::Worker(standalone(&file, loader)?.into()))
+        Some(Program::Worker(
+            read_standalone_worker(&file, loader)?.into(),
+        ))
     })
 }
 
-fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
+fn read_worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
     let (queue, at) = (&file.queue, KeyPath::new(&["queue"]));
-    let limits = limits(queue, &at, loader);
+    let limits = read_limits(queue, &at, loader);
     if queue.url.is_none() {
         loader.error(
             at.then("url"),
             "this key is required\nhint: `hookgate queue keys new` prints the URL as QUEUE_URL",
         );
     }
-    let [events, dead_letters] = queue_pair(queue, &at, [&queue.url, &queue.dead_letters], loader);
+    let [events, dead_letters] =
+        read_queue_pair(queue, &at, [&queue.url, &queue.dead_letters], loader);
     let (destinations, declarations) = destinations::read(file, loader);
     let routes = if file.routes.is_empty()
         && file
@@ -296,28 +303,28 @@ fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
     } else {
         routes::read(file, loader)
     };
-    let index = routes::index(file, &routes);
+    let index = routes::build_index(file, &routes);
     let worker = Worker {
         destinations,
         routes: routes.iter().map(|(_, (route, _))| route.clone()).collect(),
-        key: access_key(
+        key: read_access_key(
             &at,
             queue.access_key.as_deref(),
             queue.secret.as_ref(),
             loader,
         ),
-        backoff: backoff(&file.retry, loader),
+        backoff: read_backoff(&file.retry, loader),
         admin: Some(file.admin.listen),
         limits,
         dead_letters,
-        parking: parking(file, loader)?,
+        parking: read_parking(file, loader)?,
         queue: events?,
     };
     Some((worker, declarations, index))
 }
 
 /// Reads the limits from the table `at`.
-fn limits(queue: &Queue, at: &KeyPath, loader: &mut Loader<'_>) -> Limits {
+fn read_limits(queue: &Queue, at: &KeyPath, loader: &mut Loader<'_>) -> Limits {
     let limits = Limits {
         max_in_flight: queue.max_in_flight,
         max_bytes: queue.max_bytes.0,
@@ -330,7 +337,7 @@ fn limits(queue: &Queue, at: &KeyPath, loader: &mut Loader<'_>) -> Limits {
     limits
 }
 
-fn backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
+fn read_backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
     loader.reject(
         KeyPath::new(&["retry", "attempts"]),
         bounds::not_zero(&retry.attempts()),
@@ -354,7 +361,7 @@ pub(crate) fn load_parking(path: &Path) -> Result<(ParkingSettings, Option<Proxy
             KeyPath::new(&["outbox"]),
             file.outbox.as_ref().map(|_| message),
         );
-        Some((parking(&file, loader)?, loader.aws.proxy.clone()))
+        Some((read_parking(&file, loader)?, loader.aws.proxy.clone()))
     });
     Ok(loaded?.settings)
 }
@@ -395,9 +402,9 @@ fn migration_targets(
                 hint: add [databases.NAME] with a `url`, or specify a database with `--to URL`";
         loader.error(KeyPath::new(&["databases"]), message);
     }
-    let mut databases = databases(file, loader);
+    let mut databases = read_databases(file, loader);
     let parking = if file.outbox.is_none() && databases.len() == file.databases.len() {
-        Some(parking(file, loader)?)
+        Some(read_parking(file, loader)?)
     } else {
         None
     };
@@ -418,7 +425,7 @@ fn migration_targets(
     })
 }
 
-fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSettings)> {
+fn read_databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSettings)> {
     let databases = file.databases.iter().filter_map(|(name, section)| {
         Some((
             name.clone(),
@@ -472,22 +479,22 @@ fn reject_unused(file: &File, loader: &mut Loader<'_>) {
     }
 }
 
-fn parking(file: &File, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
+fn read_parking(file: &File, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
     let section = &file.parking;
-    let at = |key| KeyPath::new(&["parking", key]);
+    let key_path = |key| KeyPath::new(&["parking", key]);
     if section.database.is_some() && (section.path.is_some() || section.table.is_some()) {
         let message = "this key cannot be combined with `parking.path` or `parking.table`\n\
             hint: set only one of the three keys";
-        loader.error(at("database"), message);
+        loader.error(key_path("database"), message);
     }
     let Some(table) = &section.table else {
         for (key, value) in [("region", &section.region), ("endpoint", &section.endpoint)] {
             if value.is_some() {
-                loader.error(at(key), "this key requires `parking.table`");
+                loader.error(key_path(key), "this key requires `parking.table`");
             }
         }
         if let Some(name) = &section.database {
-            return database::named(file, name, at("database"), loader)
+            return database::read_by_name(file, name, key_path("database"), loader)
                 .map(ParkingSettings::Database);
         }
         return section
@@ -497,10 +504,10 @@ fn parking(file: &File, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
     if section.path.is_some() {
         let message = "this key cannot be combined with `parking.path`\n\
             hint: keep `path` for a single worker, or `table` for a store that several workers share";
-        loader.error(at("table"), message);
+        loader.error(key_path("table"), message);
     }
     if table.is_empty() {
-        loader.error(at("table"), "the table name must not be empty");
+        loader.error(key_path("table"), "the table name must not be empty");
     }
     Some(ParkingSettings::Table(TableSettings {
         table: table.clone(),
@@ -510,21 +517,21 @@ fn parking(file: &File, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
 }
 
 /// Reads the `access_key` and `secret` keys of a TOML table.
-fn access_key(
+fn read_access_key(
     table: &KeyPath,
     id: Option<&str>,
     secret: Option<&SecretRef>,
     loader: &mut Loader<'_>,
 ) -> Option<AccessKey> {
-    let at = |key| table.then(key);
+    let key_path = |key| table.then(key);
     let (missing, provided) = match (id, secret) {
         (None, None) => return None,
-        (Some(id), Some(secret)) => return loader.access_key(&at("secret"), id, secret),
+        (Some(id), Some(secret)) => return loader.access_key(&key_path("secret"), id, secret),
         (Some(_), None) => ("secret", "access_key"),
         (None, Some(_)) => ("access_key", "secret"),
     };
     loader.error(
-        at(missing),
+        key_path(missing),
         format!("this key is required when `{provided}` is set"),
     );
     None

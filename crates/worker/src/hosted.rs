@@ -112,9 +112,9 @@ impl DestinationStatus {
             .and_then(|runtime| runtime.backlog.snapshot.load().sizes.get(name).copied())
             .unwrap_or_default();
         let breaker = &active.destination.breaker;
-        let unusable = &active.declaration.error;
-        let error = unusable.clone().or_else(|| active.current_error());
-        let state = match (unusable, &error) {
+        let config_error = &active.declaration.error;
+        let error = config_error.clone().or_else(|| active.current_error());
+        let state = match (config_error, &error) {
             (Some(_), _) => "unavailable",
             (None, Some(_)) if !breaker.is_blocking() => "failing",
             (None, _) => state_name(breaker),
@@ -135,12 +135,13 @@ impl DestinationStatus {
 impl WorkerPlan {
     /// Returns the error of each destination whose secrets cannot be used, unless that is already so in the running worker.
     pub fn newly_unavailable(&self, running: Option<&WorkerInstance>) -> Vec<String> {
-        let before = running.map(|worker| worker.work.routing.load_full());
-        let all = self
+        let old_routing = running.map(|worker| worker.work.routing.load_full());
+        let unavailable = self
             .routing
-            .newly_unavailable(before.as_deref())
+            .newly_unavailable(old_routing.as_deref())
             .into_iter();
-        all.filter_map(|(_, declared)| declared.error.clone())
+        unavailable
+            .filter_map(|(_, declared)| declared.error.clone())
             .collect()
     }
 }
@@ -224,6 +225,6 @@ impl WorkerInstance {
     /// Responds to an admin request for `/destinations` or `/parked`. The caller must have checked access.
     pub async fn command(&self, head: &Parts, body: Incoming) -> AdminResponse {
         let routing = self.work.routing.load_full();
-        Box::pin(AdminRoutes::new(&self.work, &routing).command(head, body)).await
+        Box::pin(AdminRoutes::new(&self.work, &routing).handle_command(head, body)).await
     }
 }

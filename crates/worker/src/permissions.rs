@@ -12,10 +12,10 @@ impl WorkerPlan {
     pub async fn check_permissions(&self, queues: Option<&RemoteQueues>) -> Vec<Problem> {
         let mut problems = Vec::new();
         if let Some(queues) = queues {
-            let at = KeyPath::new(&["queue"]);
+            let key_path = KeyPath::new(&["queue"]);
             for (events, dead_letters) in queues.clients().await {
                 for queue in std::iter::once(events).chain(dead_letters) {
-                    problems.extend(Box::pin(queue.probe()).await.problems(&at));
+                    problems.extend(Box::pin(queue.probe()).await.problems(&key_path));
                 }
             }
         }
@@ -24,14 +24,14 @@ impl WorkerPlan {
             && let Ok(AnyParking::Table(table)) =
                 AnyParking::open(&self.parking, self.aws_proxy.clone()).await
         {
-            let at = KeyPath::new(&["parking", "table"]);
-            problems.extend(Box::pin(table.probe_reads()).await.problems(&at));
-            problems.extend(Box::pin(table.probe_writes()).await.problems(&at));
+            let key_path = KeyPath::new(&["parking", "table"]);
+            problems.extend(Box::pin(table.probe_reads()).await.problems(&key_path));
+            problems.extend(Box::pin(table.probe_writes()).await.problems(&key_path));
         }
         if let Some(payloads) = &self.payloads {
-            let at = KeyPath::new(&["payloads"]);
+            let key_path = KeyPath::new(&["payloads"]);
             for (area, access) in [(LARGE, AreaAccess::Read), (KEPT_PREFIX, AreaAccess::Manage)] {
-                problems.extend(payloads.probe(area, access).await.problems(&at));
+                problems.extend(payloads.probe(area, access).await.problems(&key_path));
             }
         }
         for (_, active) in self.routing.sorted() {

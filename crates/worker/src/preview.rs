@@ -164,27 +164,28 @@ impl Previewer {
         for previewed in &self.routes {
             // Scripts may never wait, and the time limit applies only when this task does.
             tokio::task::yield_now().await;
-            let (result, reason) = previewed.result(&event, &cache).await;
-            let mut to = previewed.route.to.clone();
-            to.retain(|name| self.destinations.contains_key(name));
-            for name in &to {
+            let (result, reason) = previewed.evaluate_route(&event, &cache).await;
+            let mut destination_names = previewed.route.to.clone();
+            destination_names.retain(|name| self.destinations.contains_key(name));
+            for name in &destination_names {
                 if result == "matched"
                     && preview.destinations.iter().all(|known| known.name != *name)
                 {
-                    let mut shown = DestinationPreview {
+                    let mut destination_preview = DestinationPreview {
                         name: name.clone(),
                         ..DestinationPreview::default()
                     };
-                    let rendering = Box::pin(self.destinations[name].requests(
+                    let rendering = Box::pin(self.destinations[name].preview_requests(
                         &event,
                         &kept_names,
                         &cache,
                         fetched,
-                        &mut shown,
+                        &mut destination_preview,
                     ))
                     .await;
-                    shown.error = rendering.err().map(|failed| failed.failure.to_string());
-                    preview.destinations.push(shown);
+                    destination_preview.error =
+                        rendering.err().map(|failed| failed.failure.to_string());
+                    preview.destinations.push(destination_preview);
                 }
             }
             preview.routes.push(RoutePreview {
@@ -208,7 +209,11 @@ impl Previewer {
 }
 
 impl PreviewedRoute {
-    async fn result(&self, event: &Received<'_>, cache: &InputCache) -> (&'static str, String) {
+    async fn evaluate_route(
+        &self,
+        event: &Received<'_>,
+        cache: &InputCache,
+    ) -> (&'static str, String) {
         let route = &self.route;
         for (name, pattern, value) in [
             ("tenant", &route.tenant, event.tenant),
@@ -246,7 +251,7 @@ impl PreviewedRoute {
 }
 
 impl PreviewedDestination {
-    async fn requests(
+    async fn preview_requests(
         &self,
         event: &Received<'_>,
         kept_names: &KeptNames,
@@ -287,7 +292,7 @@ impl PreviewedDestination {
             let mut masked = rendered.event(&item);
             mask_query(&mut masked, kept_names);
             let request = self
-                .request(&masked, &rendered.head)
+                .preview_request(&masked, &rendered.head)
                 .await
                 .map_err(locate)?;
             bytes += request.body.len();
@@ -299,7 +304,7 @@ impl PreviewedDestination {
         Ok(())
     }
 
-    async fn request(
+    async fn preview_request(
         &self,
         event: &Received<'_>,
         head: &TemplatedHead,
@@ -375,10 +380,16 @@ mod tests {
             error: None,
         };
         let cache = InputCache::default();
-        let mut shown = DestinationPreview::default();
-        let rendering = destination.requests(&event, &kept_names, &cache, None, &mut shown);
+        let mut destination_preview = DestinationPreview::default();
+        let rendering = destination.preview_requests(
+            &event,
+            &kept_names,
+            &cache,
+            None,
+            &mut destination_preview,
+        );
         assert!(Box::pin(rendering).await.is_ok());
-        let headers = &shown.requests[0].headers;
+        let headers = &destination_preview.requests[0].headers;
         let query = headers.iter().find(|(name, _)| name == "ce-hookgatequery");
         assert_eq!(query.unwrap().1, "key=***&api%255Fkey=***&page=2");
     }

@@ -39,7 +39,7 @@ const LOG_TARGET: &str = "hookgate_consumer::relay";
 
 /// Extra lease time, which is added twice: once to wait for the destination's limits, and once to commit the lease and
 /// delete the row.
-const SLACK: Duration = Duration::from_secs(3);
+const LEASE_SLACK: Duration = Duration::from_secs(3);
 
 /// The delay after a database failure, and the minimum interval between counts of the outbox.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -74,14 +74,14 @@ impl Relay {
         let listener = admin::listen(self.admin, listens).await?;
         let relay = Arc::new(self);
         let mut tasks = JoinSet::new();
-        let served = Arc::clone(&relay);
+        let admin_relay = Arc::clone(&relay);
         tasks.spawn(admin::serve(listener, move |request| {
-            let relay = Arc::clone(&served);
+            let relay = Arc::clone(&admin_relay);
             async move {
                 let routes = AdminRoutes::<AnyParking> {
                     stop: &relay.stop,
                     telemetry: &relay.telemetry,
-                    destinations: admin::listed(&relay.destinations),
+                    destinations: admin::list_destinations(&relay.destinations),
                     parking: None,
                     backlog: None,
                     kept: None,
@@ -106,7 +106,7 @@ impl Relay {
     /// Publishes one destination's rows, visiting the keys round-robin in name order.
     async fn publish(self: &Arc<Self>, lane: &DestinationLimits) {
         let mut tasks = JoinSet::new();
-        let mut after = String::new();
+        let mut cursor = String::new();
         while !self.stop.is_cancelled() {
             while tasks.try_join_next().is_some() {}
             let capacity = lane.max_concurrent - tasks.len();
@@ -115,9 +115,9 @@ impl Relay {
                     .outbox
                     .take(
                         &lane.name,
-                        &after,
+                        &cursor,
                         capacity,
-                        lane.timeout + 2 * SLACK,
+                        lane.timeout + 2 * LEASE_SLACK,
                         self.backoff.most,
                     )
                     .await;
@@ -133,9 +133,9 @@ impl Relay {
                     .map(|row| &row.key)
                     .max()
                     .filter(|_| rows.len() == capacity);
-                let wraps_around = last.is_none() && !after.is_empty();
-                after = last.cloned().unwrap_or_default();
-                let latest = Instant::now() + SLACK;
+                let wraps_around = last.is_none() && !cursor.is_empty();
+                cursor = last.cloned().unwrap_or_default();
+                let latest = Instant::now() + LEASE_SLACK;
                 for row in rows {
                     tasks.spawn(Arc::clone(self).send(Arc::clone(&lane.name), row, latest));
                 }
@@ -165,12 +165,12 @@ impl Relay {
             .run_until_cancelled(timeout_at(latest, destination.turn(order)))
             .await;
         // Check the time again. After the process was suspended, the permit can arrive before the expired timer fires.
-        let noted = match turn
+        let update_result = match turn
             .and_then(Result::ok)
             .filter(|_| Instant::now() <= latest)
         {
             None => {
-                self.failing.keep(row.position, retries);
+                self.failing.store_retries(row.position, retries);
                 self.outbox.release(&row).await
             }
             Some(turn) => {
@@ -190,13 +190,13 @@ impl Relay {
                         self.outbox.delete(&row).await
                     }
                     Err(failed) => {
-                        self.fail((&name, destination), &row, retries, &failed)
+                        self.record_failure((&name, destination), &row, retries, &failed)
                             .await
                     }
                 }
             }
         };
-        if let Err(error) = noted {
+        if let Err(error) = update_result {
             tracing::warn!(
                 target: LOG_TARGET,
                 %error,
@@ -207,7 +207,7 @@ impl Relay {
     }
 
     /// Records a failed attempt, and either schedules the row's next attempt or parks the row.
-    async fn fail(
+    async fn record_failure(
         &self,
         (name, destination): (&str, &Destination<ConfiguredDestination>),
         row: &LeasedRow,
@@ -223,7 +223,7 @@ impl Relay {
         match next {
             NextStep::Retry(delay) => {
                 wait = Some(delay);
-                self.failing.keep(position, retries);
+                self.failing.store_retries(position, retries);
             }
             NextStep::Park => {}
             NextStep::Expire => {
@@ -259,7 +259,9 @@ impl Relay {
                 "an attempt failed"
             );
         }
-        self.outbox.fail(row, attempts, &error, wait).await
+        self.outbox
+            .record_failure(row, attempts, &error, wait)
+            .await
     }
 
     /// Periodically updates the outbox metrics, and logs a warning about rows for unknown destinations.
@@ -273,16 +275,19 @@ impl Relay {
                 |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be counted"),
             ) {
                 self.telemetry.outbox(self.destinations.keys(), &backlogs);
-                let mut foreign: Vec<_> = backlogs.into_keys().collect();
-                foreign.retain(|name| !self.destinations.contains_key(name));
-                for destination in foreign.iter().filter(|name| !reported.contains(*name)) {
+                let mut unknown_destinations: Vec<_> = backlogs.into_keys().collect();
+                unknown_destinations.retain(|name| !self.destinations.contains_key(name));
+                for destination in unknown_destinations
+                    .iter()
+                    .filter(|name| !reported.contains(*name))
+                {
                     tracing::warn!(
                         target: LOG_TARGET,
                         destination,
                         "the outbox has rows for a destination that this relay does not have"
                     );
                 }
-                reported = foreign;
+                reported = unknown_destinations;
             }
             // Sleep longer after a slow count, so that counting a large outbox does not keep the database busy.
             sleep((started_at.elapsed() * 20).clamp(RETRY_DELAY, Duration::from_mins(1))).await;
@@ -295,7 +300,7 @@ impl Relay {
         let counts: Vec<_> = self
             .destinations
             .keys()
-            .map(|name| self.outbox.counts(name))
+            .map(|name| self.outbox.processed_events(name))
             .collect();
         prune::run_periodically(|| prune::tables(&counts, &Horizon::ZERO)).await;
     }

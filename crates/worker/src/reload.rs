@@ -86,7 +86,7 @@ impl Reload for Reloader {
         }
     }
 
-    fn changes(&self) -> Option<WatchedFiles> {
+    fn changed_files(&self) -> Option<WatchedFiles> {
         lock(&self.file).changes()
     }
 
@@ -157,7 +157,7 @@ impl Reload for Reloader {
 }
 
 /// Logs each SIGHUP of a program that has nothing to reload, which would otherwise end it.
-pub(crate) async fn ignore(mut hangup: Signal, program: &'static str) {
+pub(crate) async fn log_ignored_hangups(mut hangup: Signal, program: &'static str) {
     while hangup.recv().await.is_some() {
         tracing::warn!(
             target: LOG_TARGET,

@@ -4,7 +4,7 @@
 //! stores one item for each event and destination. It then sends the items, and removes each one before it sends the
 //! next of the same key. After a crash, only the latest event of a key can therefore arrive again.
 //!
-//! A lease has expired when another worker has seen no renewal for [`LEASE`], so the workers' clocks need not agree.
+//! A lease has expired when another worker has seen no renewal for [`DEFAULT_LEASE_DURATION`], so the workers' clocks need not agree.
 
 mod attempt;
 mod job;
@@ -37,7 +37,7 @@ const LOG_TARGET: &str = "hookgate_consumer::replays";
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time without a renewal after which another worker may take a job.
-const LEASE: Duration = Duration::from_secs(10);
+const DEFAULT_LEASE_DURATION: Duration = Duration::from_secs(10);
 
 /// The maximum number of jobs that one worker runs at a time.
 const MAX_JOBS: usize = 16;
@@ -46,7 +46,7 @@ const MAX_JOBS: usize = 16;
 const TIME_SLICE: Duration = Duration::from_secs(15);
 
 fn lease_duration() -> Duration {
-    timer("replay-lease", LEASE)
+    timer("replay-lease", DEFAULT_LEASE_DURATION)
 }
 
 struct RunningJob {
@@ -105,7 +105,7 @@ async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures 
         "running a replay job"
     );
     let phases = async {
-        job.select().await?;
+        job.select_items().await?;
         let is_sent = !job.must_stop() && Sender::open(&mut job).await?.run().await?;
         job.close(is_sent).await
     };
@@ -159,7 +159,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
         let mut unfinished = store
             .call(hookgate_history::HistoryStore::unfinished_replays)
             .await?;
-        let before = std::mem::take(&mut self.renewals);
+        let old_renewals = std::mem::take(&mut self.renewals);
         let now = Instant::now();
         let mut previous_runs = std::mem::take(&mut self.previous_runs);
         self.previous_runs.extend(
@@ -171,10 +171,12 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
         let mut waiting = 0;
         for seen in unfinished {
             if let Some(renewal) = seen.renewal {
-                let unchanged = before.get(&seen.id).filter(|(known, _)| *known == renewal);
-                let since = unchanged.map_or(now, |(_, since)| *since);
-                self.renewals.insert(seen.id, (renewal, since));
-                if now - since < lease_duration() {
+                let unchanged = old_renewals
+                    .get(&seen.id)
+                    .filter(|(known, _)| *known == renewal);
+                let unchanged_since = unchanged.map_or(now, |(_, since)| *since);
+                self.renewals.insert(seen.id, (renewal, unchanged_since));
+                if now - unchanged_since < lease_duration() {
                     continue;
                 }
             }
@@ -193,7 +195,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 .call(move |store| store.take_replay(&seen, wall_ms()))
                 .await?
             {
-                let running = RunningJob {
+                let running_job = RunningJob {
                     id: replay.id,
                     since: started_at,
                     stop: self.work.stop.child_token(),
@@ -204,16 +206,16 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                     store.clone(),
                     (lease, started_at),
                     replay,
-                    running.stop.clone(),
+                    running_job.stop.clone(),
                 );
                 job.failures = self
                     .previous_runs
-                    .remove(&running.id)
+                    .remove(&running_job.id)
                     .unzip()
                     .1
                     .unwrap_or_default();
                 self.running
-                    .insert(self.tasks.spawn(run_job(job)).id(), running);
+                    .insert(self.tasks.spawn(run_job(job)).id(), running_job);
             }
         }
         self.preempt_jobs(waiting);
@@ -222,10 +224,13 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
 
     /// Stops up to `count` of the jobs whose time slices have ended, oldest first.
     fn preempt_jobs(&self, count: usize) {
-        let mut running: Vec<_> = self.running.values().collect();
-        running.retain(|job| job.since.elapsed() >= timer("replay-time-slice", TIME_SLICE));
-        running.sort_by_key(|job| job.since);
-        running.iter().take(count).for_each(|job| job.stop.cancel());
+        let mut running_jobs: Vec<_> = self.running.values().collect();
+        running_jobs.retain(|job| job.since.elapsed() >= timer("replay-time-slice", TIME_SLICE));
+        running_jobs.sort_by_key(|job| job.since);
+        running_jobs
+            .iter()
+            .take(count)
+            .for_each(|job| job.stop.cancel());
     }
 
     /// A job for a destination that this worker lacks is left to the others.

@@ -14,7 +14,8 @@ use hookgate_engine::routing::ActiveDestination;
 use hookgate_message::Received;
 use http::StatusCode;
 
-const BODY: &[u8] = br#"{"type":"hookgate.test","data":{"message":"A test event from Hookgate"}}"#;
+const SAMPLE_BODY: &[u8] =
+    br#"{"type":"hookgate.test","data":{"message":"A test event from Hookgate"}}"#;
 
 /// The result of sending a sample event.
 pub struct SampleResult {
@@ -76,11 +77,11 @@ pub(crate) async fn send(http: &Http, reshaper: Option<&Reshaper>, id: &str) -> 
         content_type: Some("application/json"),
         traceparent: None,
         context: synthetic_context("hookgate", id, now),
-        body: BODY.into(),
+        body: SAMPLE_BODY.into(),
     };
     let mut response = ResponseCapture::default();
     let started = Instant::now();
-    let sent = Box::pin(async {
+    let send_request = Box::pin(async {
         let rendered = reshaper
             .unwrap_or(&Reshaper::default())
             .template
@@ -91,9 +92,9 @@ pub(crate) async fn send(http: &Http, reshaper: Option<&Reshaper>, id: &str) -> 
     })
     .await;
     SampleResult {
-        status: sent.as_ref().ok().copied().or(response.status),
+        status: send_request.as_ref().ok().copied().or(response.status),
         elapsed: started.elapsed(),
-        failure: sent.err().map(|attempt| explain(&attempt, http)),
+        failure: send_request.err().map(|attempt| explain(&attempt, http)),
     }
 }
 
@@ -172,20 +173,23 @@ fn diagnose(cause: FailureCause, is_signed: bool) -> (&'static str, &'static str
                 "check the user name and password in `proxy`",
             ),
             300..=399 => (
-                STATUS,
+                ERROR_STATUS_MESSAGE,
                 "set `url` to the final URL, and exempt it from any login",
             ),
-            404 | 405 | 410 => (STATUS, "check the path in `url`, and that it accepts POST"),
+            404 | 405 | 410 => (
+                ERROR_STATUS_MESSAGE,
+                "check the path in `url`, and that it accepts POST",
+            ),
             400..=499 if status != 429 => (
-                STATUS,
+                ERROR_STATUS_MESSAGE,
                 "the application may reject this sample because it does not know its type",
             ),
             _ => (
-                STATUS,
+                ERROR_STATUS_MESSAGE,
                 "check the log of the application and of any proxy in front of it",
             ),
         },
     }
 }
 
-const STATUS: &str = "the response has an error status";
+const ERROR_STATUS_MESSAGE: &str = "the response has an error status";

@@ -13,7 +13,7 @@ use hookgate_process::directory::{STORE_ID, create_private_directory};
 use uuid::Uuid;
 
 /// The name of the file with the record.
-const RECORD: &str = "DIRECTORY-IDS";
+const RECORD_FILE: &str = "DIRECTORY-IDS";
 
 /// The ids of the directories, by the names of their sections.
 type DirectoryIds = BTreeMap<String, String>;
@@ -37,7 +37,7 @@ impl StoreDirectory {
     }
 
     /// A directory with contents but without an id was restored from a backup.
-    fn loss(&self, ids: &DirectoryIds) -> Option<Problem> {
+    fn loss_warning(&self, ids: &DirectoryIds) -> Option<Problem> {
         let recorded = ids.get(self.section)?;
         let state = if self.is_empty {
             "is missing or empty, although it was used before"
@@ -83,7 +83,7 @@ impl StoreDirectory {
 
 /// A damaged record counts as missing.
 fn read_record(holder: &Path) -> DirectoryIds {
-    let stored = fs::read(holder.join(RECORD)).unwrap_or_default();
+    let stored = fs::read(holder.join(RECORD_FILE)).unwrap_or_default();
     serde_json::from_slice(&stored).unwrap_or_default()
 }
 
@@ -114,7 +114,7 @@ impl StoreDirectories {
     pub fn losses(&self, ids: &DirectoryIds) -> Vec<Problem> {
         self.0
             .iter()
-            .filter_map(|directory| directory.loss(ids))
+            .filter_map(|directory| directory.loss_warning(ids))
             .collect()
     }
 
@@ -135,14 +135,14 @@ impl StoreDirectories {
 
     /// Like [`Self::assign_ids`], for the record in the directory `holder`.
     pub fn record_in(&self, holder: &Path) -> io::Result<()> {
-        let before = read_record(holder);
-        let mut ids = before.clone();
+        let old_ids = read_record(holder);
+        let mut ids = old_ids.clone();
         self.assign_ids(&mut ids);
-        if ids == before {
+        if ids == old_ids {
             return Ok(());
         }
         create_private_directory(holder)?;
-        fs::write(holder.join(RECORD), serde_json::json!(ids).to_string())
+        fs::write(holder.join(RECORD_FILE), serde_json::json!(ids).to_string())
     }
 }
 

@@ -29,7 +29,7 @@ pub trait Reload: Send + Sync + 'static {
     fn intervals(&self) -> ReloadIntervals;
 
     /// Returns the state of the watched files, or `None` if they are unchanged since the last attempt to reload.
-    fn changes(&self) -> Option<WatchedFiles>;
+    fn changed_files(&self) -> Option<WatchedFiles>;
 
     /// Runs before a reload that SIGHUP has requested.
     fn on_hangup(&self);
@@ -49,33 +49,33 @@ pub trait Reload: Send + Sync + 'static {
 
 /// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP. Never returns.
 pub async fn watch<R: Reload>(program: Arc<R>, pending: Arc<PendingReload>, mut hangup: Signal) {
-    let mut changed = None;
+    let mut changed_files = None;
     let mut stamp = None;
-    let mut polled = Instant::now();
+    let mut polled_at = Instant::now();
     let mut refreshed = Instant::now();
     loop {
         let mut intervals = program.intervals();
-        if changed.is_some() {
+        if changed_files.is_some() {
             intervals.poll = intervals.poll.map(|interval| interval.min(SETTLE_TIME));
         } else {
             pending.finish(stamp);
         }
         tokio::select! {
             _ = hangup.recv() => {
-                changed = None;
+                changed_files = None;
                 let _ = run_step(&program, R::on_hangup).await;
                 reload(&program).await;
             }
-            current = pending.next_poll(intervals.poll, polled, changed.is_some()) => {
+            current = pending.next_poll(intervals.poll, polled_at, changed_files.is_some()) => {
                 stamp = current;
-                let files = run_step(&program, R::changes).await.unwrap_or_default();
+                let files = run_step(&program, R::changed_files).await.unwrap_or_default();
                 // If two consecutive polls see the same content, the files are no longer being written.
-                let is_settled = files.is_some() && files == changed;
-                changed = files.filter(|_| !is_settled);
+                let is_settled = files.is_some() && files == changed_files;
+                changed_files = files.filter(|_| !is_settled);
                 if is_settled {
                     reload(&program).await;
                 }
-                polled = Instant::now();
+                polled_at = Instant::now();
             }
             () = after(intervals.refresh, refreshed) => {
                 let _ = run_step(&program, R::refresh).await;

@@ -18,7 +18,7 @@ use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{CONFIG, FAILED, OK};
+use super::{EXIT_CONFIG, EXIT_FAILED, EXIT_OK};
 
 /// Timeout for fetching the admin token from AWS during a health check.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -95,7 +95,7 @@ impl From<hookgate_settings::Problems> for AdminClientError {
 
 impl AdminAddress {
     /// Returns the address in a configuration.
-    pub(super) fn of_config(config: &Path) -> Self {
+    pub(super) fn from_config(config: &Path) -> Self {
         Self {
             admin: None,
             config: config.into(),
@@ -110,15 +110,15 @@ impl AdminAddress {
 
     pub(super) fn resolve(&self) -> Result<AdminClient, AdminClientError> {
         let Some(address) = self.admin else {
-            return self.configured(&self.load()?, AwsEnvironment::default());
+            return self.client_from_config(&self.load()?, AwsEnvironment::default());
         };
         // The error does not quote the argument, which may be the token itself.
-        let neither = || "`--admin-token` is neither env:NAME nor file:PATH".to_owned();
-        let read = |text: &String| {
-            let at = SecretRef::parse(text).ok_or_else(neither)?;
-            token(&at, &ProcessEnvironment)
+        let invalid_reference = || "`--admin-token` is neither env:NAME nor file:PATH".to_owned();
+        let read_admin_token = |text: &String| {
+            let secret_ref = SecretRef::parse(text).ok_or_else(invalid_reference)?;
+            token(&secret_ref, &ProcessEnvironment)
         };
-        let token = self.admin_token.as_ref().map(read);
+        let token = self.admin_token.as_ref().map(read_admin_token);
         let token = token.transpose().map_err(AdminClientError::Token)?;
         Ok(AdminClient { address, token })
     }
@@ -128,15 +128,15 @@ impl AdminAddress {
         if self.admin.is_some() {
             return self.resolve();
         }
-        let (loaded, fetched) = running_config(&self.config)?;
-        self.configured(&loaded, fetched)
+        let (loaded, fetched) = load_running_config(&self.config)?;
+        self.client_from_config(&loaded, fetched)
     }
 
     /// Returns a client with the configuration's token, for another process that runs the same configuration.
     pub(super) fn resolve_at(&self, address: SocketAddr) -> Result<AdminClient, AdminClientError> {
-        let (mut loaded, fetched) = running_config(&self.config)?;
+        let (mut loaded, fetched) = load_running_config(&self.config)?;
         loaded.settings.admin_listen = address;
-        self.configured(&loaded, fetched)
+        self.client_from_config(&loaded, fetched)
     }
 
     /// Loads the settings despite errors in tenants, destinations or routes. Returns `None` if `--admin` was given.
@@ -146,7 +146,7 @@ impl AdminAddress {
         if self.admin.is_some() {
             return Ok(None);
         }
-        let (loaded, _) = running_config(&self.config)?;
+        let (loaded, _) = load_running_config(&self.config)?;
         Ok(Some(loaded.settings))
     }
 
@@ -154,7 +154,7 @@ impl AdminAddress {
     pub(super) fn history(&self) -> Result<Option<HistorySettings>, AdminClientError> {
         match self.admin {
             Some(_) => Ok(None),
-            None => running_history(&self.config).map_err(AdminClientError::Config),
+            None => load_history_settings(&self.config).map_err(AdminClientError::Config),
         }
     }
 
@@ -164,10 +164,11 @@ impl AdminAddress {
         let Some(mut loaded) = self.configuration()? else {
             return self.resolve();
         };
-        let with_token = self.configured(&loaded, AwsEnvironment::with_timeout(HEALTH_TIMEOUT));
+        let with_token =
+            self.client_from_config(&loaded, AwsEnvironment::with_timeout(HEALTH_TIMEOUT));
         let token = &mut loaded.settings.admin_token;
         match (with_token, token.take_if(|at| at.at_aws().is_some())) {
-            (Err(_), Some(_)) => self.configured(&loaded, AwsEnvironment::default()),
+            (Err(_), Some(_)) => self.client_from_config(&loaded, AwsEnvironment::default()),
             (operator, _) => operator,
         }
     }
@@ -180,11 +181,11 @@ impl AdminAddress {
     }
 
     fn load(&self) -> Result<hookgate_settings::LoadedConfig, AdminClientError> {
-        hookgate_settings::load(&self.config, &running_text(&self.config))
+        hookgate_settings::load(&self.config, &running_environment(&self.config))
             .map_err(AdminClientError::Config)
     }
 
-    fn configured(
+    fn client_from_config(
         &self,
         loaded: &hookgate_settings::LoadedConfig,
         mut fetched: AwsEnvironment,
@@ -206,7 +207,7 @@ impl AdminAddress {
 
 /// Returns the environment from which to load the configuration of a running process. For a configuration in S3, this
 /// prefers the local last good copy, because the process runs on that copy even if the object has changed since.
-fn running_text(config: &Path) -> AwsEnvironment {
+fn running_environment(config: &Path) -> AwsEnvironment {
     let mut fetched = AwsEnvironment::default();
     match LastGoodCopy::for_file(config).and_then(|copy| copy.read()) {
         Some(text) => fetched.set_text(text),
@@ -217,27 +218,27 @@ fn running_text(config: &Path) -> AwsEnvironment {
 
 /// Loads the configuration of a running process. Errors in tenants, destinations and routes are ignored, because an
 /// operator needs to reach the process while it rejects a change.
-pub(super) fn running_config(
+pub(super) fn load_running_config(
     file: &Path,
 ) -> Result<(hookgate_settings::LoadedConfig, AwsEnvironment), hookgate_settings::Problems> {
-    let fetched = running_text(file);
+    let fetched = running_environment(file);
     let loaded = hookgate_settings::read(file, &fetched)?;
-    let matters = |problem: &hookgate_settings::Problem| {
+    let is_relevant = |problem: &hookgate_settings::Problem| {
         let section = problem.path.keys().first().map(String::as_str);
         problem.severity == hookgate_settings::Severity::Error
             && !matches!(section, Some("tenants" | "destinations" | "routes"))
     };
-    if loaded.problems.iter().any(matters) {
+    if loaded.problems.iter().any(is_relevant) {
         return Err(loaded.problems);
     }
     Ok((loaded, fetched))
 }
 
 /// Reads `[history]` from the configuration of a running process, with the secrets of its database.
-pub(super) fn running_history(
+pub(super) fn load_history_settings(
     file: &Path,
 ) -> Result<Option<HistorySettings>, hookgate_settings::Problems> {
-    let (loaded, mut fetched) = running_config(file)?;
+    let (loaded, mut fetched) = load_running_config(file)?;
     fetched.fetch_secrets(&loaded.settings, &loaded.settings.worker.history_secrets);
     loaded.history(&fetched)
 }
@@ -273,16 +274,18 @@ impl AdminClient {
 pub(super) fn exit_code(result: Result<(), AdminClientError>, err: &mut dyn Write) -> u8 {
     match result {
         // The reader closed the output. This is the only way for `tail` and `listen` to exit successfully.
-        Err(AdminClientError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => OK,
-        Ok(()) => OK,
+        Err(AdminClientError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
+            EXIT_OK
+        }
+        Ok(()) => EXIT_OK,
         // Use the same report format as `check` and `serve`.
         Err(AdminClientError::Config(problems)) => {
             let _ = writeln!(err, "{problems}");
-            CONFIG
+            EXIT_CONFIG
         }
         Err(error) => {
             let _ = writeln!(err, "error: {error}");
-            FAILED
+            EXIT_FAILED
         }
     }
 }

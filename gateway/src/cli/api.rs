@@ -18,9 +18,9 @@ use std::io::Write;
 use super::ConfigFile;
 use super::admin_client::{AdminClientError, exit_code};
 pub(super) use client::{
-    ApiAddress, ApiClient, ApiOptions, OptionalApi, encode, parse, with_query,
+    ApiAddress, ApiClient, ApiOptions, OptionalApi, parse, percent_encode, with_query,
 };
-pub(super) use print::warnings as print_warnings;
+pub(super) use print::print_warnings;
 
 /// A subcommand with the options that locate the API.
 #[derive(Debug, clap::Args)]
@@ -48,10 +48,10 @@ pub(super) trait ApiCommand {
 }
 
 /// The error for `--who` in a command that uses the API.
-pub(super) const NO_WHO: &str = "the API records the name of the token, and does not take `--who`\nhint: put the name into `--reason`";
+pub(super) const WHO_NOT_SUPPORTED: &str = "the API records the name of the token, and does not take `--who`\nhint: put the name into `--reason`";
 
 /// Parses a name, which becomes a segment of a path.
-pub(super) fn name(text: &str) -> Result<String, &'static str> {
+pub(super) fn parse_name(text: &str) -> Result<String, &'static str> {
     let text = text.trim();
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     (!text.is_empty() && text.bytes().all(is_valid))
@@ -72,8 +72,8 @@ impl std::str::FromStr for ObjectName {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (tenant, local_name) = text.split_once('/').ok_or("write it as TENANT/NAME")?;
         Ok(Self {
-            tenant: name(tenant)?,
-            name: name(local_name)?,
+            tenant: parse_name(tenant)?,
+            name: parse_name(local_name)?,
         })
     }
 }

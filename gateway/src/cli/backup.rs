@@ -15,7 +15,7 @@ use hookgate_embedded::snapshot::disk_usage;
 use hookgate_history::HistoryError;
 use hookgate_payloads::Directory;
 use hookgate_recovery::replacement::expect_finished;
-use hookgate_recovery::restore::counted;
+use hookgate_recovery::restore::count_with_noun;
 use hookgate_recovery::store::LocalStore;
 use hookgate_recovery::{damage, manifest};
 use hookgate_settings::Settings;
@@ -25,7 +25,7 @@ use super::admin_client::{AdminAddress, AdminClientError, exit_code};
 use sources::BackupSource;
 
 /// The interval between progress lines.
-pub(super) const PROGRESS: Duration = Duration::from_secs(2);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The name of the history's directory in a backup.
 const HISTORY: &str = "history";
@@ -98,17 +98,17 @@ fn back_up(
     }
     let target = target.map_or_else(|| BackupTarget::create(directory), Ok)?;
     let root = target.staging();
-    let mut copied = copy_all(sources, root, err)?;
+    let mut copied_stores = copy_all(sources, root, err)?;
     objects += copy_payloads(payloads.zip(Some(&target)), err)?;
-    copied.extend(payloads.map(|_| (PAYLOADS, counted(objects, "object"))));
+    copied_stores.extend(payloads.map(|_| (PAYLOADS, count_with_noun(objects, "object"))));
     // The tenants are copied after the events, so that each event's tenant is in the backup.
     if let Some(directory) = control {
-        copied.extend(copy_control(&directory, root)?.map(|contents| (CONTROL, contents)));
+        copied_stores.extend(copy_control(&directory, root)?.map(|contents| (CONTROL, contents)));
     }
     // The history is last, so that it has all events of the other stores.
     let mut history_error = None;
     match history.map(|directory| copy_history(&directory, root, err)) {
-        Some(Ok(events)) => copied.push((HISTORY, counted(events, "event"))),
+        Some(Ok(events)) => copied_stores.push((HISTORY, count_with_noun(events, "event"))),
         None | Some(Err(HistoryError::Missing(_))) => {}
         Some(Err(error)) => history_error = Some(error),
     }
@@ -116,9 +116,9 @@ fn back_up(
         || manifest::write(root).and_then(|()| damage::damaged_objects(&root.join(PAYLOADS)));
     let damaged = with_progress([verify], root, err)?.concat();
     target.publish()?;
-    report["stores"] = describe_stores(&copied, directory);
+    report["stores"] = describe_stores(&copied_stores, directory);
     print_stores(
-        &copied,
+        &copied_stores,
         history_error.is_some(),
         settings.as_ref(),
         directory,
@@ -131,7 +131,7 @@ fn back_up(
         let keys: Vec<_> = damaged.iter().map(|key| key.to_string_lossy()).collect();
         return Err(BackupError::Payloads(keys.join(", ")).into());
     }
-    let total = size(directory);
+    let total = format_disk_usage(directory);
     Ok(writeln!(
         out,
         "The backup in {} is complete ({total}).",
@@ -158,7 +158,11 @@ fn print_stores(
         let name = store.name();
         match copied.iter().find(|(found, _)| *found == name) {
             Some((_, contents)) => {
-                writeln!(out, "{name}: {contents} ({})", size(&directory.join(name)))?;
+                writeln!(
+                    out,
+                    "{name}: {contents} ({})",
+                    format_disk_usage(&directory.join(name))
+                )?;
             }
             None if store == LocalStore::History && history_failed => {
                 writeln!(out, "{name}: not included, because of an error")?;
@@ -166,7 +170,7 @@ fn print_stores(
             None => writeln!(
                 out,
                 "{name}: not included, because {}",
-                omission(store, settings)
+                omission_reason(store, settings)
             )?,
         }
     }
@@ -187,7 +191,7 @@ fn print_stores(
 }
 
 /// Returns why a backup does not have a store. With `--admin` there are no settings.
-fn omission(store: LocalStore, settings: Option<&Settings>) -> &'static str {
+fn omission_reason(store: LocalStore, settings: Option<&Settings>) -> &'static str {
     match settings.map(|settings| store.directory(settings)) {
         None if !matches!(store, LocalStore::Data | LocalStore::Parking) => {
             "it cannot be copied with `--admin`"
@@ -200,12 +204,16 @@ fn omission(store: LocalStore, settings: Option<&Settings>) -> &'static str {
 /// Describes the copy, or returns `None` if there is no store.
 fn copy_control(directory: &Path, root: &Path) -> Result<Option<String>, AdminClientError> {
     let copy = root.join(CONTROL);
-    let copied = hookgate_control::back_up(directory, &copy);
-    if let Some(found) = damage::in_control(if copied.is_ok() { &copy } else { directory })? {
+    let copy_result = hookgate_control::back_up(directory, &copy);
+    if let Some(found) = damage::find_in_control_store(if copy_result.is_ok() {
+        &copy
+    } else {
+        directory
+    })? {
         return Err(BackupError::DamagedControl(found).into());
     }
-    let tenants = copied.map_err(BackupError::Control)?;
-    Ok(tenants.map(|count| counted(count, "tenant") + ", without the encryption keys"))
+    let tenants = copy_result.map_err(BackupError::Control)?;
+    Ok(tenants.map(|count| count_with_noun(count, "tenant") + ", without the encryption keys"))
 }
 
 /// Copies the objects that the backup does not have yet, and returns their number.
@@ -239,9 +247,9 @@ fn copy_all(
 fn copy_history(directory: &Path, root: &Path, err: &mut dyn Write) -> Result<u64, HistoryError> {
     let job = || hookgate_history::back_up(directory, &root.join(HISTORY));
     // The other stores are worth keeping without it.
-    let copied = with_progress([job], root, err)
+    let copy_result = with_progress([job], root, err)
         .inspect_err(|_| drop(fs::remove_dir_all(root.join(HISTORY))));
-    Ok(copied?.iter().sum())
+    Ok(copy_result?.iter().sum())
 }
 
 /// Runs each job on a thread, and prints the size of `root` meanwhile. Returns the results in any order.
@@ -260,18 +268,21 @@ fn with_progress<T: Send, E: Send>(
             });
         }
         drop(sender);
-        let mut copied = Vec::new();
+        let mut job_results = Vec::new();
         loop {
-            match results.recv_timeout(PROGRESS) {
-                Ok(result) => copied.push(result?),
+            match results.recv_timeout(PROGRESS_INTERVAL) {
+                Ok(result) => job_results.push(result?),
                 Err(RecvTimeoutError::Timeout) => {
-                    let written = size(root);
+                    let written_size = format_disk_usage(root);
                     let seconds = started_at.elapsed().as_secs();
-                    let _ = writeln!(err, "copying and checking: {written} after {seconds} s");
+                    let _ = writeln!(
+                        err,
+                        "copying and checking: {written_size} after {seconds} s"
+                    );
                     let _ = err.flush();
                 }
                 // If a thread has panicked, the scope panics too, so an incomplete list is never returned.
-                Err(RecvTimeoutError::Disconnected) => return Ok(copied),
+                Err(RecvTimeoutError::Disconnected) => return Ok(job_results),
             }
         }
     })
@@ -286,7 +297,7 @@ fn copy_and_check(source: BackupSource, root: &Path) -> Result<CopiedStores, Bac
         .collect()
 }
 
-pub(super) fn size(path: &Path) -> String {
+pub(super) fn format_disk_usage(path: &Path) -> String {
     match disk_usage(path) {
         bytes if bytes < 10 << 20 => format!("{} KiB", bytes.div_ceil(1 << 10)),
         bytes => format!("{} MiB", bytes.div_ceil(1 << 20)),

@@ -5,7 +5,7 @@ use std::io::Write;
 use hookgate_service::CheckScope;
 use hookgate_settings::Role;
 
-use super::{CONFIG, ConfigFile, OK};
+use super::{ConfigFile, EXIT_CONFIG, EXIT_OK};
 
 /// The arguments of `check`.
 #[derive(Debug, clap::Args)]
@@ -28,19 +28,23 @@ pub struct CheckCommand {
 
 /// Prints the problems. Returns exit code 78 if any of them is an error.
 pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
-    let reach = if check.offline {
+    let scope = if check.offline {
         CheckScope::Offline
     } else if check.live {
         CheckScope::Live
     } else {
         CheckScope::Online
     };
-    let mut problems = hookgate_service::check_role(&check.file.config, reach, check.role);
+    let mut problems = hookgate_service::check_role(&check.file.config, scope, check.role);
     problems.escalate();
     let _ = if check.json {
         writeln!(out, "{}", problems.to_json())
     } else {
         writeln!(out, "{problems}")
     };
-    if problems.has_errors() { CONFIG } else { OK }
+    if problems.has_errors() {
+        EXIT_CONFIG
+    } else {
+        EXIT_OK
+    }
 }

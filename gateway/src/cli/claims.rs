@@ -14,7 +14,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::Subcommand;
 use hookgate_backend::Backend as _;
 use hookgate_backend::delivery::EventKey;
-use hookgate_backend::store::claims::{self, ClaimReport, ClaimSearchReport, key_of};
+use hookgate_backend::store::claims::{self, ClaimReport, ClaimSearchReport, parse_claim_key};
 use hookgate_backend::store::{Claim, ClaimState};
 use hookgate_listeners::admin::FORGET_HEADER;
 use hookgate_listeners::client::{self, ClientError};
@@ -31,7 +31,7 @@ use tokio::time::timeout;
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::api::OptionalApi;
-use super::{FAILED, OK, help, report_result};
+use super::{EXIT_FAILED, EXIT_OK, help, report_result};
 
 /// Timeout for opening the claim store, and for each lookup. A scan of a remote store has only the timeouts of its calls.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -138,7 +138,7 @@ impl ClaimsError {
 
 /// Runs a `claims` subcommand and returns its exit code.
 pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let done = match command {
+    let command_result = match command {
         ClaimsCommand::Show(one) => execute(
             std::slice::from_ref(&one.event),
             &one.options,
@@ -148,7 +148,7 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
         ),
         ClaimsCommand::Forget(many) => execute(&many.events, &many.options, true, out, err),
     };
-    match done {
+    match command_result {
         Err(
             ClaimsError::Config(problems) | ClaimsError::Api(AdminClientError::Config(problems)),
         ) => exit_code(Err(problems.into()), err),
@@ -181,7 +181,7 @@ fn execute(
     let keys = keys_of(events)?;
     let runtime = runtime()?;
     let settings = &loaded.settings;
-    let secrets = AwsEnvironment::secrets_of(settings, settings.fixed_secrets());
+    let secrets = AwsEnvironment::with_secrets(settings, settings.fixed_secrets());
     let (token, problems) = loaded.admin_token(&secrets);
     if problems.has_errors() {
         return Err(ClaimsError::Config(problems));
@@ -199,7 +199,8 @@ fn execute(
 }
 
 fn keys_of(events: &[String]) -> Result<Vec<String>, ClaimsError> {
-    let key = |event: &String| key_of(event).ok_or_else(|| ClaimsError::Event(event.clone()));
+    let key =
+        |event: &String| parse_claim_key(event).ok_or_else(|| ClaimsError::Event(event.clone()));
     events.iter().map(key).collect()
 }
 
@@ -212,7 +213,7 @@ fn report_each(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<u8, ClaimsError> {
-    let mut code = OK;
+    let mut code = EXIT_OK;
     for (event, key) in events.iter().zip(keys) {
         let label = (events.len() > 1).then_some(event.as_str());
         let printed = find(event, key, err)
@@ -221,7 +222,7 @@ fn report_each(
             printed?;
             continue;
         };
-        code = FAILED;
+        code = EXIT_FAILED;
         writeln!(err, "error: {label}: {error}")?;
         if !error.concerns_one_event() {
             writeln!(err, "error: the remaining events were not attempted")?;
@@ -234,8 +235,8 @@ fn report_each(
 async fn with_timeout<T>(
     work: impl Future<Output = Result<T, ClaimsError>>,
 ) -> Result<T, ClaimsError> {
-    let late = |_| ClaimsError::Store("the claim store did not respond in time".into());
-    timeout(TIMEOUT, work).await.map_err(late)?
+    let timeout_error = |_| ClaimsError::Store("the claim store did not respond in time".into());
+    timeout(TIMEOUT, work).await.map_err(timeout_error)?
 }
 
 /// The way to the claim store.
@@ -258,9 +259,9 @@ impl ClaimAccess {
         token: Option<AdminToken>,
     ) -> Result<Self, ClaimsError> {
         if settings.backend.store.is_remote() {
-            let opened = Backends::open_remote(settings, secrets).await;
-            let opened = opened.map_err(|error| ClaimsError::Open(error.to_string()))?;
-            return Ok(Self::Direct(Box::new(opened)));
+            let backends = Backends::open_remote(settings, secrets).await;
+            let backends = backends.map_err(|error| ClaimsError::Open(error.to_string()))?;
+            return Ok(Self::Direct(Box::new(backends)));
         }
         match settings.admin_listen.port() {
             0 => Err(ClaimsError::AnyPort),
@@ -278,42 +279,43 @@ impl ClaimAccess {
         search: &mut ClaimSearch<'_>,
         err: &mut dyn Write,
     ) -> Result<FoundClaim, ClaimsError> {
-        let mut found = FoundClaim {
+        let mut found_claim = FoundClaim {
             report: with_timeout(self.inspect(key, forgets)).await?,
             unsearched: None,
         };
-        let (None, Some(named)) = (&found.report.claim, claims::parse_event(event)) else {
-            return Ok(found);
+        let (None, Some(named)) = (&found_claim.report.claim, claims::parse_event(event)) else {
+            return Ok(found_claim);
         };
-        match search.need(&named) {
-            SearchNeed::Unnecessary => return Ok(found),
+        match search.search_need(&named) {
+            SearchNeed::Unnecessary => return Ok(found_claim),
             SearchNeed::UnknownSource(reason) if matches!(self, Self::Direct(_)) => {
-                found.unsearched = Some(reason);
-                return Ok(found);
+                found_claim.unsearched = Some(reason);
+                return Ok(found_claim);
             }
             // The running gateway may have sources that this configuration lacks, and its search is local.
             SearchNeed::Necessary | SearchNeed::UnknownSource(_) => {}
         }
         match self.search(&named, search, err).await?.as_deref() {
             None => {
-                found.unsearched = Some("this claim store cannot be searched by a provider's id");
+                found_claim.unsearched =
+                    Some("this claim store cannot be searched by a provider's id");
             }
             Some([]) => {}
             Some([id]) => {
                 let event = format!("{}/{}/{id}", named.tenant(), named.source());
-                let key = key_of(&event).ok_or(ClaimsError::Event(event))?;
-                found.report = with_timeout(self.inspect(&key, forgets)).await?;
+                let key = parse_claim_key(&event).ok_or(ClaimsError::Event(event))?;
+                found_claim.report = with_timeout(self.inspect(&key, forgets)).await?;
             }
             Some(ids) => return Err(ClaimsError::Ambiguous(ids.to_vec())),
         }
-        Ok(found)
+        Ok(found_claim)
     }
 
     async fn inspect(&self, key: &str, forgets: bool) -> Result<ClaimReport, ClaimsError> {
         match self {
             Self::Direct(backends) => {
-                let looked = claims::inspect(backends.store(), key, forgets).await;
-                looked.map_err(|error| ClaimsError::Store(error.to_string()))
+                let inspect_result = claims::inspect(backends.store(), key, forgets).await;
+                inspect_result.map_err(|error| ClaimsError::Store(error.to_string()))
             }
             Self::Gateway(admin, token) => {
                 let target = format!("/claims/{}", utf8_percent_encode(key, NON_ALPHANUMERIC));
@@ -362,11 +364,12 @@ async fn query_gateway<T: DeserializeOwned>(
         client::get_as(token, admin, target).await?
     };
     let text = String::from_utf8_lossy(&body);
-    let refused = || ClaimsError::Store(format!("the gateway responded with {status}: {text}"));
+    let gateway_error =
+        || ClaimsError::Store(format!("the gateway responded with {status}: {text}"));
     if !status.is_success() {
-        return Err(refused());
+        return Err(gateway_error());
     }
-    serde_json::from_slice(&body).map_err(|_| refused())
+    serde_json::from_slice(&body).map_err(|_| gateway_error())
 }
 
 /// Prints the result for one event. `label` names the event if the command was given several.
@@ -377,22 +380,22 @@ fn print_report(
     found: &FoundClaim,
     out: &mut dyn Write,
 ) -> Result<(), ClaimsError> {
-    let looked = &found.report;
+    let claim_report = &found.report;
     if is_json {
         let json = match label {
-            None => serde_json::to_string_pretty(looked).unwrap_or_default(),
+            None => serde_json::to_string_pretty(claim_report).unwrap_or_default(),
             Some(event) => {
-                json!({ "event": event, "claim": looked.claim, "forgotten": looked.forgotten })
+                json!({ "event": event, "claim": claim_report.claim, "forgotten": claim_report.forgotten })
                     .to_string()
             }
         };
         writeln!(out, "{}", hookgate_message::escape::lines(&json))?;
     }
-    let claim = looked.claim.as_ref().ok_or(match found.unsearched {
+    let claim = claim_report.claim.as_ref().ok_or(match found.unsearched {
         Some(reason) => ClaimsError::Inconclusive(reason),
         None => ClaimsError::Unknown,
     })?;
-    if forgets && !looked.forgotten {
+    if forgets && !claim_report.forgotten {
         return Err(ClaimsError::InFlight(claim.generation));
     }
     if is_json {
@@ -401,7 +404,7 @@ fn print_report(
     if let Some(event) = label {
         write!(out, "{event}: ")?;
     }
-    if looked.forgotten {
+    if claim_report.forgotten {
         writeln!(
             out,
             "forgotten: the next delivery of the event is sent as generation {}",
@@ -414,7 +417,7 @@ fn print_report(
 
 /// Formats a claim for display in a terminal.
 fn format_claim(claim: &Claim) -> String {
-    let at = |ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms));
+    let format_time = |ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms));
     let state = match (claim.state, claim.lease_left(SystemClock.wall_ms())) {
         (ClaimState::Accepted, _) => {
             "accepted: its message was sent to the queue, and may have been delivered since"
@@ -432,7 +435,7 @@ fn format_claim(claim: &Claim) -> String {
     };
     let accepted = claim
         .accepted_at
-        .map_or("-".into(), |ms| at(ms).to_string());
+        .map_or("-".into(), |ms| format_time(ms).to_string());
     let response = claim.response.as_ref().map_or("-".into(), |response| {
         let status = response
             .status
@@ -442,11 +445,11 @@ fn format_claim(claim: &Claim) -> String {
     let rows = [
         ("state", state),
         ("generation", claim.generation.to_string()),
-        ("first claimed", at(claim.first_at).to_string()),
+        ("first claimed", format_time(claim.first_at).to_string()),
         ("accepted", accepted),
         (
             "expires",
-            at(claim.expires_at.saturating_mul(1000)).to_string(),
+            format_time(claim.expires_at.saturating_mul(1000)).to_string(),
         ),
         ("queue", claim.queue.clone()),
         ("group", claim.group.clone()),

@@ -16,7 +16,7 @@ pub(super) fn accept_loss(loaded: &LoadedConfig) -> Result<Vec<String>, AdminCli
     let Some(store) = expected.accept_loss(&location, SystemClock.wall_ms())? else {
         return Ok(Vec::new());
     };
-    let moved = store
+    let move_notice = store
         .damaged_file
         .map(|path| format!("the damaged file was moved to {}", path.display()));
     let accepted = format!(
@@ -24,11 +24,11 @@ pub(super) fn accept_loss(loaded: &LoadedConfig) -> Result<Vec<String>, AdminCli
          the sources of lost tenants respond with 404, and their events wait until you define them again",
         store.tenants
     );
-    Ok(moved.into_iter().chain([accepted]).collect())
+    Ok(move_notice.into_iter().chain([accepted]).collect())
 }
 
 /// Returns the loss of a store in PostgreSQL, if one is known. New tables would make the restore of its database fail.
-pub(super) fn known_loss(loaded: &LoadedConfig) -> Option<ControlError> {
+pub(super) fn detect_lost_store(loaded: &LoadedConfig) -> Option<ControlError> {
     let location = loaded.control_location().ok()?;
     let location = location.filter(|location| location.directory().is_none())?;
     let error = expected_control_store(loaded).ok()?.check(&location).err();

@@ -39,7 +39,7 @@ impl QueueCursor {
     }
 
     /// Returns `true` if the event has not been shown yet, and marks it as shown.
-    pub(super) fn take(&mut self, sequence: u64, sent_at: u64) -> bool {
+    pub(super) fn mark_shown(&mut self, sequence: u64, sent_at: u64) -> bool {
         let is_new = sequence > self.shown || sent_at > self.newest;
         if is_new {
             (self.shown, self.newest) = (sequence, sent_at.max(self.newest));
@@ -53,33 +53,36 @@ mod tests {
     use super::*;
 
     /// Returns the sequence numbers that the cursor shows from `queue`, which holds (sequence number, send time) pairs.
-    fn shown(cursor: &mut QueueCursor, run: u128, queue: &[(u64, u64)]) -> Vec<u64> {
+    fn shown_sequences(cursor: &mut QueueCursor, run: u128, queue: &[(u64, u64)]) -> Vec<u64> {
         loop {
             let mut page = queue.to_vec();
             page.retain(|(sequence, _)| *sequence > cursor.after);
             let next = page.last().map_or(cursor.after, |last| last.0);
             if cursor.advance(Some(Uuid::from_u128(run)), next) {
-                page.retain(|&(sequence, sent_at)| cursor.take(sequence, sent_at));
+                page.retain(|&(sequence, sent_at)| cursor.mark_shown(sequence, sent_at));
                 return page.iter().map(|event| event.0).collect();
             }
         }
     }
 
     #[test]
-    fn a_restart_with_the_same_data_shows_nothing_twice() {
+    fn the_cursor_repeats_no_event_after_a_restart_with_the_same_data() {
         let mut cursor = QueueCursor::new(1, None, 100);
         // The third event was moved back from the dead-letter queue and kept its original send time.
         let queue = [(1, 90), (2, 110), (3, 50), (4, 120)];
-        assert_eq!(shown(&mut cursor, 1, &queue[..3]), [2, 3]);
-        assert_eq!(shown(&mut cursor, 2, &queue), [4]);
+        assert_eq!(shown_sequences(&mut cursor, 1, &queue[..3]), [2, 3]);
+        assert_eq!(shown_sequences(&mut cursor, 2, &queue), [4]);
     }
 
     #[test]
-    fn new_data_is_shown_whole_whether_it_is_shorter_or_longer() {
+    fn the_cursor_shows_every_event_of_a_replaced_queue_of_any_length() {
         let mut cursor = QueueCursor::new(3, Some(Uuid::from_u128(1)), 100);
-        assert!(shown(&mut cursor, 2, &[]).is_empty());
-        assert_eq!(shown(&mut cursor, 2, &[(1, 110), (2, 110)]), [1, 2]);
-        let longer = [(1, 120), (2, 120), (3, 130)];
-        assert_eq!(shown(&mut cursor, 3, &longer), [1, 2, 3]);
+        assert!(shown_sequences(&mut cursor, 2, &[]).is_empty());
+        assert_eq!(
+            shown_sequences(&mut cursor, 2, &[(1, 110), (2, 110)]),
+            [1, 2]
+        );
+        let longer_queue = [(1, 120), (2, 120), (3, 130)];
+        assert_eq!(shown_sequences(&mut cursor, 3, &longer_queue), [1, 2, 3]);
     }
 }

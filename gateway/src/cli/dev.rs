@@ -56,7 +56,7 @@ fn create_tables(
             hint: for AWS, use the Terraform configuration in infra/; for an emulator, set `aws.endpoint`",
         ));
     }
-    let secrets = AwsEnvironment::secrets_of(settings, settings.fixed_secrets());
+    let secrets = AwsEnvironment::with_secrets(settings, settings.fixed_secrets());
     block_on(create_backends(settings, &secrets, out)).map_err(AdminClientError::other)?;
     // These may be on other servers, which a script can start or prepare after this command.
     let file = ConfigFile {

@@ -18,9 +18,9 @@ use super::cursor::QueueCursor;
 use super::{help, history, table};
 
 /// Number of events per request. This is the admin listener's maximum page size.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 /// Interval at which `tail` polls for new events.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The subcommands of `events`.
 #[derive(Debug, Subcommand)]
@@ -78,7 +78,7 @@ pub enum EventsCommand {
 #[derive(Debug, Default, clap::Args)]
 pub struct EventFilter {
     /// Only events of this tenant
-    #[arg(long, value_parser = history::name)]
+    #[arg(long, value_parser = history::parse_name)]
     tenant: Option<String>,
     /// Only events from this source; the tenant may be omitted, and `*` matches any text
     #[arg(long, value_name = "TENANT/SOURCE")]
@@ -113,7 +113,7 @@ impl EventFilter {
             let name = source.trim().trim_matches('/').to_ascii_lowercase();
             format!("{}{name}", if name.contains('/') { "/" } else { "/*/" })
         });
-        let wanted = [
+        let filter_parameters = [
             ("tenant", self.tenant.as_deref()),
             ("key", self.key.as_deref()),
             ("source", source.as_deref()),
@@ -121,7 +121,7 @@ impl EventFilter {
             ("id", self.id.as_deref()),
         ];
         let mut query = String::new();
-        for (name, value) in wanted {
+        for (name, value) in filter_parameters {
             if let Some(value) = value {
                 let value = utf8_percent_encode(value, NON_ALPHANUMERIC);
                 let _ = write!(query, "&{name}={value}");
@@ -171,7 +171,7 @@ struct EventPage {
     run: Option<Uuid>,
 }
 
-async fn page(
+async fn fetch_page(
     from: &AdminClient,
     after: u64,
     limit: usize,
@@ -183,19 +183,19 @@ async fn page(
 }
 
 /// Fetches up to `limit` events after the sequence number `after`, page by page. Also returns the last page's metadata.
-async fn events(
+async fn fetch_events(
     from: &AdminClient,
     mut after: u64,
     limit: usize,
     filter: &EventFilter,
 ) -> Result<(Vec<Value>, EventPage), AdminClientError> {
-    let mut all = Vec::new();
+    let mut all_events = Vec::new();
     loop {
-        let wanted = PAGE.min(limit - all.len());
-        let (events, page_info) = page(from, after, wanted, filter).await?;
-        all.extend(events);
-        if all.len() >= limit || !page_info.more || page_info.next <= after {
-            return Ok((all, page_info));
+        let page_size = PAGE_SIZE.min(limit - all_events.len());
+        let (events, page_info) = fetch_page(from, after, page_size, filter).await?;
+        all_events.extend(events);
+        if all_events.len() >= limit || !page_info.more || page_info.next <= after {
+            return Ok((all_events, page_info));
         }
         after = page_info.next;
     }
@@ -210,9 +210,9 @@ fn list(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let from = admin.resolve()?;
-    let found = events(&from, after, limit, filter);
-    let (events, page_info) = runtime()?.block_on(found)?;
+    let admin_client = admin.resolve()?;
+    let events_future = fetch_events(&admin_client, after, limit, filter);
+    let (events, page_info) = runtime()?.block_on(events_future)?;
     let EventPage {
         next,
         more: has_more,
@@ -221,8 +221,8 @@ fn list(
         ..
     } = page_info;
     if json {
-        let whole = json!({ "events": events, "next": next, "more": has_more, "total": total, "queue": queue });
-        writeln!(out, "{}", escape::line(&whole.to_string()))?;
+        let document = json!({ "events": events, "next": next, "more": has_more, "total": total, "queue": queue });
+        writeln!(out, "{}", escape::line(&document.to_string()))?;
         return Ok(());
     }
     let rows: Vec<_> = events.iter().map(row).collect();
@@ -286,17 +286,18 @@ fn tail(
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let from = admin.resolve()?;
+    let admin_client = admin.resolve()?;
     let mut cursor = QueueCursor::new(after, None, SystemClock.wall_ms());
     runtime()?.block_on(async {
         loop {
-            let (mut events, page_info) = page(&from, cursor.after, PAGE, filter).await?;
+            let (mut events, page_info) =
+                fetch_page(&admin_client, cursor.after, PAGE_SIZE, filter).await?;
             if !cursor.advance(page_info.run, page_info.next) {
                 continue;
             }
             events.retain(|event| {
                 let number = |name: &str| event[name].as_u64().unwrap_or(0);
-                cursor.take(number("sequence"), number("sent_at"))
+                cursor.mark_shown(number("sequence"), number("sent_at"))
             });
             for event in &events {
                 if json {
@@ -307,7 +308,7 @@ fn tail(
             }
             out.flush()?;
             if !page_info.more {
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     })
@@ -328,10 +329,10 @@ fn row(event: &Value) -> [String; 7] {
 }
 
 fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), AdminClientError> {
-    let from = admin.resolve()?;
-    let any = EventFilter::default();
-    let found = page(&from, sequence.saturating_sub(1), 1, &any);
-    let (events, _) = runtime()?.block_on(found)?;
+    let admin_client = admin.resolve()?;
+    let no_filter = EventFilter::default();
+    let page_future = fetch_page(&admin_client, sequence.saturating_sub(1), 1, &no_filter);
+    let (events, _) = runtime()?.block_on(page_future)?;
     match events.first() {
         Some(event) if event["sequence"].as_u64() == Some(sequence) => {
             writeln!(out, "{}", escape::lines(&format!("{event:#}")))?;

@@ -13,7 +13,7 @@ use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::FAILED;
+use super::EXIT_FAILED;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 
 /// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
@@ -58,7 +58,7 @@ enum HealthError {
 /// check.
 pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let result = if command.live {
-        is_live(&command.admin, out)
+        check_liveness(&command.admin, out)
     } else {
         fetch_readiness(&command.admin)
             .and_then(|report| print_report(&report, command.json, out, err))
@@ -67,7 +67,7 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
         HealthError::Address(error) => error,
         error => AdminClientError::other(error),
     });
-    exit_code(result, err).min(FAILED)
+    exit_code(result, err).min(EXIT_FAILED)
 }
 
 /// The response from `/readyz`.
@@ -86,7 +86,7 @@ fn get(admin: &AdminAddress, path: &str) -> Result<(SocketAddr, StatusCode, Byte
     Ok((address, status, body))
 }
 
-fn is_live(admin: &AdminAddress, out: &mut dyn Write) -> Result<(), HealthError> {
+fn check_liveness(admin: &AdminAddress, out: &mut dyn Write) -> Result<(), HealthError> {
     match get(admin, "/healthz")? {
         (_, StatusCode::OK, _) => Ok(writeln!(out, "live")?),
         (address, status, _) => Err(HealthError::Foreign(address, status, "/healthz")),
@@ -128,7 +128,7 @@ fn print_report(
     if report.is_ready {
         Ok(())
     } else {
-        Err(HealthError::NotReady(reason(&report.body)))
+        Err(HealthError::NotReady(not_ready_reason(&report.body)))
     }
 }
 
@@ -186,7 +186,7 @@ fn health_problems(body: &Value) -> Vec<String> {
 }
 
 /// Returns the reason why the gateway is not ready. If it reports no problems, it is shutting down.
-fn reason(body: &Value) -> String {
+fn not_ready_reason(body: &Value) -> String {
     if body.get("troubles").is_none() {
         return "the reason is shown only to clients that send `admin.token`".into();
     }

@@ -637,7 +637,7 @@ mod tests {
 
     #[test]
     fn every_help_has_examples_of_its_own_command_and_exit_codes() {
-        let mut seen = 0;
+        let mut command_count = 0;
         visit_commands(&Cli::command(), "hookgate", &mut |path, command| {
             let help = command.get_after_help().map(ToString::to_string);
             let help = help.unwrap_or_else(|| panic!("`{path} --help` ends without examples"));
@@ -648,8 +648,8 @@ mod tests {
                 path == "hookgate" || help.contains(subcommand),
                 "{path}: {help}"
             );
-            seen += 1;
+            command_count += 1;
         });
-        assert!(seen > 20, "{seen} commands");
+        assert!(command_count > 20, "{command_count} commands");
     }
 }

@@ -24,9 +24,9 @@ use hookgate_message::{Message, escape};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{Problem, Problems};
 
-use super::admin_client::{AdminClientError, exit_code, running_history};
+use super::admin_client::{AdminClientError, exit_code, load_history_settings};
 use super::api::OptionalApi;
-use super::times::time;
+use super::times::format_time;
 use super::{ConfigFile, help};
 
 /// The maximum number of gaps that are printed as text.
@@ -42,7 +42,7 @@ pub enum HistoryCommand {
     #[command(after_help = help::HISTORY_SHOW)]
     Show {
         /// The provider's id, the ce-id, or the id of one of the event's deliveries
-        #[arg(value_parser = trimmed)]
+        #[arg(value_parser = parse_non_empty)]
         id: String,
         #[command(flatten)]
         within: SourceFilter,
@@ -67,23 +67,23 @@ pub enum HistoryCommand {
 #[derive(Debug, Args)]
 pub struct SourceFilter {
     /// Only events of this tenant
-    #[arg(long, value_parser = name)]
+    #[arg(long, value_parser = parse_name)]
     tenant: Option<String>,
     /// Only events of this source; the tenant may be omitted, and in a search `*` matches any text
-    #[arg(long, value_name = "TENANT/SOURCE", value_parser = name)]
+    #[arg(long, value_name = "TENANT/SOURCE", value_parser = parse_name)]
     source: Option<String>,
     #[command(flatten)]
     pub(super) file: ConfigFile,
 }
 
-fn trimmed(text: &str) -> Result<String, &'static str> {
+fn parse_non_empty(text: &str) -> Result<String, &'static str> {
     Some(text.trim().to_owned())
         .filter(|text| !text.is_empty())
         .ok_or("the value is empty")
 }
 
-pub(super) fn name(text: &str) -> Result<String, &'static str> {
-    trimmed(&text.trim().trim_matches('/').to_ascii_lowercase())
+pub(super) fn parse_name(text: &str) -> Result<String, &'static str> {
+    parse_non_empty(&text.trim().trim_matches('/').to_ascii_lowercase())
 }
 
 impl SourceFilter {
@@ -102,14 +102,14 @@ impl SourceFilter {
 
 /// Returns the tenant, if a filter's tenant or source names one.
 fn only_tenant(filter: &Filter) -> Option<&str> {
-    let of_source = filter
+    let source_tenant = filter
         .source
         .as_deref()
         .and_then(|source| Some(source.split_once('/')?.0));
     filter
         .tenant
         .as_deref()
-        .or(of_source)
+        .or(source_tenant)
         .filter(|tenant| !tenant.contains('*'))
 }
 
@@ -121,7 +121,7 @@ fn open(file: &ConfigFile, api: &OptionalApi) -> Result<History, AdminClientErro
 }
 
 fn open_store(file: &ConfigFile) -> Result<HistoryStore, AdminClientError> {
-    let Some(settings) = running_history(&file.config)? else {
+    let Some(settings) = load_history_settings(&file.config)? else {
         let mut problems = Problems::of(&file.config);
         let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
         problems.add(problem.hint("add a [history] section; events are recorded from then on"));
@@ -172,9 +172,9 @@ fn find(
             "`--source` takes `*` only in a search\nhint: use `--tenant`, or name one source",
         ));
     }
-    let found = history.timelines(id, &source_filter.filter())?;
-    if !found.0.is_empty() {
-        return Ok(found);
+    let timelines = history.timelines(id, &source_filter.filter())?;
+    if !timelines.0.is_empty() {
+        return Ok(timelines);
     }
     let filter = source_filter.filter();
     let (gaps, removed) = history.omissions(&filter)?;
@@ -195,15 +195,15 @@ pub(super) fn stored_message(
     source_filter: &SourceFilter,
     err: &mut dyn Write,
 ) -> Result<(String, Message), AdminClientError> {
-    let absent = |message: &str| AdminClientError::Absent(message.into());
+    let absent_error = |message: &str| AdminClientError::Absent(message.into());
     let mut history = History::Local(Box::new(open_store(&source_filter.file)?));
     let (timelines, _) = find(&mut history, id, source_filter, err)?;
     let mut events = timelines.into_iter().filter_map(|timeline| timeline.event);
-    let event = events
-        .next()
-        .ok_or_else(|| absent("the history has only rejections or duplicates with this id"))?;
+    let event = events.next().ok_or_else(|| {
+        absent_error("the history has only rejections or duplicates with this id")
+    })?;
     if events.next().is_some() {
-        return Err(absent(
+        return Err(absent_error(
             "several events have this id\nhint: use one of the delivery ids that `hookgate history show` prints",
         ));
     }
@@ -212,7 +212,7 @@ pub(super) fn stored_message(
         .into_values()
         .next();
     let missing = "the event's payload is not stored\nhint: check the source's `store_bodies`";
-    Ok((event.source, message.ok_or_else(|| absent(missing))?))
+    Ok((event.source, message.ok_or_else(|| absent_error(missing))?))
 }
 
 fn show(
@@ -225,8 +225,8 @@ fn show(
 ) -> Result<(), AdminClientError> {
     let (timelines, total) = find(history, id, source_filter, err)?;
     if json {
-        let all = serde_json::json!({ "timelines": timelines, "total": total });
-        return Ok(write_json(&all, out)?);
+        let document = serde_json::json!({ "timelines": timelines, "total": total });
+        return Ok(write_json(&document, out)?);
     }
     for (index, timeline) in timelines.iter().enumerate() {
         if index > 0 {
@@ -253,7 +253,7 @@ pub(super) fn write_json(value: &impl serde::Serialize, out: &mut dyn Write) -> 
     )
 }
 
-fn count(number: u64, noun: &str) -> String {
+fn count_with_noun(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
@@ -261,11 +261,11 @@ fn count(number: u64, noun: &str) -> String {
 fn warn_of_gaps(gaps: &[Gap], err: &mut dyn Write) -> io::Result<()> {
     let (earlier, latest) = gaps.split_at(gaps.len().saturating_sub(MAX_GAPS));
     if !earlier.is_empty() {
-        let lost = count(earlier.iter().map(|gap| gap.lost).sum(), "record");
+        let lost_records = count_with_noun(earlier.iter().map(|gap| gap.lost).sum(), "record");
         writeln!(
             err,
-            "warning: the history has {} with {lost} lost before the following ones",
-            count(earlier.len() as u64, "gap")
+            "warning: the history has {} with {lost_records} lost before the following ones",
+            count_with_noun(earlier.len() as u64, "gap")
         )?;
     }
     for gap in latest {
@@ -273,13 +273,13 @@ fn warn_of_gaps(gaps: &[Gap], err: &mut dyn Write) -> io::Result<()> {
             0 => "the store was unavailable, and records were written late".to_owned(),
             // A tenant token sees no higher number.
             1 => "at least 1 record could not be written".to_owned(),
-            lost => format!("{} could not be written", count(lost, "record")),
+            lost => format!("{} could not be written", count_with_noun(lost, "record")),
         };
         writeln!(
             err,
             "warning: the history has a gap from {} to {}: {description}",
-            time(gap.from),
-            time(gap.to)
+            format_time(gap.from),
+            format_time(gap.to)
         )?;
     }
     Ok(())

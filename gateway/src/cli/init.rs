@@ -34,7 +34,7 @@ pub struct InitCommand {
     #[arg(long, value_name = "URL")]
     database: Option<String>,
     /// The name of the first tenant, which is part of the webhook's URL
-    #[arg(long, value_name = "NAME", default_value = "acme", value_parser = name)]
+    #[arg(long, value_name = "NAME", default_value = "acme", value_parser = parse_name)]
     tenant: Name,
     /// The URL that you give the provider. Needed if the provider signs it
     #[arg(long, value_name = "URL")]
@@ -47,7 +47,7 @@ pub struct InitCommand {
     config: PathBuf,
 }
 
-fn name(text: &str) -> Result<Name, &'static str> {
+fn parse_name(text: &str) -> Result<Name, &'static str> {
     Name::new(text).ok_or(
         "use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen",
     )
@@ -70,25 +70,25 @@ pub(super) fn run(init: &InitCommand, out: &mut dyn Write, err: &mut dyn Write) 
         let files = write(&template)?;
         print(&template, &files, out).map_err(|error| format!("cannot write the output: {error}"))
     });
-    report_result(result.map(|()| super::OK), err)
+    report_result(result.map(|()| super::EXIT_OK), err)
 }
 
 impl InitCommand {
     /// Returns the provider's manifest, if the arguments have everything that it requires.
     fn manifest(&self) -> Result<Manifest, String> {
         let registry = Registry::default();
-        let wanted = self.provider.trim().to_ascii_lowercase();
-        let Some(manifest) = registry.manifest(&wanted) else {
-            let all = registry.manifests();
+        let provider_name = self.provider.trim().to_ascii_lowercase();
+        let Some(manifest) = registry.manifest(&provider_name) else {
+            let manifests = registry.manifests();
             let hint = Some(nearest(
-                &wanted,
+                &provider_name,
                 "providers",
-                all.iter().map(|manifest| manifest.name.as_str()),
+                manifests.iter().map(|manifest| manifest.name.as_str()),
             ));
             let hint = hint.filter(|hint| hint.starts_with("did you mean"));
             let hint = hint.as_deref().unwrap_or("`hookgate providers` lists them");
             return Err(format!(
-                "there is no built-in provider {wanted:?}\nhint: {hint}"
+                "there is no built-in provider {provider_name:?}\nhint: {hint}"
             ));
         };
         let is_given = |name: &str| self.options.iter().any(|(key, _)| key == name);
@@ -104,13 +104,13 @@ impl InitCommand {
             })
             .collect();
         if manifest.needs_public_url && self.public_url.is_none() {
-            hints.push(format!("add `--public-url https://HOST/in/{}/{wanted}`, because the provider signs that URL", self.tenant));
+            hints.push(format!("add `--public-url https://HOST/in/{}/{provider_name}`, because the provider signs that URL", self.tenant));
         }
         if hints.is_empty() {
             Ok(manifest)
         } else {
             Err(format!(
-                "the provider `{wanted}` needs more settings\nhint: {}",
+                "the provider `{provider_name}` needs more settings\nhint: {}",
                 hints.join("\nhint: ")
             ))
         }
@@ -156,14 +156,15 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
     let shared = template
         .secrets()
         .filter(|(secret, _)| secret.kind != SecretKind::PublicKey);
-    let own = match (&template.init.to, &template.init.database) {
+    let extra_secret = match (&template.init.to, &template.init.database) {
         (Some(_), _) => Some(("app.key", "whsec_")),
         (None, None) => Some(("worker.key", "")),
         (None, Some(_)) => None,
     };
     let mut secrets = Vec::new();
     for (file, prefix) in shared.map(|(_, file)| (file, "")).chain(
-        own.into_iter()
+        extra_secret
+            .into_iter()
             .chain([("admin.key", "hgt_"), ("encryption.key", "")])
             .map(|(file, prefix)| (file.to_owned(), prefix)),
     ) {
@@ -233,7 +234,7 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
 
 fn print_next_steps(template: &Template<'_>, source: &str, out: &mut dyn Write) -> io::Result<()> {
     let init = template.init;
-    let named = if init.config == Path::new("hookgate.toml") {
+    let config_note = if init.config == Path::new("hookgate.toml") {
         ""
     } else {
         " (pass the same `--config` to each command)"
@@ -267,7 +268,7 @@ fn print_next_steps(template: &Template<'_>, source: &str, out: &mut dyn Write) 
     } else {
         ("hookgate check", "reports what is still missing")
     };
-    writeln!(out, "\nNext{named}:")?;
+    writeln!(out, "\nNext{config_note}:")?;
     let migrate = init
         .database
         .as_ref()

@@ -75,15 +75,16 @@ impl<W: Write> Write for JsonLines<W> {
 
 /// Returns whether the arguments include `--log-format json`. Used when clap has failed to parse them.
 pub fn wants_json<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> bool {
-    let mut before = None;
+    let mut previous_argument = None;
     for argument in arguments {
         let argument = argument.as_ref().to_str().map(str::to_owned);
         let is_json = argument.as_deref() == Some("--log-format=json")
-            || before.as_deref() == Some("--log-format") && argument.as_deref() == Some("json");
+            || previous_argument.as_deref() == Some("--log-format")
+                && argument.as_deref() == Some("json");
         if is_json {
             return true;
         }
-        before = argument;
+        previous_argument = argument;
     }
     false
 }

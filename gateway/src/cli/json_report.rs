@@ -5,7 +5,7 @@ use std::io::Write;
 use hookgate_message::escape;
 use serde_json::{Value, json};
 
-use super::{FAILED, OK};
+use super::{EXIT_FAILED, EXIT_OK};
 
 /// The arguments of a command, and `--json`.
 #[derive(Debug, clap::Args)]
@@ -32,11 +32,11 @@ pub(super) fn run(
     }
     let mut text = Vec::<u8>::new();
     let code = work(&mut text, &mut report);
-    report["ok"] = (code == OK).into();
+    report["ok"] = (code == EXIT_OK).into();
     report["messages"] = String::from_utf8_lossy(&text).lines().collect();
     match writeln!(out, "{}", escape::lines(&format!("{report:#}"))) {
         Ok(()) => code,
-        Err(_) => code.max(FAILED),
+        Err(_) => code.max(EXIT_FAILED),
     }
 }
 
@@ -75,11 +75,11 @@ mod tests {
     }
 
     #[test]
-    fn every_command_that_reports_has_json() {
-        let mut found = Vec::new();
-        collect_without_json(&Cli::command(), "", &mut found);
-        found.sort();
-        assert_eq!(found, WITHOUT_JSON.map(|(path, _)| path));
+    fn every_reporting_command_has_a_json_flag() {
+        let mut commands_without_json = Vec::new();
+        collect_without_json(&Cli::command(), "", &mut commands_without_json);
+        commands_without_json.sort();
+        assert_eq!(commands_without_json, WITHOUT_JSON.map(|(path, _)| path));
     }
 
     #[test]
@@ -88,9 +88,9 @@ mod tests {
         let code = run(true, &mut out, |out, report| {
             report["count"] = 1.into();
             writeln!(out, "one\ntwo").unwrap();
-            FAILED
+            EXIT_FAILED
         });
-        assert_eq!(code, FAILED);
+        assert_eq!(code, EXIT_FAILED);
         assert_eq!(
             serde_json::from_slice::<Value>(&out).unwrap(),
             json!({ "ok": false, "count": 1, "messages": ["one", "two"] })

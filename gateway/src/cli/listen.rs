@@ -21,7 +21,7 @@ use super::api::{ApiAddress, ApiOptions};
 use super::source;
 
 /// Interval between polls of the queue, and between attempts to connect to an application that is not running.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The arguments of `listen`.
 #[derive(Debug, clap::Args)]
@@ -79,21 +79,21 @@ impl ListenCommand {
             return HistoryFollower::new(self.api.connect_unless_local(config)?, forwarder)?
                 .follow();
         }
-        let from = self.admin.resolve()?;
+        let admin_client = self.admin.resolve()?;
         // With `--admin` no configuration is loaded, so the source's name cannot be validated.
         if let Some(loaded) = self.admin.configuration()? {
             if let Some(named) = self.source.as_deref() {
-                let owned = source::split_shared(named).map(|(_, owned)| owned);
-                source::resolve_name(owned.as_deref().or(Some(named)), &loaded)
+                let owner_source = source::split_shared_source(named).map(|(_, owned)| owned);
+                source::resolve_name(owner_source.as_deref().or(Some(named)), &loaded)
                     .map_err(AdminClientError::other)?;
             }
             let sections = &loaded.settings.worker.sections;
             // The queue also has the provider's signatures, and the bodies that the history does not store.
             if let Some(config) =
                 config.filter(|_| sections.has_history() && loaded.settings.api.is_some())
-                && !has_unconsumed_queue(&from, &loaded.settings)?
+                && !has_unconsumed_queue(&admin_client, &loaded.settings)?
             {
-                match ApiAddress::connect_to_own(config) {
+                match ApiAddress::connect_from_config(config) {
                     Ok(api) => return HistoryFollower::new(api, forwarder)?.follow(),
                     Err(error) => forwarder.warn(&format!("the history cannot be read: {error}")),
                 }
@@ -115,6 +115,12 @@ impl ListenCommand {
                 );
             }
         }
-        runtime()?.block_on(QueueFollower { from, forwarder }.follow())
+        runtime()?.block_on(
+            QueueFollower {
+                from: admin_client,
+                forwarder,
+            }
+            .follow(),
+        )
     }
 }

@@ -17,7 +17,7 @@ impl<'a> IgnoreBrokenPipe<'a> {
         }
     }
 
-    fn take<T>(&mut self, result: io::Result<T>, instead: T) -> io::Result<T> {
+    fn ignore_broken_pipe<T>(&mut self, result: io::Result<T>, instead: T) -> io::Result<T> {
         match result {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
                 self.is_closed = true;
@@ -33,8 +33,8 @@ impl Write for IgnoreBrokenPipe<'_> {
         if self.is_closed {
             return Ok(bytes.len());
         }
-        let written = self.out.write(bytes);
-        self.take(written, bytes.len())
+        let write_result = self.out.write(bytes);
+        self.ignore_broken_pipe(write_result, bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -42,7 +42,7 @@ impl Write for IgnoreBrokenPipe<'_> {
             return Ok(());
         }
         let flushed = self.out.flush();
-        self.take(flushed, ())
+        self.ignore_broken_pipe(flushed, ())
     }
 }
 

@@ -71,9 +71,9 @@ mod tests {
             .map(clap::Command::get_name)
             .collect();
         let lines = TEMPLATE.lines().filter_map(|line| line.strip_prefix("  "));
-        let mut listed: Vec<_> = lines.filter_map(|line| line.split(' ').next()).collect();
+        let mut listed_commands: Vec<_> = lines.filter_map(|line| line.split(' ').next()).collect();
         commands.sort_unstable();
-        listed.sort_unstable();
-        assert_eq!(listed, commands);
+        listed_commands.sort_unstable();
+        assert_eq!(listed_commands, commands);
     }
 }

@@ -253,7 +253,7 @@ pub fn run(
             out: to,
             upon: base,
             ..
-        } => preset::make(
+        } => preset::create_preset(
             &preset::PresetRequest::new(name, request, secret, to, base),
             out,
         ),
@@ -297,7 +297,7 @@ pub fn run(
             let presets = read_options(options.as_deref())?;
             let mut vectors = vectors::read(&vectors.unwrap_or_default())?;
             let plugin_file = PluginFile::read(&file)?;
-            let plugin = plugin_file.load_any(&base, limits)?;
+            let plugin = plugin_file.load_plugin_or_preset(&base, limits)?;
             recorded::configure(&mut vectors, plugin.manifest(), &config.config)?;
             let test = VectorTest {
                 plugin: &plugin,
@@ -324,7 +324,12 @@ fn inspect_file(
 ) -> Result<CommandOutcome, PluginCommandError> {
     let plugin_file = PluginFile::read(file)?;
     let digest = HEXLOWER.encode(&crypto::sha256(&plugin_file.bytes));
-    let finding = inspect(&plugin_file.load_any(base, limits)?, report, out, err)?;
+    let finding = inspect(
+        &plugin_file.load_plugin_or_preset(base, limits)?,
+        report,
+        out,
+        err,
+    )?;
     writeln!(out, "{:18}{digest}", "SHA-256")?;
     report["digest"] = digest.into();
     Ok(finding)
@@ -339,15 +344,15 @@ fn create(
 ) -> Result<CommandOutcome, PluginCommandError> {
     if is_transform {
         scaffold::write_transform(at, name)?;
-        let at = at.display();
+        let directory = at.display();
         writeln!(
             out,
-            "created {at}: edit src/lib.rs and the examples, then run\n"
+            "created {directory}: edit src/lib.rs and the examples, then run\n"
         )?;
-        writeln!(out, "  hookgate plugin build {at} --out transforms")?;
+        writeln!(out, "  hookgate plugin build {directory} --out transforms")?;
         writeln!(
             out,
-            "  hookgate plugin test transforms/{name}.wasm --examples {at}/examples"
+            "  hookgate plugin test transforms/{name}.wasm --examples {directory}/examples"
         )?;
     } else {
         scaffold::write(at, name, like)?;
@@ -357,15 +362,15 @@ fn create(
 }
 
 fn print_next_steps(at: &Path, name: &str, out: &mut dyn Write) -> io::Result<()> {
-    let at = at.display();
+    let directory = at.display();
     writeln!(
         out,
-        "created {at}: edit src/lib.rs and manifest.json to match the provider's documentation, then run\n"
+        "created {directory}: edit src/lib.rs and manifest.json to match the provider's documentation, then run\n"
     )?;
-    writeln!(out, "  hookgate plugin build {at} --out plugins")?;
+    writeln!(out, "  hookgate plugin build {directory} --out plugins")?;
     writeln!(
         out,
-        "  hookgate plugin test plugins/{name}.wasm --vectors {at}/vectors.json --explain"
+        "  hookgate plugin test plugins/{name}.wasm --vectors {directory}/vectors.json --explain"
     )
 }
 
@@ -376,17 +381,17 @@ fn build_plugins(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
-    let to = to.unwrap_or_else(|| hookgate_plugin_build::default_output(Path::new(".")));
+    let output_dir = to.unwrap_or_else(|| hookgate_plugin_build::default_output(Path::new(".")));
     // A failure to print progress must not stop the build.
-    let built = hookgate_plugin_build::build(directory, &to, None, |line| {
+    let built_plugins = hookgate_plugin_build::build(directory, &output_dir, None, |line| {
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
     })?;
-    let described = built.iter().map(|plugin| {
+    let plugin_reports = built_plugins.iter().map(|plugin| {
         let path = plugin.path.to_string_lossy();
         json!({ "name": plugin.name, "path": path, "bytes": plugin.bytes })
     });
-    report["plugins"] = described.collect();
-    for plugin in built {
+    report["plugins"] = plugin_reports.collect();
+    for plugin in built_plugins {
         let path = plugin.path.display();
         let bytes = plugin.bytes;
         writeln!(out, "{}: {path}, {bytes} bytes", plugin.name)?;

@@ -68,12 +68,12 @@ fn list(
         )
     })?;
     let manifests = registry.manifests();
-    let written = if json {
+    let write_result = if json {
         write_json(&manifests, &registry, out)
     } else {
         write_table(&manifests, &registry, out)
     };
-    written.map_err(|error| format!("cannot write the output: {error}"))
+    write_result.map_err(|error| format!("cannot write the output: {error}"))
 }
 
 fn write_json(
@@ -83,19 +83,19 @@ fn write_json(
 ) -> std::io::Result<()> {
     let providers: Vec<_> = manifests
         .iter()
-        .map(|manifest| provider(manifest, registry.file(&manifest.name)))
+        .map(|manifest| provider_to_json(manifest, registry.file(&manifest.name)))
         .collect();
-    let refused: Vec<_> = registry.rejected.iter().map(ToString::to_string).collect();
+    let load_errors: Vec<_> = registry.rejected.iter().map(ToString::to_string).collect();
     writeln!(
         out,
         "{}",
-        json!({ "providers": providers, "refused": refused })
+        json!({ "providers": providers, "refused": load_errors })
     )
 }
 
 /// Returns a provider's description as JSON. Numbers keep the manifest's units, and fields that the manifest omits are
 /// `null`. `file` is `null` for a built-in provider.
-fn provider(manifest: &Manifest, file: Option<&Path>) -> Value {
+fn provider_to_json(manifest: &Manifest, file: Option<&Path>) -> Value {
     json!({
         "name": manifest.name,
         "version": manifest.version,
@@ -105,7 +105,7 @@ fn provider(manifest: &Manifest, file: Option<&Path>) -> Value {
         "checked": manifest.checked,
         "event": manifest.describe_event_id(),
         "identity": manifest.identity(),
-        "not_signed": manifest.not_signed(),
+        "not_signed": manifest.unsigned_part_names(),
         "ordering_key": manifest.default_key(),
         "notes": manifest.notes,
         "schemes": manifest.schemes,
@@ -165,11 +165,13 @@ fn write_table(
 /// there is a handshake, signature scheme, event identity and unsigned parts. Scripts parse these columns, so add new
 /// columns at the end.
 fn row(manifest: &Manifest) -> [String; 9] {
-    let shown = |time: Duration| humantime::format_duration(time).to_string();
-    let retries = manifest.retries().unwrap_or_else(|| "unknown".into());
-    let waits = manifest
-        .timeout_ms
-        .map_or("unknown".into(), |ms| shown(Duration::from_millis(ms)));
+    let format_duration = |time: Duration| humantime::format_duration(time).to_string();
+    let retries = manifest
+        .describe_retries()
+        .unwrap_or_else(|| "unknown".into());
+    let timeout_text = manifest.timeout_ms.map_or("unknown".into(), |ms| {
+        format_duration(Duration::from_millis(ms))
+    });
     [
         manifest.name.clone(),
         manifest
@@ -178,11 +180,11 @@ fn row(manifest: &Manifest) -> [String; 9] {
             .to_owned(),
         if manifest.has_id() { "yes" } else { "content" }.to_owned(),
         retries,
-        waits,
+        timeout_text,
         manifest.handshake.as_ref().map_or("", |_| "yes").to_owned(),
         // Some schemes include newlines in the signed text. Escape them to keep the row on one line.
         manifest.scheme().replace('\n', "\\n"),
         manifest.identity().into(),
-        manifest.not_signed().join(", "),
+        manifest.unsigned_part_names().join(", "),
     ]
 }

@@ -19,7 +19,7 @@ use hookgate_settings::secret::SecretRef;
 use hookgate_settings::settings::QUEUE_LISTEN;
 
 use super::admin_client::exit_code;
-use super::{CONFIG, ConfigFile, OK, help, report_result};
+use super::{ConfigFile, EXIT_CONFIG, EXIT_OK, help, report_result};
 
 /// The subcommands of `queue`.
 #[derive(Debug, Subcommand)]
@@ -62,20 +62,22 @@ enum KeysError {
 pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let QueueCommand::Keys(KeysCommand::New { id, file }) = command;
     // Tolerate errors in the configuration, because having no access key yet is one of them.
-    let settings =
-        match hookgate_settings::read(&file.config, &AwsEnvironment::text_of(&file.config)) {
-            Ok(loaded) => loaded.settings,
-            Err(problems) => return exit_code(Err(problems.into()), err),
-        };
+    let settings = match hookgate_settings::read(
+        &file.config,
+        &AwsEnvironment::with_config_text(&file.config),
+    ) {
+        Ok(loaded) => loaded.settings,
+        Err(problems) => return exit_code(Err(problems.into()), err),
+    };
     if settings.backend.queue_directory().is_none() {
         let _ = writeln!(
             err,
             "error: only the embedded queue has access keys\nhint: consumers of SQS or PostgreSQL use the credentials of that service"
         );
-        return CONFIG;
+        return EXIT_CONFIG;
     }
     let result = new_key(id.as_deref(), &file.config, &settings, out, err);
-    report_result(result.map(|()| OK), err)
+    report_result(result.map(|()| EXIT_OK), err)
 }
 
 fn new_key(
@@ -86,22 +88,25 @@ fn new_key(
     err: &mut dyn Write,
 ) -> Result<(), KeysError> {
     let listener = settings.consumers.as_ref();
-    let none = BTreeMap::new();
-    let configured = listener.map_or(&none, |listener| &listener.access_keys);
+    let no_keys = BTreeMap::new();
+    let configured_keys = listener.map_or(&no_keys, |listener| &listener.access_keys);
     let reference_for = |id: &str| {
-        let beside =
+        let default_key_file =
             || SecretRef::File(hookgate_settings::directory_of(config).join(format!("{id}.key")));
-        configured.get(id).cloned().unwrap_or_else(beside)
+        configured_keys
+            .get(id)
+            .cloned()
+            .unwrap_or_else(default_key_file)
     };
-    let fetched = AwsEnvironment::secrets_of(settings, settings.access_keys());
+    let fetched = AwsEnvironment::with_secrets(settings, settings.access_keys());
     let id = id.map(str::to_owned).or_else(|| {
-        let known = configured.keys().filter_map(|id| key_id(id).ok());
-        let mut ids = known.chain((1..u32::MAX).map(|n| format!("consumer-{n}")));
-        ids.find(|id| !exists(&reference_for(id), &fetched))
+        let configured_ids = configured_keys.keys().filter_map(|id| key_id(id).ok());
+        let mut ids = configured_ids.chain((1..u32::MAX).map(|n| format!("consumer-{n}")));
+        ids.find(|id| !secret_exists(&reference_for(id), &fetched))
     });
     let id = id.unwrap_or_default();
     let reference = reference_for(&id);
-    if exists(&reference, &fetched) {
+    if secret_exists(&reference, &fetched) {
         return Err(KeysError::Exists(id, reference));
     }
     let secret = new_secret().ok_or(KeysError::Random)?;
@@ -119,8 +124,8 @@ fn new_key(
             "# The secret was not stored. Store the value of $AWS_SECRET_ACCESS_KEY in {reference}."
         )?,
     }
-    if !configured.contains_key(&id) {
-        let then = if listener.is_some() {
+    if !configured_keys.contains_key(&id) {
+        let restart_note = if listener.is_some() {
             ""
         } else {
             ", and restart the gateway"
@@ -128,7 +133,7 @@ fn new_key(
         let config = config.display();
         writeln!(
             err,
-            "# Add this under [queue.listen] in {config}{then}:\n#   access_keys.{id} = \"file:{id}.key\""
+            "# Add this under [queue.listen] in {config}{restart_note}:\n#   access_keys.{id} = \"file:{id}.key\""
         )?;
     }
     if listener.is_some_and(|listener| listener.listen.port() == 0) {
@@ -137,10 +142,10 @@ fn new_key(
             "# Replace port 0 with the one that `hookgate serve` prints."
         )?;
     }
-    Ok(exports(&id, &secret, settings, out)?)
+    Ok(print_env_exports(&id, &secret, settings, out)?)
 }
 
-fn exists(reference: &SecretRef, fetched: &AwsEnvironment) -> bool {
+fn secret_exists(reference: &SecretRef, fetched: &AwsEnvironment) -> bool {
     match reference {
         SecretRef::File(path) => path.exists(),
         SecretRef::Env(_) | SecretRef::Aws(_) | SecretRef::Stored(_) => {
@@ -151,7 +156,12 @@ fn exists(reference: &SecretRef, fetched: &AwsEnvironment) -> bool {
 
 /// Prints a consumer's environment variables. Any region is accepted. The region is set twice because boto3 reads a
 /// different variable than the other SDKs.
-fn exports(id: &str, secret: &str, settings: &Settings, out: &mut dyn Write) -> io::Result<()> {
+fn print_env_exports(
+    id: &str,
+    secret: &str,
+    settings: &Settings,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let endpoint = match &settings.consumers {
         Some(listener) if listener.is_tls => {
             format!("https://{}", connectable(listener.listen))

@@ -19,7 +19,7 @@ use hookgate_settings::{LoadedConfig, Settings};
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::json_report::WithJson;
 use super::source::{self, SourceError};
-use super::{ConfigFile, FAILED, help, stored_tenants};
+use super::{ConfigFile, EXIT_FAILED, help, stored_tenants};
 
 /// The default port, which is also that of the management API.
 const PORT: u16 = 8082;
@@ -80,7 +80,7 @@ enum RecordError {
 pub(super) fn run(command: &RecordCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     match &command.action {
         Some(RecordAction::Send(arguments)) => send::run(arguments, out, err),
-        None => exit_code(run_proxy(command, out, err), err).max(FAILED),
+        None => exit_code(run_proxy(command, out, err), err).max(EXIT_FAILED),
     }
 }
 
@@ -91,7 +91,7 @@ fn run_proxy(
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let loaded = hookgate_settings::open(&record.config.config)?;
-    let providers = record.providers(&loaded, err)?;
+    let providers = record.providers_by_source(&loaded, err)?;
     let result = runtime()?.block_on(record.run(&loaded.settings, providers, out));
     result.map_err(AdminClientError::other)
 }
@@ -103,45 +103,45 @@ impl RecordCommand {
         providers: BTreeMap<String, String>,
         out: &mut dyn Write,
     ) -> Result<(), RecordError> {
-        let to = source::gateway(self.to.as_deref(), settings)?;
-        let is_taken = settings
+        let gateway_endpoint = source::gateway_endpoint(self.to.as_deref(), settings)?;
+        let is_port_taken = settings
             .api
             .as_ref()
             .is_some_and(|api| api.listen.port() == PORT);
         let listen = self
             .listen
-            .unwrap_or(([127, 0, 0, 1], PORT + u16::from(is_taken)).into());
-        if to.addresses.contains(&connectable(listen)) {
+            .unwrap_or(([127, 0, 0, 1], PORT + u16::from(is_port_taken)).into());
+        if gateway_endpoint.addresses.contains(&connectable(listen)) {
             return Err(RecordError::Round(listen));
         }
         let listener = hookgate_listeners::listen(listen, "--listen")?;
         let files = Recordings::open(&self.out);
-        let mut keeper = RecordingWriter {
+        let mut recording_writer = RecordingWriter {
             files: files.map_err(|error| RecordError::Folder(self.out.clone(), error))?,
             providers,
             remaining: self.limit,
         };
-        let at = listener.local_addr()?;
+        let local_address = listener.local_addr()?;
         let folder = self.out.display();
         writeln!(
             out,
-            "ready: deliveries to http://{at} go on to {to}, and into {folder}"
+            "ready: deliveries to http://{local_address} go on to {gateway_endpoint}, and into {folder}"
         )?;
         let limits = settings.http.clone();
-        let (recorder, mut seen) = Recorder::new(to, limits.clone());
+        let (recorder, mut seen) = Recorder::new(gateway_endpoint, limits.clone());
         let recorder = Arc::new(recorder);
-        let never = std::future::pending();
+        let no_shutdown = std::future::pending();
         tokio::spawn(hookgate_listeners::serve(
             listener,
             None,
             recorder,
             limits,
             Arc::default(),
-            never,
+            no_shutdown,
         ));
         while let Some(seen) = seen.recv().await {
             let line = match &seen {
-                RecorderEvent::Passed(exchange, _) => keeper.keep(exchange),
+                RecorderEvent::Passed(exchange, _) => recording_writer.save_and_describe(exchange),
                 RecorderEvent::Unread(path, status) => format!(
                     "{}  {status}  not saved: the body exceeded `server.max_body` or `server.body_timeout`",
                     display_target(path)
@@ -153,17 +153,19 @@ impl RecordCommand {
     }
 
     /// Returns the provider name of each recorded source, keyed by TENANT/SOURCE.
-    fn providers(
+    fn providers_by_source(
         &self,
         loaded: &LoadedConfig,
         err: &mut dyn Write,
     ) -> Result<BTreeMap<String, String>, AdminClientError> {
-        let only = self
+        let selected_source = self
             .source
             .as_deref()
             .map(|named| source::resolve_name(Some(named), loaded));
-        let only = only.transpose().map_err(AdminClientError::other)?;
-        let of_api = match only.as_deref().and_then(|name| name.split_once('/')) {
+        let only = selected_source
+            .transpose()
+            .map_err(AdminClientError::other)?;
+        let api_sources = match only.as_deref().and_then(|name| name.split_once('/')) {
             Some((tenant, _)) => stored_tenants::sources_of(loaded, tenant)?,
             None => stored_tenants::all_sources(loaded).unwrap_or_else(|error| {
                 let _ = writeln!(
@@ -173,10 +175,13 @@ impl RecordCommand {
                 Vec::new()
             }),
         };
-        let all = loaded.settings.sources.iter().chain(&of_api);
-        let all = all.map(|source| (source::full_name(source), source.plugin.clone()));
-        let is_wanted = |name: &String| only.as_ref().is_none_or(|only| only == name);
-        Ok(all.filter(|(name, _)| is_wanted(name)).collect())
+        let sources = loaded.settings.sources.iter().chain(&api_sources);
+        let plugins_by_source =
+            sources.map(|source| (source::full_name(source), source.plugin.clone()));
+        let is_selected = |name: &String| only.as_ref().is_none_or(|only| only == name);
+        Ok(plugins_by_source
+            .filter(|(name, _)| is_selected(name))
+            .collect())
     }
 }
 
@@ -190,31 +195,31 @@ struct RecordingWriter {
 impl RecordingWriter {
     /// Saves a delivery, and returns an output line with the gateway's status and the file name, or the reason for not
     /// saving.
-    fn keep(&mut self, exchange: &Exchange) -> String {
+    fn save_and_describe(&mut self, exchange: &Exchange) -> String {
         let response = match &exchange.reply {
             Ok(reply) => reply.status.to_string(),
             Err(error) => format!("503 ({})", error.to_string().replace("\nhint: ", "; ")),
         };
-        let kept = self.write(exchange);
-        let kept = kept.unwrap_or_else(|reason| format!("not saved: {reason}"));
+        let write_result = self.write(exchange);
+        let save_status = write_result.unwrap_or_else(|reason| format!("not saved: {reason}"));
         let method = &exchange.method;
         let path = display_target(&exchange.target);
-        format!("{method} {path}  {response}  {kept}")
+        format!("{method} {path}  {response}  {save_status}")
     }
 
     fn write(&mut self, exchange: &Exchange) -> Result<String, String> {
         let source = route(&exchange.target).map(|(source, _)| source);
-        let found = source.and_then(|source| self.providers.get_key_value(source));
+        let source_and_provider = source.and_then(|source| self.providers.get_key_value(source));
         let (source, provider) =
-            found.ok_or("the path matches no source that is being recorded")?;
-        let left = self
+            source_and_provider.ok_or("the path matches no source that is being recorded")?;
+        let remaining = self
             .remaining
             .checked_sub(1)
             .ok_or("`--limit` was reached")?;
-        let written = self.files.write(source, provider, exchange);
-        let path =
-            written.map_err(|error| format!("cannot write the file: {}", io_reason(&error)))?;
-        self.remaining = left;
+        let write_result = self.files.write(source, provider, exchange);
+        let path = write_result
+            .map_err(|error| format!("cannot write the file: {}", io_reason(&error)))?;
+        self.remaining = remaining;
         let mut headers = exchange.headers.iter();
         let changed = headers.find(|(_, it)| std::str::from_utf8(it.as_bytes()).is_err());
         let note = changed

@@ -13,8 +13,8 @@ use hookgate_settings::Settings;
 use serde_json::Value;
 
 use super::ConfigFile;
-use super::admin_client::{exit_code, running_config};
-use super::backup::{PROGRESS, size};
+use super::admin_client::{exit_code, load_running_config};
+use super::backup::{PROGRESS_INTERVAL, format_disk_usage};
 
 pub(super) const RESTORE_HELP: &str = "\
 Examples:
@@ -107,11 +107,11 @@ enum RecoveryUpdate {
 struct UpdateSender(Sender<RecoveryUpdate>);
 
 impl RecoveryOutput for UpdateSender {
-    fn line(&self, text: String) {
+    fn print_line(&self, text: String) {
         let _ = self.0.send(RecoveryUpdate::Line(text));
     }
 
-    fn step(&self, text: String, directory: Option<&Path>) {
+    fn start_step(&self, text: String, directory: Option<&Path>) {
         let _ = self
             .0
             .send(RecoveryUpdate::Step(text, directory.map(Path::to_owned)));
@@ -130,23 +130,23 @@ fn run(
     let sender = UpdateSender(sender);
     let result = thread::scope(|scope| {
         let worker = scope.spawn(move || {
-            let (loaded, _) = running_config(&file.config)?;
-            sender.line(work(&loaded.settings, &sender)?.to_owned());
+            let (loaded, _) = load_running_config(&file.config)?;
+            sender.print_line(work(&loaded.settings, &sender)?.to_owned());
             Ok(())
         });
         let mut step = ("preparing".to_owned(), None);
         loop {
-            match updates.recv_timeout(PROGRESS) {
+            match updates.recv_timeout(PROGRESS_INTERVAL) {
                 Ok(RecoveryUpdate::Line(text)) => writeln!(out, "{text}")?,
                 Ok(RecoveryUpdate::Step(text, directory)) => step = (text, directory),
                 Err(RecvTimeoutError::Timeout) => {
-                    let written = step
+                    let written_size = step
                         .1
                         .as_deref()
-                        .map_or_else(|| "still running".to_owned(), size);
+                        .map_or_else(|| "still running".to_owned(), format_disk_usage);
                     let _ = writeln!(
                         err,
-                        "{}: {written} after {} s",
+                        "{}: {written_size} after {} s",
                         step.0,
                         started_at.elapsed().as_secs()
                     );

@@ -44,7 +44,7 @@ pub enum RejectsCommand {
     Show {
         /// The delivery's id, from `list`, the log or the Hookgate-Delivery response header; if omitted, the most
         /// recent rejection
-        #[arg(conflicts_with_all = ["tenant", "source", "status"], value_parser = delivery_id)]
+        #[arg(conflicts_with_all = ["tenant", "source", "status"], value_parser = parse_delivery_id)]
         delivery: Option<Uuid>,
         /// The rejections to choose from
         #[command(flatten)]
@@ -58,7 +58,7 @@ pub enum RejectsCommand {
     },
 }
 
-fn delivery_id(text: &str) -> Result<Uuid, &'static str> {
+fn parse_delivery_id(text: &str) -> Result<Uuid, &'static str> {
     let id = text.trim().parse();
     id.map_err(|_| "not a delivery id; `hookgate rejects list` shows the ids")
 }
@@ -77,10 +77,10 @@ pub struct RejectLocation {
 #[derive(Debug, clap::Args)]
 pub struct RejectFilter {
     /// Only rejections for this tenant
-    #[arg(long, value_parser = history::name)]
+    #[arg(long, value_parser = history::parse_name)]
     tenant: Option<String>,
     /// Only rejections for this source; the tenant may be omitted, and `*` matches any text
-    #[arg(long, value_name = "TENANT/SOURCE", value_parser = history::name)]
+    #[arg(long, value_name = "TENANT/SOURCE", value_parser = history::parse_name)]
     source: Option<String>,
     /// Only rejections with this HTTP status; use 404 for unknown sources
     #[arg(long, value_parser = clap::value_parser!(u16).range(400..600))]
@@ -88,13 +88,13 @@ pub struct RejectFilter {
 }
 
 /// Returns a page with up to `limit` of the rejections in the running gateway's memory.
-fn recent(
+fn fetch_recent(
     admin: &AdminAddress,
     filter: &RejectionFilter,
     limit: usize,
 ) -> Result<Value, AdminClientError> {
-    let from = admin.resolve()?;
-    let get = |target: &str| runtime()?.block_on(from.get::<Value>(target));
+    let admin_client = admin.resolve()?;
+    let get = |target: &str| runtime()?.block_on(admin_client.get::<Value>(target));
     if let Some(id) = filter.delivery {
         return Ok(json!({ "rejects": [get(&format!("/rejects/{id}"))?] }));
     }
@@ -120,8 +120,10 @@ fn recent(
             .flatten()
             .all(|pattern| matches_pattern(pattern, source))
     };
-    let all: Vec<_> = items(&page["rejects"]).filter(is_match).collect();
-    Ok(json!({ "rejects": all[..limit.min(all.len())], "total": all.len() }))
+    let matching_rejects: Vec<_> = items(&page["rejects"]).filter(is_match).collect();
+    Ok(
+        json!({ "rejects": matching_rejects[..limit.min(matching_rejects.len())], "total": matching_rejects.len() }),
+    )
 }
 
 /// Returns a page with the newest `limit` matching rejections, and their total number.
@@ -149,10 +151,10 @@ fn find(
         history => history?,
     };
     let Some(history) = history else {
-        return recent(admin, filter, limit);
+        return fetch_recent(admin, filter, limit);
     };
-    let recent =
-        recent(admin, filter, usize::MAX).map(|page| items(&page["rejects"]).cloned().collect());
+    let recent = fetch_recent(admin, filter, usize::MAX)
+        .map(|page| items(&page["rejects"]).cloned().collect());
     merge::with_history(recent, (&history.location, filter), limit, err)
 }
 
@@ -188,17 +190,17 @@ fn print(
         source: filter.source.clone(),
         status: filter.status,
     };
-    let mut found = find(admin, &filter, limit, err)?;
+    let mut page = find(admin, &filter, limit, err)?;
     if let RejectsCommand::Show { .. } = command {
-        let newest = found["rejects"].get(0).cloned();
-        found = newest.ok_or_else(|| {
+        let newest = page["rejects"].get(0).cloned();
+        page = newest.ok_or_else(|| {
             AdminClientError::Absent("the gateway has no record of a matching rejection".into())
         })?;
     }
     match command {
-        _ if *json => writeln!(out, "{}", escape::lines(&format!("{found:#}")))?,
-        RejectsCommand::List { .. } => list(&found, out)?,
-        RejectsCommand::Show { .. } => show(&found, out)?,
+        _ if *json => writeln!(out, "{}", escape::lines(&format!("{page:#}")))?,
+        RejectsCommand::List { .. } => list(&page, out)?,
+        RejectsCommand::Show { .. } => show(&page, out)?,
     }
     Ok(())
 }
@@ -209,13 +211,13 @@ fn list(page: &Value, out: &mut dyn Write) -> io::Result<()> {
         let titles = ["TIME", "DELIVERY", "SOURCE", "STATUS", "KIND", "REASON"];
         table::write(&titles.map(str::to_owned), &rows, out)?;
     }
-    let listed = rows.len() as u64;
+    let listed_count = rows.len() as u64;
     let total = page["total"].as_u64().unwrap_or(0);
     let plural = if total == 1 { "" } else { "s" };
-    if listed < total {
+    if listed_count < total {
         writeln!(
             out,
-            "the newest {listed} of {total} rejection{plural}; to see all, use `--limit {total}`"
+            "the newest {listed_count} of {total} rejection{plural}; to see all, use `--limit {total}`"
         )
     } else {
         writeln!(out, "{total} rejection{plural}")
@@ -227,12 +229,12 @@ fn row(reject: &Value) -> [String; 6] {
     if reject["source"].is_null() {
         let _ = write!(reason, ": {}", text(&reject["request"]["path"]));
     }
-    for (name, clue) in clues(reject) {
+    for (name, clue) in explanation_fields(reject) {
         let _ = write!(reason, "; {name}: {clue}");
     }
     let field = |name: &str| text(&reject[name]);
     [
-        time(reject),
+        format_received_at(reject),
         field("delivery"),
         field("source"),
         field("status"),
@@ -243,11 +245,11 @@ fn row(reject: &Value) -> [String; 6] {
 
 fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     let mut line = |name: &str, value: &str| writeln!(out, "{name:<13}{value}");
-    line("time", &time(reject))?;
+    line("time", &format_received_at(reject))?;
     for name in ["delivery", "source", "sender", "status", "kind", "reason"] {
         line(name, &text(&reject[name]))?;
     }
-    for (name, clue) in clues(reject) {
+    for (name, clue) in explanation_fields(reject) {
         line(&name, &clue)?;
     }
     if reject["explanation"].is_null() {
@@ -288,16 +290,16 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
 }
 
 /// Returns the fields of a rejection's explanation as name and value pairs, with spaces for underscores in the names.
-fn clues(reject: &Value) -> impl Iterator<Item = (String, String)> {
-    let all = reject["explanation"].as_object().into_iter().flatten();
-    all.map(|(name, clue)| (escape::line(&name.replace('_', " ")), text(clue)))
+fn explanation_fields(reject: &Value) -> impl Iterator<Item = (String, String)> {
+    let explanation_fields = reject["explanation"].as_object().into_iter().flatten();
+    explanation_fields.map(|(name, clue)| (escape::line(&name.replace('_', " ")), text(clue)))
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn time(reject: &Value) -> String {
+fn format_received_at(reject: &Value) -> String {
     let since = Duration::from_millis(reject["received_at"].as_u64().unwrap_or(0));
     humantime::format_rfc3339_millis(UNIX_EPOCH + since).to_string()
 }

@@ -64,7 +64,7 @@ pub(super) fn run(command: &RoutesCommand, out: &mut dyn Write, err: &mut dyn Wr
 }
 
 /// Converts an error that may quote an event.
-fn failed(error: impl std::fmt::Display) -> AdminClientError {
+fn escaped_error(error: impl std::fmt::Display) -> AdminClientError {
     AdminClientError::Absent(escape::lines(&format!("{error}")))
 }
 
@@ -102,7 +102,7 @@ impl RouteTest {
             return recorded::message(path, loaded);
         }
         if !loaded.settings.worker.sections.has_history() {
-            return Err(failed(format!(
+            return Err(escaped_error(format!(
                 "there is no file `{}`, and the history is off\nhint: use a file written by `hookgate record`, or add a [history] section",
                 self.event
             )));
@@ -114,7 +114,7 @@ impl RouteTest {
         let loaded = hookgate_settings::open(&self.within.file.config)?;
         let fetched = self.fetched.as_ref().map(|path| {
             std::fs::read(path).map_err(|error| {
-                failed(format!(
+                escaped_error(format!(
                     "cannot read {}: {}",
                     path.display(),
                     io_reason(&error)
@@ -127,7 +127,7 @@ impl RouteTest {
         let config = StoredTenants::with_tenant(&loaded, tenant)?.map(|(_, config)| config);
         let previewer = loaded.previewer(tenant, config.as_ref(), Audience::Operator);
         let preview = runtime()?.block_on(previewer.run(&message, fetched.as_deref()));
-        let preview = describe(preview.map_err(failed)?, config.as_ref(), usize::MAX);
+        let preview = describe(preview.map_err(escaped_error)?, config.as_ref(), usize::MAX);
         if self.json {
             history::write_json(&preview, out)?;
         } else {
@@ -141,7 +141,7 @@ impl RouteTest {
             report::write(&preview, tenant, out)?;
         }
         match parking_reason(&preview, name == "_hookgate") {
-            Some(reason) => Err(failed(format!(
+            Some(reason) => Err(escaped_error(format!(
                 "the event would be parked, because {reason}"
             ))),
             None => Ok(()),

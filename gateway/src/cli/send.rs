@@ -21,10 +21,10 @@ use http::{Method, StatusCode};
 use serde_json::json;
 
 use super::admin_client::{AdminClientError, runtime};
-use super::api::{ApiClient, ObjectName, OptionalApi, encode, parse};
+use super::api::{ApiClient, ObjectName, OptionalApi, parse, percent_encode};
 use super::history::write_json;
 use super::source::{self, ConfiguredSources, SourceError};
-use super::{ConfigFile, FAILED, OK, report_result};
+use super::{ConfigFile, EXIT_FAILED, EXIT_OK, report_result};
 
 /// The arguments of `send`.
 #[derive(Debug, clap::Args)]
@@ -84,7 +84,7 @@ enum SendError {
 
 /// Sends the deliveries. Returns exit code 0 if every response had a 2xx status.
 pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let code = |is_accepted| if is_accepted { OK } else { FAILED };
+    let code = |is_accepted| if is_accepted { EXIT_OK } else { EXIT_FAILED };
     report_result(send.run(out).map(code), err)
 }
 
@@ -141,11 +141,12 @@ impl SendCommand {
                 .map_err(|_| required())?
                 .path("sources"));
         }
-        let sources = api.scoped(Some(api.own_tenant()?.ok_or_else(required)?), "sources")?;
+        let sources =
+            api.tenant_scoped_path(Some(api.own_tenant()?.ok_or_else(required)?), "sources")?;
         match api.get(&sources)?["items"].as_array().map(Vec::as_slice) {
             Some([only]) => Ok(format!(
                 "{sources}/{}",
-                encode(only["name"].as_str().unwrap_or_default())
+                percent_encode(only["name"].as_str().unwrap_or_default())
             )),
             _ => Err(required().into()),
         }
@@ -178,20 +179,20 @@ impl SendCommand {
         all.retain(|source| source::full_name(source) == name);
         let sources = ConfiguredSources::new(&loaded)?;
         let source = sources.get(&name)?;
-        let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
+        let gateway_endpoint = source::gateway_endpoint(self.to.as_deref(), &loaded.settings)?;
         let runtime = runtime()?;
-        self.repeat(&to.to_string(), out, || {
-            let draft = self.draft(&name, body.cloned());
+        self.repeat(&gateway_endpoint.to_string(), out, || {
+            let draft = self.sample_values(&name, body.cloned());
             let request = sample::sign(&source.plugin, &source.setup, &draft)?;
             Ok(TestDelivery {
                 method: request.method.to_string(),
                 target: request.shown_target(),
-                ..summary(&runtime.block_on(post(&to, request))?)
+                ..summary(&runtime.block_on(post(&gateway_endpoint, request))?)
             })
         })
     }
 
-    fn draft(&self, source: &str, body: Option<Bytes>) -> SampleValues {
+    fn sample_values(&self, source: &str, body: Option<Bytes>) -> SampleValues {
         let id = self.id.clone();
         SampleValues {
             path: format!("/in/{source}"),

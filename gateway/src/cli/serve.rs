@@ -6,7 +6,7 @@ use hookgate_service::{Service, ServiceError};
 use hookgate_settings::Role;
 use hookgate_worker::hosted::commands::announce_ready;
 
-use super::{CONFIG, ConfigFile, FAILED, OK};
+use super::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK};
 
 /// The arguments of `serve`.
 #[derive(Debug, clap::Args)]
@@ -40,10 +40,10 @@ pub(super) fn run(serve: &ServeCommand, out: &mut dyn Write, err: &mut dyn Write
         })
     });
     let (code, message) = match served {
-        Ok(()) => return OK,
-        Err(ServiceError::Configuration(problems)) => (CONFIG, problems.to_string()),
-        Err(ServiceError::Failed(reason)) => (FAILED, format!("error: {reason}")),
-        Err(hurried @ ServiceError::ForcedShutdown) => (FAILED, hurried.to_string()),
+        Ok(()) => return EXIT_OK,
+        Err(ServiceError::Configuration(problems)) => (EXIT_CONFIG, problems.to_string()),
+        Err(ServiceError::Failed(reason)) => (EXIT_FAILED, format!("error: {reason}")),
+        Err(hurried @ ServiceError::ForcedShutdown) => (EXIT_FAILED, hurried.to_string()),
     };
     let _ = writeln!(err, "{message}");
     code

@@ -57,7 +57,7 @@ pub(super) fn full_name(source: &SourceSettings) -> String {
 }
 
 /// Splits `TENANT/OWNER_SOURCE` into the tenant and `OWNER/SOURCE`. Returns `None` for any other name.
-pub(super) fn split_shared(named: &str) -> Option<(Name, String)> {
+pub(super) fn split_shared_source(named: &str) -> Option<(Name, String)> {
     let (tenant, name) = named.split_once('/')?;
     let (owner, source) = Name::split_shared(name)?;
     Some((Name::new(tenant)?, format!("{owner}/{source}")))
@@ -69,30 +69,36 @@ pub(super) fn resolve_name(
     named: Option<&str>,
     loaded: &LoadedConfig,
 ) -> Result<String, SourceError> {
-    let mut all: Vec<_> = loaded.settings.sources.iter().map(full_name).collect();
-    let of_api = match named {
+    let mut source_names: Vec<_> = loaded.settings.sources.iter().map(full_name).collect();
+    let api_sources = match named {
         Some(named) => {
             stored_tenants::sources_of(loaded, named.split('/').next().unwrap_or_default())
         }
-        None if all.is_empty() => stored_tenants::all_sources(loaded),
+        None if source_names.is_empty() => stored_tenants::all_sources(loaded),
         None => Ok(Vec::new()),
     };
-    all.extend(
-        of_api
+    source_names.extend(
+        api_sources
             .map_err(SourceError::control_store)?
             .iter()
             .map(full_name),
     );
     match named {
-        Some(named) if all.iter().any(|one| one == named) => Ok(named.into()),
-        Some(named) => Err(SourceError::Unknown(named.into(), known(named, all))),
-        None if all.len() == 1 => Ok(all.remove(0)),
-        None => Err(SourceError::SourceRequired(known("", all))),
+        Some(named) if source_names.iter().any(|one| one == named) => Ok(named.into()),
+        Some(named) => Err(SourceError::Unknown(
+            named.into(),
+            known_sources_hint(named, source_names),
+        )),
+        None if source_names.len() == 1 => Ok(source_names.remove(0)),
+        None => Err(SourceError::SourceRequired(known_sources_hint(
+            "",
+            source_names,
+        ))),
     }
 }
 
 /// Returns a hint that suggests a source with a similar name, or lists the sources if none is similar.
-fn known(named: &str, mut all: Vec<String>) -> String {
+fn known_sources_hint(named: &str, mut all: Vec<String>) -> String {
     all.sort_unstable();
     let hint = nearest(named, "sources", all.iter().map(String::as_str));
     if all.len() <= MAX_LISTED || !hint.starts_with("sources: ") {
@@ -106,7 +112,10 @@ fn known(named: &str, mut all: Vec<String>) -> String {
 }
 
 /// Returns the endpoint at which the gateway receives deliveries: `to` if given, or else the configured listen address.
-pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint, SourceError> {
+pub(super) fn gateway_endpoint(
+    to: Option<&str>,
+    settings: &Settings,
+) -> Result<Endpoint, SourceError> {
     let certificate = settings.own_certificate(TlsListener::Ingress);
     let proxy_protocol = to.is_none()
         && settings.proxies.proxy_protocol

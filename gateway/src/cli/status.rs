@@ -22,7 +22,7 @@ use super::table;
 const MAX_ROWS: usize = 8;
 
 /// The maximum number of characters of an error in a table.
-const MAX_ERROR: usize = 120;
+const MAX_ERROR_CHARS: usize = 120;
 
 /// The arguments of `status`.
 #[derive(Debug, clap::Args)]
@@ -32,7 +32,7 @@ pub struct StatusCommand {
     #[arg(long)]
     fleet: bool,
     /// Like --fleet, for one tenant
-    #[arg(long, value_parser = api::name)]
+    #[arg(long, value_parser = api::parse_name)]
     tenant: Option<String>,
     #[command(flatten)]
     api: OptionalApi,
@@ -70,7 +70,7 @@ pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Wr
 }
 
 /// Prints the destinations of `status`: those of the fleet, or as JSON those of the worker on this machine.
-pub(super) fn destinations(
+pub(super) fn print_destinations(
     options: &ApiOptions,
     config: &Path,
     out: &mut dyn Write,
@@ -82,7 +82,7 @@ pub(super) fn destinations(
         }
         status.destinations_as_json()
     } else {
-        let admin = AdminAddress::of_config(config).resolve_despite_errors()?;
+        let admin = AdminAddress::from_config(config).resolve_despite_errors()?;
         let report: StatusReport = runtime()?.block_on(admin.get("/status"))?;
         let no_worker = || {
             AdminClientError::other(
@@ -145,7 +145,7 @@ fn print_sources(mut sources: Vec<SourceStatus>, out: &mut dyn Write) -> io::Res
             duplicate,
             rejected,
             failed,
-            shortened(source.error.as_deref()),
+            truncate_error(source.error.as_deref()),
         ]
     };
     print_table(
@@ -208,7 +208,7 @@ fn print_worker(
                 0 => "-".to_owned(),
                 _ => age(to.backlog.oldest_seconds).to_string(),
             },
-            shortened(to.error.as_deref()),
+            truncate_error(to.error.as_deref()),
         ]
     };
     print_table(
@@ -260,13 +260,13 @@ fn print_table<const N: usize>(
     }
 }
 
-fn shortened(error: Option<&str>) -> String {
+fn truncate_error(error: Option<&str>) -> String {
     let line = escape::line(
         error
             .and_then(|error| error.lines().next())
             .unwrap_or_default(),
     );
-    match line.char_indices().nth(MAX_ERROR) {
+    match line.char_indices().nth(MAX_ERROR_CHARS) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     }

@@ -24,8 +24,10 @@ impl StoredTenants {
         let Some(api) = &loaded.settings.api else {
             return Ok(None);
         };
-        let (control, problems) =
-            loaded.control(&AwsEnvironment::secrets_of(&loaded.settings, api.secrets()));
+        let (control, problems) = loaded.control(&AwsEnvironment::with_secrets(
+            &loaded.settings,
+            api.secrets(),
+        ));
         let control = control.ok_or(AdminClientError::Config(problems))?;
         let store = ControlStore::open_existing(&control.location)?;
         Ok(store.map(|store| Self { store, control }))
@@ -47,8 +49,8 @@ impl StoredTenants {
 
 /// Returns the sources of one tenant of the API.
 pub(super) fn sources_of(loaded: &LoadedConfig, tenant: &str) -> Result<Vec<SourceSettings>> {
-    let found = StoredTenants::with_tenant(loaded, tenant)?;
-    Ok(found
+    let stored_tenant = StoredTenants::with_tenant(loaded, tenant)?;
+    Ok(stored_tenant
         .map(|(_, config)| loaded.api_tenant(&config).sources)
         .unwrap_or_default())
 }
@@ -67,7 +69,7 @@ pub(super) fn all_sources(loaded: &LoadedConfig) -> Result<Vec<SourceSettings>> 
 }
 
 /// Returns the tenant, of the file or of the API, to which an account of a source is bound.
-pub(super) fn holder_of(
+pub(super) fn account_holder(
     loaded: &LoadedConfig,
     source: &Source,
     account: &str,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use hookgate_service::stores::{self, StorePair};
 
-use super::admin_client::{self, AdminClientError, running_config};
+use super::admin_client::{self, AdminClientError, load_running_config};
 use super::{ConfigFile, json_report};
 
 pub(super) const HELP: &str = "\
@@ -59,14 +59,14 @@ fn accept_loss(
     config: &Path,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (loaded, mut fetched) = running_config(config)?;
+    let (loaded, mut fetched) = load_running_config(config)?;
     let settings = &loaded.settings;
     let sections = &settings.worker.sections;
     fetched.fetch_secrets(settings, &sections.parking_references());
     let parking = sections.parking(&fetched).map_err(|found| {
         let mut problems = loaded.problems.none();
         problems.add_all(found);
-        AdminClientError::Config(loaded.located(problems))
+        AdminClientError::Config(loaded.with_line_numbers(problems))
     })?;
     let pair = StorePair::new(settings, parking);
     let changes = match store {

@@ -18,10 +18,10 @@ use hookgate_worker::hosted::commands::{CommandError, RemoteParking, WorkerLocat
 use hookgate_worker::hosted::{AdminEndpoint, WorkerPlan};
 use remote_parking::ApiParking;
 
-use super::admin_client::{self, running_config, running_history};
+use super::admin_client::{self, load_history_settings, load_running_config};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions, OptionalApi};
-use super::{CONFIG, ConfigFile, FAILED, OK, json_report, status};
+use super::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK, json_report, status};
 
 /// The subcommands of `parked`.
 #[derive(Debug, Subcommand)]
@@ -49,7 +49,7 @@ pub enum DestinationsCommand {
     /// List the destinations of the running worker, or with --api of the fleet, and their states: active, rate-limited, circuit-open or paused
     List {
         /// List this tenant's destinations and their URLs through the management API instead
-        #[arg(value_parser = api::name)]
+        #[arg(value_parser = api::parse_name)]
         tenant: Option<String>,
         #[command(flatten)]
         options: ApiOptions,
@@ -96,26 +96,26 @@ pub struct MigrateCommand {
     options: commands::MigrateOptions,
 }
 
-fn rejected(problems: &Problems) -> CommandError {
-    (CONFIG, problems.to_string())
+fn config_error(problems: &Problems) -> CommandError {
+    (EXIT_CONFIG, problems.to_string())
 }
 
-fn located(loaded: &LoadedConfig, found: Vec<Problem>) -> CommandError {
+fn config_error_with_locations(loaded: &LoadedConfig, found: Vec<Problem>) -> CommandError {
     let mut problems = loaded.problems.none();
     problems.add_all(found);
-    rejected(&loaded.located(problems))
+    config_error(&loaded.with_line_numbers(problems))
 }
 
 /// Fails if the parking store is known to be lost.
 fn expect_parking(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Result<(), CommandError> {
     StorePair::from_settings(&loaded.settings, fetched)
         .map_or(Ok(()), |pair| pair.expect_parking())
-        .map_err(|error| (FAILED, format!("error: {error}")))
+        .map_err(|error| (EXIT_FAILED, format!("error: {error}")))
 }
 
 impl ConfigFile {
-    fn running(&self) -> Result<(LoadedConfig, AwsEnvironment), CommandError> {
-        running_config(&self.config).map_err(|problems| rejected(&problems))
+    fn load_config(&self) -> Result<(LoadedConfig, AwsEnvironment), CommandError> {
+        load_running_config(&self.config).map_err(|problems| config_error(&problems))
     }
 
     /// Migrates the configured databases and parking store.
@@ -124,34 +124,34 @@ impl ConfigFile {
         options: &commands::MigrateOptions,
         out: &mut dyn Write,
     ) -> Result<(), CommandError> {
-        let configured = |is_revert| {
-            let (loaded, mut fetched) = self.running()?;
-            if let Some(loss) = super::control_store::known_loss(&loaded) {
-                return Err((FAILED, format!("error: nothing was migrated: {loss}")));
+        let load_databases = |is_revert| {
+            let (loaded, mut fetched) = self.load_config()?;
+            if let Some(loss) = super::control_store::detect_lost_store(&loaded) {
+                return Err((EXIT_FAILED, format!("error: nothing was migrated: {loss}")));
             }
             let sections = &loaded.settings.worker.sections;
             fetched.fetch_secrets(&loaded.settings, &sections.database_references());
             expect_parking(&loaded, &fetched)?;
             let targets = sections.migration_targets(&fetched, is_revert);
-            targets.map_err(|found| located(&loaded, found))
+            targets.map_err(|found| config_error_with_locations(&loaded, found))
         };
-        options.run(configured, out)
+        options.run(load_databases, out)
     }
 
     /// Builds the destinations. One whose secrets are unusable reports that when it is used.
     fn plan(&self) -> Result<WorkerPlan, CommandError> {
-        let mut fetched = AwsEnvironment::text_of(&self.config);
+        let mut fetched = AwsEnvironment::with_config_text(&self.config);
         let loaded = hookgate_settings::load(&self.config, &fetched)
-            .map_err(|problems| rejected(&problems))?;
+            .map_err(|problems| config_error(&problems))?;
         fetched.fetch_secrets(&loaded.settings, &loaded.settings.worker.secrets);
         let (plan, found) = loaded.settings.worker.sections.plan(&fetched);
-        plan.ok_or_else(|| located(&loaded, found))
+        plan.ok_or_else(|| config_error_with_locations(&loaded, found))
     }
 }
 
 impl WorkerLocator for ConfigFile {
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
-        let (loaded, mut fetched) = self.running()?;
+        let (loaded, mut fetched) = self.load_config()?;
         let settings = &loaded.settings;
         let sections = &loaded.settings.worker.sections;
         let has_served = settings.backend.queue_directory().is_some_and(Path::exists);
@@ -161,7 +161,7 @@ impl WorkerLocator for ConfigFile {
                 if let Err((_, lost)) = expect_parking(&loaded, &fetched) {
                     let path = directory.display();
                     return Err((
-                        CONFIG,
+                        EXIT_CONFIG,
                         format!("error: there is no parking store in {path}\n{lost}"),
                     ));
                 }
@@ -172,7 +172,7 @@ impl WorkerLocator for ConfigFile {
                      output `operator_configuration`; for a worker with its own worker.toml, use `hookgate-worker parked`",
                     directory.display()
                 );
-                return Err((CONFIG, message));
+                return Err((EXIT_CONFIG, message));
             }
             Some(_) => {}
             None => fetched.fetch_secrets(settings, &sections.parking_references()),
@@ -180,17 +180,17 @@ impl WorkerLocator for ConfigFile {
         expect_parking(&loaded, &fetched)?;
         let parking = sections
             .parking(&fetched)
-            .map_err(|found| located(&loaded, found))?;
+            .map_err(|found| config_error_with_locations(&loaded, found))?;
         Ok((parking, settings.secrets_at.proxy.clone()))
     }
 
     fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
-        running_history(&self.config).map_err(|problems| rejected(&problems))
+        load_history_settings(&self.config).map_err(|problems| config_error(&problems))
     }
 
     fn destination_names(&self) -> Option<Vec<String>> {
         Some(
-            self.running()
+            self.load_config()
                 .ok()?
                 .0
                 .settings
@@ -201,13 +201,13 @@ impl WorkerLocator for ConfigFile {
     }
 
     fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError> {
-        let (mut loaded, mut fetched) = self.running()?;
+        let (mut loaded, mut fetched) = self.load_config()?;
         loaded.settings.admin_token.take_if(|_| !with_token);
         let settings = &loaded.settings;
         fetched.fetch_secrets(settings, &settings.admin_token);
         let (token, problems) = loaded.admin_token(&fetched);
         if problems.has_errors() {
-            return Err(rejected(&problems));
+            return Err(config_error(&problems));
         }
         Ok(AdminEndpoint {
             admin: settings
@@ -249,13 +249,13 @@ impl WorkerLocator for ParkingLocation {
 /// Prints the error, if any, and returns the exit code.
 fn exit_code(result: Result<(), CommandError>, err: &mut dyn Write) -> u8 {
     let Err((code, message)) = result else {
-        return OK;
+        return EXIT_OK;
     };
     let _ = writeln!(err, "{}", message.trim_end());
     code
 }
 
-pub(super) fn parked(command: &ParkedCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+pub(super) fn run_parked(command: &ParkedCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let result = match command {
         ParkedCommand::Shared(command) => command.run(out, err),
         ParkedCommand::Replay(command) => command.run(out, err),
@@ -263,7 +263,7 @@ pub(super) fn parked(command: &ParkedCommand, out: &mut dyn Write, err: &mut dyn
     exit_code(result, err)
 }
 
-pub(super) fn destinations(
+pub(super) fn run_destinations(
     command: &DestinationsCommand,
     out: &mut dyn Write,
     err: &mut dyn Write,
@@ -274,13 +274,16 @@ pub(super) fn destinations(
             options,
             file,
         } => {
-            let listed = api::destinations::list(tenant, options, &file.config, out);
-            return admin_client::exit_code(listed, err);
+            let list_result = api::destinations::list(tenant, options, &file.config, out);
+            return admin_client::exit_code(list_result, err);
         }
         DestinationsCommand::List { options, file, .. }
             if options.is_json() || options.address.is_requested(&file.config) =>
         {
-            return admin_client::exit_code(status::destinations(options, &file.config, out), err);
+            return admin_client::exit_code(
+                status::print_destinations(options, &file.config, out),
+                err,
+            );
         }
         DestinationsCommand::List { file, .. } => return exit_code(commands::list(file, out), err),
         DestinationsCommand::Object(command) => return (command, DESTINATIONS).run(out, err),

@@ -71,12 +71,12 @@ fn paths(module: &Module) -> Vec<String> {
         .and_then(|line| code.find(line));
     let (outer, inner) = code.split_at(inline.unwrap_or(code.len()));
     let code = outer.replace("super::", &format!("crate::{parent}")) + inner;
-    let ends = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
+    let is_path_end = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
     let mut paths = Vec::new();
     for text in code.split("crate::").skip(1) {
-        let (path, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
+        let (path, rest) = text.split_at(text.find(is_path_end).unwrap_or(text.len()));
         let group = rest.strip_prefix('{').and_then(|rest| rest.split_once(';'));
-        let names = group.map_or("", |(names, _)| names).split(ends);
+        let names = group.map_or("", |(names, _)| names).split(is_path_end);
         paths.extend(names.map(|name| format!("{path}{name}")));
     }
     paths
@@ -126,18 +126,18 @@ fn imports(modules: &[Module]) -> BTreeSet<(String, String)> {
 /// Returns a crate's dependencies and those of the workspace crates among them, except for optional ones.
 fn dependencies(name: &str) -> BTreeSet<String> {
     let crates = crates();
-    let mut found = BTreeSet::new();
+    let mut dependency_names = BTreeSet::new();
     let mut pending = vec![&crates[name]];
     while let Some(directory) = pending.pop() {
         let manifest = fs::read_to_string(directory.join("Cargo.toml")).unwrap();
         let manifest: toml::Table = manifest.parse().unwrap();
         for (dependency, options) in manifest["dependencies"].as_table().unwrap() {
-            if options.get("optional").is_none() && found.insert(dependency.clone()) {
+            if options.get("optional").is_none() && dependency_names.insert(dependency.clone()) {
                 pending.extend(crates.get(&dependency.replace('-', "_")));
             }
         }
     }
-    found
+    dependency_names
 }
 
 #[test]
@@ -182,13 +182,15 @@ fn crates_depend_only_on_those_listed_below_them_in_the_architecture() {
 fn no_crate_has_an_import_cycle() {
     let mut cycles = BTreeMap::new();
     for (name, directory) in crates() {
-        let mut left = imports(&modules(&directory));
+        let mut remaining_imports = imports(&modules(&directory));
         // An import is in no cycle if no import leads to it, or none continues from it.
-        for _ in 0..left.len() {
-            let (importers, imported): (BTreeSet<_>, BTreeSet<_>) = left.iter().cloned().unzip();
-            left.retain(|(from, to)| imported.contains(from) && importers.contains(to));
+        for _ in 0..remaining_imports.len() {
+            let (importers, imported): (BTreeSet<_>, BTreeSet<_>) =
+                remaining_imports.iter().cloned().unzip();
+            remaining_imports
+                .retain(|(from, to)| imported.contains(from) && importers.contains(to));
         }
-        cycles.extend((!left.is_empty()).then_some((name, left)));
+        cycles.extend((!remaining_imports.is_empty()).then_some((name, remaining_imports)));
     }
     assert!(
         cycles.is_empty(),
@@ -230,7 +232,7 @@ fn logs_with_default_target(module: &Module) -> bool {
 }
 
 /// Returns the log targets that a module defines as constants.
-fn fixed_targets(module: &Module) -> impl Iterator<Item = &str> {
+fn explicit_log_targets(module: &Module) -> impl Iterator<Item = &str> {
     let values = module
         .code
         .lines()
@@ -245,7 +247,7 @@ fn every_released_log_target_still_exists() {
     let mut targets = BTreeSet::new();
     for (name, directory) in crates() {
         for module in modules(&directory) {
-            targets.extend(fixed_targets(&module).map(str::to_owned));
+            targets.extend(explicit_log_targets(&module).map(str::to_owned));
             if logs_with_default_target(&module) {
                 targets.insert(format!("{name}::{}", module.path).replace("::main", ""));
             }
@@ -274,7 +276,7 @@ fn the_service_and_the_pipeline_log_only_with_documented_targets() {
     }
     let telemetry = modules(&crates()["hookgate_telemetry"]);
     let module = telemetry.iter().find(|module| module.path == "target");
-    let targets: Vec<_> = fixed_targets(module.unwrap()).collect();
+    let targets: Vec<_> = explicit_log_targets(module.unwrap()).collect();
     assert!(!targets.is_empty());
     for target in targets {
         assert!(manual.contains(&format!("| `{target}` |")), "{target}");

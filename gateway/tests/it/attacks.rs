@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use ring::hmac;
 use serde_json::{Value, json};
 
-use crate::presets::{SHIPPED, shipped};
+use crate::presets::{SHIPPED, shipped_plugin};
 
 /// The arrival time of all deliveries, in seconds since the Unix epoch.
 const NOW: f64 = 1_760_000_000.0;
@@ -85,7 +85,7 @@ fn forge(plugin: &WasmPlugin, signs_challenges: bool, token: &str) -> (Verdict, 
 
 #[test]
 fn a_signed_challenge_is_not_accepted_as_an_event() {
-    let plugin = shipped("x-twitter");
+    let plugin = shipped_plugin("x-twitter");
     let (longest, characters) = {
         let challenge = plugin.manifest().challenge.as_ref().unwrap();
         (challenge.length.1, challenge.characters.clone())
@@ -143,7 +143,7 @@ fn is_malformed(verdict: &Verdict) -> bool {
 }
 
 /// Generates a JWT claim value that is either `right` or something else.
-fn claim(right: &'static str) -> impl Strategy<Value = Value> {
+fn claim_value_strategy(right: &'static str) -> impl Strategy<Value = Value> {
     prop_oneof![
         4 => Just(json!(right)),
         1 => Just(Value::Null),
@@ -156,15 +156,15 @@ fn claim(right: &'static str) -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn a_challenge_of_any_length_and_alphabet_is_signed_only_if_it_is_as_its_providers(
+    fn a_challenge_is_signed_only_if_it_has_the_providers_length_and_alphabet(
         text in prop_oneof!["[0-9a-f-]{1,40}", "[A-Za-z0-9+/=_-]{0,300}", "\\PC{0,3000}", "[\0-~]{0,40}"],
     ) {
-        let signing = SHIPPED.names().map(|name| (name, shipped(name).manifest()));
+        let signing = SHIPPED.names().map(|name| (name, shipped_plugin(name).manifest()));
         let signing = signing.filter(|(_, manifest)| manifest.signs_challenges);
         for (name, manifest) in signing {
-            let mut setup = Arc::into_inner(setup(shipped(name), true)).unwrap();
+            let mut setup = Arc::into_inner(setup(shipped_plugin(name), true)).unwrap();
             setup.options.entry("public_key".into()).or_insert("pk".into());
-            let handled = shipped(name).handle(&challenge(name, &text), &Arc::new(setup));
+            let handled = shipped_plugin(name).handle(&challenge(name, &text), &Arc::new(setup));
             let verdict = handled.unwrap().verdict;
             let expected = match manifest.challenge.as_ref().unwrap().matches(text.as_bytes()) {
                 true => matches!(verdict, Verdict::Respond(_)),
@@ -177,14 +177,14 @@ proptest! {
     }
 
     #[test]
-    fn a_token_counts_only_with_each_claim_that_the_source_demands(
+    fn a_jwt_is_accepted_only_with_every_claim_that_the_source_requires(
         claims in prop::collection::btree_map(
             prop::sample::select(vec!["iss", "aud", "sub", "exp", "jti"]),
-            claim("a"),
+            claim_value_strategy("a"),
             0..6,
         ),
     ) {
-        let plugin = shipped("jwt");
+        let plugin = shipped_plugin("jwt");
         let mut setup = Arc::into_inner(setup(plugin, false)).unwrap();
         let options = [("algorithms", "HS256"), ("issuer", "a"), ("audience", "a"), ("claims", "/sub=a"), ("id", "claim:/jti")];
         setup.options.extend(options.map(|(name, value)| (name.to_owned(), value.to_owned())));
@@ -206,7 +206,7 @@ proptest! {
 /// colon, a reader might split the fields differently than the signer did.
 #[test]
 fn a_control_character_in_a_signed_field_is_rejected_whoever_signed_it() {
-    let plugin = shipped("adyen");
+    let plugin = shipped_plugin("adyen");
     let fields = [
         "pspReference",
         "originalReference",
@@ -255,7 +255,7 @@ fn a_control_character_in_a_signed_field_is_rejected_whoever_signed_it() {
 
 #[test]
 fn the_sender_does_not_print_a_token_in_a_url() {
-    let plugin = shipped("mailchimp");
+    let plugin = shipped_plugin("mailchimp");
     let draft = sample::SampleValues {
         path: "/in/acme/s".into(),
         id: "e".into(),
@@ -266,9 +266,9 @@ fn the_sender_does_not_print_a_token_in_a_url() {
     let request = sample::sign(plugin, &setup(plugin, false), &draft).unwrap();
     let secret = std::str::from_utf8(SECRET).unwrap();
     assert!(request.target.contains(secret), "{}", request.target);
-    let shown = format!("{} {:?}", request.shown_target(), request.tokens);
+    let displayed_request = format!("{} {:?}", request.shown_target(), request.tokens);
     assert!(
-        !shown.contains(secret) && shown.starts_with("/in/acme/s "),
-        "{shown}"
+        !displayed_request.contains(secret) && displayed_request.starts_with("/in/acme/s "),
+        "{displayed_request}"
     );
 }

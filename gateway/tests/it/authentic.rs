@@ -15,7 +15,7 @@ use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use serde_json::json;
 
 use crate::plugins::{plugins_with_vectors, presets};
-use crate::presets::{SHIPPED, delivery, draft, setup, shipped, vectors_by_name};
+use crate::presets::{SHIPPED, delivery, sample_values, setup, shipped_plugin, vectors_by_name};
 
 /// An authentic delivery, with the plugin and source settings that accept it.
 pub(crate) struct Signed {
@@ -28,7 +28,7 @@ impl Signed {
     /// Signs the plugin's sample delivery. Returns `None` if only the provider can sign it.
     pub(crate) fn sample(plugin: &'static WasmPlugin) -> Option<Self> {
         let setup = setup(plugin);
-        let request = sample::sign(plugin, &setup, &draft()).ok()?;
+        let request = sample::sign(plugin, &setup, &sample_values()).ok()?;
         Some(Self {
             plugin,
             setup,
@@ -37,8 +37,8 @@ impl Signed {
     }
 
     pub(crate) fn handle(&self, delivery: Delivery) -> CallResult {
-        let handled = self.plugin.handle(&Arc::new(delivery), &self.setup);
-        handled.unwrap()
+        let call_result = self.plugin.handle(&Arc::new(delivery), &self.setup);
+        call_result.unwrap()
     }
 }
 
@@ -49,10 +49,10 @@ pub(crate) fn deliveries_from_vectors() -> BTreeMap<String, Signed> {
         preset_vectors.map(|(name, all)| (name, all, vectors::OptionsFile::default()));
     let plugin_vectors = plugins_with_vectors().into_iter().map(|directory| {
         let name = directory.file_name().unwrap().to_str().unwrap().to_owned();
-        let all = vectors::read(&directory.join("vectors.json")).unwrap();
-        (name, all, presets(&directory))
+        let vectors = vectors::read(&directory.join("vectors.json")).unwrap();
+        (name, vectors, presets(&directory))
     });
-    let mut found = BTreeMap::new();
+    let mut signed_by_plugin = BTreeMap::new();
     for (name, all, presets) in preset_vectors.chain(plugin_vectors) {
         let Some(plugin) = SHIPPED.get(&name).map(Arc::as_ref) else {
             continue;
@@ -70,20 +70,20 @@ pub(crate) fn deliveries_from_vectors() -> BTreeMap<String, Signed> {
             let verdict = signed.handle(signed.delivery.clone()).verdict;
             matches!(verdict, Verdict::Accept(_)).then_some(signed)
         });
-        found.extend(signed.map(|signed| (name, signed)));
+        signed_by_plugin.extend(signed.map(|signed| (name, signed)));
     }
-    found
+    signed_by_plugin
 }
 
 /// Builds a JSON Web Token delivery for a provider whose keys are normally fetched or certified. The token is signed
 /// with a test key, and the source is configured to trust that key.
-pub(crate) fn under_own_key(name: &str) -> Signed {
-    with_app_in("data", name)
+pub(crate) fn jwt_signed_with_test_key(name: &str) -> Signed {
+    jwt_with_app_member("data", name)
 }
 
-/// Like [`under_own_key`], but an Apple token names the app in the JSON member `member`.
-pub(crate) fn with_app_in(member: &str, name: &str) -> Signed {
-    let plugin = shipped(name);
+/// Like [`jwt_signed_with_test_key`], but an Apple token names the app in the JSON member `member`.
+pub(crate) fn jwt_with_app_member(member: &str, name: &str) -> Signed {
+    let plugin = shipped_plugin(name);
     let mut setup = Arc::into_inner(setup(plugin)).unwrap();
     setup
         .options

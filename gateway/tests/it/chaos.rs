@@ -30,27 +30,27 @@ const SEEDS: u64 = 400;
 /// The number of events in each schedule.
 const EVENTS: usize = 6;
 
-fn setting(name: &str, default: u64) -> u64 {
+fn env_number(name: &str, default: u64) -> u64 {
     let set = std::env::var(name).ok();
     set.map_or(default, |text| text.parse().unwrap())
 }
 
 #[test]
 fn no_failure_loses_duplicates_or_reorders_an_event() {
-    let first = setting("CHAOS_FROM", 0);
-    let seeds = setting("CHAOS_SEEDS", SEEDS);
-    let mut all = Tally::default();
+    let first = env_number("CHAOS_FROM", 0);
+    let seeds = env_number("CHAOS_SEEDS", SEEDS);
+    let mut total_tally = Tally::default();
     for seed in first..first + seeds {
-        all.add(&schedule(seed));
+        total_tally.add(&run_seed(seed));
     }
-    println!("{seeds} schedules: {all:?}");
+    println!("{seeds} schedules: {total_tally:?}");
     if seeds >= SEEDS {
-        all.has_seen_everything();
+        total_tally.assert_all_counters_nonzero();
     }
 }
 
 /// Runs the schedule for one seed to completion.
-fn schedule(seed: u64) -> Tally {
+fn run_seed(seed: u64) -> Tally {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -62,7 +62,7 @@ fn schedule(seed: u64) -> Tally {
         let world = World::new(seed);
         let monkey = tokio::spawn(World::run_chaos_monkey(world.clone()));
         let events: Vec<_> = (0..EVENTS)
-            .map(|n| tokio::spawn(provider::delivers(world.clone(), n)))
+            .map(|n| tokio::spawn(provider::deliver_event(world.clone(), n)))
             .collect();
         let mut stories = Vec::new();
         for event in events {
@@ -104,7 +104,7 @@ fn check(queued: &[StoredMessage], stories: &[Story]) -> Result<(), String> {
         };
         check_one_copy_per_window(&story.id, copies)?;
     }
-    in_order(&copies, stories)
+    check_order(&copies, stories)
 }
 
 fn check_one_copy_per_window(id: &str, copies: &[&StoredMessage]) -> Result<(), String> {
@@ -132,14 +132,17 @@ fn is_flagged(message: &Message) -> bool {
 
 /// Checks the ordering guarantee: if one event's 2xx was sent before another event's first request arrived, the first
 /// event precedes the second in their message group.
-fn in_order(copies: &HashMap<&str, Vec<&StoredMessage>>, stories: &[Story]) -> Result<(), String> {
+fn check_order(
+    copies: &HashMap<&str, Vec<&StoredMessage>>,
+    stories: &[Story],
+) -> Result<(), String> {
     for earlier in stories {
         for later in stories {
-            let one = copies[earlier.id.as_str()][0];
-            let two = copies[later.id.as_str()][0];
-            let promised = earlier.acknowledged < later.started
-                && one.message.group_id == two.message.group_id;
-            if promised && one.sequence > two.sequence {
+            let earlier_copy = copies[earlier.id.as_str()][0];
+            let later_copy = copies[later.id.as_str()][0];
+            let is_order_guaranteed = earlier.acknowledged < later.started
+                && earlier_copy.message.group_id == later_copy.message.group_id;
+            if is_order_guaranteed && earlier_copy.sequence > later_copy.sequence {
                 return Err(format!("{} stands behind {}", earlier.id, later.id));
             }
         }

@@ -35,14 +35,14 @@ use hookgate_process::clock::{Deadline, SharedClock};
 
 pub const LEASE: Duration = Duration::from_millis(200);
 pub const TTL: Duration = Duration::from_secs(60);
-pub const WINDOW: Duration = Duration::from_secs(3);
+pub const DEDUP_WINDOW: Duration = Duration::from_secs(3);
 
 /// The clock that a backend and the owners of its claims use.
 pub trait Time {
     fn clock(&self) -> SharedClock;
 
     /// Lets `time` pass, by advancing the clock or by sleeping.
-    async fn pass(&self, time: Duration);
+    async fn advance_time(&self, time: Duration);
 
     fn now(&self) -> u64 {
         self.clock().wall_ms()
@@ -56,7 +56,7 @@ pub trait StoreBench: Time {
     fn store(&self) -> &Self::Store;
 
     /// Writes a new record directly, as an operator or another gateway version might.
-    async fn plant(&self, key: &str, claim: Claim) {
+    async fn insert_record(&self, key: &str, claim: Claim) {
         let key = key.to_owned();
         self.store()
             .settle(&Settlement { key, claim })
@@ -96,14 +96,14 @@ pub trait StoreBench: Time {
     }
 }
 
-/// A queue under test. Its deduplication window is [`WINDOW`] if the backend allows the window to be configured.
+/// A queue under test. Its deduplication window is [`DEDUP_WINDOW`] if the backend allows the window to be configured.
 pub trait QueueBench: Time {
     type Queue: EventQueue;
 
     fn queue(&self) -> &Self::Queue;
 
     fn window(&self) -> Duration {
-        WINDOW
+        DEDUP_WINDOW
     }
 
     /// Maps an expected send result to the result that this queue reports. Not every queue reveals whether a message
@@ -121,7 +121,7 @@ pub trait QueueBench: Time {
 }
 
 /// Returns a key that has never been used.
-pub fn fresh(name: &str) -> String {
+pub fn unique_key(name: &str) -> String {
     format!("t.s.{name}-{}", uuid::Uuid::new_v4().simple())
 }
 
@@ -132,8 +132,8 @@ pub fn event(name: &str) -> EventKey {
 
 /// Scans a remote store for the `ce-id`s of the claims that have a provider's id.
 pub async fn scanned_ids(store: &impl ScanClaims, event: &EventKey) -> Vec<String> {
-    let found = Box::pin(scan_for(store, std::slice::from_ref(event), |_| {})).await;
-    found.unwrap().into_values().flatten().collect()
+    let scan_result = Box::pin(scan_for(store, std::slice::from_ref(event), |_| {})).await;
+    scan_result.unwrap().into_values().flatten().collect()
 }
 
 pub fn request(key: &str) -> ClaimRequest {
@@ -170,7 +170,7 @@ pub fn reopen_request(generation: u32) -> ReopenRequest {
 }
 
 /// Returns the record that an owner writes when it settles its claim on this generation as accepted.
-pub fn accepted(now: u64, token: ClaimToken, generation: u32, response_body: &str) -> Claim {
+pub fn accepted_claim(now: u64, token: ClaimToken, generation: u32, response_body: &str) -> Claim {
     Claim {
         version: RECORD_VERSION,
         state: ClaimState::Accepted,
@@ -192,12 +192,12 @@ pub fn accepted(now: u64, token: ClaimToken, generation: u32, response_body: &st
 }
 
 /// Returns a record that is still being processed, as left by an owner that crashed.
-pub fn open(now: u64, token: ClaimToken, generation: u32) -> Claim {
+pub fn processing_claim(now: u64, token: ClaimToken, generation: u32) -> Claim {
     Claim {
         state: ClaimState::Processing,
         accepted_at: None,
         response: None,
-        ..accepted(now, token, generation, "")
+        ..accepted_claim(now, token, generation, "")
     }
 }
 

@@ -9,8 +9,8 @@ use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::{WasmPlugin, sample};
 use http::{HeaderName, HeaderValue};
 
-use crate::authentic::{Signed, deliveries_from_vectors, under_own_key};
-use crate::presets::{SHIPPED, delivery, draft, setup, shipped};
+use crate::authentic::{Signed, deliveries_from_vectors, jwt_signed_with_test_key};
+use crate::presets::{SHIPPED, delivery, sample_values, setup, shipped_plugin};
 
 /// The separators that providers put between signed values, including none.
 const SEPARATORS: [&str; 7] = ["", ".", ":", ";", "|", ",", ";ts:"];
@@ -25,22 +25,22 @@ const TIMES: [&str; 3] = ["1760000000", "1760000000000", "2025-10-09T08:53:20Z"]
 const BODY: &str = r#"{"id":"evt_of_the_tests","a":"x.1760000000.y:1760000000:z|1760000000|0","b":"1760000000000","c":".2025-10-09T08:53:20Z.","d":"e;ts:1760000000;f, g"}"#;
 
 /// Returns other ways to split two adjacent values, such that `LEFT SEPARATOR RIGHT` remains the same text.
-fn moved(left: &str, right: &str) -> Vec<(String, String)> {
-    let mut all = Vec::new();
+fn alternative_splits(left: &str, right: &str) -> Vec<(String, String)> {
+    let mut splits = Vec::new();
     for separator in SEPARATORS {
-        let whole = [left, separator, right].concat();
-        let positions = whole.match_indices(separator).map(|(at, _)| at);
+        let joined = [left, separator, right].concat();
+        let positions = joined.match_indices(separator).map(|(at, _)| at);
         // Without a separator, every position is a candidate. Try those near the original boundary and every 32nd one.
-        let is_tried = |at: &usize| {
+        let should_try = |at: &usize| {
             let distance = at.abs_diff(left.len());
             distance > 0 && (!separator.is_empty() || distance < 4 || at.is_multiple_of(32))
         };
-        all.extend(positions.filter(is_tried).map(|at| {
-            let after = at + separator.len();
-            (whole[..at].to_owned(), whole[after..].to_owned())
+        splits.extend(positions.filter(should_try).map(|at| {
+            let right_start = at + separator.len();
+            (joined[..at].to_owned(), joined[right_start..].to_owned())
         }));
     }
-    all
+    splits
 }
 
 fn with_header(delivery: &Delivery, name: &HeaderName, value: &str) -> Option<Delivery> {
@@ -57,36 +57,42 @@ fn with_body(mut delivery: Delivery, body: &str) -> Delivery {
 
 /// Returns variants of the delivery with bytes moved between the body and a header, for both orders in which the two
 /// might be signed.
-fn between_body_and(delivery: &Delivery, name: &HeaderName) -> Vec<Delivery> {
+fn shift_body_and_header(delivery: &Delivery, name: &HeaderName) -> Vec<Delivery> {
     let value = delivery.headers[name].to_str().unwrap();
     let body = std::str::from_utf8(&delivery.body).unwrap();
-    let before = moved(value, body).into_iter();
-    let after = moved(body, value).into_iter();
-    let all = before.chain(after.map(|(body, value)| (value, body)));
-    all.filter_map(|(value, body)| Some(with_body(with_header(delivery, name, &value)?, &body)))
+    let value_first_splits = alternative_splits(value, body).into_iter();
+    let body_first_splits = alternative_splits(body, value).into_iter();
+    let splits = value_first_splits.chain(body_first_splits.map(|(body, value)| (value, body)));
+    splits
+        .filter_map(|(value, body)| Some(with_body(with_header(delivery, name, &value)?, &body)))
         .collect()
 }
 
 /// Returns variants of the delivery with bytes moved between two headers. In some variants, a timestamp from the body
 /// becomes the second header, and everything before that timestamp moves into the first header.
-fn between_headers(delivery: &Delivery, first: &HeaderName, second: &HeaderName) -> Vec<Delivery> {
+fn shift_between_headers(
+    delivery: &Delivery,
+    first: &HeaderName,
+    second: &HeaderName,
+) -> Vec<Delivery> {
     let value = |name: &HeaderName| delivery.headers[name].to_str().unwrap();
     let body = std::str::from_utf8(&delivery.body).unwrap();
-    let mut all: Vec<_> = moved(value(first), value(second))
+    let mut splits: Vec<_> = alternative_splits(value(first), value(second))
         .into_iter()
         .map(|(one, two)| (one, two, body.to_owned()))
         .collect();
     for separator in SEPARATORS {
-        let whole = [value(first), separator, value(second), separator, body].concat();
+        let joined = [value(first), separator, value(second), separator, body].concat();
         for time in TIMES {
             let part = [separator, time, separator].concat();
-            all.extend(whole.match_indices(&part).map(|(at, part)| {
-                let after = whole[at + part.len()..].to_owned();
-                (whole[..at].to_owned(), time.to_owned(), after)
+            splits.extend(joined.match_indices(&part).map(|(at, part)| {
+                let remainder = joined[at + part.len()..].to_owned();
+                (joined[..at].to_owned(), time.to_owned(), remainder)
             }));
         }
     }
-    all.into_iter()
+    splits
+        .into_iter()
         .filter(|(one, ..)| one != value(first))
         .filter_map(|(one, two, body)| {
             let delivery = with_header(&with_header(delivery, first, &one)?, second, &two)?;
@@ -96,10 +102,10 @@ fn between_headers(delivery: &Delivery, first: &HeaderName, second: &HeaderName)
 }
 
 /// Returns variants of the delivery with the start of the body moved to the end of the query, or the reverse.
-fn between_query_and_body(delivery: &Delivery) -> Vec<Delivery> {
+fn shift_query_and_body(delivery: &Delivery) -> Vec<Delivery> {
     let body = std::str::from_utf8(&delivery.body).unwrap();
-    let cut = (1..body.len().min(20)).map(|at| body.split_at(at));
-    let cut = cut.map(|(beginning, rest)| {
+    let body_splits = (1..body.len().min(20)).map(|at| body.split_at(at));
+    let longer_targets = body_splits.map(|(beginning, rest)| {
         let target = [delivery.target.as_str(), beginning].concat();
         with_body(
             Delivery {
@@ -113,7 +119,7 @@ fn between_query_and_body(delivery: &Delivery) -> Vec<Delivery> {
         .target
         .split_once('?')
         .map_or("", |(_, query)| query);
-    let shorter = (1..=query.len()).map(|length| {
+    let shorter_targets = (1..=query.len()).map(|length| {
         let (target, end) = delivery.target.split_at(delivery.target.len() - length);
         let target = target.to_owned();
         with_body(
@@ -124,11 +130,11 @@ fn between_query_and_body(delivery: &Delivery) -> Vec<Delivery> {
             &[end, body].concat(),
         )
     });
-    cut.chain(shorter).collect()
+    longer_targets.chain(shorter_targets).collect()
 }
 
 /// Returns every variant of a delivery that splits its signed bytes differently.
-fn recut(signed: &Signed) -> Vec<Delivery> {
+fn boundary_shifted_variants(signed: &Signed) -> Vec<Delivery> {
     let delivery = &signed.delivery;
     // A header that can be changed without causing a rejection is not covered by the signature.
     let is_signed = |name: &&HeaderName| {
@@ -137,26 +143,28 @@ fn recut(signed: &Signed) -> Vec<Delivery> {
         changed.is_some_and(|verdict| !matches!(verdict, Verdict::Accept(_)))
     };
     let names: Vec<_> = delivery.headers.keys().filter(is_signed).collect();
-    let mut all = between_query_and_body(delivery);
+    let mut variants = shift_query_and_body(delivery);
     for (index, first) in names.iter().enumerate() {
-        all.extend(between_body_and(delivery, first));
-        let others = names.iter().enumerate();
-        let others = others.filter(|(other, _)| *other != index);
-        all.extend(others.flat_map(|(_, second)| between_headers(delivery, first, second)));
+        variants.extend(shift_body_and_header(delivery, first));
+        let other_headers = names.iter().enumerate();
+        let other_headers = other_headers.filter(|(other, _)| *other != index);
+        variants.extend(
+            other_headers.flat_map(|(_, second)| shift_between_headers(delivery, first, second)),
+        );
     }
-    all
+    variants
 }
 
 /// Signs a delivery whose body can be split in many ways. Falls back to the provider's sample if that body cannot be
 /// signed.
-fn rich(plugin: &'static WasmPlugin) -> Option<Signed> {
+fn sample_with_separators(plugin: &'static WasmPlugin) -> Option<Signed> {
     let setup = setup(plugin);
-    let rich = sample::SampleValues {
-        path: format!("{}?q=1", draft().path),
+    let separator_sample = sample::SampleValues {
+        path: format!("{}?q=1", sample_values().path),
         body: Some(BODY.into()),
-        ..draft()
+        ..sample_values()
     };
-    let request = sample::sign(plugin, &setup, &rich).ok();
+    let request = sample::sign(plugin, &setup, &separator_sample).ok();
     let signed = request.map(|request| Signed {
         plugin,
         setup,
@@ -167,32 +175,33 @@ fn rich(plugin: &'static WasmPlugin) -> Option<Signed> {
 
 #[test]
 fn shifting_the_boundaries_of_signed_fields_creates_no_new_event() {
-    let mut checked = 0;
-    let mut wrong = Vec::new();
+    let mut checked_count = 0;
+    let mut failures = Vec::new();
     let mut published = deliveries_from_vectors();
     for name in SHIPPED.names() {
-        let signed = rich(shipped(name)).or_else(|| published.remove(name));
-        let signed = signed.unwrap_or_else(|| under_own_key(name));
+        let signed =
+            sample_with_separators(shipped_plugin(name)).or_else(|| published.remove(name));
+        let signed = signed.unwrap_or_else(|| jwt_signed_with_test_key(name));
         let genuine = signed.handle(signed.delivery.clone()).verified;
         if !genuine.holds_body && genuine.content.is_none() {
             continue;
         }
-        for other in recut(&signed) {
-            checked += 1;
-            let handled = signed.handle(other.clone());
-            let Verdict::Accept(event) = handled.verdict else {
+        for other in boundary_shifted_variants(&signed) {
+            checked_count += 1;
+            let call_result = signed.handle(other.clone());
+            let Verdict::Accept(event) = call_result.verdict else {
                 continue;
             };
             let is_same = match genuine.content {
-                Some(_) => handled.verified.content == genuine.content,
+                Some(_) => call_result.verified.content == genuine.content,
                 None => other.body == signed.delivery.body,
             };
             let age = event.signed_at.map(|at| at.abs_diff(other.received_at));
             if !is_same && age.is_none_or(|age| age <= MAX_AGE_MS) {
-                wrong.push(format!("{name}: {other:?}"));
+                failures.push(format!("{name}: {other:?}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(checked >= 10_000, "{checked}");
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(checked_count >= 10_000, "{checked_count}");
 }

@@ -73,25 +73,25 @@ impl Case {
             headers: self.headers.iter().map(header).collect::<HeaderMap>(),
             body: self.body.clone().into(),
         };
-        let handled = self
+        let call_result = self
             .plugin
             .handle(&Arc::new(delivery), &Arc::new(setup))
             .unwrap();
-        matches!(handled.verdict, Verdict::Reject(_))
+        matches!(call_result.verdict, Verdict::Reject(_))
     }
 
     /// Checks that the signature is accepted, and that it is rejected after a change to the key or the body.
     fn check(mut self, bit: usize) -> Result<(), TestCaseError> {
         prop_assert!(!self.is_rejected(), "a good signature is refused");
-        let at = bit % (self.key.len() * 8);
-        self.key[at / 8] ^= 1 << (at % 8);
+        let bit_index = bit % (self.key.len() * 8);
+        self.key[bit_index / 8] ^= 1 << (bit_index % 8);
         prop_assert!(self.is_rejected(), "another key is taken");
-        self.key[at / 8] ^= 1 << (at % 8);
+        self.key[bit_index / 8] ^= 1 << (bit_index % 8);
         if self.body.is_empty() {
             self.body.push(b' ');
         } else {
-            let at = bit % (self.body.len() * 8);
-            self.body[at / 8] ^= 1 << (at % 8);
+            let bit_index = bit % (self.body.len() * 8);
+            self.body[bit_index / 8] ^= 1 << (bit_index % 8);
         }
         prop_assert!(self.is_rejected(), "another body is taken");
         Ok(())
@@ -108,29 +108,29 @@ fn sha256(key: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
     mac(hmac::HMAC_SHA256, key, pieces)
 }
 
-fn plain(algorithm: &'static digest::Algorithm, pieces: &[&[u8]]) -> String {
+fn hex_digest(algorithm: &'static digest::Algorithm, pieces: &[&[u8]]) -> String {
     HEXLOWER.encode(digest::digest(algorithm, &pieces.concat()).as_ref())
 }
 
 type Signed = (Vec<(&'static str, String)>, Vec<(&'static str, String)>);
 
 /// Signs a body with scheme number `n`. Returns the plugin, with the options and headers for that scheme.
-fn families(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
+fn signed_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     match n {
         0..5 => header_scheme_case(n, key, body),
         5..9 => other_scheme_case(n, key, body),
-        _ => generic(n - 9, key, body),
+        _ => generic_hmac_case(n - 9, key, body),
     }
 }
 
 fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
-    let dotted = format!("{NOW}.");
-    let none = Vec::new;
+    let timestamp_prefix = format!("{NOW}.");
+    let no_options = Vec::new;
     match n {
         0 => (
             &GITHUB,
             (
-                none(),
+                no_options(),
                 vec![(
                     "x-hub-signature-256",
                     format!("sha256={}", HEXLOWER.encode(&sha256(key, &[body]))),
@@ -140,7 +140,7 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
         1 => (
             &SHOPIFY,
             (
-                none(),
+                no_options(),
                 vec![(
                     "x-shopify-hmac-sha256",
                     BASE64.encode(&sha256(key, &[body])),
@@ -148,11 +148,11 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
             ),
         ),
         2 => {
-            let signature = HEXLOWER.encode(&sha256(key, &[dotted.as_bytes(), body]));
+            let signature = HEXLOWER.encode(&sha256(key, &[timestamp_prefix.as_bytes(), body]));
             (
                 &STRIPE,
                 (
-                    none(),
+                    no_options(),
                     vec![("stripe-signature", format!("t={NOW},v1={signature}"))],
                 ),
             )
@@ -163,7 +163,7 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
                 ("x-slack-signature", format!("v0={signature}")),
                 ("x-slack-request-timestamp", NOW.into()),
             ];
-            (&SLACK, (none(), headers))
+            (&SLACK, (no_options(), headers))
         }
         _ => {
             let signature =
@@ -173,21 +173,21 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
                 ("webhook-timestamp", NOW.into()),
                 ("webhook-signature", format!("v1,{signature}")),
             ];
-            (&STANDARD, (none(), headers))
+            (&STANDARD, (no_options(), headers))
         }
     }
 }
 
 fn other_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
-    let none = Vec::new;
+    let no_options = Vec::new;
     match n {
         5 => (&CLOUDINARY, {
-            let signature = plain(
+            let signature = hex_digest(
                 &digest::SHA1_FOR_LEGACY_USE_ONLY,
                 &[body, NOW.as_bytes(), key],
             );
             (
-                none(),
+                no_options(),
                 vec![
                     ("x-cld-signature", signature),
                     ("x-cld-timestamp", NOW.into()),
@@ -195,13 +195,13 @@ fn other_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin,
             )
         }),
         6 => {
-            let signature = plain(&digest::SHA256, &[key, body]);
+            let signature = hex_digest(&digest::SHA256, &[key, body]);
             let headers = vec![
                 ("x-hubspot-signature", signature),
                 ("x-hubspot-signature-version", "v1".into()),
             ];
-            let older = vec![("older_signatures", "true".to_owned())];
-            (&HUBSPOT, (older, headers))
+            let legacy_options = vec![("older_signatures", "true".to_owned())];
+            (&HUBSPOT, (legacy_options, headers))
         }
         7 => {
             let millis = NOW_MS.to_string();
@@ -210,25 +210,25 @@ fn other_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin,
                 ("x-hubspot-signature-v3", BASE64.encode(&signature)),
                 ("x-hubspot-request-timestamp", millis),
             ];
-            (&HUBSPOT, (none(), headers))
+            (&HUBSPOT, (no_options(), headers))
         }
         _ => {
-            let at = "2025-10-09T08:53:20Z";
-            let signature = BASE64.encode(&sha256(key, &[body, at.as_bytes()]));
+            let timestamp = "2025-10-09T08:53:20Z";
+            let signature = BASE64.encode(&sha256(key, &[body, timestamp.as_bytes()]));
             let headers = vec![
                 ("box-signature-primary", signature),
                 ("box-signature-version", "1".into()),
                 ("box-signature-algorithm", "HmacSHA256".into()),
-                ("box-delivery-timestamp", at.into()),
+                ("box-delivery-timestamp", timestamp.into()),
             ];
-            (&BOX, (none(), headers))
+            (&BOX, (no_options(), headers))
         }
     }
 }
 
 /// Signs a body for the generic `hmac` plugin. `n` selects the hash function, the signature encoding and the layout of
 /// the signed content.
-fn generic(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
+fn generic_hmac_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     let (name, algorithm) = [
         ("hmac-sha1", hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
         ("hmac-sha256", hmac::HMAC_SHA256),
@@ -268,7 +268,7 @@ fn generic(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
 }
 
 /// The number of schemes under test: 9 provider-specific ones, plus every combination for the generic plugin.
-const FAMILIES: usize = 9 + 4 * 4 * 3;
+const SCHEME_COUNT: usize = 9 + 4 * 4 * 3;
 
 /// Returns the number of cases, which `make chaos` raises.
 fn cases() -> u32 {
@@ -279,7 +279,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases()))]
     #[test]
     fn every_hmac_family_agrees_with_an_independent_computation(
-        n in 0..FAMILIES,
+        n in 0..SCHEME_COUNT,
         // Use printable bytes, because some schemes use the text of the secret directly as the key.
         key in prop::collection::vec(b'0'..=b'z', 20..64),
         body in prop_oneof![
@@ -289,7 +289,7 @@ proptest! {
         ],
         bit in any::<usize>(),
     ) {
-        let (plugin, (options, headers)) = families(n, &key, &body);
+        let (plugin, (options, headers)) = signed_case(n, &key, &body);
         Case { plugin, key, options, headers, body }.check(bit)?;
     }
 
@@ -313,8 +313,8 @@ proptest! {
         prop_assert!(!case.is_rejected());
         case.body.extend(if case.body.is_empty() { b"New=1".as_slice() } else { b"&New=1" });
         prop_assert!(case.is_rejected(), "another field is taken");
-        let at = bit % (case.key.len() * 8);
-        case.key[at / 8] ^= 1 << (at % 8);
+        let bit_index = bit % (case.key.len() * 8);
+        case.key[bit_index / 8] ^= 1 << (bit_index % 8);
         prop_assert!(case.is_rejected(), "another key is taken");
     }
 }

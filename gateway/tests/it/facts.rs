@@ -14,8 +14,8 @@ use hookgate_plugin_host::{Plugin as _, SourceSetup, sample};
 use http::HeaderValue;
 use serde_json::Value;
 
-use crate::authentic::{Signed, deliveries_from_vectors, under_own_key};
-use crate::presets::{SHIPPED, delivery, draft, setup, shipped, verdict};
+use crate::authentic::{Signed, deliveries_from_vectors, jwt_signed_with_test_key};
+use crate::presets::{SHIPPED, delivery, sample_values, setup, shipped_plugin, verdict};
 
 /// Returns the id, type and ordering key of an event.
 fn labels(event: &Event) -> [(EventPart, Option<&str>); 3] {
@@ -28,8 +28,8 @@ fn labels(event: &Event) -> [(EventPart, Option<&str>); 3] {
 
 /// Returns one variant of the delivery for each value in it, with that value changed. The content type is skipped
 /// because it determines how the other values are parsed.
-fn changed(delivery: &Delivery) -> Vec<Delivery> {
-    let mut all = Vec::new();
+fn mutated_deliveries(delivery: &Delivery) -> Vec<Delivery> {
+    let mut variants = Vec::new();
     let names = delivery
         .headers
         .keys()
@@ -40,7 +40,7 @@ fn changed(delivery: &Delivery) -> Vec<Delivery> {
         delivery
             .headers
             .insert(name, HeaderValue::from_bytes(&value).unwrap());
-        all.push(delivery);
+        variants.push(delivery);
     }
     let with_target = |target: String| Delivery {
         target,
@@ -48,7 +48,7 @@ fn changed(delivery: &Delivery) -> Vec<Delivery> {
     };
     if let Some((path, query)) = delivery.target.split_once('?') {
         let queries = changed_pairs(query).into_iter();
-        all.extend(queries.map(|query| with_target(format!("{path}?{query}"))));
+        variants.extend(queries.map(|query| with_target(format!("{path}?{query}"))));
     }
     let with_body = |body: String| Delivery {
         body: body.into(),
@@ -56,12 +56,12 @@ fn changed(delivery: &Delivery) -> Vec<Delivery> {
     };
     let text = std::str::from_utf8(&delivery.body).unwrap();
     match serde_json::from_str::<Value>(text) {
-        Ok(json) => all.extend(
+        Ok(json) => variants.extend(
             changed_leaves(&json)
                 .iter()
                 .map(|v| with_body(v.to_string())),
         ),
-        Err(_) => all.extend(changed_pairs(text).into_iter().map(with_body)),
+        Err(_) => variants.extend(changed_pairs(text).into_iter().map(with_body)),
     }
     // Also add a field, because a new field may be unsigned just like an existing one.
     let extended = match text.strip_suffix('}') {
@@ -69,9 +69,9 @@ fn changed(delivery: &Delivery) -> Vec<Delivery> {
         None => format!("{text}&more=1"),
     };
     if !text.is_empty() {
-        all.push(with_body(extended));
+        variants.push(with_body(extended));
     }
-    all
+    variants
 }
 
 fn changed_pairs(text: &str) -> Vec<String> {
@@ -92,7 +92,7 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
         Value::Number(number) => vec![serde_json::from_str(&format!("1{number}")).unwrap()],
         Value::Null => Vec::new(),
         Value::Array(items) => {
-            let within = items.iter().enumerate().flat_map(|(at, item)| {
+            let changed_children = items.iter().enumerate().flat_map(|(at, item)| {
                 changed_leaves(item).into_iter().map(move |leaf| (at, leaf))
             });
             let change_leaf = |(at, leaf): (usize, Value)| {
@@ -100,10 +100,10 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
                 items[at] = leaf;
                 Value::Array(items)
             };
-            within.map(change_leaf).collect()
+            changed_children.map(change_leaf).collect()
         }
         Value::Object(fields) => {
-            let within = fields.iter().flat_map(|(name, value)| {
+            let changed_children = fields.iter().flat_map(|(name, value)| {
                 changed_leaves(value)
                     .into_iter()
                     .map(move |leaf| (name, leaf))
@@ -113,70 +113,76 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
                 fields.insert(name.clone(), leaf);
                 Value::Object(fields)
             };
-            within.map(change_leaf).collect()
+            changed_children.map(change_leaf).collect()
         }
     }
 }
 
 /// Returns the labels that the event has, and the labels that a sender can change without the secret. Panics if a
 /// changed body is accepted although the message would not declare the body as unsigned.
-fn forgeable(signed: &Signed) -> (BTreeSet<EventPart>, BTreeSet<EventPart>) {
+fn present_and_forgeable_parts(signed: &Signed) -> (BTreeSet<EventPart>, BTreeSet<EventPart>) {
     let manifest = signed.plugin.manifest();
     let name = &manifest.name;
     let delivery = &signed.delivery;
     let Verdict::Accept(event) = signed.handle(delivery.clone()).verdict else {
         panic!("{name}: its own delivery is no event")
     };
-    let known = labels(&event);
-    let has = known.iter().filter(|(_, value)| value.is_some());
+    let event_labels = labels(&event);
+    let present_labels = event_labels.iter().filter(|(_, value)| value.is_some());
     let body = (!delivery.body.is_empty()).then_some(EventPart::Body);
-    let has: BTreeSet<_> = has.map(|(label, _)| *label).chain(body).collect();
+    let present_parts: BTreeSet<_> = present_labels
+        .map(|(label, _)| *label)
+        .chain(body)
+        .collect();
     let unsigned: Vec<_> = manifest
-        .unsigned(&signed.setup.options)
+        .unsigned_parts(&signed.setup.options)
         .into_iter()
         .collect();
     let mut forged = BTreeSet::new();
-    for changed in changed(delivery) {
+    for changed in mutated_deliveries(delivery) {
         let body = changed.body.clone();
-        let handled = signed.handle(changed);
-        let Verdict::Accept(other) = handled.verdict else {
+        let call_result = signed.handle(changed);
+        let Verdict::Accept(other) = call_result.verdict else {
             continue;
         };
-        let pairs = known.iter().zip(labels(&other));
-        let differing = pairs.filter(|((_, old), (_, new))| old != new);
-        forged.extend(differing.map(|((label, _), _)| *label));
+        let pairs = event_labels.iter().zip(labels(&other));
+        let changed_labels = pairs.filter(|((_, old), (_, new))| old != new);
+        forged.extend(changed_labels.map(|((label, _), _)| *label));
         if body != delivery.body {
-            let is_named = !handled.verified.covers_body(&unsigned);
-            assert!(is_named, "{name} takes {body:?} as signed");
+            let is_reported_unsigned = !call_result.verified.covers_body(&unsigned);
+            assert!(is_reported_unsigned, "{name} takes {body:?} as signed");
             forged.insert(EventPart::Body);
         }
     }
-    forged.retain(|label| has.contains(label));
-    (has, forged)
+    forged.retain(|label| present_parts.contains(label));
+    (present_parts, forged)
 }
 
 #[test]
 fn only_parts_that_the_manifest_declares_unsigned_can_be_changed() {
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     let mut published = deliveries_from_vectors();
     // GitLab and PayPal have separate tests below.
     for name in SHIPPED
         .names()
         .filter(|name| !["gitlab", "paypal"].contains(name))
     {
-        let sample = Signed::sample(shipped(name));
+        let sample = Signed::sample(shipped_plugin(name));
         let signed = sample.or_else(|| published.remove(name));
-        let signed = signed.unwrap_or_else(|| under_own_key(name));
-        let (has, forged) = forgeable(&signed);
-        let mut declared = signed.plugin.manifest().unsigned(&signed.setup.options);
-        declared.retain(|label| has.contains(label));
-        if declared != forged {
-            wrong.push(format!(
-                "{name}: says {declared:?}, and {forged:?} can be changed"
+        let signed = signed.unwrap_or_else(|| jwt_signed_with_test_key(name));
+        let (has, forged) = present_and_forgeable_parts(&signed);
+        let mut declared_unsigned = signed
+            .plugin
+            .manifest()
+            .unsigned_parts(&signed.setup.options);
+        declared_unsigned.retain(|label| has.contains(label));
+        if declared_unsigned != forged {
+            failures.push(format!(
+                "{name}: says {declared_unsigned:?}, and {forged:?} can be changed"
             ));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// PayPal signs only the body's CRC-32, so another body with the same checksum is easy to construct. This test does so
@@ -190,7 +196,7 @@ fn messages_report_that_a_checksum_does_not_sign_the_body() {
     let crc = |digits: u64| crc32fast::hash(body(digits).as_bytes());
     // Each digit flips a fixed set of checksum bits regardless of the other digits, so this is a system of linear
     // equations.
-    let mut solved = [(0, 0); 32];
+    let mut crc_basis = [(0, 0); 32];
     let reduce = |solved: &[(u32, u64); 32], mut sum: u32, mut digits: u64| {
         for (bit, (other, with)) in solved.iter().enumerate().rev() {
             if sum >> bit & 1 == 1 && *other != 0 {
@@ -200,57 +206,60 @@ fn messages_report_that_a_checksum_does_not_sign_the_body() {
         (sum, digits)
     };
     for digit in 0..64 {
-        let (sum, digits) = reduce(&solved, crc(1 << digit) ^ crc(0), 1 << digit);
+        let (sum, digits) = reduce(&crc_basis, crc(1 << digit) ^ crc(0), 1 << digit);
         if let Some(highest) = sum.checked_ilog2() {
-            solved[highest as usize] = (sum, digits);
+            crc_basis[highest as usize] = (sum, digits);
         }
     }
-    let wanted = crc32fast::hash(&signed.delivery.body) ^ crc(0);
-    let (left, digits) = reduce(&solved, wanted, 0);
+    let target_crc = crc32fast::hash(&signed.delivery.body) ^ crc(0);
+    let (left, digits) = reduce(&crc_basis, target_crc, 0);
     assert_eq!(left, 0, "there are more digits than bits");
-    let handled = signed.handle(Delivery {
+    let call_result = signed.handle(Delivery {
         body: body(digits).into(),
         ..signed.delivery.clone()
     });
-    let Verdict::Accept(event) = handled.verdict else {
-        panic!("{:?}", handled.verdict)
+    let Verdict::Accept(event) = call_result.verdict else {
+        panic!("{:?}", call_result.verdict)
     };
     assert_eq!(event.id.as_deref(), Some("forged"));
-    let unsigned = signed.plugin.manifest().unsigned(&signed.setup.options);
-    let all = [
+    let unsigned = signed
+        .plugin
+        .manifest()
+        .unsigned_parts(&signed.setup.options);
+    let all_parts = [
         EventPart::Id,
         EventPart::Type,
         EventPart::Ordering,
         EventPart::Body,
     ];
-    assert_eq!(unsigned, all.into());
-    assert!(!handled.verified.covers_body(&all));
+    assert_eq!(unsigned, all_parts.into());
+    assert!(!call_result.verified.covers_body(&all_parts));
 }
 
 /// Checks that encoding the signed fields differently does not create a new event, for schemes that do not sign the raw
 /// body.
 #[test]
 fn differently_encoded_fields_are_the_same_content() {
-    let mut checked = BTreeSet::new();
+    let mut checked_plugins = BTreeSet::new();
     let published = deliveries_from_vectors();
     for name in SHIPPED.names() {
-        let sample = Signed::sample(shipped(name));
+        let sample = Signed::sample(shipped_plugin(name));
         for signed in sample.iter().chain(published.get(name)) {
             let content = signed.handle(signed.delivery.clone()).verified.content;
             let text = std::str::from_utf8(&signed.delivery.body).unwrap();
             let body = match serde_json::from_str::<Value>(text) {
                 _ if content.is_none() => continue,
                 Ok(json) => format!(" {json:#}"),
-                Err(_) => respelled(text),
+                Err(_) => reencode_form(text),
             };
-            let other = Delivery {
+            let reencoded_delivery = Delivery {
                 body: body.into(),
                 ..signed.delivery.clone()
             };
-            let handled = signed.handle(other);
-            let is_same = handled.verified.content == content;
-            assert!(is_same, "{name}: {text}: {:?}", handled.verdict);
-            checked.insert(name);
+            let call_result = signed.handle(reencoded_delivery);
+            let is_same = call_result.verified.content == content;
+            assert!(is_same, "{name}: {text}: {:?}", call_result.verdict);
+            checked_plugins.insert(name);
         }
     }
     let expected = [
@@ -262,11 +271,11 @@ fn differently_encoded_fields_are_the_same_content() {
         "plivo",
         "twilio",
     ];
-    assert_eq!(checked, expected.into());
+    assert_eq!(checked_plugins, expected.into());
 }
 
 /// Returns an equivalent form with the last field moved to the front and every letter and digit percent-encoded.
-fn respelled(form: &str) -> String {
+fn reencode_form(form: &str) -> String {
     let escaped = |text: &str| {
         let bytes = text.bytes().map(|byte| match byte {
             byte if byte.is_ascii_alphanumeric() => format!("%{byte:02x}"),
@@ -274,7 +283,7 @@ fn respelled(form: &str) -> String {
         });
         bytes.collect::<String>()
     };
-    let plain = |text: &str| {
+    let escape_if_plain = |text: &str| {
         if text.contains('%') {
             text.to_owned()
         } else {
@@ -285,8 +294,8 @@ fn respelled(form: &str) -> String {
         .split('&')
         .rev()
         .map(|pair| match pair.split_once('=') {
-            Some((name, value)) => format!("{}={}", plain(name), plain(value)),
-            None => plain(pair),
+            Some((name, value)) => format!("{}={}", escape_if_plain(name), escape_if_plain(value)),
+            None => escape_if_plain(pair),
         });
     pairs.collect::<Vec<_>>().join("&")
 }
@@ -295,11 +304,11 @@ fn respelled(form: &str) -> String {
 /// both methods.
 #[test]
 fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
-    let plugin = shipped("gitlab");
-    let (_, forged) = forgeable(&Signed::sample(plugin).unwrap());
+    let plugin = shipped_plugin("gitlab");
+    let (_, forged) = present_and_forgeable_parts(&Signed::sample(plugin).unwrap());
     assert_eq!(forged, [EventPart::Type].into());
 
-    let mut by_token = SourceSetup {
+    let mut token_setup = SourceSetup {
         keys: plugin.manifest().keyring(),
         ..SourceSetup::default()
     };
@@ -308,12 +317,12 @@ fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
         b"00112233445566778899",
         false,
     );
-    by_token.keys.add("secret", secret.unwrap());
-    let mut draft = draft();
+    token_setup.keys.add("secret", secret.unwrap());
+    let mut draft = sample_values();
     draft.headers = vec![("X-Gitlab-Token".into(), "{signature}".into())];
-    let setup = Arc::new(by_token);
+    let setup = Arc::new(token_setup);
     let request = sample::sign(plugin, &setup, &draft).unwrap();
-    let (has, forged) = forgeable(&Signed {
+    let (has, forged) = present_and_forgeable_parts(&Signed {
         plugin,
         setup,
         delivery: delivery(request),
@@ -323,30 +332,35 @@ fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
 
 #[test]
 fn a_gitlab_source_that_requires_signatures_rejects_a_token() {
-    let plugin = shipped("gitlab");
-    let mut strict = Arc::into_inner(setup(plugin)).unwrap();
-    strict.options.insert("plain_token".into(), "false".into());
-    let strict = Arc::new(strict);
-    let mut request = sample::sign(plugin, &strict, &draft()).unwrap();
+    let plugin = shipped_plugin("gitlab");
+    let mut strict_setup = Arc::into_inner(setup(plugin)).unwrap();
+    strict_setup
+        .options
+        .insert("plain_token".into(), "false".into());
+    let strict_setup = Arc::new(strict_setup);
+    let mut request = sample::sign(plugin, &strict_setup, &sample_values()).unwrap();
     for name in ["webhook-signature", "webhook-id", "webhook-timestamp"] {
         request.headers.remove(name);
     }
     let token = HeaderValue::from_static("00112233445566778899aabbccddeeff");
     request.headers.insert("x-gitlab-token", token);
     assert!(matches!(
-        verdict(plugin, &strict, request.clone()),
+        verdict(plugin, &strict_setup, request.clone()),
         Verdict::Reject(_)
     ));
     // The token is valid, so the rejection above is due only to the option.
-    let lax = setup(plugin);
-    assert!(matches!(verdict(plugin, &lax, request), Verdict::Accept(_)));
+    let default_setup = setup(plugin);
+    assert!(matches!(
+        verdict(plugin, &default_setup, request),
+        Verdict::Accept(_)
+    ));
 }
 
 /// Checks the providers that sign with the same keys for all customers. Each must have an option that identifies the
 /// customer, and that option must either be required or cause a warning when it is missing.
 #[test]
 fn no_source_with_fetched_keys_silently_accepts_other_customers_deliveries() {
-    let named = [
+    let restricting_options = [
         ("aws-sns", &["topics"][..]),
         ("fireblocks-jws", &["claims"]),
         ("google-pubsub", &["audience", "email"]),
@@ -355,13 +369,16 @@ fn no_source_with_fetched_keys_silently_accepts_other_customers_deliveries() {
     ];
     let with_hosts = SHIPPED
         .names()
-        .filter(|name| !shipped(name).manifest().key_hosts.is_empty());
+        .filter(|name| !shipped_plugin(name).manifest().key_hosts.is_empty());
     let with_hosts: BTreeSet<_> = with_hosts.collect();
-    assert_eq!(with_hosts, named.iter().map(|(name, _)| *name).collect());
-    for (name, options) in named {
+    assert_eq!(
+        with_hosts,
+        restricting_options.iter().map(|(name, _)| *name).collect()
+    );
+    for (name, options) in restricting_options {
         for option in options {
-            let mut all = shipped(name).manifest().options.iter();
-            let spec = all.find(|spec| spec.name == *option).unwrap();
+            let mut option_specs = shipped_plugin(name).manifest().options.iter();
+            let spec = option_specs.find(|spec| spec.name == *option).unwrap();
             let is_reported = spec.required || spec.guards.is_some();
             assert!(is_reported && spec.default.is_none(), "{name}: {option}");
         }
@@ -373,7 +390,7 @@ fn no_source_with_fetched_keys_silently_accepts_other_customers_deliveries() {
 #[test]
 fn no_preset_hashes_its_secret_as_a_prefix_of_sender_input() {
     for name in SHIPPED.names() {
-        let options = &setup(shipped(name)).options;
+        let options = &setup(shipped_plugin(name)).options;
         let signed = options.get("signed").map_or("", String::as_str);
         assert!(
             !signed.contains("{secret}") || signed.ends_with("{secret}"),

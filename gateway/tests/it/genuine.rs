@@ -21,8 +21,8 @@ use hookgate_plugin_host::{Plugin, PluginFault, SignedBody, SourceSetup};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use ring::hmac;
 
-use crate::plugins::accepted;
-use crate::presets::{setup, shipped};
+use crate::plugins::expect_accepted;
+use crate::presets::{setup, shipped_plugin};
 
 const NOW_MS: u64 = 1_760_000_000_000;
 const SECRET: &str = "00112233445566778899aabbccddeeff";
@@ -60,7 +60,7 @@ fn delivery(method: Method, target: &str, headers: &[(&str, &str)], body: &[u8])
 
 /// Returns the settings of a source for the provider, with these options added.
 fn setup_with(name: &str, options: &[(&str, &str)]) -> Arc<SourceSetup> {
-    let mut source = Arc::into_inner(setup(shipped(name))).unwrap();
+    let mut source = Arc::into_inner(setup(shipped_plugin(name))).unwrap();
     for (option, value) in options {
         source.options.insert((*option).into(), (*value).into());
     }
@@ -68,18 +68,18 @@ fn setup_with(name: &str, options: &[(&str, &str)]) -> Arc<SourceSetup> {
 }
 
 fn verdict_of(name: &str, setup: &Arc<SourceSetup>, delivery: Delivery) -> Verdict {
-    let handled = shipped(name).handle(&Arc::new(delivery), setup);
-    handled.unwrap().verdict
+    let call_result = shipped_plugin(name).handle(&Arc::new(delivery), setup);
+    call_result.unwrap().verdict
 }
 
 /// Sends a POST to a source for the provider and returns the plugin's verdict.
 fn verdict(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Verdict {
     let post = delivery(Method::POST, "/in/acme/orders", headers, body.as_ref());
-    verdict_of(name, &setup(shipped(name)), post)
+    verdict_of(name, &setup(shipped_plugin(name)), post)
 }
 
 fn event(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Event {
-    accepted(verdict(name, headers, body))
+    expect_accepted(verdict(name, headers, body))
 }
 
 fn assert_rejected(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) {
@@ -106,8 +106,8 @@ fn an_unreadable_id_is_distinguished_from_a_missing_one() {
         (r#"{"type":"x"}"#, None),
     ] {
         let signature = format!("t=1760000000,v1={}", hex(&format!("1760000000.{body}")));
-        let found = id_of("stripe", &[("stripe-signature", &signature)], body);
-        assert_eq!(found.as_deref(), id, "stripe: {body}");
+        let event_id = id_of("stripe", &[("stripe-signature", &signature)], body);
+        assert_eq!(event_id.as_deref(), id, "stripe: {body}");
     }
     // Two different delivery headers yield no event id, because an intermediary must have merged two requests.
     let signature = format!("sha256={}", hex("{}"));
@@ -182,36 +182,47 @@ fn every_header_that_may_hold_the_signature_is_read() {
         assert_eq!(event.id.as_deref(), Some("e1"), "{header}");
     }
     // During secret rotation, either header may contain the matching signature.
-    let other = base64("another secret's");
+    let wrong_signature = base64("another secret's");
     let names = ["x-hookdeck-signature", "x-hookdeck-signature-2"];
-    for [first, second] in [[&signature, &other], [&other, &signature]] {
+    for [first, second] in [
+        [&signature, &wrong_signature],
+        [&wrong_signature, &signature],
+    ] {
         event("hookdeck", &[(names[0], first), (names[1], second)], body);
     }
-    assert_rejected("hookdeck", &[(names[0], &other), (names[1], &other)], body);
+    assert_rejected(
+        "hookdeck",
+        &[(names[0], &wrong_signature), (names[1], &wrong_signature)],
+        body,
+    );
     assert_rejected("hookdeck", &[("x-other", &signature)], body);
 }
 
 #[test]
 fn any_signature_set_in_a_list_may_match() {
     let body = r#"{"data":{"id":"evt_1"}}"#;
-    let good = format!("t=1760000000,v1={}", hex(&format!("1760000000.{body}")));
+    let valid_signature = format!("t=1760000000,v1={}", hex(&format!("1760000000.{body}")));
     let old = format!("t=1760000000,v1={}", hex("of another secret"));
     for header in [
-        format!("{good} {old}"),
-        format!("{old} {good}"),
-        good.clone(),
+        format!("{valid_signature} {old}"),
+        format!("{old} {valid_signature}"),
+        valid_signature.clone(),
     ] {
         let event = event("persona", &[("Persona-Signature", &header)], body);
         assert_eq!(event.id.as_deref(), Some("evt_1"), "{header}");
     }
     // A signature is valid only with the timestamp from its own set.
-    let mixed = format!(
+    let mismatched_header = format!(
         "t=1760000001,v1={} {old}",
         hex(&format!("1760000000.{body}"))
     );
-    assert_rejected("persona", &[("Persona-Signature", &mixed)], body);
-    let many = format!("{}{good}", format!("{old} ").repeat(8));
-    assert_rejected("persona", &[("Persona-Signature", &many)], body);
+    assert_rejected(
+        "persona",
+        &[("Persona-Signature", &mismatched_header)],
+        body,
+    );
+    let overlong_header = format!("{}{valid_signature}", format!("{old} ").repeat(8));
+    assert_rejected("persona", &[("Persona-Signature", &overlong_header)], body);
 }
 
 #[test]
@@ -225,9 +236,13 @@ fn signatures_of_supabase_are_joined_by_comma_and_space() {
             BASE64.encode(&mac(hmac::HMAC_SHA256, key, &message))
         )
     };
-    let good = sign(&key);
-    let other = sign(b"another");
-    for list in [format!("{good}, {other}"), format!("{other}, {good}"), good] {
+    let valid_signature = sign(&key);
+    let wrong_signature = sign(b"another");
+    for list in [
+        format!("{valid_signature}, {wrong_signature}"),
+        format!("{wrong_signature}, {valid_signature}"),
+        valid_signature,
+    ] {
         let headers = [
             ("webhook-id", "msg_1"),
             ("webhook-timestamp", "1760000000"),
@@ -235,10 +250,10 @@ fn signatures_of_supabase_are_joined_by_comma_and_space() {
         ];
         event("supabase", &headers, body);
     }
-    let shown = format!("v1,whsec_{SECRET}|v1,whsec_{SECRET}");
-    let all = KeyForm::Whsec.split(shown.as_bytes());
-    assert_eq!(all.len(), 2);
-    for value in all {
+    let displayed_secrets = format!("v1,whsec_{SECRET}|v1,whsec_{SECRET}");
+    let secrets = KeyForm::Whsec.split(displayed_secrets.as_bytes());
+    assert_eq!(secrets.len(), 2);
+    for value in secrets {
         let key = Key::decode(KeyForm::Whsec, value, false);
         assert!(key.is_ok(), "{key:?}");
     }
@@ -255,25 +270,29 @@ fn test_mode_and_live_mode_of_paymongo_sign_in_their_own_elements() {
         let event = event("paymongo", &[("Paymongo-Signature", &header)], body);
         assert_eq!(event.id.as_deref(), Some("evt_1"), "{header}");
     }
-    let neither = format!("t=1760000000,te=,li=,xx={signature}");
-    assert_rejected("paymongo", &[("Paymongo-Signature", &neither)], body);
+    let empty_signatures = format!("t=1760000000,te=,li=,xx={signature}");
+    assert_rejected(
+        "paymongo",
+        &[("Paymongo-Signature", &empty_signatures)],
+        body,
+    );
 }
 
 #[test]
 fn an_easypost_key_is_unicode_normalized() {
     let body = r#"{"id":"evt_1","description":"tracker.updated"}"#;
-    let plugin = shipped("easypost");
+    let plugin = shipped_plugin("easypost");
     let mut source = Arc::into_inner(setup(plugin)).unwrap();
     source.keys = plugin.manifest().keyring();
     let form = plugin.manifest().secrets[0].form;
-    let typed = Key::decode(form, "s\u{e9}cret of sixteen".as_bytes(), false).unwrap();
-    source.keys.add("secret", typed);
+    let non_ascii_key = Key::decode(form, "s\u{e9}cret of sixteen".as_bytes(), false).unwrap();
+    source.keys.add("secret", non_ascii_key);
     let key = "se\u{301}cret of sixteen".as_bytes();
     let signature = HEXLOWER.encode(&mac(hmac::HMAC_SHA256, key, body));
     let header = format!("hmac-sha256-hex={signature}");
     let headers = [("X-Hmac-Signature", header.as_str())];
     let post = delivery(Method::POST, "/", &headers, body.as_bytes());
-    let event = accepted(verdict_of("easypost", &Arc::new(source), post));
+    let event = expect_accepted(verdict_of("easypost", &Arc::new(source), post));
     assert_eq!(event.id.as_deref(), Some("evt_1"));
     assert!(Key::decode(KeyForm::Nfkd, b"\xff\xfe 16 bytes or more", false).is_err());
 }
@@ -296,21 +315,25 @@ fn mail_with_an_attachment_has_its_signature_in_a_form_with_files() {
         .concat()
     };
     let headers = [("Content-Type", "multipart/form-data; boundary=\"x1\"")];
-    let good = fields(&signature) + "--x1--\r\n";
-    let event = event("mailgun", &headers, &good);
+    let valid_body = fields(&signature) + "--x1--\r\n";
+    let event = event("mailgun", &headers, &valid_body);
     assert_eq!(event.ordering_key.as_deref(), Some("<m@example.test>"));
     assert_rejected("mailgun", &headers, fields(&hex("other")) + "--x1--\r\n");
     // Reject a duplicated field name, a truncated form, and a form with a different boundary.
-    assert_rejected("mailgun", &headers, part("\"token\"", "other") + &good);
+    assert_rejected(
+        "mailgun",
+        &headers,
+        part("\"token\"", "other") + &valid_body,
+    );
     assert_rejected("mailgun", &headers, fields(&signature));
-    let other = [("Content-Type", "multipart/form-data; boundary=y")];
-    assert_rejected("mailgun", &other, &good);
+    let wrong_boundary = [("Content-Type", "multipart/form-data; boundary=y")];
+    assert_rejected("mailgun", &wrong_boundary, &valid_body);
 }
 
 #[test]
 fn a_cloudevents_handshake_is_detected_by_method_and_not_by_header() {
     let plugin = "azure-event-grid-cloudevents";
-    let source = setup(shipped(plugin));
+    let source = setup(shipped_plugin(plugin));
     let target = format!("/in/acme/orders?code={SECRET}");
     let origin = ("WebHook-Request-Origin", "eventgrid.azure.net");
     let options = delivery(Method::OPTIONS, &target, &[origin], b"");
@@ -325,7 +348,7 @@ fn a_cloudevents_handshake_is_detected_by_method_and_not_by_header() {
     );
     let body = br#"{"id":"e1","source":"/s","type":"blob.created","specversion":"1.0"}"#;
     let post = delivery(Method::POST, &target, &[origin], body);
-    let event = accepted(verdict_of(plugin, &source, post));
+    let event = expect_accepted(verdict_of(plugin, &source, post));
     assert_eq!(event.event_type.as_deref(), Some("blob.created"));
 }
 
@@ -350,18 +373,25 @@ fn a_byte_order_mark_before_json_is_ignored() {
 }
 
 #[test]
-fn ids_are_where_providers_put_them() {
+fn event_ids_are_read_from_each_providers_location() {
     let body = r#"[{"id":"a","type":"qbo.invoice.created.v1","intuitaccountid":"9"},{"id":"b"}]"#;
     let signature = base64(body);
-    let two = event("quickbooks", &[("intuit-signature", &signature)], body);
+    let batch_event = event("quickbooks", &[("intuit-signature", &signature)], body);
     assert!(
-        two.id.is_some() && two.ordering_key.as_deref() == Some("9"),
-        "{two:?}"
+        batch_event.id.is_some() && batch_event.ordering_key.as_deref() == Some("9"),
+        "{batch_event:?}"
     );
-    let older = r#"{"eventNotifications":[{"realmId":"7"}]}"#;
-    let signature = base64(older);
-    let older = event("quickbooks", &[("intuit-signature", &signature)], older);
-    assert_eq!((older.id, older.ordering_key.as_deref()), (None, Some("7")));
+    let legacy_body = r#"{"eventNotifications":[{"realmId":"7"}]}"#;
+    let signature = base64(legacy_body);
+    let legacy_event = event(
+        "quickbooks",
+        &[("intuit-signature", &signature)],
+        legacy_body,
+    );
+    assert_eq!(
+        (legacy_event.id, legacy_event.ordering_key.as_deref()),
+        (None, Some("7"))
+    );
 
     let body = r#"{"webhook_id":"w1","type":"charge.completed"}"#;
     let signature = base64(body);
@@ -378,39 +408,39 @@ fn ids_are_where_providers_put_them() {
 /// must cover the whole retry window.
 #[test]
 fn no_retry_of_a_signed_event_is_too_old_by_default() {
-    let mut checked = 0;
+    let mut checked_count = 0;
     for name in crate::presets::SHIPPED.names() {
-        let manifest = shipped(name).manifest();
-        let of_event =
+        let manifest = shipped_plugin(name).manifest();
+        let signs_event_time =
             manifest.signed_time == Some(hookgate_plugin_host::manifest::SignedTime::Event);
-        if let (true, Some(window)) = (of_event, manifest.retry_window_s) {
+        if let (true, Some(window)) = (signs_event_time, manifest.retry_window_s) {
             let age = manifest.max_age_s.unwrap_or(300);
             assert!(age >= window, "{name}: {age} s for retries over {window} s");
-            checked += 1;
+            checked_count += 1;
         }
     }
-    assert!(checked >= 2, "{checked}");
+    assert!(checked_count >= 2, "{checked_count}");
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     use std::io::Write as _;
-    let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
-    coded.write_all(bytes).unwrap();
-    coded.finish().unwrap()
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
 }
 
 #[test]
 fn a_compressed_body_is_verified_as_signed_and_parsed_decompressed() {
     let json = br#"{"id":"ny-1","type":"message.created","data":{"grant_id":"g1"}}"#;
-    let coded = gzip(json);
+    let compressed = gzip(json);
     let sign = |bytes: &[u8]| {
         let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
         HEXLOWER.encode(hmac::sign(&key, bytes).as_ref())
     };
-    let wire = sign(&coded);
+    let wire = sign(&compressed);
     let decoded = sign(json);
-    let with = |signature: &str, signed_body| {
-        let mut source = Arc::into_inner(setup(shipped("nylas"))).unwrap();
+    let verdict_with = |signature: &str, signed_body| {
+        let mut source = Arc::into_inner(setup(shipped_plugin("nylas"))).unwrap();
         source.signed_body = signed_body;
         let headers = [
             ("Content-Encoding", "gzip"),
@@ -419,16 +449,19 @@ fn a_compressed_body_is_verified_as_signed_and_parsed_decompressed() {
         verdict_of(
             "nylas",
             &Arc::new(source),
-            delivery(Method::POST, "/in/acme/orders", &headers, &coded),
+            delivery(Method::POST, "/in/acme/orders", &headers, &compressed),
         )
     };
     for (signature, signed_body) in [(&wire, SignedBody::Wire), (&decoded, SignedBody::Decoded)] {
-        let event = accepted(with(signature, signed_body));
+        let event = expect_accepted(verdict_with(signature, signed_body));
         assert_eq!(event.id.as_deref(), Some("ny-1"));
         assert_eq!(event.ordering_key.as_deref(), Some("g1"));
     }
     for (signature, signed_body) in [(&decoded, SignedBody::Wire), (&wire, SignedBody::Decoded)] {
-        assert!(matches!(with(signature, signed_body), Verdict::Reject(_)));
+        assert!(matches!(
+            verdict_with(signature, signed_body),
+            Verdict::Reject(_)
+        ));
     }
 }
 
@@ -437,7 +470,7 @@ fn a_compression_bomb_is_a_sender_error_if_the_decompressed_body_is_signed() {
     let bomb = gzip(&vec![b' '; 64 << 20]);
     let headers = [("Content-Encoding", "gzip"), ("X-Nylas-Signature", "00")];
     let delivery = || Arc::new(delivery(Method::POST, "/in/acme/orders", &headers, &bomb));
-    let plugin = shipped("nylas");
+    let plugin = shipped_plugin("nylas");
     let mut source = Arc::into_inner(setup(plugin)).unwrap();
     // If the compressed bytes are signed, the body is small and is rejected like any other with a wrong signature.
     let wire = plugin.handle(&delivery(), &setup(plugin)).unwrap();
@@ -449,7 +482,7 @@ fn a_compression_bomb_is_a_sender_error_if_the_decompressed_body_is_signed() {
 
 #[test]
 fn a_body_of_contradictory_or_unknown_codings_is_rejected_where_it_would_be_decoded() {
-    let plugin = shipped("nylas");
+    let plugin = shipped_plugin("nylas");
     let mut source = Arc::into_inner(setup(plugin)).unwrap();
     source.signed_body = SignedBody::Decoded;
     let source = Arc::new(source);
@@ -471,7 +504,7 @@ fn a_megabyte_of_empty_blocks_is_read_quickly_and_costs_fuel() {
     let blocks = [0x02, 0x08, 0x20, 0x80, 0x00].repeat(200_000);
     let empty = gzip(b"");
     let body = [&empty[..10], &blocks, &empty[10..]].concat();
-    let plugin = shipped("scrapfly");
+    let plugin = shipped_plugin("scrapfly");
     let signature = hex("");
     let headers = [
         ("Content-Encoding", "gzip"),
@@ -479,9 +512,9 @@ fn a_megabyte_of_empty_blocks_is_read_quickly_and_costs_fuel() {
     ];
     let post = Arc::new(delivery(Method::POST, "/", &headers, &body));
     let started = std::time::Instant::now();
-    let handled = plugin.handle(&post, &setup(plugin)).unwrap();
+    let call_result = plugin.handle(&post, &setup(plugin)).unwrap();
     // This takes about 50 ms. A decoder that rebuilds its tables for each block takes a minute in this build.
     assert!(started.elapsed().as_secs() < 10, "{:?}", started.elapsed());
-    assert!(handled.fuel > 16_000_000, "{}", handled.fuel);
-    accepted(handled.verdict);
+    assert!(call_result.fuel > 16_000_000, "{}", call_result.fuel);
+    expect_accepted(call_result.verdict);
 }

@@ -21,8 +21,8 @@ use hookgate_process::clock::{Deadline, ManualClock, SharedClock};
 use proptest::prelude::*;
 
 use crate::contract::{
-    LEASE, QueueBench, StoreBench, WINDOW, accepted, bench, message, open, request,
-    response_body_of,
+    DEDUP_WINDOW, LEASE, QueueBench, StoreBench, accepted_claim, bench, message, processing_claim,
+    request, response_body_of,
 };
 
 const ENQUEUE_TIMEOUT: Duration = Duration::from_millis(50);
@@ -127,15 +127,15 @@ impl<B: StoreBench + QueueBench> Run<B> {
         let now = bench.now();
         let token = ClaimToken::new();
         bench
-            .plant(
+            .insert_record(
                 KEYS[1],
                 Claim {
                     lease_until: 0,
-                    ..open(now, token, 1)
+                    ..processing_claim(now, token, 1)
                 },
             )
             .await;
-        let waits = Known::Processing {
+        let reopened_state = Known::Processing {
             token,
             lease_until: 0,
             first_at: now,
@@ -146,7 +146,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
             instances: (0..INSTANCES).map(|_| ManualClock::at(now)).collect(),
             owners: Default::default(),
             seen: Default::default(),
-            model: HashMap::from([(1, waits)]),
+            model: HashMap::from([(1, reopened_state)]),
             contents: HashMap::from([(1, CONTENTS[0].repeat(32))]),
             acknowledged: Vec::new(),
             copies: HashMap::new(),
@@ -175,7 +175,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
             Step::Crash(owner) => self.owners[owner] = None,
             Step::Pass(ms) => {
                 let time = Duration::from_millis(ms);
-                self.bench.pass(time).await;
+                self.bench.advance_time(time).await;
                 self.instances.iter().for_each(|clock| clock.advance(time));
             }
             Step::Skew(instance, off) => {
@@ -208,13 +208,13 @@ impl<B: StoreBench + QueueBench> Run<B> {
         let claimed = self.bench.claim(&request).await;
         let definite = self.owners[index].take().is_none_or(|owner| owner.definite);
         let content = &request.content.digest;
-        let is_other = self
+        let is_other_content = self
             .contents
             .get(&key)
             .is_some_and(|stored| stored != content);
         match (self.model.get(&key), claimed) {
-            (Some(_), ClaimResult::OtherEvent) => assert!(is_other, "the same content"),
-            (Some(known), claimed) if is_other => {
+            (Some(_), ClaimResult::OtherEvent) => assert!(is_other_content, "the same content"),
+            (Some(known), claimed) if is_other_content => {
                 panic!("{known:?} is another event's: {claimed:?}")
             }
             (Some(Known::Accepted { response_body, .. }), ClaimResult::Duplicate(claim)) => {
@@ -238,11 +238,14 @@ impl<B: StoreBench + QueueBench> Run<B> {
                         first_at,
                         generation,
                     }) => {
-                        let left = Duration::from_millis(lease_until.saturating_sub(now));
-                        let is_free = left.is_zero() || left > IMPOSSIBLE_LEASE;
-                        let is_named = *token == request.token || request.take_over == Some(*token);
+                        let lease_remaining =
+                            Duration::from_millis(lease_until.saturating_sub(now));
+                        let is_free =
+                            lease_remaining.is_zero() || lease_remaining > IMPOSSIBLE_LEASE;
+                        let is_token_match =
+                            *token == request.token || request.take_over == Some(*token);
                         assert!(
-                            is_free || is_named,
+                            is_free || is_token_match,
                             "taken from {token:?} while its lease ran"
                         );
                         assert!(grant.taken_over);
@@ -286,17 +289,17 @@ impl<B: StoreBench + QueueBench> Run<B> {
         let Some(owner) = self.owners[index].as_mut() else {
             return;
         };
-        let reached = match outcome {
+        let reached_queue = match outcome {
             Course::Rejected => return,
             Course::LostBefore => false,
             Course::Success | Course::LostAfter => true,
         };
-        if !reached {
+        if !reached_queue {
             owner.definite = false;
             return;
         }
         let age = Duration::from_millis(clock.wall_ms().saturating_sub(owner.grant.first_at));
-        let is_flagged = age + ENQUEUE_TIMEOUT >= WINDOW;
+        let is_flagged = age + ENQUEUE_TIMEOUT >= DEDUP_WINDOW;
         let key = &owner.request.key;
         let id = match owner.grant.generation {
             0 => key.clone(),
@@ -341,7 +344,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
             first_at: owner.grant.first_at,
             expires_at: now / 1000 + DAY.as_secs(),
             body_sha256: owner.request.content.digest.clone(),
-            ..accepted(
+            ..accepted_claim(
                 now,
                 owner.request.token,
                 owner.grant.generation,
@@ -350,7 +353,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
         };
         self.bench.settle(KEYS[key], &claim).await;
         let generation = owner.grant.generation;
-        let keeps = match self.model.get(&key) {
+        let keeps_record = match self.model.get(&key) {
             Some(Known::Accepted { .. }) => true,
             // A record with a later generation belongs to a different event and must be kept.
             Some(Known::Processing {
@@ -358,7 +361,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
             }) => *found > generation,
             None => false,
         };
-        if !keeps {
+        if !keeps_record {
             self.model.insert(
                 key,
                 Known::Accepted {
@@ -417,13 +420,13 @@ impl<B: StoreBench + QueueBench> Run<B> {
 
     async fn assert_invariants(&self) {
         for (key, name) in KEYS.iter().enumerate() {
-            let found = self.bench.lookup(name).await;
+            let stored_claim = self.bench.lookup(name).await;
             assert_eq!(
-                found.as_ref().map(model_state),
+                stored_claim.as_ref().map(model_state),
                 self.model.get(&key).cloned(),
                 "{name}"
             );
-            let content = found.map(|claim| claim.body_sha256);
+            let content = stored_claim.map(|claim| claim.body_sha256);
             assert_eq!(content.as_ref(), self.contents.get(&key), "{name}");
         }
         for id in &self.acknowledged {
@@ -481,7 +484,7 @@ fn cases(default_cases: u32) -> ProptestConfig {
 proptest! {
     #![proptest_config(cases(512))]
     #[test]
-    fn memory_does_what_the_model_says(steps in prop::collection::vec(step(), 1..80)) {
+    fn the_memory_backend_matches_the_model(steps in prop::collection::vec(step(), 1..80)) {
         run(bench::memory(), steps);
     }
 }
@@ -489,7 +492,7 @@ proptest! {
 proptest! {
     #![proptest_config(cases(24))]
     #[test]
-    fn embedded_does_what_the_model_says(steps in prop::collection::vec(step(), 1..60)) {
+    fn the_embedded_backend_matches_the_model(steps in prop::collection::vec(step(), 1..60)) {
         run(bench::embedded(), steps);
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn workspace() -> PathBuf {
 }
 
 /// Returns the directory of the built plugins in the target directory that contains this test binary.
-pub(crate) fn built() -> PathBuf {
+pub(crate) fn built_plugins_directory() -> PathBuf {
     let program = std::env::current_exe().unwrap();
     // The test binary's path looks like target/debug/deps/it-0123.
     program.ancestors().nth(3).unwrap().join("plugins")
@@ -42,7 +42,7 @@ pub(crate) fn plugin(name: &str) -> WasmPlugin {
 }
 
 pub(crate) fn load(sandbox: &Sandbox, name: &str) -> WasmPlugin {
-    let path = built().join(name).with_extension("wasm");
+    let path = built_plugins_directory().join(name).with_extension("wasm");
     let file = path.display();
     let bytes = std::fs::read(&path)
         .unwrap_or_else(|error| panic!("{file}: {error}\nhint: run `make plugins` first"));
@@ -137,7 +137,7 @@ pub(crate) fn verdict(
     plugin.handle(&Arc::new(delivery), setup).unwrap().verdict
 }
 
-pub(crate) fn accepted(verdict: Verdict) -> Event {
+pub(crate) fn expect_accepted(verdict: Verdict) -> Event {
     match verdict {
         Verdict::Accept(event) => event,
         other => panic!("not accepted: {other:?}"),
@@ -162,14 +162,14 @@ fn other_element() -> impl Strategy<Value = String> {
 
 /// Generates a header in which the `good` elements appear in any position among others, with arbitrary spacing.
 fn header_with(good: Vec<String>) -> impl Strategy<Value = String> {
-    let others = prop::collection::vec(other_element(), 0..6);
-    let elements = others.prop_map(move |others| [others, good.clone()].concat());
+    let other_elements = prop::collection::vec(other_element(), 0..6);
+    let elements = other_elements.prop_map(move |others| [others, good.clone()].concat());
     let shuffled = elements.prop_shuffle();
-    let spaced = shuffled.prop_flat_map(|elements| {
+    let elements_with_gaps = shuffled.prop_flat_map(|elements| {
         let gaps = prop::collection::vec(("[ ]{0,3}", "[ ]{0,3}"), elements.len());
         (Just(elements), gaps)
     });
-    spaced.prop_map(|(elements, gaps)| {
+    elements_with_gaps.prop_map(|(elements, gaps)| {
         let parts = elements.iter().zip(gaps);
         let parts: Vec<_> = parts
             .map(|(part, (l, r))| format!("{l}{part}{r}"))
@@ -179,8 +179,8 @@ fn header_with(good: Vec<String>) -> impl Strategy<Value = String> {
 }
 
 fn stripe_header() -> impl Strategy<Value = String> {
-    let good = hmac_sha256_hex(&[b"1760000000.", STRIPE_BODY].concat());
-    header_with(vec!["t=1760000000".into(), format!("v1={good}")])
+    let valid_signature = hmac_sha256_hex(&[b"1760000000.", STRIPE_BODY].concat());
+    header_with(vec!["t=1760000000".into(), format!("v1={valid_signature}")])
 }
 
 fn hmac_header() -> impl Strategy<Value = String> {
@@ -189,23 +189,23 @@ fn hmac_header() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn stripe_finds_the_good_signature_wherever_it_stands(header in stripe_header()) {
+    fn stripe_finds_the_valid_signature_at_any_position_in_the_header(header in stripe_header()) {
         let delivery = delivery("stripe-signature", &header, STRIPE_BODY);
-        let event = accepted(verdict(&*STRIPE, delivery, &setup(&[])));
+        let event = expect_accepted(verdict(&*STRIPE, delivery, &setup(&[])));
         prop_assert_eq!(event.id.as_deref(), Some("evt_1"));
         prop_assert_eq!(event.signed_at, Some(NOW_MS));
     }
 
     #[test]
-    fn hmac_finds_the_good_signature_wherever_it_stands(header in hmac_header()) {
+    fn hmac_finds_the_valid_signature_at_any_position_in_the_header(header in hmac_header()) {
         let options = [("header", "x-signature"), ("separator", ","), ("prefix", "v1="), ("id", "json:/id")];
         let delivery = delivery("x-signature", &header, STRIPE_BODY);
-        let event = accepted(verdict(&*HMAC, delivery, &setup(&options)));
+        let event = expect_accepted(verdict(&*HMAC, delivery, &setup(&options)));
         prop_assert_eq!(event.id.as_deref(), Some("evt_1"));
     }
 
     #[test]
-    fn stripe_takes_no_header_without_the_good_signature(
+    fn stripe_rejects_every_header_without_a_valid_signature(
         others in prop::collection::vec(other_element(), 0..6)
     ) {
         let header = format!("t=1760000000,{}", others.join(","));
@@ -216,7 +216,7 @@ proptest! {
 }
 
 /// Four JSON texts that are nearly equivalent to a parser but have four different signatures.
-const SPELLINGS: [&str; 4] = [
+const BODY_FORMATS: [&str; 4] = [
     r#"{"a":1}"#,
     r#"{ "a": 1 }"#,
     r#"{"a":100.50}"#,
@@ -224,11 +224,11 @@ const SPELLINGS: [&str; 4] = [
 ];
 
 #[test]
-fn every_spelling_of_a_body_verifies_as_it_was_sent() {
-    for body in SPELLINGS {
+fn every_json_formatting_of_a_body_verifies_as_sent() {
+    for body in BODY_FORMATS {
         let signature = format!("sha256={}", hmac_sha256_hex(body.as_bytes()));
         let delivery = delivery("x-hub-signature-256", &signature, body.as_bytes());
-        let event = accepted(verdict(&*GITHUB, delivery, &setup(&[])));
+        let event = expect_accepted(verdict(&*GITHUB, delivery, &setup(&[])));
         assert_eq!(event.id.as_deref(), Some("d1"), "{body}");
     }
 }
@@ -240,12 +240,12 @@ fn a_verifier_that_reserializes_the_body_fails_on_three_of_four_formats() {
         let parsed: serde_json::Value = serde_json::from_str(body).unwrap();
         sent == hmac_sha256_hex(parsed.to_string().as_bytes())
     };
-    let verified: Vec<_> = SPELLINGS.into_iter().filter(verifies).collect();
+    let verified: Vec<_> = BODY_FORMATS.into_iter().filter(verifies).collect();
     assert_eq!(verified, [r#"{"a":1}"#]);
 }
 
 /// Returns a Stripe delivery that was signed at [`NOW_MS`] and arrives `later_s` seconds later.
-fn replayed(later_s: u64) -> Vector {
+fn replayed_vector(later_s: u64) -> Vector {
     let signature = hmac_sha256_hex(&[b"1760000000.", STRIPE_BODY].concat());
     let header = format!("t=1760000000,v1={signature}");
     let mut headers = HeaderMap::new();
@@ -272,7 +272,7 @@ fn replayed(later_s: u64) -> Vector {
 
 #[test]
 fn a_stripe_delivery_replayed_ten_minutes_later_is_stale() {
-    let outcomes = [0, 300, 301, 600].map(replayed);
+    let outcomes = [0, 300, 301, 600].map(replayed_vector);
     let report = vectors::run(&*STRIPE, &outcomes, &OptionsFile::default());
     let description: Vec<_> = report
         .lines

@@ -18,14 +18,14 @@ use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::task::JoinSet;
 
-use crate::contract::{StoreBench, Time, accepted, event, long_lease_request, scanned_ids};
+use crate::contract::{StoreBench, Time, accepted_claim, event, long_lease_request, scanned_ids};
 
 pub struct PostgresBench {
     store: Arc<PostgresStore>,
 }
 
 impl PostgresBench {
-    fn at(url: &str) -> Self {
+    fn connect(url: &str) -> Self {
         let settings = DatabaseSettings::from_url(url).unwrap();
         let store = PostgresStore::new(settings, Arc::new(ClockSkew::new("postgres")));
         Self {
@@ -49,12 +49,12 @@ impl PostgresBench {
 }
 
 pub async fn direct() -> PostgresBench {
-    PostgresBench::at(&migrated().await.0.url)
+    PostgresBench::connect(&migrated().await.0.url)
 }
 
 /// Connects through PgBouncer in transaction mode.
 pub async fn pooled() -> PostgresBench {
-    PostgresBench::at(&pooler().url(&migrated().await.0.name))
+    PostgresBench::connect(&pooler().url(&migrated().await.0.name))
 }
 
 fn pooler() -> &'static Postgres {
@@ -67,7 +67,7 @@ impl Time for PostgresBench {
         Arc::new(SystemClock)
     }
 
-    async fn pass(&self, time: Duration) {
+    async fn advance_time(&self, time: Duration) {
         tokio::time::sleep(time).await;
     }
 }
@@ -103,7 +103,7 @@ async fn insert_many(sql: &Sql, key_prefix: &str, expires_at: u64) {
 #[tokio::test]
 async fn concurrent_claims_share_commits() {
     let (sql, _) = migrated().await;
-    let bench = PostgresBench::at(&sql.url);
+    let bench = PostgresBench::connect(&sql.url);
     let mut tasks = JoinSet::new();
     for n in 0..200 {
         bench.spawn_claim(&mut tasks, long_lease_request(&format!("t.s.{n}")));
@@ -116,7 +116,7 @@ async fn concurrent_claims_share_commits() {
 #[tokio::test]
 async fn each_new_or_released_claim_has_one_owner_among_gateways() {
     let (sql, _) = migrated().await;
-    let gateways = [(); 3].map(|()| PostgresBench::at(&sql.url));
+    let gateways = [(); 3].map(|()| PostgresBench::connect(&sql.url));
     let mut keys: Vec<_> = (0..100).map(|n| format!("t.s.{n}")).collect();
     for key in &keys[..50] {
         let first = long_lease_request(key);
@@ -139,7 +139,7 @@ async fn each_new_or_released_claim_has_one_owner_among_gateways() {
 #[tokio::test]
 async fn a_slow_release_completes_after_its_caller_has_given_up() {
     let (sql, _) = migrated().await;
-    let bench = PostgresBench::at(&sql.url);
+    let bench = PostgresBench::connect(&sql.url);
     let request = long_lease_request("t.s.a");
     bench.expect_grant(&request).await;
     let blocker = Postgres::shared().connect(&sql.name).await.unwrap();
@@ -158,10 +158,10 @@ async fn a_slow_release_completes_after_its_caller_has_given_up() {
 }
 
 #[tokio::test]
-async fn a_record_keeps_any_text() {
+async fn a_claim_record_round_trips_arbitrary_text() {
     let bench = direct().await;
     let text = "\0 \\u0000 '\"{,}\\ ü 😀";
-    let mut claim = accepted(bench.now(), ClaimToken::new(), 0, text);
+    let mut claim = accepted_claim(bench.now(), ClaimToken::new(), 0, text);
     claim.group = text[1..].to_owned();
     let headers = &mut claim.response.as_mut().unwrap().headers;
     headers.push(("x-text".into(), text.into()));
@@ -173,7 +173,7 @@ async fn a_record_keeps_any_text() {
 #[tokio::test]
 async fn a_gateway_deletes_only_expired_claims() {
     let (sql, _) = migrated().await;
-    let bench = PostgresBench::at(&sql.url);
+    let bench = PostgresBench::connect(&sql.url);
     insert_many(&sql, "t.s.", bench.now() / 1000 - 7200).await;
     bench.expect_grant(&long_lease_request("t.s.new")).await;
     let remaining = "SELECT count(*), min(key) FROM hookgate.claims";
@@ -183,13 +183,13 @@ async fn a_gateway_deletes_only_expired_claims() {
 #[tokio::test]
 async fn a_search_continues_past_the_first_page() {
     let (sql, _) = migrated().await;
-    let bench = PostgresBench::at(&sql.url);
+    let bench = PostgresBench::connect(&sql.url);
     // These keys sort before every digest.
     insert_many(&sql, "~!", bench.now() / 1000 + 60).await;
-    let claim = accepted(bench.now(), ClaimToken::new(), 0, "");
+    let claim = accepted_claim(bench.now(), ClaimToken::new(), 0, "");
     let id = format!("id~{}", claim.body_sha256);
     let distinct = event(&format!("t/s/{id}"));
-    bench.plant(distinct.claim_key(), claim).await;
+    bench.insert_record(distinct.claim_key(), claim).await;
     assert_eq!(bench.search(&event("t/s/id")).await, [id]);
 }
 
@@ -201,14 +201,18 @@ async fn an_inspection_names_a_missing_migration_a_missing_privilege_and_unsafe_
         "CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET default_transaction_isolation = serializable"
     ))
     .await;
-    let bench = PostgresBench::at(&sql.url.replace("postgres@", &format!("{role}@")));
+    let bench = PostgresBench::connect(&sql.url.replace("postgres@", &format!("{role}@")));
     let found = bench.findings().await;
     assert!(
         found.contains("the claim store needs 5\nhint: run `"),
         "{found}"
     );
 
-    PostgresBench::at(&sql.url).store.migrate().await.unwrap();
+    PostgresBench::connect(&sql.url)
+        .store
+        .migrate()
+        .await
+        .unwrap();
     let grant = |privileges| {
         format!(
             "GRANT USAGE ON SCHEMA hookgate TO {role}; GRANT {privileges} ON ALL TABLES IN SCHEMA hookgate TO {role}"
@@ -236,7 +240,7 @@ async fn a_settled_claim_survives_a_failover_to_a_synchronous_standby() {
     let (sql, _) = migrated_at(&primary).await;
     let standby = primary.standby().unwrap();
     let hosts = format!(":{},127.0.0.1:{}/", primary.port(), standby.port());
-    let bench = PostgresBench::at(&sql.url.replace(&format!(":{}/", primary.port()), &hosts));
+    let bench = PostgresBench::connect(&sql.url.replace(&format!(":{}/", primary.port()), &hosts));
     let found = bench.findings().await;
     assert!(found.contains("does not wait for its standbys"), "{found}");
 
@@ -248,7 +252,7 @@ async fn a_settled_claim_survives_a_failover_to_a_synchronous_standby() {
     assert!(!found.contains("standbys"), "{found}");
     let request = long_lease_request("t.s.a");
     bench.expect_grant(&request).await;
-    let claim = accepted(bench.now(), request.token, 0, "first");
+    let claim = accepted_claim(bench.now(), request.token, 0, "first");
     bench.settle(&request.key, &claim).await;
 
     primary.crash().unwrap();

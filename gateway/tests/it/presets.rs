@@ -16,7 +16,7 @@ use hookgate_plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 use hookgate_providers::registry::Registry;
 use http::{HeaderName, HeaderValue};
 
-use crate::plugins::{built, workspace};
+use crate::plugins::{built_plugins_directory, workspace};
 
 const NOW_MS: u64 = 1_760_000_000_000;
 /// A secret that is valid as raw text, as hexadecimal and as base64.
@@ -25,14 +25,17 @@ const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 /// The registry of shipped plugins and their presets.
 pub(crate) static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
     let sandbox = Box::leak(Box::new(Sandbox::new(SandboxLimits::default()).unwrap()));
-    let registry = Registry::open(sandbox, &built()).unwrap();
-    let refused: Vec<_> = registry.rejected.iter().map(ToString::to_string).collect();
-    assert!(refused.is_empty(), "{refused:?}\nhint: run `make plugins`");
+    let registry = Registry::open(sandbox, &built_plugins_directory()).unwrap();
+    let load_errors: Vec<_> = registry.rejected.iter().map(ToString::to_string).collect();
+    assert!(
+        load_errors.is_empty(),
+        "{load_errors:?}\nhint: run `make plugins`"
+    );
     registry
 });
 
 /// Returns the directories of the plugins that have presets.
-fn with_presets() -> Vec<PathBuf> {
+fn plugins_with_presets() -> Vec<PathBuf> {
     let directories = std::fs::read_dir(workspace().join("plugins")).unwrap();
     let directories = directories.map(|entry| entry.unwrap().path());
     directories
@@ -42,7 +45,7 @@ fn with_presets() -> Vec<PathBuf> {
 
 /// Maps the name of each preset in the source tree to its plugin. Every one of these presets must be shipped.
 fn presets() -> BTreeMap<String, String> {
-    let files = with_presets()
+    let files = plugins_with_presets()
         .into_iter()
         .flat_map(|at| std::fs::read_dir(at.join("presets")).unwrap());
     let preset = |file: std::io::Result<std::fs::DirEntry>| {
@@ -60,7 +63,7 @@ fn names() -> BTreeSet<String> {
     presets().into_keys().collect()
 }
 
-pub(crate) fn shipped(name: &str) -> &'static WasmPlugin {
+pub(crate) fn shipped_plugin(name: &str) -> &'static WasmPlugin {
     SHIPPED
         .get(name)
         .unwrap_or_else(|| panic!("{name} is not shipped: run `make plugins`"))
@@ -73,17 +76,18 @@ fn the_binary_embeds_every_provider_and_reads_its_manifest_without_compiling() {
     let plugins = plugins.filter(|entry| entry.path().join("manifest.json").is_file());
     let mut names_in_tree = names();
     names_in_tree.extend(plugins.map(|entry| entry.file_name().into_string().unwrap()));
-    let inside = hookgate_providers::shipped::all().map(|shipped| shipped.name().to_owned());
-    assert_eq!(inside.collect::<BTreeSet<_>>(), names_in_tree);
-    let listed = Registry::default().manifests();
+    let embedded_names =
+        hookgate_providers::shipped::all().map(|shipped| shipped.name().to_owned());
+    assert_eq!(embedded_names.collect::<BTreeSet<_>>(), names_in_tree);
+    let manifests = Registry::default().manifests();
     assert!(
-        listed
+        manifests
             .iter()
             .map(|manifest| &manifest.name)
             .eq(&names_in_tree)
     );
-    for manifest in &listed {
-        let compiled_manifest = shipped(&manifest.name).manifest();
+    for manifest in &manifests {
+        let compiled_manifest = shipped_plugin(&manifest.name).manifest();
         assert_eq!(format!("{manifest:?}"), format!("{compiled_manifest:?}"));
     }
 }
@@ -110,11 +114,14 @@ pub(crate) fn setup(plugin: &WasmPlugin) -> Arc<SourceSetup> {
     })
 }
 
-fn signed(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> Result<SampleRequest, SampleError> {
-    sample::sign(plugin, setup, &draft())
+fn signed_sample(
+    plugin: &WasmPlugin,
+    setup: &Arc<SourceSetup>,
+) -> Result<SampleRequest, SampleError> {
+    sample::sign(plugin, setup, &sample_values())
 }
 
-pub(crate) fn draft() -> SampleValues {
+pub(crate) fn sample_values() -> SampleValues {
     SampleValues {
         path: "/in/acme/orders".into(),
         id: "evt_of_the_tests".into(),
@@ -129,8 +136,8 @@ pub(crate) fn verdict(
     setup: &Arc<SourceSetup>,
     request: SampleRequest,
 ) -> Verdict {
-    let handled = plugin.handle(&Arc::new(delivery(request)), setup);
-    handled.unwrap().verdict
+    let call_result = plugin.handle(&Arc::new(delivery(request)), setup);
+    call_result.unwrap().verdict
 }
 
 pub(crate) fn delivery(request: SampleRequest) -> Delivery {
@@ -156,9 +163,9 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_rejected() {
     let mut accepted = 0;
     let mut unsigned = BTreeSet::new();
     for (name, base_plugin) in presets() {
-        let plugin = shipped(&name);
+        let plugin = shipped_plugin(&name);
         let setup = setup(plugin);
-        let request = match signed(plugin, &setup) {
+        let request = match signed_sample(plugin, &setup) {
             Ok(request) => request,
             // Only the provider has these certificates. The plugin's vectors and the `jose` tests use test certificates
             // instead.
@@ -189,9 +196,9 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_rejected() {
             );
         } else {
             // The body is not signed, so check that the request is rejected by a source without this secret instead.
-            let mut other = Arc::into_inner(self::setup(plugin)).unwrap();
-            other.keys = plugin.manifest().keyring();
-            let rejected = verdict(plugin, &Arc::new(other), changed);
+            let mut other_key_setup = Arc::into_inner(self::setup(plugin)).unwrap();
+            other_key_setup.keys = plugin.manifest().keyring();
+            let rejected = verdict(plugin, &Arc::new(other_key_setup), changed);
             assert!(
                 matches!(rejected, Verdict::Reject(_)),
                 "{name}: {rejected:?}"
@@ -200,9 +207,9 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_rejected() {
         accepted += 1;
     }
     assert!(accepted >= 120, "{accepted}");
-    let shown = vectors_by_name();
+    let provider_vectors = vectors_by_name();
     for name in unsigned {
-        let expected: BTreeSet<_> = shown
+        let expected: BTreeSet<_> = provider_vectors
             .get(&name)
             .into_iter()
             .flatten()
@@ -221,7 +228,7 @@ fn damaged_variants(
     request: &SampleRequest,
     header: &HeaderName,
 ) -> Vec<(&'static str, SampleRequest)> {
-    let good = request.headers[header].clone();
+    let valid_signature = request.headers[header].clone();
     let request_with = |values: &[&[u8]]| {
         let mut request = request.clone();
         request.headers.remove(header);
@@ -232,21 +239,21 @@ fn damaged_variants(
         }
         request
     };
-    let mut cut = good.as_bytes().to_vec();
-    cut.pop();
+    let mut truncated = valid_signature.as_bytes().to_vec();
+    truncated.pop();
     vec![
         ("missing", request_with(&[])),
         ("empty", request_with(&[b""])),
         ("junk", request_with(&[b"=,;v1= t=,,{}"])),
         ("not UTF-8", request_with(&[b"\xff\xfe\xfd"])),
-        ("without its last character", request_with(&[&cut])),
+        ("without its last character", request_with(&[&truncated])),
         (
             "good, then another",
-            request_with(&[good.as_bytes(), b"junk"]),
+            request_with(&[valid_signature.as_bytes(), b"junk"]),
         ),
         (
             "another, then good",
-            request_with(&[b"junk", good.as_bytes()]),
+            request_with(&[b"junk", valid_signature.as_bytes()]),
         ),
         (
             "ten thousand elements",
@@ -257,11 +264,11 @@ fn damaged_variants(
 
 #[test]
 fn every_provider_rejects_a_signature_that_is_missing_empty_doubled_or_malformed() {
-    let mut tried = 0;
+    let mut tried_count = 0;
     for name in SHIPPED.names() {
-        let plugin = shipped(name);
+        let plugin = shipped_plugin(name);
         let setup = setup(plugin);
-        let Ok(request) = signed(plugin, &setup) else {
+        let Ok(request) = signed_sample(plugin, &setup) else {
             continue;
         };
         let header = plugin.manifest().signature_header(&setup.options);
@@ -290,9 +297,9 @@ fn every_provider_rejects_a_signature_that_is_missing_empty_doubled_or_malformed
                 other => panic!("{name} takes a signature that is {description}: {other:?}"),
             }
         }
-        tried += 1;
+        tried_count += 1;
     }
-    assert!(tried >= 110, "{tried}");
+    assert!(tried_count >= 110, "{tried_count}");
 }
 
 /// Each body is signed correctly, so any rejection is due to its content. No plugin may trap.
@@ -301,10 +308,10 @@ fn no_provider_fails_on_bodies_that_are_empty_deep_or_not_text() {
     let deeply_nested = [b"[".repeat(50_000), b"]".repeat(50_000)].concat();
     let bodies: [&[u8]; 5] = [b"", b"\xff\x00\xfe{", b"{", b"null", &deeply_nested];
     for name in SHIPPED.names() {
-        let plugin = shipped(name);
+        let plugin = shipped_plugin(name);
         let setup = setup(plugin);
         for body in bodies {
-            let mut draft = draft();
+            let mut draft = sample_values();
             draft.body = Some(body.to_vec().into());
             if let Err(SampleError::Fault(fault)) = sample::sign(plugin, &setup, &draft) {
                 panic!("{name}, {} bytes: {fault}", body.len());
@@ -325,15 +332,16 @@ pub(crate) fn vectors_by_name() -> BTreeMap<String, Vec<Vector>> {
         "worldline-connect" => "worldline".to_owned(),
         name => name.to_owned(),
     };
-    let mut all = BTreeMap::<_, Vec<_>>::new();
-    for directory in with_presets() {
+    let mut vectors_by_provider = BTreeMap::<_, Vec<_>>::new();
+    for directory in plugins_with_presets() {
         for vector in vectors::read(&directory.join("vectors.json")).unwrap() {
-            all.entry(provider_name(&vector.provider))
+            vectors_by_provider
+                .entry(provider_name(&vector.provider))
                 .or_default()
                 .push(vector);
         }
     }
-    all
+    vectors_by_provider
 }
 
 #[test]
@@ -342,18 +350,18 @@ fn published_signatures_verify_by_the_presets_options_alone() {
     let published = published_sources();
     // One Paddle vector is invalid only under the age limit of Paddle's libraries, which is stricter than the preset's.
     // TikTok Shop includes each source's own app key in the signed content.
-    let strict = r#"{"paddle-billing":{"options":{"max_age":"5"}},
+    let strict_options = r#"{"paddle-billing":{"options":{"max_age":"5"}},
                      "hmac-sha256-hex/tiktok-shop":{"options":{"constant":"abcdef"}}}"#;
-    let strict: OptionsFile = serde_json::from_str(strict).unwrap();
+    let strict_options: OptionsFile = serde_json::from_str(strict_options).unwrap();
     let names = names();
-    let all = vectors_by_name()
+    let vectors = vectors_by_name()
         .into_iter()
         .filter(|(name, _)| names.contains(name));
     for (name, vector) in
-        all.flat_map(|(name, all)| all.into_iter().map(move |v| (name.clone(), v)))
+        vectors.flat_map(|(name, all)| all.into_iter().map(move |v| (name.clone(), v)))
     {
-        let plugin = shipped(&name);
-        let report = vectors::run(plugin, std::slice::from_ref(&vector), &strict);
+        let plugin = shipped_plugin(&name);
+        let report = vectors::run(plugin, std::slice::from_ref(&vector), &strict_options);
         let lines: Vec<_> = report.lines.iter().map(ToString::to_string).collect();
         assert!(
             report.is_success() && report.passed() == 1,
@@ -365,7 +373,7 @@ fn published_signatures_verify_by_the_presets_options_alone() {
     }
     for name in names {
         let declares_published =
-            shipped(&name).manifest().evidence == Some(Evidence::PublishedSignatures);
+            shipped_plugin(&name).manifest().evidence == Some(Evidence::PublishedSignatures);
         assert_eq!(
             declares_published,
             verified.contains(&name),
@@ -376,11 +384,11 @@ fn published_signatures_verify_by_the_presets_options_alone() {
 
 /// Returns the providers for which at least one signature was published by a third party.
 fn published_sources() -> BTreeSet<String> {
-    let read = |directory: PathBuf| -> Vec<serde_json::Value> {
+    let read_vectors = |directory: PathBuf| -> Vec<serde_json::Value> {
         serde_json::from_slice(&std::fs::read(directory.join("vectors.json")).unwrap()).unwrap()
     };
-    let all = with_presets().into_iter().flat_map(read);
-    let published = all.filter(|vector| vector["provenance"] != "self-made");
+    let vectors = plugins_with_presets().into_iter().flat_map(read_vectors);
+    let published = vectors.filter(|vector| vector["provenance"] != "self-made");
     published
         .map(|vector| vector["provider"].as_str().unwrap().to_owned())
         .collect()
@@ -393,9 +401,9 @@ fn the_provider_list_is_generated_from_the_manifests() {
     let stored = std::fs::read_to_string(&path).unwrap();
     let mut page = stored[..stored.find("| [`").unwrap()].to_owned();
     for name in SHIPPED.names() {
-        let manifest = shipped(name).manifest();
-        let known = manifest.evidence.map_or("set by options", Evidence::name);
-        let checked = manifest.checked.as_deref().unwrap_or_default();
+        let manifest = shipped_plugin(name).manifest();
+        let evidence = manifest.evidence.map_or("set by options", Evidence::name);
+        let checked_date = manifest.checked.as_deref().unwrap_or_default();
         let secrets = manifest.secrets.iter().map(|spec| {
             if spec.required {
                 format!("`{}`", spec.name)
@@ -416,7 +424,7 @@ fn the_provider_list_is_generated_from_the_manifests() {
             option.default.is_none() && (option.required || guards)
         });
         let options = options.map(|option| format!("`options.{}`", option.name));
-        let needs = secrets
+        let requirements = secrets
             .chain(options)
             .chain(settings)
             .collect::<Vec<_>>()
@@ -425,7 +433,9 @@ fn the_provider_list_is_generated_from_the_manifests() {
         // An unescaped `|` would end the table cell.
         let scheme = manifest.scheme().replace('|', "\\|");
         let schemes = scheme + if manifest.batch { " (batch)" } else { "" };
-        let retries = manifest.retries().unwrap_or_else(|| "unknown".into());
+        let retries = manifest
+            .describe_retries()
+            .unwrap_or_else(|| "unknown".into());
         let handshake = manifest.handshake.as_deref().unwrap_or_default();
         let key = manifest
             .default_key()
@@ -437,9 +447,9 @@ fn the_provider_list_is_generated_from_the_manifests() {
         };
         writeln!(
             page,
-            "| [`{name}`]({documentation}) | {schemes} | {known} | {checked} | {needs} | {} | {} | {retries} | {handshake} | {key} |",
+            "| [`{name}`]({documentation}) | {schemes} | {evidence} | {checked_date} | {requirements} | {} | {} | {retries} | {handshake} | {key} |",
             manifest.identity(),
-            manifest.not_signed().join(", ")
+            manifest.unsigned_part_names().join(", ")
         )
         .unwrap();
     }
@@ -458,7 +468,7 @@ fn the_provider_list_is_generated_from_the_manifests() {
 #[test]
 fn all_provider_evidence_has_the_date_it_was_checked() {
     for name in SHIPPED.names() {
-        let manifest = shipped(name).manifest();
+        let manifest = shipped_plugin(name).manifest();
         let is_known = manifest
             .evidence
             .is_some_and(|known| ![Evidence::Reported, Evidence::Experimental].contains(&known));
@@ -475,10 +485,17 @@ fn every_shipped_option_has_a_grammar_and_every_default_matches_it() {
         let json = &plugin.manifest().options;
         for option in json {
             let grammar = &option.grammar;
-            let at = format!("{name}: {}", option.name);
-            assert!(!matches!(grammar, Grammar::Unknown(_)), "{at}: {grammar:?}");
+            let option_label = format!("{name}: {}", option.name);
+            assert!(
+                !matches!(grammar, Grammar::Unknown(_)),
+                "{option_label}: {grammar:?}"
+            );
             let default = option.default.as_deref().unwrap_or_default();
-            assert_eq!(grammar.check(default), Ok(()), "{at}: {default:?}");
+            assert_eq!(
+                grammar.check(default),
+                Ok(()),
+                "{option_label}: {default:?}"
+            );
             options += 1;
         }
     }
@@ -490,8 +507,11 @@ fn every_shipped_option_has_a_grammar_and_every_default_matches_it() {
         };
         let json: serde_json::Value = serde_json::from_slice(&text).unwrap();
         for option in json["options"].as_array().into_iter().flatten() {
-            let at = format!("{}: {}", json["name"], option["name"]);
-            assert!(!option["grammar"].is_null(), "{at} has no grammar");
+            let option_label = format!("{}: {}", json["name"], option["name"]);
+            assert!(
+                !option["grammar"].is_null(),
+                "{option_label} has no grammar"
+            );
         }
     }
 }
@@ -500,7 +520,7 @@ fn every_shipped_option_has_a_grammar_and_every_default_matches_it() {
 /// fails because of them.
 #[test]
 fn options_that_a_generic_plugin_rejects_also_fail_its_grammar() {
-    let bad = [
+    let invalid_options = [
         ("hmac", "algorithm", "hmac-sha265"),
         ("hmac", "encoding", "hexx"),
         ("hmac", "header", "query:"),
@@ -524,7 +544,7 @@ fn options_that_a_generic_plugin_rejects_also_fail_its_grammar() {
         ("jwt", "algorithms", "RS257"),
         ("jwt", "timestamp", "header:X-Time"),
     ];
-    for (name, option, value) in bad {
+    for (name, option, value) in invalid_options {
         let plugin = SHIPPED.get(name).unwrap();
         let manifest = plugin.manifest();
         let spec = manifest.options.iter().find(|o| o.name == option).unwrap();
@@ -553,8 +573,8 @@ fn options_that_a_generic_plugin_rejects_also_fail_its_grammar() {
             .into(),
             ..SourceSetup::default()
         };
-        let tried = plugin.run_trial(&setup.into());
-        match tried {
+        let trial_result = plugin.run_trial(&setup.into());
+        match trial_result {
             TrialResult::Misconfigured(description) => {
                 assert!(
                     description.starts_with(option),
@@ -570,9 +590,9 @@ fn options_that_a_generic_plugin_rejects_also_fail_its_grammar() {
 
 /// Returns Ed25519, ECDSA P-256 and RSA public keys.
 fn public_keys() -> Vec<PublicKey> {
-    let all = include_str!("../../../crates/plugin-host/src/crypto/signatures.json");
-    let all: Vec<serde_json::Value> = serde_json::from_str(all).unwrap();
-    let texts = all
+    let fixtures_json = include_str!("../../../crates/plugin-host/src/crypto/signatures.json");
+    let fixtures: Vec<serde_json::Value> = serde_json::from_str(fixtures_json).unwrap();
+    let texts = fixtures
         .iter()
         .map(|one| one["key"].as_str().unwrap().as_bytes());
     let keys = texts.map(|text| PublicKey::decode(KeyForm::Base64, text, None).unwrap());
@@ -585,7 +605,7 @@ fn the_trial_run_of_every_shipped_plugin_passes_or_is_inconclusive() {
     let mut passed = 0;
     let mut unknown = Vec::new();
     for name in SHIPPED.names() {
-        let plugin = shipped(name);
+        let plugin = shipped_plugin(name);
         let mut setup = Arc::into_inner(setup(plugin)).unwrap();
         setup.label = "/acme/orders".into();
         let secrets = plugin.manifest().secrets.iter();
@@ -594,12 +614,13 @@ fn the_trial_run_of_every_shipped_plugin_passes_or_is_inconclusive() {
                 setup.keys.add_public(&spec.name, key);
             }
         }
-        let needed = |o: &&OptionSpec| o.required && !setup.options.contains_key(&o.name);
+        let is_missing_required =
+            |o: &&OptionSpec| o.required && !setup.options.contains_key(&o.name);
         if plugin
             .manifest()
             .options
             .iter()
-            .any(|option| needed(&option))
+            .any(|option| is_missing_required(&option))
         {
             continue;
         }

@@ -13,7 +13,7 @@ use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlug
 use proptest::prelude::*;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::plugins::{accepted, load, plugin, verdict};
+use crate::plugins::{expect_accepted, load, plugin, verdict};
 
 const NOW_MS: u64 = 1_760_000_000_000;
 const URL: &str = "https://hooks.example/x";
@@ -57,7 +57,7 @@ fn delivery(plugin: &WasmPlugin, headers: &[(&str, &str)], body: &str) -> Delive
 fn event(name: &str, headers: &[(&str, &str)], body: &str) -> Event {
     let plugin = plugin(name);
     let delivery = delivery(&plugin, headers, body);
-    accepted(verdict(&plugin, delivery, &setup(&plugin)))
+    expect_accepted(verdict(&plugin, delivery, &setup(&plugin)))
 }
 
 /// Returns the event's type and ordering key.
@@ -75,9 +75,9 @@ fn a_shopify_resource_keeps_its_order_from_creation_to_deletion() {
         assert_eq!(event.event_type.as_deref(), Some(topic));
         event.ordering_key
     };
-    let whole = r#"{"id":788032119674292922,"admin_graphql_api_id":"gid://shopify/Product/7"}"#;
+    let full_body = r#"{"id":788032119674292922,"admin_graphql_api_id":"gid://shopify/Product/7"}"#;
     let key = Some("products/788032119674292922".to_owned());
-    assert_eq!(event_for("products/create", whole), key);
+    assert_eq!(event_for("products/create", full_body), key);
     assert_eq!(
         event_for("products/delete", r#"{"id":788032119674292922}"#),
         key
@@ -190,15 +190,15 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
     let with_port = "https://h.example:443/a";
     let without_port = "https://h.example/a";
     for (signed, configured) in [(with_port, without_port), (without_port, with_port)] {
-        accepted(verdict(&plugin, delivery(signed), &signed_for(configured)));
+        expect_accepted(verdict(&plugin, delivery(signed), &signed_for(configured)));
     }
-    let other = verdict(
+    let other_url_verdict = verdict(
         &plugin,
         delivery("https://h.example/b"),
         &signed_for(with_port),
     );
     assert!(matches!(
-        other,
+        other_url_verdict,
         hookgate_backend::delivery::Verdict::Reject(_)
     ));
 }
@@ -219,17 +219,17 @@ fn other_element() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn a_standard_webhook_finds_the_good_signature_wherever_it_stands(
+    fn standard_webhooks_finds_the_valid_signature_at_any_position_in_the_header(
         others in prop::collection::vec(other_element(), 0..6),
         place in any::<prop::sample::Index>(),
         gap in " {1,3}",
     ) {
         let mut delivery = delivery(&STANDARD, &[], r#"{"type":"a.b","data":{"id":"7"}}"#);
-        let good = delivery.headers["webhook-signature"].to_str().unwrap().to_owned();
+        let valid_signature = delivery.headers["webhook-signature"].to_str().unwrap().to_owned();
         let mut elements = others;
-        elements.insert(place.index(elements.len() + 1), good);
+        elements.insert(place.index(elements.len() + 1), valid_signature);
         delivery.headers.insert("webhook-signature", elements.join(&gap).parse().unwrap());
-        let event = accepted(verdict(&*STANDARD, delivery, &setup(&STANDARD)));
+        let event = expect_accepted(verdict(&*STANDARD, delivery, &setup(&STANDARD)));
         prop_assert_eq!(event.id.as_deref(), Some("the-id"));
         prop_assert_eq!(type_and_key(&event), (Some("a.b"), Some("7")));
         prop_assert_eq!(event.signed_at, Some(NOW_MS));
@@ -287,9 +287,9 @@ fn an_authentic_event_is_not_rejected_because_of_its_labels() {
 
 #[test]
 fn a_batch_is_identified_by_the_ids_of_all_its_items() {
-    let two = r#"[{"eventId":1,"subscriptionId":2,"occurredAt":3},{"eventId":4,"subscriptionId":5,"occurredAt":6}]"#;
+    let batch_body = r#"[{"eventId":1,"subscriptionId":2,"occurredAt":3},{"eventId":4,"subscriptionId":5,"occurredAt":6}]"#;
     let id = |body: &str| event("hubspot", &[], body).id;
-    assert_eq!(id(two).as_deref(), Some("1/2/3,4/5/6"));
+    assert_eq!(id(batch_body).as_deref(), Some("1/2/3,4/5/6"));
     assert_eq!(id(r#"[{"eventId":1,"subscriptionId":2}]"#), None);
     assert_eq!(id("[]"), None);
 }
@@ -318,7 +318,7 @@ fn a_batch_of_the_maximum_body_size_is_accepted() {
     let sandbox = Sandbox::new(limits).unwrap();
     let plugin = load(&sandbox, "hubspot");
     let setup = setup(&plugin);
-    let computed = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
+    let thread_cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let id = |items: usize, padding: usize| {
         let item = format!(
             r#"{{"eventId":1,"subscriptionId":2,"occurredAt":3,"x":"{}"}}"#,
@@ -326,9 +326,9 @@ fn a_batch_of_the_maximum_body_size_is_accepted() {
         );
         let body = format!("[{}]", vec![item; items].join(","));
         let delivery = delivery(&plugin, &[], &body);
-        let before = computed();
-        let event = accepted(verdict(&plugin, delivery, &setup));
-        let cpu_used = computed().saturating_sub(before);
+        let cpu_before = thread_cpu_time();
+        let event = expect_accepted(verdict(&plugin, delivery, &setup));
+        let cpu_used = thread_cpu_time().saturating_sub(cpu_before);
         assert!(
             cpu_used < Duration::from_secs(4),
             "{items} items: {cpu_used:?}"

@@ -19,7 +19,7 @@ use hookgate_process::clock::skew::ClockSkew;
 use hookgate_redis::{RedisSettings, RedisStore, RedisTimeouts};
 
 /// A short call timeout, so that tests with an unresponsive server finish quickly.
-const CALL: Duration = Duration::from_millis(300);
+const CALL_TIMEOUT: Duration = Duration::from_millis(300);
 
 fn skew() -> Arc<ClockSkew> {
     Arc::new(ClockSkew::new("redis"))
@@ -31,7 +31,7 @@ fn settings(url: String) -> RedisSettings {
         timeouts: RedisTimeouts {
             connect: Duration::from_secs(5),
             call: Duration::from_secs(5),
-            replicas: CALL,
+            replicas: CALL_TIMEOUT,
         },
         ..RedisSettings::default()
     }
@@ -40,7 +40,7 @@ fn settings(url: String) -> RedisSettings {
 /// Returns the test settings with the short call timeout.
 fn short_timeout_settings(url: String) -> RedisSettings {
     let mut settings = settings(url);
-    settings.timeouts.call = CALL;
+    settings.timeouts.call = CALL_TIMEOUT;
     settings
 }
 

@@ -20,7 +20,7 @@ const NOW_MS: u64 = 1_760_000_000_000;
 /// A secret that is valid as raw text, as hexadecimal and as base64.
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
-fn draft() -> SampleValues {
+fn sample_values() -> SampleValues {
     SampleValues {
         path: "/in/acme/orders".into(),
         id: "evt_of_the_tests".into(),
@@ -40,12 +40,14 @@ fn setup(plugin: &WasmPlugin, options: &[(&str, &str)]) -> SourceSetup {
     }
     let defaults = manifest.options.iter();
     let defaults = defaults.filter_map(|o| Some((o.name.clone(), o.default.clone()?)));
-    let configured = options
+    let configured_options = options
         .iter()
         .map(|(name, value)| ((*name).into(), (*value).into()));
     SourceSetup {
         keys,
-        options: defaults.chain(configured).collect::<BTreeMap<_, _>>(),
+        options: defaults
+            .chain(configured_options)
+            .collect::<BTreeMap<_, _>>(),
         public_url: Some("https://hooks.example/in/acme/orders".into()),
         ..SourceSetup::default()
     }
@@ -85,7 +87,7 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
         let name = directory.file_name().unwrap().to_str().unwrap();
         let plugin = plugin(name);
         let setup = Arc::new(setup(&plugin, required_options(name)));
-        let request = match sample::sign(&plugin, &setup, &draft()) {
+        let request = match sample::sign(&plugin, &setup, &sample_values()) {
             Ok(request) => request,
             Err(error) => {
                 rejected.push((name.to_owned(), error.to_string()));
@@ -102,12 +104,12 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
             .as_ref()
             .is_some_and(|s| format!("{s:?}").contains("{id}"));
         assert_eq!(text.contains("evt_of_the_tests"), has_id, "{name}: {text}");
-        let shows = manifest
+        let sends_token = manifest
             .secrets
             .iter()
             .any(|spec| spec.kind == SecretKind::Token);
         assert!(
-            shows || !text.contains("00112233"),
+            sends_token || !text.contains("00112233"),
             "{name} shows the secret"
         );
         signed += 1;
@@ -119,12 +121,12 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
 
 #[test]
 fn every_header_signature_can_be_regenerated_a_day_later_for_the_same_event() {
-    let later = NOW_MS + 86_400_000;
+    let next_day_ms = NOW_MS + 86_400_000;
     let mut signed = 0;
     for name in SHIPPED.names() {
-        let plugin = presets::shipped(name);
+        let plugin = presets::shipped_plugin(name);
         let setup = presets::setup(plugin);
-        let Ok(old) = sample::sign(plugin, &setup, &draft()) else {
+        let Ok(old) = sample::sign(plugin, &setup, &sample_values()) else {
             continue;
         };
         let sample = plugin.manifest().sample.as_ref().unwrap();
@@ -132,14 +134,15 @@ fn every_header_signature_can_be_regenerated_a_day_later_for_the_same_event() {
         if target_and_body.contains("{signature") {
             continue;
         }
-        let new = sample::sign_again(plugin, &setup, &old, draft().path, later);
+        let new = sample::sign_again(plugin, &setup, &old, sample_values().path, next_day_ms);
         let new = new.unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!((&new.target, &new.body), (&old.target, &old.body), "{name}");
-        let [old, new] = [old, new]
-            .map(|request| crate::plugins::accepted(presets::verdict(plugin, &setup, request)));
+        let [old, new] = [old, new].map(|request| {
+            crate::plugins::expect_accepted(presets::verdict(plugin, &setup, request))
+        });
         assert_eq!(new.id, old.id, "{name}");
         if !target_and_body.contains("{timestamp") {
-            assert_eq!(new.signed_at, old.signed_at.map(|_| later), "{name}");
+            assert_eq!(new.signed_at, old.signed_at.map(|_| next_day_ms), "{name}");
         }
         signed += 1;
     }
@@ -156,12 +159,12 @@ fn custom_headers_and_body_replace_those_of_the_sample_before_signing() {
         ("timestamp", "header:X-Orders-Timestamp"),
     ];
     let setup = Arc::new(setup(&plugin, &options));
-    let rejected = sample::sign(&plugin, &setup, &draft()).unwrap_err();
+    let rejected = sample::sign(&plugin, &setup, &sample_values()).unwrap_err();
     assert!(
         matches!(rejected, SampleError::Rejected { .. }),
         "{rejected}"
     );
-    let mut draft = draft();
+    let mut draft = sample_values();
     draft.headers = vec![("X-Orders-Timestamp".into(), "{timestamp}".into())];
     draft.body = Some(b"{id} as it is".as_slice().into());
     let request = sample::sign(&plugin, &setup, &draft).unwrap();
@@ -170,7 +173,7 @@ fn custom_headers_and_body_replace_those_of_the_sample_before_signing() {
 }
 
 #[test]
-fn the_first_active_value_signs() {
+fn a_sample_is_signed_with_the_first_active_secret() {
     let plugin = plugin("github");
     let key = |value: &[u8]| Key::decode(KeyForm::Raw, value, false).unwrap();
     let signed_with = |values: &[&[u8]]| {
@@ -178,7 +181,7 @@ fn the_first_active_value_signs() {
         for value in values {
             setup.keys.add("secret", key(value));
         }
-        let request = sample::sign(&plugin, &Arc::new(setup), &draft()).unwrap();
+        let request = sample::sign(&plugin, &Arc::new(setup), &sample_values()).unwrap();
         request.headers["x-hub-signature-256"].clone()
     };
     let old: &[u8] = b"the old secret of 25 byte";
@@ -197,9 +200,9 @@ fn signing_a_sample_that_only_the_provider_can_sign_is_an_explained_error() {
     };
     setup.keys.add_public("public_key", public.unwrap());
     let setup = Arc::new(setup);
-    let error = sample::sign(&plugin, &setup, &draft()).unwrap_err();
+    let error = sample::sign(&plugin, &setup, &sample_values()).unwrap_err();
     assert!(matches!(error, SampleError::NoSecret(_)), "{error}");
-    let mut draft = draft();
+    let mut draft = sample_values();
     let signature = ("webhook-signature".into(), "v1a,{signature:base64}".into());
     draft.headers = vec![signature];
     let error = sample::sign(&plugin, &setup, &draft).unwrap_err();
@@ -207,9 +210,9 @@ fn signing_a_sample_that_only_the_provider_can_sign_is_an_explained_error() {
 }
 
 #[test]
-fn a_handshake_can_be_sent_as_well() {
+fn a_sample_handshake_can_be_signed_and_gets_its_response() {
     let plugin = plugin("slack");
-    let mut draft = draft();
+    let mut draft = sample_values();
     let body = br#"{"type":"url_verification","challenge":"c"}"#;
     draft.body = Some(body.as_slice().into());
     let setup = Arc::new(setup(&plugin, &[]));
@@ -223,6 +226,6 @@ fn a_handshake_can_be_sent_as_well() {
         headers: request.headers,
         body: request.body,
     };
-    let handled = plugin.handle(&Arc::new(delivery), &setup).unwrap();
-    assert!(matches!(handled.verdict, Verdict::Respond(answer) if &*answer.body == b"c"));
+    let call_result = plugin.handle(&Arc::new(delivery), &setup).unwrap();
+    assert!(matches!(call_result.verdict, Verdict::Respond(answer) if &*answer.body == b"c"));
 }

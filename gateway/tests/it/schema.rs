@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::plugins::workspace;
 
-fn read(path: &std::path::Path) -> Value {
+fn read_json(path: &std::path::Path) -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
@@ -18,75 +18,81 @@ fn keys(json_object: &Value) -> BTreeSet<String> {
 }
 
 /// Lists the keys in a preset's objects that the corresponding part of the schema does not describe.
-fn foreign(preset: &Value, schema: &Value) -> Vec<String> {
+fn keys_missing_from_schema(preset: &Value, schema: &Value) -> Vec<String> {
     let parts = &schema["$defs"];
     let secrets = preset["secrets"].as_array().into_iter().flatten();
-    let mut described = vec![
+    let mut objects_with_schemas = vec![
         (preset, &schema["properties"]),
         (&preset["sample"], &parts["sample"]["properties"]),
     ];
-    described.extend(secrets.map(|secret| (secret, &parts["secret"]["properties"])));
-    let unknown = described.into_iter().flat_map(|(value, properties)| {
-        let known = keys(properties);
-        keys(value)
-            .into_iter()
-            .filter(move |key| !known.contains(key))
-    });
+    objects_with_schemas.extend(secrets.map(|secret| (secret, &parts["secret"]["properties"])));
+    let unknown = objects_with_schemas
+        .into_iter()
+        .flat_map(|(value, properties)| {
+            let schema_keys = keys(properties);
+            keys(value)
+                .into_iter()
+                .filter(move |key| !schema_keys.contains(key))
+        });
     unknown.collect()
 }
 
 #[test]
 fn the_schema_knows_every_key_of_the_presets() {
-    let schema = read(&workspace().join("docs/preset.schema.json"));
-    let mut checked = 0;
+    let schema = read_json(&workspace().join("docs/preset.schema.json"));
+    let mut checked_count = 0;
     for directory in std::fs::read_dir(workspace().join("plugins")).unwrap() {
         let presets = directory.unwrap().path().join("presets");
         for file in std::fs::read_dir(presets).into_iter().flatten() {
             let path = file.unwrap().path();
-            let unknown = foreign(&read(&path), &schema);
+            let unknown = keys_missing_from_schema(&read_json(&path), &schema);
             assert!(unknown.is_empty(), "{}: {unknown:?}", path.display());
-            checked += 1;
+            checked_count += 1;
         }
     }
-    assert!(checked >= 160, "{checked}");
+    assert!(checked_count >= 160, "{checked_count}");
 }
 
 #[test]
 fn the_manifest_schema_has_every_plugin_key_and_defers_to_the_preset_schema() {
-    let schema = read(&workspace().join("docs/manifest.schema.json"));
-    let of_presets = read(&workspace().join("docs/preset.schema.json"));
-    let mut checked = 0;
+    let schema = read_json(&workspace().join("docs/manifest.schema.json"));
+    let preset_schema = read_json(&workspace().join("docs/preset.schema.json"));
+    let mut checked_count = 0;
     for directory in std::fs::read_dir(workspace().join("plugins")).unwrap() {
         let path = directory.unwrap().path().join("manifest.json");
         if !path.exists() {
             continue;
         }
-        let manifest = read(&path);
-        let mut unknown = foreign(&manifest, &of_presets);
+        let manifest = read_json(&path);
+        let mut unknown = keys_missing_from_schema(&manifest, &preset_schema);
         unknown.retain(|key| schema["properties"][key].is_null());
-        let known = keys(&schema["$defs"]["option"]["properties"]);
+        let schema_keys = keys(&schema["$defs"]["option"]["properties"]);
         for option in manifest["options"].as_array().into_iter().flatten() {
-            unknown.extend(keys(option).into_iter().filter(|key| !known.contains(key)));
+            unknown.extend(
+                keys(option)
+                    .into_iter()
+                    .filter(|key| !schema_keys.contains(key)),
+            );
         }
         assert!(unknown.is_empty(), "{}: {unknown:?}", path.display());
-        checked += 1;
+        checked_count += 1;
     }
-    assert!(checked >= 30, "{checked}");
-    let mut shared = keys(&of_presets["properties"]);
+    assert!(checked_count >= 30, "{checked_count}");
+    let mut shared = keys(&preset_schema["properties"]);
     shared.retain(|key| !["of", "required", "guards"].contains(&key.as_str()));
     assert_eq!(keys(&schema["properties"]), shared);
     for key in shared.into_iter().filter(|key| key != "options") {
-        let at = format!("preset.schema.json#/properties/{key}");
-        assert_eq!(schema["properties"][&key]["$ref"], at, "{key}");
+        let expected_ref = format!("preset.schema.json#/properties/{key}");
+        assert_eq!(schema["properties"][&key]["$ref"], expected_ref, "{key}");
     }
 }
 
 #[test]
 fn the_gateway_knows_every_key_of_the_schema() {
-    let schema = read(&workspace().join("docs/preset.schema.json"));
-    let of_presets = ["of", "required", "guards", "options"];
+    let schema = read_json(&workspace().join("docs/preset.schema.json"));
+    let preset_only_keys = ["of", "required", "guards", "options"];
     let names = keys(&schema["properties"]).into_iter();
-    let names = names.filter(|name| !of_presets.contains(&name.as_str()));
+    let names = names.filter(|name| !preset_only_keys.contains(&name.as_str()));
     // Test each key separately. Its value does not need to have the right type.
     for name in names {
         let mut json = Map::new();

@@ -14,7 +14,7 @@ use hookgate_plugin_host::{
 use hookgate_providers::registry::Registry;
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
-use crate::plugins::{built, workspace};
+use crate::plugins::{built_plugins_directory, workspace};
 
 const NOW_MS: u64 = 1_760_000_000_000;
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
@@ -29,7 +29,7 @@ static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
         ..SandboxLimits::default()
     };
     let sandbox = Box::leak(Box::new(Sandbox::new(limits).unwrap()));
-    Registry::open(sandbox, &built()).unwrap()
+    Registry::open(sandbox, &built_plugins_directory()).unwrap()
 });
 
 /// Returns the plugins with their names. Presets are skipped because they run the same code as their plugin.
@@ -79,7 +79,7 @@ fn padded_to_size(sample: &str, size: usize) -> String {
     }
 }
 
-fn draft(body: String) -> SampleValues {
+fn sample_values(body: String) -> SampleValues {
     SampleValues {
         path: "/in/acme/orders".into(),
         id: "evt_1".into(),
@@ -102,7 +102,7 @@ fn no_signed_body_within_the_limit_exhausts_a_plugin() {
         let setup = setup(plugin);
         let is_accepted = |size: &usize| {
             let body = padded_to_size(&sample.body, size * MIB);
-            match sample::sign(plugin, &setup, &draft(body)) {
+            match sample::sign(plugin, &setup, &sample_values(body)) {
                 Err(SampleError::Fault(fault)) => panic!("{name}, {size} MiB: {fault}"),
                 signed => signed.is_ok(),
             }
@@ -114,7 +114,7 @@ fn no_signed_body_within_the_limit_exhausts_a_plugin() {
 }
 
 /// Returns pathological bodies that no provider sends but an attacker could.
-fn hostile(size: usize) -> Vec<(&'static str, String)> {
+fn hostile_bodies(size: usize) -> Vec<(&'static str, String)> {
     let times = |piece: &str| piece.repeat(size / piece.len());
     // Generate as many distinct field names as a form may have or as fit in `size`. `factor` is coprime to that count,
     // so it only permutes the names.
@@ -146,34 +146,34 @@ fn hostile(size: usize) -> Vec<(&'static str, String)> {
 /// Returns a description of each body that makes the plugin exceed its limits.
 fn bodies_that_exhaust(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -> Vec<String> {
     let setup = setup(plugin);
-    let mut found = Vec::new();
+    let mut faults = Vec::new();
     for (description, body) in bodies {
         for media in ["application/json", "application/x-www-form-urlencoded"] {
-            let mut draft = draft(body.clone());
+            let mut draft = sample_values(body.clone());
             draft.headers = vec![("Content-Type".into(), media.into())];
             match sample::sign(plugin, &setup, &draft) {
                 // The form has more fields than are allowed, so this rejection is expected.
                 Err(SampleError::Fault(PluginFault::TooCostly { .. })) => {}
                 Err(SampleError::Fault(fault)) => {
-                    found.push(format!("{description} as {media}: {fault}"));
+                    faults.push(format!("{description} as {media}: {fault}"));
                 }
                 Ok(_) | Err(_) => {}
             }
         }
     }
-    found
+    faults
 }
 
 #[test]
 fn no_hostile_body_within_the_limit_exhausts_a_plugin() {
     for size in [MIB / 8, MIB] {
-        let bodies = hostile(size);
+        let bodies = hostile_bodies(size);
         let check_plugin = |(name, plugin)| (name, bodies_that_exhaust(plugin, &bodies));
-        let found: Vec<_> = plugins().into_par_iter().map(check_plugin).collect();
-        let found: Vec<_> = found
+        let faults: Vec<_> = plugins().into_par_iter().map(check_plugin).collect();
+        let faults: Vec<_> = faults
             .iter()
             .filter(|(_, found)| !found.is_empty())
             .collect();
-        assert!(found.is_empty(), "{size} bytes: {found:#?}");
+        assert!(faults.is_empty(), "{size} bytes: {faults:#?}");
     }
 }

@@ -8,7 +8,7 @@ use hookgate_template::program::{Program, TransformSource};
 use hookgate_template::{Format, InputEvent};
 
 #[test]
-fn the_sandbox_gives_the_results_in_the_tables() {
+fn the_template_sandbox_gives_the_results_in_the_test_tables() {
     let sandbox = loader(None, false);
     tables::assert_results(|source| sandbox.template(source, Format::Json));
 }

@@ -27,7 +27,7 @@ impl Aws {
             reason,
         };
         let port = free_port().map_err(system)?;
-        let program = crate::in_venv("ministack").ok_or_else(|| StartError::Missing {
+        let program = crate::venv_program("ministack").ok_or_else(|| StartError::Missing {
             program: "ministack".into(),
             by_hand: INSTALL_HINT,
         })?;

@@ -24,7 +24,7 @@ fn assert_level_allows(program: &str) {
 }
 
 /// Finds a path that `make backends` installed, by searching the directories above the running executable.
-pub fn installed(path: &str) -> Option<PathBuf> {
+pub fn installed_path(path: &str) -> Option<PathBuf> {
     assert_level_allows(path);
     let running = std::env::current_exe().ok()?;
     let mut candidates = running.ancestors().map(|above| above.join(path));
@@ -32,6 +32,6 @@ pub fn installed(path: &str) -> Option<PathBuf> {
 }
 
 /// Finds a program in the virtual environment that `make backends` created.
-pub fn in_venv(name: &str) -> Option<PathBuf> {
-    installed(&format!("venv/bin/{name}"))
+pub fn venv_program(name: &str) -> Option<PathBuf> {
+    installed_path(&format!("venv/bin/{name}"))
 }

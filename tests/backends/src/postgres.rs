@@ -16,13 +16,13 @@ use crate::process::{Process, StartError, free_port};
 const INSTALL_HINT: &str = "by hand: apt-get install postgresql pgbouncer";
 
 /// The number of start attempts. Another process may take the chosen port before the server binds it.
-const ATTEMPTS: usize = 5;
+const START_ATTEMPTS: usize = 5;
 
 /// The message with which a primary reports its start.
-const READY: &str = "ready to accept connections";
+const READY_MESSAGE: &str = "ready to accept connections";
 
 /// The contents of `pg_hba.conf`. The role `guarded` needs a password, and all other roles are trusted.
-const ACCESS: &str =
+const PG_HBA_RULES: &str =
     "host all guarded all scram-sha-256\nhost all all all trust\nhost replication all all trust\n";
 
 /// A PostgreSQL server on a free port. Dropping it stops the server and deletes its data.
@@ -43,10 +43,10 @@ pub fn program(name: &str) -> Result<PathBuf, StartError> {
     let directories = debian
         .chain(std::env::split_paths(&path))
         .chain(["/usr/sbin".into()]);
-    let found = directories
+    let program_path = directories
         .map(|directory| directory.join(name))
         .find(|file| file.is_file());
-    found.ok_or_else(|| StartError::Missing {
+    program_path.ok_or_else(|| StartError::Missing {
         program: name.to_owned(),
         by_hand: INSTALL_HINT,
     })
@@ -73,12 +73,12 @@ fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, 
             };
             let port = format!("PORT={port}");
             let words = user.split(' ');
-            let all = ["LC_ALL=C", &port].into_iter().chain(words).chain([script]);
-            Ok(all.map(str::to_owned).collect())
+            let arguments = ["LC_ALL=C", &port].into_iter().chain(words).chain([script]);
+            Ok(arguments.map(str::to_owned).collect())
         })?;
         match process.wait_for_output(ready) {
             Err(StartError::Late { said: output, .. })
-                if attempt < ATTEMPTS && output.contains("in use") =>
+                if attempt < START_ATTEMPTS && output.contains("in use") =>
             {
                 attempt += 1;
             }
@@ -101,7 +101,7 @@ fn template() -> Result<PathBuf, StartError> {
     static TEMPLATE: Mutex<Option<Postgres>> = Mutex::new(None);
     let mut template = TEMPLATE.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(template) = &*template {
-        return Ok(template.data());
+        return Ok(template.data_directory());
     }
     let script = format!(
         "{}\necho template is ready\nexec tail -f /dev/null",
@@ -109,7 +109,7 @@ fn template() -> Result<PathBuf, StartError> {
     );
     Ok(template
         .insert(serve(&script, &[], "template is ready")?)
-        .data())
+        .data_directory())
 }
 
 impl Postgres {
@@ -117,12 +117,12 @@ impl Postgres {
     /// servers of a process have the same system identifier.
     pub fn start(settings: &str, files: &[(&str, &str)]) -> Result<Self, StartError> {
         let copy = format!("cp -a '{}' data", template()?.display());
-        Self::run(&copy, settings, files, READY)
+        Self::run(&copy, settings, files, READY_MESSAGE)
     }
 
     /// Starts a server with a system identifier of its own.
     pub fn start_unrelated() -> Result<Self, StartError> {
-        Self::run(&initdb()?, "", &[], READY)
+        Self::run(&initdb()?, "", &[], READY_MESSAGE)
     }
 
     /// Returns the server that tests share. Each test should create its own database on it.
@@ -159,17 +159,17 @@ impl Postgres {
         files: &[(&str, &str)],
         ready: &str,
     ) -> Result<Self, StartError> {
-        let mut all = vec![("pg_hba.conf", ACCESS)];
-        all.extend(files);
-        let names: Vec<_> = all.iter().map(|(name, _)| *name).collect();
-        all.push(("settings", settings));
+        let mut all_files = vec![("pg_hba.conf", PG_HBA_RULES)];
+        all_files.extend(files);
+        let names: Vec<_> = all_files.iter().map(|(name, _)| *name).collect();
+        all_files.push(("settings", settings));
         let script = format!(
             "{make}\ninstall -m 600 {} data\ncat settings >>data/postgresql.conf\n\
              exec '{}' -D data -p $PORT -h 127.0.0.1 -k '' -c dynamic_shared_memory_type=mmap",
             names.join(" "),
             program("postgres")?.display()
         );
-        serve(&script, &all, ready)
+        serve(&script, &all_files, ready)
     }
 
     /// Starts PgBouncer in front of this server, in transaction pooling mode with three server connections.
@@ -199,7 +199,7 @@ impl Postgres {
     }
 
     /// Returns the server's data directory.
-    pub fn data(&self) -> PathBuf {
+    pub fn data_directory(&self) -> PathBuf {
         self.process.directory().join("data")
     }
 

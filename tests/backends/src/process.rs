@@ -18,7 +18,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 /// The startup timeout. It is generous so that a busy machine does not fail a test.
-const START: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The supervising shell script. It runs `$@`, prints the server's process id before any server output, and kills the
 /// server when the test process exits. It ignores terminal interrupts, which would otherwise leave the server running.
@@ -120,18 +120,18 @@ impl Process {
             pid,
             program: program.to_owned(),
             directory,
-            lines: Mutex::new(follow(stdout)),
+            lines: Mutex::new(spawn_line_reader(stdout)),
         })
     }
 
     /// Waits until the server's output contains `awaited`.
     pub fn wait_for_output(&self, awaited: &str) -> Result<(), StartError> {
-        let until = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         let mut output = String::new();
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            let left = until.saturating_duration_since(Instant::now());
-            match lines.recv_timeout(left) {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            match lines.recv_timeout(remaining) {
                 Ok(line) if line.contains(awaited) => return Ok(()),
                 Ok(line) => output = output + &line + "\n",
                 Err(_) => {
@@ -233,7 +233,7 @@ fn read_pid(stdout: &mut BufReader<ChildStdout>) -> io::Result<Pid> {
 }
 
 /// Reads the server's output in a background thread, so that the server never blocks on a full pipe.
-fn follow(stdout: BufReader<ChildStdout>) -> Receiver<String> {
+fn spawn_line_reader(stdout: BufReader<ChildStdout>) -> Receiver<String> {
     let (sender, lines) = channel();
     std::thread::spawn(move || {
         for line in stdout.lines().map_while(Result::ok) {

@@ -34,16 +34,16 @@ pub struct Moment {
 impl Moment {
     /// Reads all three clocks.
     pub fn now() -> Self {
-        let read = |clock| {
+        let read_clock_ms = |clock| {
             let now = rustix::time::clock_gettime(clock);
             let seconds = now.tv_sec.unsigned_abs();
             let nanos = now.tv_nsec.unsigned_abs();
             u128::from(seconds) * 1000 + u128::from(nanos) / 1_000_000
         };
         Self {
-            wall_ms: read(ClockId::Realtime),
-            boot_ms: read(ClockId::Boottime),
-            awake_ms: read(ClockId::Monotonic),
+            wall_ms: read_clock_ms(ClockId::Realtime),
+            boot_ms: read_clock_ms(ClockId::Boottime),
+            awake_ms: read_clock_ms(ClockId::Monotonic),
         }
     }
 }
@@ -114,12 +114,12 @@ impl FaultProxy {
     }
 
     /// Replaces the fault plan for all subsequent requests.
-    pub fn set(&self, plan: Plan) {
+    pub fn set_plan(&self, plan: Plan) {
         self.shared.state().plan = plan;
     }
 
     /// Returns the faults that have been injected so far.
-    pub fn fired(&self) -> Vec<Fired> {
+    pub fn injected_faults(&self) -> Vec<Fired> {
         self.shared.state().fired.clone()
     }
 
@@ -146,12 +146,12 @@ impl Shared {
     }
 
     /// Decides whether to accept a new connection.
-    fn admits(&self) -> bool {
+    fn accepts_connection(&self) -> bool {
         let mut state = self.state();
         let number = state.connections;
         state.connections += 1;
-        let refused = state.plan.refuses(number);
-        if refused {
+        let is_refused = state.plan.refuses_connection(number);
+        if is_refused {
             state.fired.push(Fired {
                 number,
                 operation: "connect".to_owned(),
@@ -159,11 +159,11 @@ impl Shared {
                 at: Moment::now(),
             });
         }
-        !refused
+        !is_refused
     }
 
     /// Decides which fault to inject into this request.
-    fn fault(&self, request: &[u8]) -> Fault {
+    fn next_fault(&self, request: &[u8]) -> Fault {
         let operation = self.protocol.operation(request);
         let mut state = self.state();
         state.requests += 1;
@@ -187,7 +187,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     while let Ok((client, _)) = listener.accept().await {
         // Nothing else joins the connection tasks, so remove the finished ones here.
         while connections.try_join_next().is_some() {}
-        if shared.admits() {
+        if shared.accepts_connection() {
             let shared = Arc::clone(&shared);
             connections.spawn(async move {
                 let _ = Connection::serve(client, &shared).await;
@@ -225,7 +225,7 @@ impl<'a> Connection<'a> {
             from_server: Vec::new(),
         };
         while let Some(request) = connection.request().await? {
-            if connection.pass(&request).await? == Go::Close {
+            if connection.handle_request(&request).await? == Go::Close {
                 break;
             }
         }
@@ -235,13 +235,13 @@ impl<'a> Connection<'a> {
     async fn request(&mut self) -> io::Result<Option<Vec<u8>>> {
         let protocol = self.shared.protocol;
         read(&mut self.client, &mut self.from_client, |bytes, _| {
-            protocol.request(bytes)
+            protocol.request_length(bytes)
         })
         .await
     }
 
-    async fn pass(&mut self, request: &[u8]) -> io::Result<Go> {
-        match self.shared.fault(request) {
+    async fn handle_request(&mut self, request: &[u8]) -> io::Result<Go> {
+        match self.shared.next_fault(request) {
             Fault::None => {}
             Fault::Delay(time) => tokio::time::sleep(time).await,
             Fault::Refuse | Fault::CutBefore => return Ok(Go::Close),
@@ -273,7 +273,7 @@ impl<'a> Connection<'a> {
         self.server.write_all(request).await?;
         let protocol = self.shared.protocol;
         read(&mut self.server, &mut self.from_server, |bytes, is_eof| {
-            protocol.reply(request, bytes, is_eof)
+            protocol.reply_length(request, bytes, is_eof)
         })
         .await
     }

@@ -13,7 +13,7 @@ const INSTALL_HINT: &str = "by hand: apt-get install redis-server";
 pub const FREE_PORT: &str = "free";
 
 /// The number of start attempts. Another process may take the chosen port before the server binds it.
-const ATTEMPTS: usize = 5;
+const START_ATTEMPTS: usize = 5;
 
 /// The hash slot ranges of a three-node cluster.
 const SLOTS: [(&str, &str); 3] = [("0", "5460"), ("5461", "10922"), ("10923", "16383")];
@@ -31,8 +31,8 @@ impl Redis {
     /// listen on localhost only. Each [`FREE_PORT`] in `options` is replaced with another free port.
     pub fn start(options: &[&str]) -> Result<Self, StartError> {
         let mut last = None;
-        for _ in 0..ATTEMPTS {
-            match Self::attempt(options) {
+        for _ in 0..START_ATTEMPTS {
+            match Self::try_start(options) {
                 Err(StartError::Late { said: output, .. })
                     if output.contains("Address already in use") =>
                 {
@@ -44,19 +44,19 @@ impl Redis {
         Err(rejection_error(last.unwrap_or_default()))
     }
 
-    fn attempt(options: &[&str]) -> Result<Self, StartError> {
+    fn try_start(options: &[&str]) -> Result<Self, StartError> {
         let system = |reason| StartError::System {
             program: "redis-server".into(),
             reason,
         };
         let port = free_port().map_err(system)?;
-        let mut others = Vec::new();
-        let mut arguments = defaults(port);
+        let mut extra_ports = Vec::new();
+        let mut arguments = default_arguments(port);
         for option in options {
             if *option == FREE_PORT {
-                others.push(free_port().map_err(system)?);
+                extra_ports.push(free_port().map_err(system)?);
             }
-            arguments.push(match (*option, others.last()) {
+            arguments.push(match (*option, extra_ports.last()) {
                 (FREE_PORT, Some(port)) => port.to_string(),
                 (option, _) => option.to_owned(),
             });
@@ -66,7 +66,7 @@ impl Redis {
         Ok(Self {
             process,
             port,
-            others,
+            others: extra_ports,
         })
     }
 
@@ -184,7 +184,7 @@ impl Sentinel {
     }
 }
 
-fn defaults(port: u16) -> Vec<String> {
+fn default_arguments(port: u16) -> Vec<String> {
     let port = port.to_string();
     let defaults = [
         "--port",

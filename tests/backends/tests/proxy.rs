@@ -33,8 +33,8 @@ impl Counter {
             while let Ok((mut client, _)) = listener.accept().await {
                 let count = Arc::clone(&count);
                 tokio::spawn(async move {
-                    let mut read = vec![0; request.len()];
-                    while client.read_exact(&mut read).await.is_ok() {
+                    let mut buffer = vec![0; request.len()];
+                    while client.read_exact(&mut buffer).await.is_ok() {
                         count.fetch_add(1, Ordering::SeqCst);
                         client.write_all(response).await.unwrap();
                     }
@@ -57,7 +57,7 @@ struct Speech {
     operation: &'static str,
 }
 
-const DIALOGUES: [Speech; 2] = [
+const PROTOCOL_CASES: [Speech; 2] = [
     Speech {
         protocol: Protocol::Redis,
         request: PING,
@@ -107,20 +107,23 @@ impl Bench {
 
 #[tokio::test]
 async fn requests_without_a_fault_are_forwarded_and_counted() {
-    for dialogue in &DIALOGUES {
+    for dialogue in &PROTOCOL_CASES {
         let mut bench = Bench::new(dialogue, Plan::healthy()).await;
         for _ in 0..3 {
             assert_eq!(bench.round_trip().await.unwrap(), dialogue.response);
         }
         assert_eq!((bench.server.requests(), bench.proxy.requests()), (3, 3));
-        assert_eq!((bench.proxy.replies(), bench.proxy.fired().len()), (3, 0));
+        assert_eq!(
+            (bench.proxy.replies(), bench.proxy.injected_faults().len()),
+            (3, 0)
+        );
     }
 }
 
 #[tokio::test]
 async fn pipelined_requests_get_responses_in_order() {
     let mut bench = Bench::new(
-        &DIALOGUES[0],
+        &PROTOCOL_CASES[0],
         Plan::script([Fault::None, Fault::redis("NO")]),
     )
     .await;
@@ -134,17 +137,17 @@ async fn pipelined_requests_get_responses_in_order() {
 
 #[tokio::test]
 async fn a_refused_connection_is_closed_before_anything_is_read() {
-    for dialogue in &DIALOGUES {
+    for dialogue in &PROTOCOL_CASES {
         let mut bench = Bench::new(dialogue, Plan::always(Fault::Refuse)).await;
         assert!(bench.round_trip().await.is_err());
         assert_eq!((bench.server.requests(), bench.proxy.requests()), (0, 0));
-        assert_eq!(bench.proxy.fired()[0].fault, Fault::Refuse);
+        assert_eq!(bench.proxy.injected_faults()[0].fault, Fault::Refuse);
     }
 }
 
 #[tokio::test]
 async fn a_request_cut_before_forwarding_never_reaches_the_server() {
-    for dialogue in &DIALOGUES {
+    for dialogue in &PROTOCOL_CASES {
         let mut bench = Bench::new(dialogue, Plan::script([Fault::CutBefore])).await;
         assert!(bench.round_trip().await.is_err());
         assert_eq!((bench.server.requests(), bench.proxy.requests()), (0, 1));
@@ -153,13 +156,13 @@ async fn a_request_cut_before_forwarding_never_reaches_the_server() {
 
 #[tokio::test]
 async fn a_request_cut_after_forwarding_is_executed_by_the_server() {
-    for dialogue in &DIALOGUES {
+    for dialogue in &PROTOCOL_CASES {
         let mut bench = Bench::new(dialogue, Plan::script([Fault::CutAfter])).await;
         assert!(bench.round_trip().await.is_err());
         assert_eq!((bench.server.requests(), bench.proxy.replies()), (1, 0));
-        let fired = bench.proxy.fired();
+        let fired_faults = bench.proxy.injected_faults();
         assert_eq!(
-            (fired[0].number, fired[0].operation.as_str()),
+            (fired_faults[0].number, fired_faults[0].operation.as_str()),
             (0, dialogue.operation)
         );
     }
@@ -167,7 +170,7 @@ async fn a_request_cut_after_forwarding_is_executed_by_the_server() {
 
 #[tokio::test]
 async fn a_black_hole_keeps_the_connection_and_never_responds() {
-    for dialogue in &DIALOGUES {
+    for dialogue in &PROTOCOL_CASES {
         let mut bench = Bench::new(dialogue, Plan::script([Fault::Blackhole])).await;
         assert!(
             timeout(SHORT_WAIT, bench.round_trip()).await.is_err(),
@@ -179,7 +182,7 @@ async fn a_black_hole_keeps_the_connection_and_never_responds() {
 
 #[tokio::test]
 async fn a_delayed_request_goes_through_later() {
-    for dialogue in &DIALOGUES {
+    for dialogue in &PROTOCOL_CASES {
         let mut bench = Bench::new(dialogue, Plan::script([Fault::Delay(SHORT_WAIT)])).await;
         let started = Instant::now();
         assert_eq!(bench.round_trip().await.unwrap(), dialogue.response);
@@ -190,7 +193,7 @@ async fn a_delayed_request_goes_through_later() {
 #[tokio::test]
 async fn an_injected_response_keeps_the_connection_open() {
     let throttled = Fault::aws(400, "ThrottlingException");
-    for (dialogue, fault) in DIALOGUES
+    for (dialogue, fault) in PROTOCOL_CASES
         .iter()
         .zip([Fault::redis("LOADING wait"), throttled])
     {
@@ -207,7 +210,7 @@ async fn an_injected_response_keeps_the_connection_open() {
 
 #[tokio::test]
 async fn a_plan_can_be_changed_at_runtime_and_limited_to_some_operations() {
-    for dialogue in &DIALOGUES {
+    for dialogue in &PROTOCOL_CASES {
         let mut bench = Bench::new(
             dialogue,
             Plan::always(Fault::CutBefore).for_operation("other"),
@@ -216,14 +219,14 @@ async fn a_plan_can_be_changed_at_runtime_and_limited_to_some_operations() {
         assert_eq!(bench.round_trip().await.unwrap(), dialogue.response);
         bench
             .proxy
-            .set(Plan::always(Fault::CutBefore).for_operation(dialogue.operation));
+            .set_plan(Plan::always(Fault::CutBefore).for_operation(dialogue.operation));
         assert!(bench.round_trip().await.is_err());
     }
 }
 
 #[tokio::test]
-async fn everything_ends_when_the_proxy_is_dropped() {
-    let bench = Bench::new(&DIALOGUES[0], Plan::healthy()).await;
+async fn dropping_the_proxy_closes_its_listener_and_connections() {
+    let bench = Bench::new(&PROTOCOL_CASES[0], Plan::healthy()).await;
     let address = bench.proxy.address();
     let mut client = bench.client;
     drop(bench.proxy);

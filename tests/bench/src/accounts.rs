@@ -25,8 +25,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::{API, KEY, put};
 use crate::decision::{SIGNATURE, signature};
-use crate::open_loop::{connect, status};
-use crate::program::{HEAD, Program, TEXT_LENGTH, UNLIMITED};
+use crate::open_loop::{connect, send_for_status};
+use crate::program::{BASE_CONFIG, NO_BACKPRESSURE_CONFIG, Program, TEXT_LENGTH};
 use crate::queue::Result;
 use crate::report::Table;
 
@@ -42,7 +42,7 @@ const SOURCES: &str = "payloads.directory = 'payloads'\nadmin.idle_metrics = fal
 
 /// Returns a configuration in which the account `n` is bound to the tenant `t(n % TENANTS)`.
 fn config(sections: &str) -> String {
-    let mut text = format!("{HEAD}{SOURCES}{sections}");
+    let mut text = format!("{BASE_CONFIG}{SOURCES}{sections}");
     for tenant in 0..TENANTS {
         let accounts: Vec<_> = (tenant..ACCOUNTS).step_by(TENANTS as usize).collect();
         let _ = writeln!(text, "tenants.t{tenant}.accounts.'p/app' = {accounts:?}");
@@ -64,7 +64,11 @@ fn event(source: &str, account: u32, id: u32) -> Request<Full<Bytes>> {
 }
 
 /// Sends events of the first `accounts` accounts as fast as they are accepted. Returns their rate.
-async fn load(gateway: SocketAddr, source: &'static str, accounts: u32) -> Result<f64> {
+async fn measure_ingest_rate(
+    gateway: SocketAddr,
+    source: &'static str,
+    accounts: u32,
+) -> Result<f64> {
     let sent = Arc::new(AtomicU32::new(0));
     let started = Instant::now();
     let mut clients = JoinSet::new();
@@ -74,7 +78,7 @@ async fn load(gateway: SocketAddr, source: &'static str, accounts: u32) -> Resul
             let mut connection = connect(gateway).await?;
             while started.elapsed() < DURATION {
                 let id = sent.fetch_add(1, Relaxed);
-                match status(&mut connection, event(source, id % accounts, id)).await {
+                match send_for_status(&mut connection, event(source, id % accounts, id)).await {
                     Some(StatusCode::ACCEPTED) => {}
                     other => return Err(format!("an event got {other:?}").into()),
                 }
@@ -86,7 +90,7 @@ async fn load(gateway: SocketAddr, source: &'static str, accounts: u32) -> Resul
     Ok(f64::from(sent.load(Relaxed)) / started.elapsed().as_secs_f64())
 }
 
-async fn ingest(program: &str, rounds: u32) -> Result<()> {
+async fn measure_ingest(program: &str, rounds: u32) -> Result<()> {
     let mut table = Table::new("ingest", ["events/s", "CPU us per event"]);
     for _ in 0..rounds {
         for (history, section) in [("no history", ""), ("history", "history = {}\n")] {
@@ -95,11 +99,11 @@ async fn ingest(program: &str, rounds: u32) -> Result<()> {
                 let gateway = Program::serve(
                     program,
                     directory.path(),
-                    &config(&format!("{UNLIMITED}{section}")),
+                    &config(&format!("{NO_BACKPRESSURE_CONFIG}{section}")),
                 )?;
-                let before = gateway.cpu_time()?;
-                let rate = load(gateway.addresses[0], source, ACCOUNTS).await?;
-                let cpu = gateway.cpu_time()?.saturating_sub(before).as_secs_f64();
+                let cpu_before = gateway.cpu_time()?;
+                let rate = measure_ingest_rate(gateway.addresses[0], source, ACCOUNTS).await?;
+                let cpu = gateway.cpu_time()?.saturating_sub(cpu_before).as_secs_f64();
                 let kind = if source == "app" { "shared" } else { source };
                 table.push(
                     format!("{kind}, {history}"),
@@ -114,7 +118,7 @@ async fn ingest(program: &str, rounds: u32) -> Result<()> {
 
 /// Starts an application, and returns the sections that send every event to it. It reports the tenant of each event that is
 /// not from the account 0.
-async fn application() -> Result<(String, mpsc::UnboundedReceiver<String>)> {
+async fn start_application() -> Result<(String, mpsc::UnboundedReceiver<String>)> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}", listener.local_addr()?);
     let (arrived, arrivals) = mpsc::unbounded_channel();
@@ -150,7 +154,7 @@ async fn deliver(
     id: u32,
     arrivals: &mut mpsc::UnboundedReceiver<String>,
 ) -> Result<String> {
-    match status(&mut connect(gateway).await?, event("app", account, id)).await {
+    match send_for_status(&mut connect(gateway).await?, event("app", account, id)).await {
         Some(StatusCode::ACCEPTED) => Ok(timeout(6 * DURATION, arrivals.recv())
             .await?
             .unwrap_or_default()),
@@ -158,12 +162,12 @@ async fn deliver(
     }
 }
 
-fn summary(mut times: Vec<Duration>) -> [f64; 2] {
+fn median_and_max_ms(mut times: Vec<Duration>) -> [f64; 2] {
     times.sort();
-    [times[times.len() / 2], times[times.len() - 1]].map(crate::ms)
+    [times[times.len() / 2], times[times.len() - 1]].map(crate::as_millis)
 }
 
-async fn flood(program: &str) -> Result<()> {
+async fn measure_flood(program: &str) -> Result<()> {
     let mut table = Table::new(
         "flooding tenant",
         ["its events/s", "others' median ms", "others' longest ms"],
@@ -172,11 +176,11 @@ async fn flood(program: &str) -> Result<()> {
         ("no limit", ""),
         ("over its rate", "tenants.t0.limits.rate = 100\n"),
     ] {
-        let (sections, mut arrivals) = application().await?;
+        let (sections, mut arrivals) = start_application().await?;
         let directory = tempfile::tempdir()?;
         let text = config(&format!("history = {{}}\n{sections}{limit}"));
         let gateway = Program::serve(program, directory.path(), &text)?;
-        let flood = tokio::spawn(load(gateway.addresses[0], "app", 1));
+        let flood = tokio::spawn(measure_ingest_rate(gateway.addresses[0], "app", 1));
         let mut delays = Vec::new();
         for account in (1..TENANTS).take_while(|_| !flood.is_finished()) {
             let started = Instant::now();
@@ -190,7 +194,7 @@ async fn flood(program: &str) -> Result<()> {
             delays.push(started.elapsed());
             sleep(Duration::from_millis(20)).await;
         }
-        let [median, longest] = summary(delays);
+        let [median, longest] = median_and_max_ms(delays);
         table.push(name, [flood.await??, median, longest]);
     }
     table.print();
@@ -198,9 +202,9 @@ async fn flood(program: &str) -> Result<()> {
 }
 
 /// Measures the time from the request that binds an account until the other gateway's events arrive as the tenant's.
-async fn binding(program: &str) -> Result<()> {
+async fn measure_binding(program: &str) -> Result<()> {
     let server = Postgres::start("", &[])?;
-    let (sections, mut arrivals) = application().await?;
+    let (sections, mut arrivals) = start_application().await?;
     let url = server.url("postgres");
     let text = config(&format!(
         "{API}api.database = 'main'\ndatabases.main.url = '{url}'\n{sections}"
@@ -232,14 +236,14 @@ async fn binding(program: &str) -> Result<()> {
         times.push(started.elapsed());
     }
     let mut table = Table::new("binding", ["median ms", "longest ms"]);
-    table.push("at the other gateway", summary(times));
+    table.push("at the other gateway", median_and_max_ms(times));
     table.print();
     Ok(())
 }
 
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, rounds: u32) -> Result<()> {
-    ingest(program, rounds).await?;
-    flood(program).await?;
-    binding(program).await
+    measure_ingest(program, rounds).await?;
+    measure_flood(program).await?;
+    measure_binding(program).await
 }

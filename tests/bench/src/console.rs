@@ -26,8 +26,8 @@ use crate::api::{API, Connection, KEY, call, create_tenants, in_parallel, send, 
 use crate::decision::SECRET;
 use crate::history::search;
 use crate::median;
-use crate::open_loop::{attempt, connect};
-use crate::program::{HEAD, Program, github_event};
+use crate::open_loop::{connect, send_is_accepted};
+use crate::program::{BASE_CONFIG, Program, github_event};
 use crate::queue::Result;
 
 const ROUNDS: u32 = 15;
@@ -67,7 +67,7 @@ const PAGES: [(&str, &str); 27] = [
 ];
 
 /// Responds with the status in the request's path.
-async fn application(listener: TcpListener) {
+async fn serve_application(listener: TcpListener) {
     let respond = async |request: Request<Incoming>| {
         let mut response = Response::new(Full::<Bytes>::default());
         *response.status_mut() = request.uri().path()[1..].parse().unwrap_or_default();
@@ -80,7 +80,7 @@ async fn application(listener: TcpListener) {
     }
 }
 
-fn objects(application: SocketAddr, tenant: u32) -> Vec<(&'static str, Value)> {
+fn tenant_objects(application: SocketAddr, tenant: u32) -> Vec<(&'static str, Value)> {
     let status = match tenant % 100 {
         1 => 422,
         n if n % 10 == 0 => 503,
@@ -97,20 +97,23 @@ fn objects(application: SocketAddr, tenant: u32) -> Vec<(&'static str, Value)> {
 }
 
 /// Counts 6,000 deliveries in each hour of the week except the last two. Their latencies range from 1 ms to more than a day.
-fn count_a_week(store: &mut HistoryStore, tenants: u32) -> Result<()> {
+fn fill_week_of_counts(store: &mut HistoryStore, tenants: u32) -> Result<()> {
     for hours in (2..7 * 24).rev() {
-        let at = SystemClock.wall_ms() - u64::from(hours) * 3_600_000;
+        let time_ms = SystemClock.wall_ms() - u64::from(hours) * 3_600_000;
         store.count((hours * 6000..).take(6000).map(|n: u32| {
             let tenant = format!("t{}", n % tenants);
             Record::Step {
-                event: uuid::Builder::from_unix_timestamp_millis(at - (1 << (n % 28)), &[0; 10])
-                    .into_uuid(),
+                event: uuid::Builder::from_unix_timestamp_millis(
+                    time_ms - (1 << (n % 28)),
+                    &[0; 10],
+                )
+                .into_uuid(),
                 step: Step {
                     is_owned: true,
                     ..Step::new(StepKind::Delivered, &format!("{tenant}/app"), "")
                 },
                 tenant,
-                at,
+                at: time_ms,
                 serial: n,
             }
         }))?;
@@ -122,7 +125,7 @@ fn count_a_week(store: &mut HistoryStore, tenants: u32) -> Result<()> {
 async fn send_events(mut connection: Connection, tenants: Vec<u32>) -> Result<()> {
     for n in tenants {
         let event = || github_event(&format!("t{n}"), n, 0);
-        attempt(&mut connection, event())
+        send_is_accepted(&mut connection, event())
             .await
             .then_some(())
             .ok_or("an event was not accepted")?;
@@ -134,7 +137,7 @@ async fn send_events(mut connection: Connection, tenants: Vec<u32>) -> Result<()
 }
 
 /// Waits until every tenant's event has had an attempt, which the counts show a few seconds later.
-async fn settle(gateway: &Program, tenants: u32) -> Result<()> {
+async fn until_all_attempted(gateway: &Program, tenants: u32) -> Result<()> {
     let mut api = connect(gateway.addresses[2]).await?;
     for _ in 0..600 {
         let request = Request::get("/api/v1/activity")
@@ -203,7 +206,7 @@ async fn time_pages(address: SocketAddr) -> Result<Vec<(Duration, Duration)>> {
         .collect())
 }
 
-async fn column(
+async fn measure_column(
     program: &str,
     sections: &str,
     events: u32,
@@ -213,8 +216,8 @@ async fn column(
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let config = directory.path().join("hookgate.toml");
     let address = listener.local_addr()?;
-    let _application = AbortOnDropHandle::new(tokio::spawn(application(listener)));
-    let text = format!("{HEAD}{API}{sections}");
+    let _application = AbortOnDropHandle::new(tokio::spawn(serve_application(listener)));
+    let text = format!("{BASE_CONFIG}{API}{sections}");
     std::fs::write(directory.path().join("key"), KEY)?;
     std::fs::write(&config, &text)?;
     if sections.contains("databases") {
@@ -225,20 +228,20 @@ async fn column(
     }
     let (mut store, retention) = tokio::task::block_in_place(|| search::open(&config))?;
     let gateway = Program::start(program, "serve", &config, &text)?;
-    let filling = tokio::task::spawn_blocking(move || {
+    let fill_task = tokio::task::spawn_blocking(move || {
         search::fill(&mut store, retention, 0..events, tenants)
-            .and_then(|()| count_a_week(&mut store, tenants))
+            .and_then(|()| fill_week_of_counts(&mut store, tenants))
             .map_err(|error| error.to_string())
     });
     eprintln!("creating {tenants} tenants");
     create_tenants(gateway.addresses[2], 0..tenants, move |n| {
-        objects(address, n)
+        tenant_objects(address, n)
     })
     .await?;
-    filling.await??;
+    fill_task.await??;
     eprintln!("sending an event to each tenant");
     in_parallel(gateway.addresses[0], 0..tenants, send_events).await?;
-    settle(&gateway, tenants).await?;
+    until_all_attempted(&gateway, tenants).await?;
     eprintln!("loading the pages");
     time_pages(gateway.addresses[2]).await
 }
@@ -253,7 +256,7 @@ pub async fn measure(gateway: &str, store: &str, events: u32, tenants: u32) -> R
         let url = server.url("postgres");
         format!("api.database = 'main'\nhistory.database = 'main'\nparking.database = 'main'\ndatabases.main.url = '{url}'\n")
     });
-    let times = column(gateway, &sections, events, tenants).await?;
+    let times = measure_column(gateway, &sections, events, tenants).await?;
     println!(
         "| {store}, {events} events, {tenants} tenants | median ms | slowest ms |\n|---|---|---|"
     );

@@ -14,8 +14,8 @@ use serde_json::json;
 use crate::api::{API, KEY, create_tenants, put, source};
 use crate::decision::SECRET;
 use crate::median;
-use crate::open_loop::{attempt, connect};
-use crate::program::{HEAD, Program, github_event};
+use crate::open_loop::{connect, send_is_accepted};
+use crate::program::{BASE_CONFIG, Program, github_event};
 use crate::queue::Result;
 
 const SMALL_TENANT_COUNT: u32 = 100;
@@ -29,7 +29,7 @@ async fn create(api: SocketAddr, tenants: Range<u32>) -> Result<()> {
     let objects = |_| {
         let sources = ["/sources/gh", "/sources/a", "/sources/b", "/sources/c"]
             .map(|path| (path, source(SECRET)));
-        let others = [
+        let other_objects = [
             (
                 "/destinations/app",
                 json!({ "url": "https://example.com/" }),
@@ -40,17 +40,17 @@ async fn create(api: SocketAddr, tenants: Range<u32>) -> Result<()> {
                 json!({ "type": "github.none", "to": ["app"] }),
             ),
         ];
-        others.into_iter().chain(sources).collect()
+        other_objects.into_iter().chain(sources).collect()
     };
     create_tenants(api, tenants, objects).await
 }
 
 /// Returns the cells of one row.
-async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
+async fn measure_row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
     let mut api = connect(first.addresses[2]).await?;
     let accepts = async |round: u32, n| {
         Result::Ok(
-            attempt(
+            send_is_accepted(
                 &mut connect(second.addresses[0]).await?,
                 github_event("t0", tenants + round, n),
             )
@@ -58,7 +58,7 @@ async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
         )
     };
     let cpu = || Result::Ok(first.cpu_time()? + second.cpu_time()?);
-    let before = cpu()?;
+    let cpu_before = cpu()?;
     let mut puts = Vec::new();
     for n in 0..CHANGES {
         let started = Instant::now();
@@ -70,7 +70,7 @@ async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
         .await?;
         puts.push(started.elapsed());
     }
-    let cost = cpu()?.saturating_sub(before) / CHANGES;
+    let cost = cpu()?.saturating_sub(cpu_before) / CHANGES;
     let mut live = Vec::new();
     for n in 0..ROUNDS {
         put(
@@ -104,7 +104,7 @@ fn start(gateway: &str, directory: &Path, url: &str) -> Result<Program> {
     let sections = format!(
         "{API}api.database = 'main'\ndatabases.main.url = '{url}'\nroutes = [{{ to = [] }}]\n"
     );
-    Program::serve(gateway, directory, &format!("{HEAD}{sections}"))
+    Program::serve(gateway, directory, &format!("{BASE_CONFIG}{sections}"))
 }
 
 /// Prints the table for 100 tenants and for `many`.
@@ -123,7 +123,7 @@ pub async fn measure(gateway: &str, many: u32) -> Result<()> {
         table.extend([format!(
             "\n| {} |{} {started} |",
             tenants.end,
-            row(&[first, second], tenants.end).await?
+            measure_row(&[first, second], tenants.end).await?
         )]);
     }
     println!("{table}");

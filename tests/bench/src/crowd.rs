@@ -15,20 +15,20 @@ use super::open_loop::{self, Load};
 /// The number of concurrent clients that call the looping plugin. The next two constants count the slowly sent bodies
 /// and the requests that need a key fetched.
 const CPU_BOUND_REQUESTS: usize = 8;
-const TRICKLING: usize = 200;
+const TRICKLING_CONNECTIONS: usize = 200;
 const KEY_FETCH_REQUESTS: usize = 16;
 /// How long a client waits for a response before it starts a new request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes a plugin that runs an infinite loop to `file`.
-pub fn endless_plugin(file: &str) -> std::io::Result<()> {
+pub fn write_endless_plugin(file: &str) -> std::io::Result<()> {
     let guest = include_str!("../../guests/spin.wat");
     std::fs::write(file, hookgate_fuzz::component(guest))
 }
 
 /// Runs a key server that accepts connections and never responds.
 #[tokio::main(flavor = "current_thread")]
-pub async fn silent() -> std::io::Result<()> {
+pub async fn run_unresponsive_server() -> std::io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("ready: {}", listener.local_addr()?);
     let mut connections = Vec::new();
@@ -39,24 +39,24 @@ pub async fn silent() -> std::io::Result<()> {
 
 /// Runs all of the tenant's abusive clients for the duration of `flood`. Prints how many of the flood's deliveries were
 /// measured and how many were rejected.
-pub fn crowd(flood: Load) -> std::io::Result<()> {
+pub fn run_abusive_clients(flood: Load) -> std::io::Result<()> {
     let address = flood.address;
-    thread::spawn(move || beside(address));
+    thread::spawn(move || spawn_background_clients(address));
     let latencies = open_loop::run(flood)?;
     println!("RESULT {} {}", latencies.count(), latencies.failed);
     Ok(())
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn beside(to: SocketAddr) {
-    for number in 0..TRICKLING {
+async fn spawn_background_clients(to: SocketAddr) {
+    for number in 0..TRICKLING_CONNECTIONS {
         tokio::spawn(trickle(to, Duration::from_millis(5 * number as u64)));
     }
     for _ in 0..CPU_BOUND_REQUESTS {
         tokio::spawn(send_repeatedly(to, |_| post("spin", "{}")));
     }
     for client in 0..KEY_FETCH_REQUESTS {
-        tokio::spawn(send_repeatedly(to, move |n| unknown_key(client, n)));
+        tokio::spawn(send_repeatedly(to, move |n| unknown_key_request(client, n)));
     }
     std::future::pending::<()>().await;
 }
@@ -69,7 +69,7 @@ fn post(source: &str, body: &str) -> String {
 }
 
 /// Returns an SNS notification whose certificate URL is different for each client and `number`.
-fn unknown_key(client: usize, number: u64) -> String {
+fn unknown_key_request(client: usize, number: u64) -> String {
     let url = format!(
         "https://sns.eu-west-1.amazonaws.com/SimpleNotificationService-{client}-{number}.pem"
     );
@@ -110,14 +110,14 @@ async fn trickle(to: SocketAddr, after: Duration) {
 }
 
 /// Keeps the CPU busy at `thousandths` / 1000 of a core for the duration `duration`.
-pub fn busy(thousandths: u32, duration: Duration) {
+pub fn burn_cpu(thousandths: u32, duration: Duration) {
     let threads = thousandths.div_ceil(1000).max(1);
     let part = f64::from(thousandths) / f64::from(threads) / 1000.0;
     let started = Instant::now();
     let compute = move || {
-        let mut computed = Duration::ZERO;
+        let mut busy_time = Duration::ZERO;
         while started.elapsed() < duration {
-            if computed > started.elapsed().mul_f64(part) {
+            if busy_time > started.elapsed().mul_f64(part) {
                 thread::park_timeout(Duration::from_micros(500));
                 continue;
             }
@@ -126,7 +126,7 @@ pub fn busy(thousandths: u32, duration: Duration) {
             while piece.elapsed() < Duration::from_micros(200) {
                 std::hint::spin_loop();
             }
-            computed += Duration::from_micros(200);
+            busy_time += Duration::from_micros(200);
         }
     };
     let threads: Vec<_> = (0..threads).map(|_| thread::spawn(compute)).collect();

@@ -24,8 +24,8 @@ pub fn plugin(name: &str) -> Vec<u8> {
     let mut builds = program
         .ancestors()
         .map(|above| above.join(format!("plugins/{name}.wasm")));
-    let built = builds.find(|path| path.exists());
-    std::fs::read(built.expect("run `make plugins` first")).expect("a file")
+    let plugin_path = builds.find(|path| path.exists());
+    std::fs::read(plugin_path.expect("run `make plugins` first")).expect("a file")
 }
 
 pub fn github() -> Box<WasmPlugin> {
@@ -92,12 +92,12 @@ pub fn delivery(headers: HeaderMap, body: Bytes) -> Arc<Delivery> {
 }
 
 pub fn accepts(plugin: &WasmPlugin, delivery: &Arc<Delivery>, setup: &Arc<SourceSetup>) -> bool {
-    let handled = plugin.handle(delivery, setup);
-    matches!(handled, Ok(handled) if matches!(handled.verdict, Verdict::Accept(_)))
+    let call_result = plugin.handle(delivery, setup);
+    matches!(call_result, Ok(handled) if matches!(handled.verdict, Verdict::Accept(_)))
 }
 
 /// Returns a signed delivery with a body of `length` bytes.
-pub fn signed(length: usize) -> Arc<Delivery> {
+pub fn signed_delivery(length: usize) -> Arc<Delivery> {
     let body = Bytes::from(body(length, 1));
     let mut headers = HeaderMap::new();
     headers.insert(SIGNATURE, signature(&body).parse().expect("a value"));

@@ -113,22 +113,22 @@ async fn dynamodb() -> io::Result<SocketAddr> {
     let (listener, address) = listen().await?;
     tokio::spawn(dynoxide::server::serve_on(listener, database));
     let timeout = Duration::from_secs(5);
-    let at = AwsSettings {
+    let aws_settings = AwsSettings {
         region: Some("eu-central-1".into()),
         endpoint: Some(format!("http://{address}")),
         proxy: None,
     };
-    let shared = aws::configuration(&at, timeout).await;
+    let shared = aws::configuration(&aws_settings, timeout).await;
     let settings = DynamoSettings {
-        aws: at,
+        aws: aws_settings,
         table: TABLE.into(),
         timeout,
     };
-    let compared = (
+    let skew_monitor = (
         Arc::new(ClockSkew::new("dynamodb")),
         Arc::new(SystemClock) as _,
     );
-    let store = DynamoStore::new(&shared, &settings, compared);
+    let store = DynamoStore::new(&shared, &settings, skew_monitor);
     store.create_table().await.map_err(io::Error::other)?;
     Ok(address)
 }
@@ -169,7 +169,7 @@ async fn respond(request: Request<Incoming>) -> Response<Full<Bytes>> {
     let body = body.map(http_body_util::Collected::to_bytes);
     let target = target.as_ref().and_then(|target| target.to_str().ok());
     let (status, reply) = match target.and_then(|target| target.strip_prefix("AmazonSQS.")) {
-        Some("SendMessageBatch") => batch(&body.unwrap_or_default()),
+        Some("SendMessageBatch") => batch_response(&body.unwrap_or_default()),
         Some("GetQueueAttributes") => (200, attributes()),
         _ => (
             400,
@@ -185,7 +185,7 @@ async fn respond(request: Request<Incoming>) -> Response<Full<Bytes>> {
 
 /// Responds to a batch of messages. Like SQS, it rejects the gateway's probe message, whose body is deliberately
 /// invalid.
-fn batch(body: &[u8]) -> (u16, Value) {
+fn batch_response(body: &[u8]) -> (u16, Value) {
     let batch: Batch = serde_json::from_slice(body).expect("a batch");
     if batch
         .entries

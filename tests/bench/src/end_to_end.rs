@@ -23,10 +23,12 @@ use http::{StatusCode, Uri};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::program::{HEAD, Program, SOURCE, UNLIMITED, destination};
-use crate::provider::{BODY_LENGTH, CONNECTIONS, DISTINCT, Events, OPEN_CONNECTIONS, Provider};
+use crate::program::{BASE_CONFIG, NO_BACKPRESSURE_CONFIG, Program, SOURCE, destination_config};
+use crate::provider::{
+    BODY_LENGTH, CONNECTIONS, DISTINCT_KEYS, Events, OPEN_CONNECTIONS, Provider,
+};
 use crate::queue::Result;
-use crate::report::{self, MISSING, Table, float, medians};
+use crate::report::{self, MISSING, Table, medians, to_f64};
 
 /// The number of signed events. The closed loop leaves two thirds of them for the open loop.
 const SIGNED_EVENTS: u32 = 450_000;
@@ -90,10 +92,14 @@ impl Server<'_> {
     async fn start(self, events: &Events, work: Work) -> Result<Deployment> {
         let application = Application::start(events).await?;
         let directory = tempfile::tempdir()?;
-        let to = (work != Work::Accept).then_some(application.address);
+        let application_address = (work != Work::Accept).then_some(application.address);
         let minimal = |program, stores: &str| {
-            let routes = to.map_or_else(String::new, |to| destination(&format!("http://{to}")));
-            let text = format!("{HEAD}{UNLIMITED}{stores}[tenants.t]\n{SOURCE}{routes}");
+            let routes = application_address.map_or_else(String::new, |to| {
+                destination_config(&format!("http://{to}"))
+            });
+            let text = format!(
+                "{BASE_CONFIG}{NO_BACKPRESSURE_CONFIG}{stores}[tenants.t]\n{SOURCE}{routes}"
+            );
             Program::serve(program, directory.path(), &text)
         };
         let mut database = None;
@@ -105,16 +111,16 @@ impl Server<'_> {
             Self::Postgres(program, server) => {
                 let url = &database.insert(server.database().await?).url;
                 DatabaseSettings::from_url(url)?.migrate().await?;
-                minimal(program, &postgres::stores(url))?
+                minimal(program, &postgres::stores_config(url))?
             }
             Self::Qhook { program, journal } => {
                 let database = qhook::sqlite(journal, directory.path())?;
-                qhook::start(program, database, directory.path(), to).await?
+                qhook::start(program, database, directory.path(), application_address).await?
             }
             Self::QhookOnPostgres(program, server) => {
                 let url = &database.insert(server.database().await?).url;
                 let database = json!({ "driver": "postgres", "url": url, "max_connections": 20 });
-                qhook::start(program, database, directory.path(), to).await?
+                qhook::start(program, database, directory.path(), application_address).await?
             }
             Self::Relay => relay::start(application.address)?,
         };
@@ -132,7 +138,7 @@ impl Server<'_> {
         })
     }
 
-    async fn round(self, events: &Events, work: Work, duration: Duration) -> Result<Figures> {
+    async fn run_round(self, events: &Events, work: Work, duration: Duration) -> Result<Figures> {
         let mut deployment = self.start(events, work).await?;
         let Deployment {
             program,
@@ -163,14 +169,14 @@ impl Server<'_> {
         let [p50, p99, arrival_p50, arrival_p99] = match work {
             Work::Latency => {
                 application
-                    .latencies(provider, half(rate), duration)
+                    .latencies(provider, half_rate(rate), duration)
                     .await?
             }
             Work::Accept | Work::Deliver | Work::Paced => [MISSING; 4],
         };
-        let memory = program.mebibytes("VmHWM:")?;
-        let lost = match self {
-            Self::Initialized(_) => float(program.metric("hookgate_history_lost_total ").await?),
+        let memory = program.status_mib("VmHWM:")?;
+        let lost_records = match self {
+            Self::Initialized(_) => to_f64(program.metric("hookgate_history_lost_total ").await?),
             _ => MISSING,
         };
         Ok([
@@ -182,7 +188,7 @@ impl Server<'_> {
             arrival_p50,
             arrival_p99,
             memory,
-            lost,
+            lost_records,
         ])
     }
 }
@@ -192,12 +198,12 @@ impl Server<'_> {
     clippy::cast_sign_loss,
     reason = "a rate is small and positive"
 )]
-fn half(rate: f64) -> u32 {
+fn half_rate(rate: f64) -> u32 {
     (rate / 2.0).ceil() as u32
 }
 
 /// Measures each setup in each round. Every other round has the opposite order, so that drift favours none.
-async fn alternate<const N: usize>(
+async fn measure_alternating<const N: usize>(
     setups: &[(&str, Server<'_>, &Events, Work); N],
     rounds: u32,
     duration: Duration,
@@ -208,7 +214,7 @@ async fn alternate<const N: usize>(
         for &index in &order {
             let (name, server, events, work) = setups[index];
             eprintln!("round {round} of {rounds}: {name}");
-            results[index].push(server.round(events, work, duration).await?);
+            results[index].push(server.run_round(events, work, duration).await?);
         }
         order.reverse();
     }
@@ -218,8 +224,8 @@ async fn alternate<const N: usize>(
 /// Compares Hookgate with qhook and the relay. Prints Markdown, and writes JSON to the file `output`.
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> Result<()> {
-    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SIGNED_EVENTS, keys));
-    let plain = Server::Minimal(program);
+    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENTS, keys));
+    let minimal_server = Server::Minimal(program);
     let initialized = Server::Initialized(program);
     let [wal, rollback] = ["WAL", "DELETE"].map(|journal| Server::Qhook {
         program: peer,
@@ -238,12 +244,22 @@ pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> R
             &distinct,
             Work::Latency,
         ),
-        ("Hookgate, 100 keys", plain, &keyed, Work::Latency),
-        ("Hookgate, distinct keys", plain, &distinct, Work::Latency),
+        ("Hookgate, 100 keys", minimal_server, &keyed, Work::Latency),
+        (
+            "Hookgate, distinct keys",
+            minimal_server,
+            &distinct,
+            Work::Latency,
+        ),
         ("hyper relay", Server::Relay, &distinct, Work::Latency),
         ("qhook, WAL", wal, &distinct, Work::Latency),
         ("qhook, default journal", rollback, &distinct, Work::Deliver),
-        ("Hookgate, accepting only", plain, &distinct, Work::Accept),
+        (
+            "Hookgate, accepting only",
+            minimal_server,
+            &distinct,
+            Work::Accept,
+        ),
         ("qhook, WAL, accepting only", wal, &distinct, Work::Accept),
         (
             "qhook, default journal, accepting only",
@@ -252,25 +268,25 @@ pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> R
             Work::Accept,
         ),
     ];
-    let results = alternate(&setups, rounds, 3 * SECOND).await?;
+    let results = measure_alternating(&setups, rounds, 3 * SECOND).await?;
     let results = results.map(|rounds| medians(&rounds));
     let mut table = Table::new("setup", COLUMNS);
     for (setup, figures) in setups.iter().zip(results) {
         table.push(setup.0, figures);
     }
     let ratios = ratios(&results);
-    let machine = report::machine();
-    let commit = report::commit();
+    let machine = report::describe_machine();
+    let commit = report::git_commit();
     println!(
         "{machine}, commit {commit}, {BODY_LENGTH} bytes, {CONNECTIONS} connections, medians of {rounds} rounds. \
          Latencies are at half of each row's events/s, with {OPEN_CONNECTIONS} connections.\n\n{table}\n{ratios}"
     );
-    let all = json!({
+    let document = json!({
         "machine": machine, "commit": commit, "body": BODY_LENGTH, "rounds": rounds,
         "connections": CONNECTIONS, "open_loop_connections": OPEN_CONNECTIONS,
         "setups": table.json(), "ratios": ratios.json(),
     });
-    Ok(std::fs::write(output, format!("{all:#}\n"))?)
+    Ok(std::fs::write(output, format!("{document:#}\n"))?)
 }
 
 /// `results` has the order of the setups in [`measure`].
@@ -306,7 +322,7 @@ fn ratios(results: &[Figures; 10]) -> Table<2> {
 /// Compares two builds of `hookgate`. Each ratio is the median of the rounds' ratios.
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
-    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SIGNED_EVENTS, keys));
+    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENTS, keys));
     let minimal = programs.map(Server::Minimal);
     let initialized = programs.map(Server::Initialized);
     let mut table = Table::new(
@@ -340,7 +356,7 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
             EVENT_RATE
         };
         let setups = servers.map(|server| (name, server, events, work));
-        let [before, after] = alternate(&setups, rounds, 2 * SECOND).await?;
+        let [before, after] = measure_alternating(&setups, rounds, 2 * SECOND).await?;
         let pairs = before.iter().zip(&after).map(|(a, b)| {
             [
                 a[rate],
@@ -357,7 +373,7 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
     }
     println!(
         "{}, medians of {rounds} rounds. A is {}, and B is {}.\n\n{table}",
-        report::machine(),
+        report::describe_machine(),
         programs[0],
         programs[1]
     );

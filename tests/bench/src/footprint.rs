@@ -10,35 +10,35 @@ use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use crate::api::{API, Connection, KEY};
-use crate::ms;
-use crate::open_loop::{connect, status};
-use crate::program::{HEAD, Program, SOURCE, destination, github_event};
+use crate::as_millis;
+use crate::open_loop::{connect, send_for_status};
+use crate::program::{BASE_CONFIG, Program, SOURCE, destination_config, github_event};
 use crate::queue::Result;
 use crate::report::{Table, medians};
 
 /// The settings for a program that is started several times.
-const RESTARTS: &str = "plugins.cache = 'compiled'\nserver.drain_delay = '0s'\n";
+const FAST_RESTART_CONFIG: &str = "plugins.cache = 'compiled'\nserver.drain_delay = '0s'\n";
 
 /// The time for background work to finish before memory is read.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Compares the gateway alone with the worker, history, API, console, payload store, queue listener and tracing all on.
 #[tokio::main(flavor = "current_thread")]
-pub async fn idle(program: &str) -> Result<()> {
+pub async fn measure_idle(program: &str) -> Result<()> {
     let unused = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("https://{}", unused.local_addr()?);
-    let ingress_only = format!("{HEAD}{RESTARTS}[tenants.t]\n{SOURCE}");
-    let everything = format!(
+    let ingress_only = format!("{BASE_CONFIG}{FAST_RESTART_CONFIG}[tenants.t]\n{SOURCE}");
+    let all_features_config = format!(
         "{API}history = {{}}\npayloads.directory = 'payloads'\n\
          queue.listen = {{ address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }}\n{ingress_only}{}",
-        destination(&url)
+        destination_config(&url)
     );
     let mut table = Table::new("setup", ["ready ms", "RSS MiB", "anonymous MiB"]);
     for (name, text, variables) in [
         ("gateway alone", ingress_only, Vec::new()),
         (
             "every subsystem",
-            everything,
+            all_features_config,
             vec![("OTEL_EXPORTER_OTLP_ENDPOINT", url.as_str())],
         ),
     ] {
@@ -52,12 +52,12 @@ pub async fn idle(program: &str) -> Result<()> {
         for _ in 0..5 {
             let started = Instant::now();
             let gateway = start()?;
-            let ready = ms(started.elapsed());
+            let ready = as_millis(started.elapsed());
             sleep(SETTLE_TIME).await;
             rounds.push([
                 ready,
-                gateway.mebibytes("VmRSS:")?,
-                gateway.mebibytes("RssAnon:")?,
+                gateway.status_mib("VmRSS:")?,
+                gateway.status_mib("RssAnon:")?,
             ]);
             gateway.stop()?;
         }
@@ -70,7 +70,7 @@ pub async fn idle(program: &str) -> Result<()> {
 /// Opens a connection and sends one delivery. The event is always the same, so that the stores do not grow.
 async fn used_connection(gateway: &Program) -> Result<Connection> {
     let mut connection = connect(gateway.addresses[0]).await?;
-    match status(&mut connection, github_event("t", 0, 0)).await {
+    match send_for_status(&mut connection, github_event("t", 0, 0)).await {
         Some(code) if code.is_success() => Ok(connection),
         other => Err(format!("a delivery got the status {other:?}").into()),
     }
@@ -78,13 +78,13 @@ async fn used_connection(gateway: &Program) -> Result<Connection> {
 
 /// Measures the memory of keep-alive connections, without the kernel's socket buffers.
 #[tokio::main(flavor = "current_thread")]
-pub async fn connections(program: &str, count: u32) -> Result<()> {
+pub async fn measure_connections(program: &str, count: u32) -> Result<()> {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files)?;
     let directory = tempfile::tempdir()?;
     let text = format!(
-        "{HEAD}{RESTARTS}server.max_connections = {}\n[tenants.t]\n{SOURCE}",
+        "{BASE_CONFIG}{FAST_RESTART_CONFIG}server.max_connections = {}\n[tenants.t]\n{SOURCE}",
         count + 1
     );
     // Otherwise the connections would reuse the memory that compiling the plugin has freed.
@@ -92,12 +92,12 @@ pub async fn connections(program: &str, count: u32) -> Result<()> {
     let gateway = Program::serve(program, directory.path(), &text)?;
     let mut open = vec![used_connection(&gateway).await?];
     sleep(SETTLE_TIME).await;
-    let before = gateway.mebibytes("VmRSS:")?;
+    let rss_before = gateway.status_mib("VmRSS:")?;
     for _ in 0..count {
         open.push(used_connection(&gateway).await?);
     }
     sleep(SETTLE_TIME * 3).await;
-    let after = gateway.mebibytes("VmRSS:")?;
+    let rss_after = gateway.status_mib("VmRSS:")?;
     if open.iter().any(Connection::is_closed) {
         return Err("the gateway closed an idle connection".into());
     }
@@ -107,7 +107,11 @@ pub async fn connections(program: &str, count: u32) -> Result<()> {
     );
     table.push(
         count.to_string(),
-        [before, after, (after - before) * 1024.0 / f64::from(count)],
+        [
+            rss_before,
+            rss_after,
+            (rss_after - rss_before) * 1024.0 / f64::from(count),
+        ],
     );
     table.print();
     Ok(())

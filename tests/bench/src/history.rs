@@ -11,8 +11,8 @@ use hookgate_backends::postgres::Postgres;
 use tokio::task::JoinSet;
 
 use crate::median;
-use crate::open_loop::{attempt, connect};
-use crate::program::{HEAD, Program, SOURCE, TEXT_LENGTH, github_event_with};
+use crate::open_loop::{connect, send_is_accepted};
+use crate::program::{BASE_CONFIG, Program, SOURCE, TEXT_LENGTH, github_event_with};
 use crate::queue::Result;
 
 const CONNECTIONS: u32 = 100;
@@ -25,7 +25,7 @@ fn random_text() -> String {
         .collect()
 }
 
-fn in_postgres(url: &str) -> String {
+fn postgres_history_config(url: &str) -> String {
     format!("history.database = 'main'\ndatabases.main.url = '{url}'\n")
 }
 
@@ -36,12 +36,12 @@ struct Round {
     removed: u64,
 }
 
-async fn round(gateway: &str, history: &str) -> Result<Round> {
+async fn run_round(gateway: &str, history: &str) -> Result<Round> {
     let directory = tempfile::tempdir()?;
     let gateway = Program::serve(
         gateway,
         directory.path(),
-        &format!("{HEAD}{history}[tenants.t]\n{SOURCE}"),
+        &format!("{BASE_CONFIG}{history}[tenants.t]\n{SOURCE}"),
     )?;
     let mut senders = Vec::new();
     for key in 0..CONNECTIONS {
@@ -55,7 +55,9 @@ async fn round(gateway: &str, history: &str) -> Result<Round> {
         let mut slowest = Duration::ZERO;
         for request in requests {
             let sent = Instant::now();
-            attempt(&mut connection, request).await.then_some(())?;
+            send_is_accepted(&mut connection, request)
+                .await
+                .then_some(())?;
             slowest = slowest.max(sent.elapsed());
         }
         Some(slowest)
@@ -90,8 +92,8 @@ async fn round(gateway: &str, history: &str) -> Result<Round> {
 
 /// Compares ingest without a history and with each store, also while partitions are being removed.
 #[tokio::main]
-pub async fn ingest(gateway: &str) -> Result<()> {
-    const SMALL: &str = "history.max_size = '64MiB'\n";
+pub async fn measure_ingest(gateway: &str) -> Result<()> {
+    const SMALL_HISTORY_CONFIG: &str = "history.max_size = '64MiB'\n";
     let server = Postgres::start("", &[])?;
     let names = [
         "off",
@@ -108,12 +110,12 @@ pub async fn ingest(gateway: &str) -> Result<()> {
         let setups = [
             String::new(),
             "history = {}\n".into(),
-            SMALL.into(),
-            in_postgres(&whole.url),
-            in_postgres(&small.url) + SMALL,
+            SMALL_HISTORY_CONFIG.into(),
+            postgres_history_config(&whole.url),
+            postgres_history_config(&small.url) + SMALL_HISTORY_CONFIG,
         ];
         for (setup, rounds) in setups.iter().zip(&mut rounds) {
-            rounds.push(round(gateway, setup).await?);
+            rounds.push(run_round(gateway, setup).await?);
         }
         // Otherwise PostgreSQL would still be writing during the next round without a history.
         whole
@@ -131,10 +133,10 @@ pub async fn ingest(gateway: &str) -> Result<()> {
         let total = |part: fn(&Round) -> u64| variant_rounds.iter().map(part).sum::<u64>();
         let slowest =
             median(variant_rounds.iter().map(|round| round.slowest).collect()).as_millis();
-        let lost = total(|round| round.lost);
+        let lost_records = total(|round| round.lost);
         let removed = total(|round| round.removed);
         println!(
-            "| {name} | {:.0} | {:.2} | {slowest} | {lost} | {removed} |",
+            "| {name} | {:.0} | {:.2} | {slowest} | {lost_records} | {removed} |",
             rate(variant_rounds),
             rate(variant_rounds) / rate(&rounds[0])
         );

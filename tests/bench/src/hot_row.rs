@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use crate::queue::{Queue, Result};
 use crate::worker::Worker;
 
-const PAGE: &str = include_str!("../../../docs/guides/postgres.md");
+const GUIDE: &str = include_str!("../../../docs/guides/postgres.md");
 const ROUND_EVENTS: u32 = 3_000;
 const ROUNDS: u32 = 5;
 
@@ -27,7 +27,7 @@ struct Totals {
 }
 
 async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
-    let mut blocks = PAGE
+    let mut blocks = GUIDE
         .split("```sql\n")
         .filter_map(|block| block.split("```").next());
     let documented = blocks
@@ -49,11 +49,11 @@ async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
 
 async fn run_round(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> Result<()> {
     let queue = Queue::start(gateway, ROUND_EVENTS, ROUND_EVENTS).await?;
-    let to = format!(
+    let destination_config = format!(
         "databases.a.url = '{}'\ndestinations.a = {{ database = 'a', function = 'sell' }}",
         sql.url
     );
-    let worker = Worker::with_config(program, &queue, &to)?;
+    let worker = Worker::with_config(program, &queue, &destination_config)?;
     let started = Instant::now();
     let count = async |name: &str| worker.metric(name).await.unwrap_or(0);
     let exit = async {

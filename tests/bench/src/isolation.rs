@@ -22,12 +22,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::open_loop::{attempt, connect};
-use crate::program::{HEAD, Program, SOURCE, destination, event_id, github_event};
+use crate::open_loop::{connect, send_is_accepted};
+use crate::program::{BASE_CONFIG, Program, SOURCE, destination_config, event_id, github_event};
 use crate::queue::Result;
 
 /// The number of events of the failing tenants.
-const BURST: u32 = 10_000;
+const BURST_EVENTS: u32 = 10_000;
 
 /// The number of connections over which a burst is sent.
 const CONNECTIONS: u32 = 32;
@@ -104,19 +104,19 @@ impl Application {
     }
 
     /// Waits until the events of `count` distinct keys have arrived.
-    async fn receives(&self, count: u32, within: Duration) -> Result<()> {
+    async fn until_keys_received(&self, count: u32, within: Duration) -> Result<()> {
         let mut keys = HashSet::new();
         let count = count as usize;
-        let all = async {
-            let mut seen = 0;
+        let all_received = async {
+            let mut seen_count = 0;
             while keys.len() < count {
                 sleep(INTERVAL).await;
                 let accepted = self.accepted.lock().expect("no panic");
-                keys.extend(accepted[seen..].iter().map(|(key, _)| *key));
-                seen = accepted.len();
+                keys.extend(accepted[seen_count..].iter().map(|(key, _)| *key));
+                seen_count = accepted.len();
             }
         };
-        timeout(within, all)
+        timeout(within, all_received)
             .await
             .map_err(|_| format!("{} of {count} events arrived", keys.len()).into())
     }
@@ -137,7 +137,7 @@ impl<'a> Instance<'a> {
         (failing, a): (u32, SocketAddr),
         b: SocketAddr,
     ) -> Result<Self> {
-        let mut text = format!("{HEAD}{extra_config}");
+        let mut text = format!("{BASE_CONFIG}{extra_config}");
         let directory = tempfile::tempdir()?;
         let idle = if failing == 1 { 0 } else { failing * 9 - 1 };
         let tenants = (0..failing)
@@ -147,7 +147,7 @@ impl<'a> Instance<'a> {
             write!(
                 text,
                 "[tenants.{name}]\n{SOURCE}{}",
-                destination(&format!("http://{address}"))
+                destination_config(&format!("http://{address}"))
             )?;
         }
         let program = Program::serve(gateway, directory.path(), &text)?;
@@ -159,7 +159,7 @@ impl<'a> Instance<'a> {
     }
 
     /// Runs `destinations pause` or `destinations resume` for the tenant `a0`.
-    fn switch(&self, command: &str) -> Result<()> {
+    fn pause_or_resume(&self, command: &str) -> Result<()> {
         let mut run = Command::new(self.gateway);
         run.args(["destinations", command, "a0/app"])
             .current_dir(self.directory.path());
@@ -171,14 +171,14 @@ impl<'a> Instance<'a> {
     }
 
     /// Sends an event for each key as fast as possible. Each of the failing tenants gets `events_per_key` consecutive keys.
-    async fn burst(&self, keys: Range<u32>, events_per_key: u32) -> Result<()> {
+    async fn send_burst(&self, keys: Range<u32>, events_per_key: u32) -> Result<()> {
         let mut senders = JoinSet::new();
         for offset in 0..CONNECTIONS {
             let mut connection = connect(self.program.addresses[0]).await?;
             let keys = keys.clone();
             senders.spawn(async move {
                 for key in keys.skip(offset as usize).step_by(CONNECTIONS as usize) {
-                    while !attempt(
+                    while !send_is_accepted(
                         &mut connection,
                         github_event(&format!("a{}", key / events_per_key), key, 0),
                     )
@@ -196,15 +196,15 @@ impl<'a> Instance<'a> {
 
 /// Sends the healthy tenant's events on a fixed schedule until `is_done`. Returns the time at which each was due.
 async fn trickle(address: SocketAddr, is_done: &AtomicBool) -> Result<Vec<Instant>> {
-    let mut due = Vec::new();
+    let mut due_times = Vec::new();
     let mut senders = JoinSet::new();
     let started = Instant::now();
     for key in (0..).take_while(|_| !is_done.load(Relaxed)) {
-        due.push(started + INTERVAL * key);
+        due_times.push(started + INTERVAL * key);
         sleep_until(started + INTERVAL * key).await;
         senders.spawn(async move {
             let connection = connect(address).await;
-            attempt(&mut connection.ok()?, github_event("b", key, 0))
+            send_is_accepted(&mut connection.ok()?, github_event("b", key, 0))
                 .await
                 .then_some(())
         });
@@ -212,12 +212,12 @@ async fn trickle(address: SocketAddr, is_done: &AtomicBool) -> Result<Vec<Instan
     if senders.join_all().await.contains(&None) {
         Err("an event of the healthy tenant was not accepted".into())
     } else {
-        Ok(due)
+        Ok(due_times)
     }
 }
 
 /// Returns the delays of the healthy tenant's events during the burst, and the time that the recovery took.
-async fn round(
+async fn run_round(
     gateway: &str,
     behavior: Behavior,
     failing: u32,
@@ -240,12 +240,14 @@ async fn round(
     }
     let is_done = AtomicBool::new(false);
     let burst = async {
-        let sent = site.burst(0..BURST, BURST / failing).await;
+        let sent = site
+            .send_burst(0..BURST_EVENTS, BURST_EVENTS / failing)
+            .await;
         is_done.store(true, Relaxed);
         sent
     };
     let ((), due) = tokio::try_join!(burst, trickle(site.program.addresses[0], &is_done))?;
-    b.receives(u32::try_from(due.len())?, Duration::from_secs(30))
+    b.until_keys_received(u32::try_from(due.len())?, Duration::from_secs(30))
         .await?;
     let arrived = b.accepted.lock().expect("no panic").clone();
 
@@ -255,9 +257,10 @@ async fn round(
         servers.push(a.serve(socket.listen(4096)?, behavior));
     }
     if behavior == Behavior::Gone {
-        site.switch("resume")?;
+        site.pause_or_resume("resume")?;
     }
-    a.receives(BURST, Duration::from_mins(5)).await?;
+    a.until_keys_received(BURST_EVENTS, Duration::from_mins(5))
+        .await?;
     Ok((
         arrived.into_iter().map(|(key, at)| at - due[key]).collect(),
         recovered.elapsed(),
@@ -266,7 +269,7 @@ async fn round(
 
 /// Measures the delay of a healthy tenant's events while other tenants send a burst to a failing application.
 #[tokio::main]
-pub async fn outages(gateway: &str) -> Result<()> {
+pub async fn measure_outages(gateway: &str) -> Result<()> {
     hookgate_process::limits::raise_open_files();
     println!(
         "| the other destination | events of B | p50 ms | p99 ms | maximum ms | recovery s |\n|---|---|---|---|---|---|"
@@ -275,7 +278,7 @@ pub async fn outages(gateway: &str) -> Result<()> {
         let mut delays = Vec::new();
         let mut recovery = Duration::ZERO;
         for _ in 0..ROUNDS {
-            let (round_latencies, recovered) = round(gateway, behavior, failing).await?;
+            let (round_latencies, recovered) = run_round(gateway, behavior, failing).await?;
             delays.extend(round_latencies);
             recovery = recovery.max(recovered);
         }
@@ -293,7 +296,7 @@ pub async fn outages(gateway: &str) -> Result<()> {
 
 /// Measures the live rate, and then the memory and the rates of a backlog of `events` events.
 #[tokio::main]
-pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
+pub async fn measure_large_backlog(gateway: &str, events: u32) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let application = Arc::<Application>::default();
     let live = events / 5;
@@ -329,13 +332,13 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
         };
     let hour = Duration::from_hours(1);
     let deliver = async {
-        site.burst(0..live, u32::MAX).await?;
-        application.receives(live, hour).await
+        site.send_burst(0..live, u32::MAX).await?;
+        application.until_keys_received(live, hour).await
     };
     phase("provider to application", live, &mut Box::pin(deliver)).await?;
-    site.switch("pause")?;
+    site.pause_or_resume("pause")?;
     let fill = async {
-        site.burst(live..live + events, u32::MAX).await?;
+        site.send_burst(live..live + events, u32::MAX).await?;
         let admin = site.program.addresses[1];
         while !hookgate_listeners::client::get(admin, "/destinations")
             .await?
@@ -347,11 +350,11 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
         Ok(())
     };
     phase("provider to backlog", events, &mut Box::pin(fill)).await?;
-    site.switch("resume")?;
+    site.pause_or_resume("resume")?;
     phase(
         "backlog to application",
         events,
-        &mut Box::pin(application.receives(live + events, hour)),
+        &mut Box::pin(application.until_keys_received(live + events, hour)),
     )
     .await
 }

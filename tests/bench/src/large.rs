@@ -8,10 +8,10 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::as_millis;
 use crate::decision::{body, body_frame, signature};
-use crate::ms;
 use crate::open_loop::{self, Latencies, Load};
-use crate::program::{HEAD, Program, SOURCE};
+use crate::program::{BASE_CONFIG, Program, SOURCE};
 use crate::queue::Result;
 
 const BUDGET_MIB: u64 = 256;
@@ -26,19 +26,19 @@ pub fn measure(program: &str, parent: Option<&str>) -> Result<()> {
     let payloads = tempfile::tempdir_in(parent.map_or(directory.path(), Path::new))?;
     let start = |settings: &str| {
         let config = format!(
-            "{HEAD}server.memory_budget = '{BUDGET_MIB}MiB'\npayloads.directory = '{}'\n{settings}\n[tenants.t]\n{SOURCE}",
+            "{BASE_CONFIG}server.memory_budget = '{BUDGET_MIB}MiB'\npayloads.directory = '{}'\n{settings}\n[tenants.t]\n{SOURCE}",
             payloads.path().display()
         );
         Program::serve(program, directory.path(), &config)
     };
-    latency(&start("")?)?;
-    spill::rates(&start)
+    measure_latency(&start("")?)?;
+    spill::measure_rates(&start)
 }
 
-fn latency(gateway: &Program) -> Result<()> {
+fn measure_latency(gateway: &Program) -> Result<()> {
     let bursts = burst::prepare();
     let load = small_events(gateway, SMALL_LENGTH, SECONDS);
-    let before = gateway.mebibytes("VmRSS:")?;
+    let rss_before = gateway.status_mib("VmRSS:")?;
     let address = load.address;
     let end = Instant::now() + load.duration;
     let sender = std::thread::spawn(move || burst::send_all(address, bursts, end));
@@ -50,10 +50,10 @@ fn latency(gateway: &Program) -> Result<()> {
         *statuses.entry(status).or_default() += 1;
     }
     println!("responses to large deliveries: {statuses:?}");
-    let peak = gateway.mebibytes("VmHWM:")?;
-    let growth = peak - before;
+    let peak = gateway.status_mib("VmHWM:")?;
+    let growth = peak - rss_before;
     println!(
-        "RSS: {before:.0} MiB before, {peak:.0} MiB at peak; growth {growth:.0} MiB, budget {BUDGET_MIB} MiB\n"
+        "RSS: {rss_before:.0} MiB before, {peak:.0} MiB at peak; growth {growth:.0} MiB, budget {BUDGET_MIB} MiB\n"
     );
     Ok(())
 }
@@ -86,9 +86,12 @@ fn print_rounds(latencies: &Latencies, bursts: &[Range<Instant>]) {
             .iter()
             .filter_map(|burst| Some(burst.start.checked_sub(burst::PAUSE)?..burst.start))
             .collect();
-        let both = [latencies.within(&pauses), latencies.within(bursts)];
-        let [p50, p99] =
-            [500, 990].map(|permille| both.each_ref().map(|part| ms(part.permille(permille))));
+        let latency_sets = [latencies.within(&pauses), latencies.within(bursts)];
+        let [p50, p99] = [500, 990].map(|permille| {
+            latency_sets
+                .each_ref()
+                .map(|part| as_millis(part.quantile_permille(permille)))
+        });
         println!(
             "| {name} | {:.2} | {:.2} | {:.2} | {:.2} | {:.2} |",
             p50[0],

@@ -73,7 +73,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use decision::{
-    accepts, body, body_frame, delivery, github, native_key, setup, signature, signed, verify,
+    accepts, body, body_frame, delivery, github, native_key, setup, signature, signed_delivery,
+    verify,
 };
 use footprint::deep_queue::{self, Fill};
 use hookgate_plugin_host::{SourceSetup, WasmPlugin};
@@ -116,7 +117,8 @@ fn main() {
         ["serve", "3"] => serve(Baseline::Sandbox(github(), setup())),
         ["sandbox"] => compare(),
         ["sign", length, count] => {
-            sign(number(length) as usize, number(count).into()).expect("somewhere to write to");
+            sign(parse_number(length) as usize, parse_number(count).into())
+                .expect("somewhere to write to");
         }
         [
             to @ ("load" | "load-a"),
@@ -126,7 +128,7 @@ fn main() {
             connections,
             signed,
         ] => {
-            load(deliveries(
+            run_load(load_from_arguments(
                 if to == "load" { "t/gh" } else { "a/gh" },
                 address,
                 [rate, seconds, connections],
@@ -134,18 +136,20 @@ fn main() {
             ));
         }
         ["crowd", address, rate, seconds, connections, signed] => {
-            let flood = deliveries("a/gh", address, [rate, seconds, connections], signed);
-            crowd::crowd(flood).expect("connections");
+            let flood = load_from_arguments("a/gh", address, [rate, seconds, connections], signed);
+            crowd::run_abusive_clients(flood).expect("connections");
         }
         ["busy", thousandths, seconds] => {
-            let duration = Duration::from_secs(number(seconds).into());
-            crowd::busy(number(thousandths), duration);
+            let duration = Duration::from_secs(parse_number(seconds).into());
+            crowd::burn_cpu(parse_number(thousandths), duration);
         }
-        ["silent"] => crowd::silent().expect("a port"),
-        ["endless-plugin", file] => crowd::endless_plugin(file).expect("a writable file"),
-        ["redis", delay] => emulator::redis(Duration::from_millis(number(delay).into())),
-        ["aws", delay] => emulator::aws(Duration::from_millis(number(delay).into())),
-        ["fsync", directory] => fsync(directory).expect("a directory that can be written to"),
+        ["silent"] => crowd::run_unresponsive_server().expect("a port"),
+        ["endless-plugin", file] => crowd::write_endless_plugin(file).expect("a writable file"),
+        ["redis", delay] => emulator::redis(Duration::from_millis(parse_number(delay).into())),
+        ["aws", delay] => emulator::aws(Duration::from_millis(parse_number(delay).into())),
+        ["fsync", directory] => {
+            measure_fsync(directory).expect("a directory that can be written to");
+        }
         ref other => measure(other).expect("a measurement"),
     }
 }
@@ -154,58 +158,70 @@ fn main() {
 fn measure(arguments: &[&str]) -> queue::Result<()> {
     match *arguments {
         ["end-to-end", gateway, qhook, rounds, output] => {
-            end_to_end::measure(gateway, qhook, number(rounds), output.as_ref())
+            end_to_end::measure(gateway, qhook, parse_number(rounds), output.as_ref())
         }
         ["relay", application] => end_to_end::relay::serve(application.parse()?),
         ["compare", old, new] => end_to_end::compare([old, new], 3),
-        ["compare", old, new, rounds] => end_to_end::compare([old, new], number(rounds)),
+        ["compare", old, new, rounds] => end_to_end::compare([old, new], parse_number(rounds)),
         ["stages", gateway, output, ref pace @ ..] if matches!(pace, [] | ["paced"]) => {
             end_to_end::stages::measure(gateway, output, !pace.is_empty())
         }
         ["sustained", gateway, seconds, ref store @ ..] if matches!(store, [] | ["postgres"]) => {
-            end_to_end::sustained::measure(gateway, number(seconds), !store.is_empty())
+            end_to_end::sustained::measure(gateway, parse_number(seconds), !store.is_empty())
         }
         ["postgres-queue", gateway, qhook, rounds] => {
-            end_to_end::postgres::measure(gateway, qhook, number(rounds))
+            end_to_end::postgres::measure(gateway, qhook, parse_number(rounds))
         }
-        ["postgres-depth", depth] => postgres_depth::measure(number(depth)),
+        ["postgres-depth", depth] => postgres_depth::measure(parse_number(depth)),
         ["endless-template", gateway] => end_to_end::endless_template::measure(gateway),
         ["noisy-tenant", gateway, seconds] => {
-            end_to_end::noisy_tenant::measure(gateway, number(seconds))
+            end_to_end::noisy_tenant::measure(gateway, parse_number(seconds))
         }
-        ["accounts", gateway, rounds] => accounts::measure(gateway, number(rounds)),
-        ["idle", gateway] => footprint::idle(gateway),
-        ["connections", gateway, count] => footprint::connections(gateway, number(count)),
-        ["tenants", gateway, count] => {
-            footprint::tenants::measure(gateway, number(count), "admin.idle_metrics = false\n")
+        ["accounts", gateway, rounds] => accounts::measure(gateway, parse_number(rounds)),
+        ["idle", gateway] => footprint::measure_idle(gateway),
+        ["connections", gateway, count] => {
+            footprint::measure_connections(gateway, parse_number(count))
         }
+        ["tenants", gateway, count] => footprint::tenants::measure(
+            gateway,
+            parse_number(count),
+            "admin.idle_metrics = false\n",
+        ),
         ["tenants", gateway, count, "all-metrics"] => {
-            footprint::tenants::measure(gateway, number(count), "")
+            footprint::tenants::measure(gateway, parse_number(count), "")
         }
-        ["fill", gateway, depth] => deep_queue::measure(gateway, number(depth), Fill::Messages),
+        ["fill", gateway, depth] => {
+            deep_queue::measure(gateway, parse_number(depth), Fill::Messages)
+        }
         ["fill", gateway, depth, "with-claims"] => {
-            deep_queue::measure(gateway, number(depth), Fill::Deliveries)
+            deep_queue::measure(gateway, parse_number(depth), Fill::Deliveries)
         }
-        ["queue", gateway, depth] => queue::measure(gateway, number(depth)),
-        ["worker", gateway, ref workers @ ..] => worker::speed(gateway, workers),
+        ["queue", gateway, depth] => queue::measure(gateway, parse_number(depth)),
+        ["worker", gateway, ref workers @ ..] => worker::measure_throughput(gateway, workers),
         ["single", gateway, worker] => single::compare(gateway, worker),
         ["builds", ref gateways @ ..] => single::compare_builds(gateways),
-        ["isolation", gateway] => isolation::outages(gateway),
-        ["control", gateway, tenants] => control::measure(gateway, number(tenants)),
+        ["isolation", gateway] => isolation::measure_outages(gateway),
+        ["control", gateway, tenants] => control::measure(gateway, parse_number(tenants)),
         [
             "console",
             gateway,
             store @ ("sqlite" | "postgres"),
             events,
             tenants,
-        ] => console::measure(gateway, store, number(events), number(tenants)),
-        ["history-ingest", gateway] => history::ingest(gateway),
-        ["history-search", gateway, events] => history::search::measure(gateway, number(events)),
-        ["drain", gateway, events] => isolation::large_backlog(gateway, number(events)),
-        ["backlog", gateway, worker, depth] => worker::backlog(gateway, worker, number(depth)),
-        ["poison", gateway, worker, plot] => parking::poison(gateway, worker, plot),
-        ["parked", gateway, ref workers @ ..] => parking::large(gateway, workers),
-        ["postgres", gateway, ref workers @ ..] => postgres::speed(gateway, workers),
+        ] => console::measure(gateway, store, parse_number(events), parse_number(tenants)),
+        ["history-ingest", gateway] => history::measure_ingest(gateway),
+        ["history-search", gateway, events] => {
+            history::search::measure(gateway, parse_number(events))
+        }
+        ["drain", gateway, events] => {
+            isolation::measure_large_backlog(gateway, parse_number(events))
+        }
+        ["backlog", gateway, worker, depth] => {
+            worker::measure_backlog(gateway, worker, parse_number(depth))
+        }
+        ["poison", gateway, worker, plot] => parking::measure_poison(gateway, worker, plot),
+        ["parked", gateway, ref workers @ ..] => parking::measure_large_key(gateway, workers),
+        ["postgres", gateway, ref workers @ ..] => postgres::measure_throughput(gateway, workers),
         ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]),
         ["reshape", gateway, redact, rounds] => single::reshape::compare(gateway, redact, rounds),
         ["tracing", gateway, ref others @ ..] => single::tracing::compare(gateway, others),
@@ -219,7 +235,7 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
     }
 }
 
-fn number(text: &str) -> u32 {
+fn parse_number(text: &str) -> u32 {
     text.parse().expect("a number")
 }
 
@@ -235,12 +251,12 @@ fn sign(length: usize, count: u64) -> std::io::Result<()> {
     out.flush()
 }
 
-fn ms(time: Duration) -> f64 {
+fn as_millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
 /// Builds the load for a source from a file that `ladder sign` wrote.
-fn deliveries(
+fn load_from_arguments(
     source: &str,
     address: &str,
     [rate, seconds, connections]: [&str; 3],
@@ -253,9 +269,9 @@ fn deliveries(
     open_loop::Load {
         address: address.parse().expect("an address"),
         source: source.to_owned(),
-        rate: number(rate),
-        duration: Duration::from_secs(number(seconds).into()),
-        connections: number(connections) as usize,
+        rate: parse_number(rate),
+        duration: Duration::from_secs(parse_number(seconds).into()),
+        connections: parse_number(connections) as usize,
         body_frame: (head, tail),
         signatures: lines.collect(),
     }
@@ -263,16 +279,17 @@ fn deliveries(
 
 /// Sends the load. Prints the number of measured deliveries, the 50th, 99th and 99.9th latency percentiles in ms, and
 /// the number of failures.
-fn load(load: open_loop::Load) {
+fn run_load(load: open_loop::Load) {
     let latencies = open_loop::run(load).expect("connections");
-    let [p50, p99, p999] = [500, 990, 999].map(|permille| ms(latencies.permille(permille)));
+    let [p50, p99, p999] =
+        [500, 990, 999].map(|permille| as_millis(latencies.quantile_permille(permille)));
     let count = latencies.count();
     let failed = latencies.failed;
     println!("RESULT {count} {p50:.3} {p99:.3} {p999:.3} {failed}");
 }
 
 /// Repeatedly appends 4 KiB to a file and syncs it. Prints the 50th and 99th latency percentiles in ms.
-fn fsync(directory: &str) -> std::io::Result<()> {
+fn measure_fsync(directory: &str) -> std::io::Result<()> {
     use std::io::Write;
     let path = std::path::Path::new(directory).join("fsync");
     let mut file = std::fs::File::create(&path)?;
@@ -285,7 +302,11 @@ fn fsync(directory: &str) -> std::io::Result<()> {
     }
     std::fs::remove_file(path)?;
     times.sort();
-    println!("RESULT {:.3} {:.3}", ms(times[500]), ms(times[990]));
+    println!(
+        "RESULT {:.3} {:.3}",
+        as_millis(times[500]),
+        as_millis(times[990])
+    );
     Ok(())
 }
 
@@ -326,13 +347,13 @@ async fn respond(
         .await
         .map(http_body_util::Collected::to_bytes)
         .unwrap_or_default();
-    let good = match &*baseline {
+    let is_valid = match &*baseline {
         Baseline::Raw => true,
         Baseline::Native(key) => verify(key, &head.headers, &body),
         Baseline::Sandbox(plugin, setup) => accepts(plugin, &delivery(head.headers, body), setup),
     };
     let mut response = Response::new(Full::default());
-    *response.status_mut() = if good {
+    *response.status_mut() = if is_valid {
         http::StatusCode::ACCEPTED
     } else {
         http::StatusCode::UNAUTHORIZED
@@ -347,15 +368,17 @@ fn compare() {
     let setup = setup();
     println!("| body | native us | sandbox us | added us | ratio |\n|---|---|---|---|---|");
     for length in [256, 2 << 10, 20 << 10, 1 << 20] {
-        let delivery = signed(length);
+        let delivery = signed_delivery(length);
         let rounds = if length > 100_000 { 20 } else { 2000 };
         let mut native = Vec::new();
         let mut sandboxed = Vec::new();
         for _ in 0..15 {
-            native.push(time(rounds, || {
+            native.push(mean_call_time(rounds, || {
                 verify(&key, &delivery.headers, &delivery.body)
             }));
-            sandboxed.push(time(rounds, || accepts(&plugin, &delivery, &setup)));
+            sandboxed.push(mean_call_time(rounds, || {
+                accepts(&plugin, &delivery, &setup)
+            }));
         }
         let native = median(native);
         let sandboxed = median(sandboxed);
@@ -369,7 +392,7 @@ fn compare() {
     }
 }
 
-fn time(rounds: u32, mut call: impl FnMut() -> bool) -> Duration {
+fn mean_call_time(rounds: u32, mut call: impl FnMut() -> bool) -> Duration {
     let started = Instant::now();
     for _ in 0..rounds {
         assert!(call());

@@ -47,15 +47,15 @@ impl Load {
     fn request(&self, number: u64, started: Instant) -> Request<Full<Bytes>> {
         let (head, tail) = &self.body_frame;
         // Use the signed bodies in order, and start over when they run out.
-        let at = usize::try_from(number).unwrap_or_default() % self.signatures.len();
-        let body = format!("{head}{:012}{tail}", at + 1);
+        let index = usize::try_from(number).unwrap_or_default() % self.signatures.len();
+        let body = format!("{head}{:012}{tail}", index + 1);
         let id = format!("{}-{number}", started.elapsed().as_nanos());
         let request = Request::post(format!("/in/{}", self.source))
             .header("host", "ladder")
             .header("content-type", "application/json")
             .header("x-github-event", "issues")
             .header("x-github-delivery", id)
-            .header(super::decision::SIGNATURE, &self.signatures[at]);
+            .header(super::decision::SIGNATURE, &self.signatures[index]);
         request
             .body(Full::new(Bytes::from(body)))
             .expect("a request")
@@ -93,10 +93,10 @@ pub struct Latencies {
 
 impl Latencies {
     /// Returns the latency quantile `permille` / 1000. For example, 990 gives the 99th percentile.
-    pub fn permille(&self, permille: usize) -> Duration {
-        let at = (self.sorted.len() * permille / 1000).min(self.sorted.len().saturating_sub(1));
+    pub fn quantile_permille(&self, permille: usize) -> Duration {
+        let index = (self.sorted.len() * permille / 1000).min(self.sorted.len().saturating_sub(1));
         self.sorted
-            .get(at)
+            .get(index)
             .map_or(Duration::ZERO, |sample| sample.0)
     }
 
@@ -173,30 +173,30 @@ impl Schedule {
             if number >= self.pace.total() {
                 return;
             }
-            let due = self.due_at(number);
-            let good =
-                status(&mut connection, (self.requests)(number)).await == Some(self.pace.accepted);
-            if due < counted_from {
+            let due_time = self.due_at(number);
+            let is_accepted = send_for_status(&mut connection, (self.requests)(number)).await
+                == Some(self.pace.accepted);
+            if due_time < counted_from {
                 continue;
             }
-            let latency = due.elapsed();
+            let latency = due_time.elapsed();
             self.samples
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push((latency, due));
-            if !good {
+                .push((latency, due_time));
+            if !is_accepted {
                 self.failed.fetch_add(1, Ordering::Relaxed);
             }
         }
     }
 }
 
-pub async fn attempt(connection: &mut Connection, request: Request<Full<Bytes>>) -> bool {
-    status(connection, request).await == Some(StatusCode::ACCEPTED)
+pub async fn send_is_accepted(connection: &mut Connection, request: Request<Full<Bytes>>) -> bool {
+    send_for_status(connection, request).await == Some(StatusCode::ACCEPTED)
 }
 
 /// Sends a request, reads the whole response, and returns its status.
-pub async fn status(
+pub async fn send_for_status(
     connection: &mut Connection,
     request: Request<Full<Bytes>>,
 ) -> Option<StatusCode> {

@@ -21,22 +21,22 @@ const KEYS: u32 = 100;
 const RATE: u32 = 1_000;
 const SECONDS: u32 = 30;
 /// The second of the run at which the destination rejects an event of key 0.
-const POISONED: u32 = 10;
+const POISON_AT_SECOND: u32 = 10;
 /// The second of the run at which the destination is fixed.
-const REPAIRED: u32 = 20;
+const REPAIR_AT_SECOND: u32 = 20;
 
-const LARGE: u32 = 100_000;
+const LARGE_EVENT_COUNT: u32 = 100_000;
 
 const SOURCE: &str = "[tenants.t.sources.s]\nplugin = 'hmac'\nsecrets.secret = ['env:SECRET']\n\
     options = { header = 'signature', prefix = 'sha256=', id = 'json:/id', ordering_key = 'json:/key' }\n";
 
 /// Returns the time at which event `number` is scheduled to be sent.
-fn due(start: Instant, number: u32) -> Instant {
+fn due_time(start: Instant, number: u32) -> Instant {
     start + Duration::from_secs(1) * number / RATE
 }
 
 /// Runs a `hookgate-worker` command and returns how long it took.
-fn command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
+fn time_command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
     let mut command = Command::new(program);
     let started = Instant::now();
     command
@@ -68,7 +68,7 @@ async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
         let request = http::Request::post("/in/t/s")
             .header("host", "ladder")
             .header("signature", signature(body.as_bytes()));
-        sleep_until(due(start, number)).await;
+        sleep_until(due_time(start, number)).await;
         sender.ready().await?;
         match sender.send_request(request.body(body)?).await? {
             response if response.status() == 202 => drop(response.collect().await?),
@@ -87,18 +87,19 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
     let queue = Queue::serve(gateway, directory, SOURCE)?;
     let start = Instant::now() + Duration::from_secs(1);
     let effects = Arc::new(Mutex::new(Vec::new()));
-    let noted = Arc::clone(&effects);
-    let repaired = due(start, REPAIRED * RATE);
+    let recorded_effects = Arc::clone(&effects);
+    let repaired = due_time(start, REPAIR_AT_SECOND * RATE);
     let accepts = move |headers: &http::HeaderMap| {
         let number = String::from_utf8_lossy(headers["ce-id"].as_bytes())
             .parse()
             .expect("a number");
-        let is_poison = has_poison && number == POISONED * RATE && Instant::now() < repaired;
+        let is_poison =
+            has_poison && number == POISON_AT_SECOND * RATE && Instant::now() < repaired;
         if !is_poison {
-            noted
+            recorded_effects
                 .lock()
                 .expect("no panic")
-                .push((number, due(start, number).elapsed()));
+                .push((number, due_time(start, number).elapsed()));
         }
         !is_poison
     };
@@ -107,7 +108,7 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         .map(|key| send(queue.ingress, key, start))
         .collect();
     sleep_until(repaired).await;
-    command(program, &queue, "replay --all")?;
+    time_command(program, &queue, "replay --all")?;
     crate::join_all(senders).await?;
     until_drained(&queue).await?;
     let effects = effects.lock().expect("no panic").clone();
@@ -127,7 +128,7 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
 
 /// Runs the load with and without an event that always fails. Prints the lags and writes a plot of them.
 #[tokio::main]
-pub async fn poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
+pub async fn measure_poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
     let without_poison = run(gateway, program, false).await?;
     let with_poison = run(gateway, program, true).await?;
     let mut lines = Vec::new();
@@ -138,14 +139,19 @@ pub async fn poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
         ("the other 99 keys", "#0060b0", &with_poison, false),
     ] {
         let percentiles = |seconds: std::ops::Range<u32>| {
-            let meant = effects.iter().filter(|(number, _)| {
+            let matching_effects = effects.iter().filter(|(number, _)| {
                 (number % KEYS == 0) == is_key && seconds.contains(&(number / RATE))
             });
-            let mut lags: Vec<_> = meant.map(|(_, lag)| *lag).collect();
+            let mut lags: Vec<_> = matching_effects.map(|(_, lag)| *lag).collect();
             lags.sort_unstable();
             [50, 99].map(|percent| lags[lags.len() * percent / 100])
         };
-        let phases = [0..POISONED, POISONED..REPAIRED, REPAIRED..SECONDS].map(percentiles);
+        let phases = [
+            0..POISON_AT_SECOND,
+            POISON_AT_SECOND..REPAIR_AT_SECOND,
+            REPAIR_AT_SECOND..SECONDS,
+        ]
+        .map(percentiles);
         println!(
             "| {name} | {} |",
             phases
@@ -160,20 +166,26 @@ pub async fn poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
                 .collect(),
         ));
     }
-    let marks = [(POISONED, "poison event"), (REPAIRED, "repair and replay")];
-    Ok(std::fs::write(plot, crate::plot::lags(&lines, &marks))?)
+    let marks = [
+        (POISON_AT_SECOND, "poison event"),
+        (REPAIR_AT_SECOND, "repair and replay"),
+    ];
+    Ok(std::fs::write(
+        plot,
+        crate::plot::lag_chart_svg(&lines, &marks),
+    )?)
 }
 
 /// Parks 100,000 events with the last of `programs`, lists them with each program, and replays them with the first.
 #[tokio::main]
-pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
+pub async fn measure_large_key(gateway: &str, programs: &[&str]) -> Result<()> {
     let (first, last) = programs
         .first()
         .zip(programs.last())
         .ok_or("name a worker")?;
-    for keys in [100, LARGE] {
-        eprintln!("parking {LARGE} events of {keys} keys: some minutes");
-        let queue = Queue::start(gateway, LARGE, keys).await?;
+    for keys in [100, LARGE_EVENT_COUNT] {
+        eprintln!("parking {LARGE_EVENT_COUNT} events of {keys} keys: some minutes");
+        let queue = Queue::start(gateway, LARGE_EVENT_COUNT, keys).await?;
         let worker = Worker::start(last, &queue, Duration::ZERO, "", |_| false).await?;
         until_drained(&queue).await?;
         drop(worker);
@@ -181,7 +193,7 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
             "| `parked list`, {keys} keys | worker runs | was killed | is stopped | its MiB |\n|---|---|---|---|---|"
         );
         for program in programs {
-            let list = || command(program, &queue, "parked list");
+            let list = || time_command(program, &queue, "parked list");
             let worker = Worker::start(program, &queue, Duration::ZERO, "", |_| true).await?;
             let running = list()?;
             let memory = worker.program.memory()?;
@@ -200,10 +212,10 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
         ] {
             println!(
                 "\n`{arguments}`: {:.1?}",
-                command(first, &queue, arguments)?
+                time_command(first, &queue, arguments)?
             );
         }
-        worker.called(LARGE).await?;
+        worker.until_called(LARGE_EVENT_COUNT).await?;
         println!("\n{} MiB after that\n", worker.program.memory()?);
     }
     Ok(())

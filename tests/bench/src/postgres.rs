@@ -24,11 +24,15 @@ const SETUPS: [(&str, u32, &str); 4] = [
     (
         "parking in the database, distinct keys",
         ROUND_EVENTS,
-        IN_DATABASE,
+        DATABASE_PARKING_CONFIG,
     ),
-    ("parking in the database, 100 keys", 100, IN_DATABASE),
+    (
+        "parking in the database, 100 keys",
+        100,
+        DATABASE_PARKING_CONFIG,
+    ),
 ];
-const IN_DATABASE: &str = "parking.database = 'a'";
+const DATABASE_PARKING_CONFIG: &str = "parking.database = 'a'";
 
 /// Runs `pgbench` to insert copies of a row that the worker wrote, and returns the elapsed time.
 fn pgbench(sql: &Sql, row: &str) -> Result<Duration> {
@@ -57,32 +61,32 @@ pub fn pgbench_rate(sql: &Sql, statement: &str, options: &str) -> Result<f64> {
     Ok(rate.ok_or(&*output)?.parse()?)
 }
 
-async fn worker(
+async fn time_worker(
     sql: &Sql,
     [gateway, program]: [&str; 2],
     keys: u32,
     extra_config: &str,
 ) -> Result<Duration> {
     let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
-    let to = format!(
+    let destination_config = format!(
         "databases.a.url = '{}'\ndestinations.a.database = 'a'\n{extra_config}",
         sql.url
     );
-    let worker = Worker::with_config(program, &queue, &to)?;
+    let worker = Worker::with_config(program, &queue, &destination_config)?;
     let started = Instant::now();
-    let done = async {
+    let all_processed = async {
         while worker.metric("events_total{outcome=\"done\"}").await.ok() != Some(ROUND_EVENTS) {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_mins(10), done).await?;
-    worker.idle().await?;
+    timeout(Duration::from_mins(10), all_processed).await?;
+    worker.until_idle().await?;
     let elapsed = started.elapsed();
     queue.expect_empty().await.map(|()| elapsed)
 }
 
 /// Runs `write` on empty tables, and returns the rows per second.
-async fn rate(sql: &Sql, write: impl Future<Output = Result<Duration>>) -> Result<f64> {
+async fn measure_rate(sql: &Sql, write: impl Future<Output = Result<Duration>>) -> Result<f64> {
     sql.query("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
         .await;
     sql.query("CHECKPOINT").await;
@@ -98,12 +102,12 @@ async fn rate(sql: &Sql, write: impl Future<Output = Result<Duration>>) -> Resul
 
 /// Alternates `pgbench` and one or more builds of the worker, and prints the medians.
 #[tokio::main]
-pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
+pub async fn measure_throughput(gateway: &str, workers: &[&str]) -> Result<()> {
     let server = Postgres::start("", &[])?;
     let sql = server.database().await?;
     DatabaseSettings::from_url(&sql.url)?.migrate().await?;
     let first = workers.first().ok_or("name a worker")?;
-    worker(&sql, [gateway, first], ROUND_EVENTS, "").await?;
+    time_worker(&sql, [gateway, first], ROUND_EVENTS, "").await?;
     // Escape the colons, because pgbench would treat the text after a colon as a variable name.
     let row = "SELECT replace(format('0, %L, %L, %L, %L, %L, %L, %L, now(), NULL, NULL, NULL, E%L, %L',
         destination, effect, key, tenant, source, id, type, context, convert_from(body, 'UTF8')), ':', '\\x3a')
@@ -113,10 +117,11 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
     for (name, keys, settings) in SETUPS {
         let mut rounds = vec![Vec::new(); workers.len()];
         for turn in 1..=ROUNDS {
-            let limit = rate(&sql, async { pgbench(&sql, &row) }).await?;
+            let limit = measure_rate(&sql, async { pgbench(&sql, &row) }).await?;
             for (program, rounds) in workers.iter().zip(&mut rounds) {
                 let worker_rate =
-                    rate(&sql, worker(&sql, [gateway, program], keys, settings)).await?;
+                    measure_rate(&sql, time_worker(&sql, [gateway, program], keys, settings))
+                        .await?;
                 eprintln!(
                     "{name}, round {turn} of {ROUNDS}: {worker_rate:.0} rows/s with {program}"
                 );

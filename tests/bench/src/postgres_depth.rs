@@ -15,9 +15,9 @@ use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use crate::provider::text;
 use crate::queue::Result;
 use crate::report::Table;
-use crate::{median, ms};
+use crate::{as_millis, median};
 
-const SHALLOW: u32 = 1000;
+const SHALLOW_DEPTH: u32 = 1000;
 const RECEIVES: usize = 300;
 const HOUR: Duration = Duration::from_hours(1);
 
@@ -79,7 +79,7 @@ impl Filled {
     }
 
     /// Returns the times of one receive of 10 messages, which are then released, and of reading the depth.
-    async fn time(&self) -> Result<[Duration; 2]> {
+    async fn time_receive_and_depth(&self) -> Result<[Duration; 2]> {
         let started = Instant::now();
         let pulled = self.broker.pull(10).await?;
         let receive = started.elapsed();
@@ -107,14 +107,20 @@ pub async fn measure(depth: u32) -> Result<()> {
     ];
     let mut table = Table::new("messages", columns);
     for (name, is_blocked) in [("distinct keys", false), ("one blocked key", true)] {
-        let shallow = Filled::new(&server, SHALLOW, is_blocked).await?;
-        let deep = Filled::new(&server, depth, is_blocked).await?;
+        let shallow = Filled::new(&server, SHALLOW_DEPTH, is_blocked).await?;
+        let deep_queue = Filled::new(&server, depth, is_blocked).await?;
         let mut times = Vec::new();
         for _ in 0..RECEIVES {
-            times.push([shallow.time().await?, deep.time().await?].concat());
+            times.push(
+                [
+                    shallow.time_receive_and_depth().await?,
+                    deep_queue.time_receive_and_depth().await?,
+                ]
+                .concat(),
+            );
         }
-        let [shallow_receive, shallow_depth, deep_receive, deep_depth] =
-            [0, 1, 2, 3].map(|column| ms(median(times.iter().map(|row| row[column]).collect())));
+        let [shallow_receive, shallow_depth, deep_receive, deep_depth] = [0, 1, 2, 3]
+            .map(|column| as_millis(median(times.iter().map(|row| row[column]).collect())));
         let ratio = deep_receive / shallow_receive;
         table.push(
             name,
@@ -128,7 +134,7 @@ pub async fn measure(depth: u32) -> Result<()> {
         );
     }
     println!(
-        "{SHALLOW} and {depth} messages of 256 bytes, medians of {RECEIVES} alternating calls\n\n{table}"
+        "{SHALLOW_DEPTH} and {depth} messages of 256 bytes, medians of {RECEIVES} alternating calls\n\n{table}"
     );
     Ok(())
 }

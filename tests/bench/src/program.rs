@@ -16,16 +16,16 @@ use crate::decision::{SECRET, SIGNATURE, signature};
 use crate::queue::Result;
 
 /// The unit of CPU time in `/proc`.
-const TICK: Duration = Duration::from_millis(10);
+const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// The length of the text that makes an event 2 KiB long.
 pub const TEXT_LENGTH: usize = 1990;
 
-pub const HEAD: &str =
+pub const BASE_CONFIG: &str =
     "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n";
 pub const SOURCE: &str = "sources.gh = { plugin = 'github', secrets.secret = ['env:SECRET'] }\n";
 /// Lets the queue grow without backpressure.
-pub const UNLIMITED: &str = "queue.pressure.high_water = 1000000000\n";
+pub const NO_BACKPRESSURE_CONFIG: &str = "queue.pressure.high_water = 1000000000\n";
 
 /// A running program, which is killed when this value is dropped.
 pub struct Program {
@@ -118,10 +118,10 @@ impl Program {
 
     /// Returns the anonymous resident memory, in whole MiB.
     pub fn memory(&self) -> Result<u64> {
-        Ok(self.kibibytes("RssAnon:")? >> 10)
+        Ok(self.status_kib("RssAnon:")? >> 10)
     }
 
-    fn kibibytes(&self, field: &str) -> Result<u64> {
+    fn status_kib(&self, field: &str) -> Result<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id()))?;
         let mut words = status.split_whitespace().skip_while(|word| *word != field);
         Ok(words.nth(1).ok_or("no such field")?.parse()?)
@@ -141,8 +141,8 @@ impl Program {
     }
 
     /// Returns a size from `/proc/PID/status`, such as `VmRSS:`.
-    pub fn mebibytes(&self, field: &str) -> Result<f64> {
-        Ok(crate::report::float(self.kibibytes(field)?) / 1024.0)
+    pub fn status_mib(&self, field: &str) -> Result<f64> {
+        Ok(crate::report::to_f64(self.status_kib(field)?) / 1024.0)
     }
 
     pub fn cpu_time(&self) -> Result<Duration> {
@@ -155,7 +155,7 @@ impl Program {
             .split(' ')
             .skip(11)
             .take(2);
-        Ok(TICK
+        Ok(CLOCK_TICK
             * fields
                 .map(str::parse::<u32>)
                 .sum::<std::result::Result<u32, _>>()?)
@@ -165,12 +165,12 @@ impl Program {
 /// Returns the bytes that are allocated to a file or a directory tree. Files that are deleted meanwhile count as empty.
 pub fn disk_use(path: &Path) -> u64 {
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let below: u64 = entries.map(|entry| disk_use(&entry.path())).sum();
-    below + path.metadata().map_or(0, |file| file.blocks() * 512)
+    let children_size: u64 = entries.map(|entry| disk_use(&entry.path())).sum();
+    children_size + path.metadata().map_or(0, |file| file.blocks() * 512)
 }
 
 /// Returns a tenant's destination `app` and its route.
-pub fn destination(url: &str) -> String {
+pub fn destination_config(url: &str) -> String {
     format!(
         "destinations.app = {{ url = '{url}', allow_private = true, secrets = ['env:SECRET'] }}\nroutes = [{{ to = ['app'] }}]\n"
     )

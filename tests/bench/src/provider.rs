@@ -15,7 +15,7 @@ use ring::hmac;
 use tokio::task::JoinSet;
 
 use crate::decision::{SIGNATURE, native_key};
-use crate::open_loop::{self, Latencies, Pace, connect, status};
+use crate::open_loop::{self, Latencies, Pace, connect, send_for_status};
 use crate::queue::Result;
 
 pub const BODY_LENGTH: usize = 2048;
@@ -23,18 +23,18 @@ pub const CONNECTIONS: usize = 32;
 pub const OPEN_CONNECTIONS: usize = 128;
 
 /// The number of ordering keys that gives each event its own.
-pub const DISTINCT: u32 = u32::MAX;
+pub const DISTINCT_KEYS: u32 = u32::MAX;
 
 /// Returns random letters and digits for an event, so that compression does not flatter a store.
 pub fn text(number: u32, length: usize) -> &'static str {
-    const POOL: usize = 16 << 20;
+    const TEXT_POOL_BYTES: usize = 16 << 20;
     static TEXT: LazyLock<String> = LazyLock::new(|| {
         let mut random = fastrand::Rng::with_seed(1);
-        (0..POOL + BODY_LENGTH)
+        (0..TEXT_POOL_BYTES + BODY_LENGTH)
             .map(|_| random.alphanumeric())
             .collect()
     });
-    let start = number as usize * BODY_LENGTH % POOL;
+    let start = number as usize * BODY_LENGTH % TEXT_POOL_BYTES;
     &TEXT[start..start + length]
 }
 
@@ -141,7 +141,7 @@ impl Provider {
                     if number >= end {
                         break;
                     }
-                    let response = status(&mut connection, provider.request(number)).await;
+                    let response = send_for_status(&mut connection, provider.request(number)).await;
                     if response != Some(provider.accepted) {
                         return Err(format!("event {number} got the status {response:?}").into());
                     }

@@ -60,7 +60,7 @@ pub fn message(number: u32, keys: u32) -> Message {
     }
 }
 
-pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
+pub async fn filled_queue_directory(depth: u32, keys: u32) -> Result<TempDir> {
     let directory = tempfile::tempdir()?;
     let clock: SharedClock = Arc::new(SystemClock);
     let lease = Deadline::start(&clock, Duration::from_hours(1));
@@ -86,7 +86,7 @@ pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
 
 impl Queue {
     pub async fn start(program: &str, depth: u32, keys: u32) -> Result<Self> {
-        Self::serve(program, filled(depth, keys).await?, "")
+        Self::serve(program, filled_queue_directory(depth, keys).await?, "")
     }
 
     /// Starts a gateway in `directory`, with `extra_config` appended to its configuration.
@@ -119,18 +119,18 @@ impl Queue {
 
     /// Receives and deletes `messages` messages with `clients` concurrent clients, and returns the elapsed time.
     pub async fn consume(&self, messages: u32, clients: u32) -> Result<Duration> {
-        let mut all = JoinSet::new();
+        let mut tasks = JoinSet::new();
         let started = Instant::now();
         for first in 0..clients {
             let sqs = self.sqs.clone();
-            all.spawn(async move {
+            tasks.spawn(async move {
                 for _ in (first..messages / 10).step_by(clients as usize) {
                     consume_ten(&sqs).await?;
                 }
                 Ok(())
             });
         }
-        crate::join_all(all).await?;
+        crate::join_all(tasks).await?;
         Ok(started.elapsed())
     }
 

@@ -82,15 +82,15 @@ pub fn medians<const N: usize>(rounds: &[[f64; N]]) -> [f64; N] {
     clippy::cast_precision_loss,
     reason = "counts and sizes are far below 2^52"
 )]
-pub fn float(count: u64) -> f64 {
+pub fn to_f64(count: u64) -> f64 {
     count as f64
 }
 
 pub fn mebibytes(bytes: u64) -> f64 {
-    float(bytes) / 1_048_576.0
+    to_f64(bytes) / 1_048_576.0
 }
 
-pub fn machine() -> String {
+pub fn describe_machine() -> String {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = processors
@@ -100,7 +100,7 @@ pub fn machine() -> String {
 }
 
 /// Returns the commit of the current directory.
-pub fn commit() -> String {
+pub fn git_commit() -> String {
     match Command::new("git")
         .args(["describe", "--always", "--dirty", "--exclude=*"])
         .output()

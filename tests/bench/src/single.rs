@@ -23,9 +23,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::open_loop::{attempt, connect};
+use crate::open_loop::{connect, send_is_accepted};
 use crate::program::{
-    HEAD, Program, SOURCE, TEXT_LENGTH, destination, event_id, github_event_with,
+    BASE_CONFIG, Program, SOURCE, TEXT_LENGTH, destination_config, event_id, github_event_with,
 };
 use crate::queue::Result;
 use crate::{median, worker};
@@ -56,15 +56,15 @@ impl Setup<'_> {
         application: SocketAddr,
     ) -> Result<Vec<Program>> {
         let config = directory.join("hookgate.toml");
-        let own = destination(&format!("http://{application}"));
+        let destination_toml = destination_config(&format!("http://{application}"));
         match self {
             Self::OneProcess(tenants) => {
-                let mut text = format!("{HEAD}[tenants.t]\n{SOURCE}{own}");
+                let mut text = format!("{BASE_CONFIG}[tenants.t]\n{SOURCE}{destination_toml}");
                 for n in 1..tenants {
                     write!(
                         text,
                         "[tenants.idle-{n}]\n{SOURCE}{}",
-                        destination(&format!("https://{application}/{n}"))
+                        destination_config(&format!("https://{application}/{n}"))
                     )?;
                 }
                 Ok(vec![Program::serve(gateway, directory, &text)?])
@@ -86,7 +86,7 @@ impl Setup<'_> {
                     gateway,
                     "serve",
                     &config,
-                    &format!("{HEAD}[tenants.t]\n{SOURCE}{own}"),
+                    &format!("{BASE_CONFIG}[tenants.t]\n{SOURCE}{destination_toml}"),
                     &variables,
                 )?])
             }
@@ -96,11 +96,11 @@ impl Setup<'_> {
                 let gateway = Program::serve(
                     gateway,
                     directory,
-                    &format!("{HEAD}{listener}\n[tenants.t]\n{SOURCE}"),
+                    &format!("{BASE_CONFIG}{listener}\n[tenants.t]\n{SOURCE}"),
                 )?;
                 let text = format!(
                     "queue = {{ url = 'http://{}/000000000000/events.fifo', access_key = 'ladder', secret = 'env:SECRET' }}\n\
-                     admin.listen = '127.0.0.1:0'\n{own}",
+                     admin.listen = '127.0.0.1:0'\n{destination_toml}",
                     gateway.addresses[2]
                 );
                 Ok(vec![
@@ -140,7 +140,7 @@ struct Round {
     idle_mebibytes: u64,
 }
 
-async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
+async fn run_round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let directory = tempfile::tempdir()?;
     let application = listener.local_addr()?;
@@ -159,7 +159,7 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
                 .is_ok()
         })
     };
-    let _application = AbortOnDropHandle::new(tokio::spawn(worker::destination(
+    let _application = AbortOnDropHandle::new(tokio::spawn(worker::serve_destination(
         listener,
         Arc::clone(&calls),
         Duration::ZERO,
@@ -182,7 +182,7 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     let started = Instant::now();
     let senders = senders.into_iter().map(async |(mut connection, requests)| {
         for request in requests {
-            if !attempt(&mut connection, request).await {
+            if !send_is_accepted(&mut connection, request).await {
                 return false;
             }
         }
@@ -237,26 +237,27 @@ async fn measure(setups: &[(String, Setup<'_>, &str)]) -> Result<()> {
     for turn in 1..=ROUNDS {
         eprintln!("round {turn} of {ROUNDS}");
         for ((_, setup, gateway), rounds) in setups.iter().zip(&mut rounds) {
-            rounds.push(round(*setup, gateway, EVENTS).await?);
+            rounds.push(run_round(*setup, gateway, EVENTS).await?);
         }
     }
     println!(
         "| setup | events/s | slowest and fastest round | CPU us per event | start s | idle MiB |\n|---|---|---|---|---|---|"
     );
     for ((name, ..), rounds) in setups.iter().zip(&rounds) {
-        let all = |part: fn(&Round) -> Duration| rounds.iter().map(part).collect::<Vec<_>>();
+        let collect_times =
+            |part: fn(&Round) -> Duration| rounds.iter().map(part).collect::<Vec<_>>();
         let rate = |elapsed: Option<&Duration>| {
             elapsed.map_or(0.0, |elapsed| f64::from(EVENTS) / elapsed.as_secs_f64())
         };
-        let elapsed = all(|round| round.elapsed);
+        let elapsed = collect_times(|round| round.elapsed);
         println!(
             "| {} | {:.0} | {:.0}, {:.0} | {} | {:.1} | {} |",
             name,
             rate(Some(&median(elapsed.clone()))),
             rate(elapsed.iter().max()),
             rate(elapsed.iter().min()),
-            (median(all(|round| round.cpu_time)) / EVENTS).as_micros(),
-            median(all(|round| round.start_time)).as_secs_f64(),
+            (median(collect_times(|round| round.cpu_time)) / EVENTS).as_micros(),
+            median(collect_times(|round| round.start_time)).as_secs_f64(),
             rounds
                 .iter()
                 .map(|round| round.idle_mebibytes)

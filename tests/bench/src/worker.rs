@@ -35,7 +35,7 @@ pub struct Worker {
 pub trait AcceptRule: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static {}
 impl<F: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static> AcceptRule for F {}
 
-pub async fn destination(
+pub async fn serve_destination(
     listener: TcpListener,
     calls: Arc<Semaphore>,
     latency: Duration,
@@ -73,10 +73,15 @@ impl Worker {
     ) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let calls = Arc::new(Semaphore::new(0));
-        let to = listener.local_addr()?;
-        tokio::spawn(destination(listener, Arc::clone(&calls), latency, accepts));
+        let application_address = listener.local_addr()?;
+        tokio::spawn(serve_destination(
+            listener,
+            Arc::clone(&calls),
+            latency,
+            accepts,
+        ));
         let extra_config = format!(
-            "destinations.a.url = 'http://{to}'\ndestinations.a.allow_private = true\n\
+            "destinations.a.url = 'http://{application_address}'\ndestinations.a.allow_private = true\n\
              destinations.a.secrets = ['env:SECRET']\n{extra_config}"
         );
         let mut worker = Self::with_config(program, queue, &extra_config)?;
@@ -104,7 +109,7 @@ impl Worker {
         })
     }
 
-    pub async fn called(&self, times: u32) -> Result<()> {
+    pub async fn until_called(&self, times: u32) -> Result<()> {
         timeout(Duration::from_mins(10), self.calls.acquire_many(times))
             .await??
             .forget();
@@ -121,7 +126,7 @@ impl Worker {
         Ok(value.ok_or("no such metric")?.parse()?)
     }
 
-    pub async fn idle(&self) -> Result<()> {
+    pub async fn until_idle(&self) -> Result<()> {
         while self.metric("in_flight").await? > 0 {
             sleep(Duration::from_millis(2)).await;
         }
@@ -141,7 +146,7 @@ enum Method<'a> {
 }
 
 impl Method<'_> {
-    async fn empty(self, queue: &Queue) -> Result<Duration> {
+    async fn drain_queue(self, queue: &Queue) -> Result<Duration> {
         match self {
             Self::Loop(clients) => queue.consume(ROUND_EVENTS, clients).await,
             Self::Library => {
@@ -153,21 +158,21 @@ impl Method<'_> {
                 consumer.parking = ParkingSettings::File(queue.directory.path().join("parking"));
                 let calls = Arc::new(Semaphore::new(0));
                 let started = Instant::now();
-                let all = Arc::clone(&calls).acquire_many_owned(ROUND_EVENTS);
+                let all_received = Arc::clone(&calls).acquire_many_owned(ROUND_EVENTS);
                 let handler = move |_| {
                     calls.add_permits(1);
                     async { Ok(()) }
                 };
                 consumer
-                    .run_until(handler, async { drop(all.await) })
+                    .run_until(handler, async { drop(all_received.await) })
                     .await?;
                 Ok(started.elapsed())
             }
             Self::Program(program) => {
                 let worker = Worker::start(program, queue, Duration::ZERO, "", |_| true).await?;
                 let started = Instant::now();
-                worker.called(ROUND_EVENTS).await?;
-                worker.idle().await?;
+                worker.until_called(ROUND_EVENTS).await?;
+                worker.until_idle().await?;
                 Ok(started.elapsed())
             }
         }
@@ -176,7 +181,7 @@ impl Method<'_> {
 
 /// Drains a new queue with each method in alternating rounds, and prints the medians.
 #[tokio::main]
-pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
+pub async fn measure_throughput(gateway: &str, workers: &[&str]) -> Result<()> {
     let mut methods = vec![Method::Loop(1), Method::Loop(8), Method::Library];
     methods.extend(workers.iter().copied().map(Method::Program));
     println!("| keys | way | events/s | of Loop(1) | of Loop(8) |\n|---|---|---|---|---|");
@@ -186,7 +191,7 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
             eprintln!("turn {turn} of {ROUNDS}");
             for (method, times) in methods.iter().zip(&mut times) {
                 let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
-                times.push(method.empty(&queue).await?);
+                times.push(method.drain_queue(&queue).await?);
                 queue.expect_empty().await?;
             }
         }
@@ -208,7 +213,7 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
 /// Drains a deep queue into a destination that takes 1 s per event. Each event waits 4 s for its turn, so its 3 s
 /// visibility timeout must be extended by heartbeats.
 #[tokio::main]
-pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
+pub async fn measure_backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
     let queue = Queue::start(gateway, depth / 10 * 10, u32::MAX).await?;
     let extra_config = "queue.visibility = '3s'\nqueue.max_in_flight = 2500\ndestinations.a.max_concurrent = 500\n";
     let worker = Worker::start(
@@ -221,16 +226,16 @@ pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
     .await?;
     println!("| effects | MiB | held | receipts lost |\n|---|---|---|---|");
     for tenth in 1..=10 {
-        worker.called(depth / 10).await?;
+        worker.until_called(depth / 10).await?;
         let in_flight = worker.metric("in_flight").await?;
-        let lost = worker.metric("receipts_lost_total").await?;
+        let lost_receipts = worker.metric("receipts_lost_total").await?;
         println!(
-            "| {} | {} | {in_flight} | {lost} |",
+            "| {} | {} | {in_flight} | {lost_receipts} |",
             depth / 10 * tenth,
             worker.program.memory()?
         );
     }
-    worker.idle().await?;
+    worker.until_idle().await?;
     queue.expect_empty().await?;
     match (
         worker.metric("receipts_lost_total").await?,

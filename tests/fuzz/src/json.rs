@@ -33,7 +33,7 @@ fn look_up_all(document: &[u8], pointers: &[&str]) -> (Vec<LookupResult>, Vec<u8
         individual_results.collect::<Vec<_>>(),
         "together and alone"
     );
-    (found, json::without(document, pointers).concat())
+    (found, json::without_values(document, pointers).concat())
 }
 
 /// Runs the fuzz target on one input.

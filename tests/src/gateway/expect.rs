@@ -46,13 +46,13 @@ impl Gateway {
     }
 
     /// Returns a page of the admin listener.
-    pub async fn page(&self, path: &str) -> String {
+    pub async fn admin_page(&self, path: &str) -> String {
         admin::get(self.admin, path).await.1
     }
 
     /// Returns a JSON page of the admin listener.
     pub async fn json(&self, path: &str) -> Value {
-        serde_json::from_str(&self.page(path).await).expect("JSON")
+        serde_json::from_str(&self.admin_page(path).await).expect("JSON")
     }
 
     /// Returns the body of `/readyz`.
@@ -61,12 +61,12 @@ impl Gateway {
     }
 
     /// Returns every message in the queue, in order.
-    pub async fn queued(&self) -> Vec<Value> {
+    pub async fn queued_events(&self) -> Vec<Value> {
         self.events().await.expect("the queue is readable")
     }
 
     /// Returns the number of configuration reloads that had `result`.
-    pub async fn reloads(&self, result: &str) -> i64 {
+    pub async fn reload_count(&self, result: &str) -> i64 {
         let name = format!("hookgate_reloads_total{{result=\"{result}\"}}");
         self.metric(&name).await.unwrap_or(0)
     }
@@ -84,12 +84,12 @@ impl Gateway {
 
     /// Waits until a page of the admin listener contains `text`.
     pub async fn until_page(&self, path: &str, text: &str) {
-        until(text, async || self.page(path).await.contains(text)).await;
+        until(text, async || self.admin_page(path).await.contains(text)).await;
     }
 
     /// Waits until the queue is empty.
     pub async fn until_dequeued(&self) {
-        let is_empty = async || self.queued().await.is_empty();
+        let is_empty = async || self.queued_events().await.is_empty();
         until("the queue is empty", is_empty).await;
     }
 

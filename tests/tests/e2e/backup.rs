@@ -41,18 +41,18 @@ impl Machine {
             }
         });
         let application = application.await.expect("a destination");
-        let head = setup::head().replace(
+        let head = setup::base_config().replace(
             "[admin]\nlisten = \"127.0.0.1:0\"\n",
             &format!("[admin]\nlisten = \"127.0.0.1:{}\"\n{admin}", setup::port()),
         );
         let config = format!(
             "{head}{}\n[tenants.acme.destinations.app]\nurl = \"http://{}/\"\nallow_private = true\n\n\
              [[tenants.acme.routes]]\nto = [\"app\"]\n",
-            setup::orders("acme", "orders", "ORDERS_SECRET"),
+            setup::orders_source("acme", "orders", "ORDERS_SECRET"),
             application.address
         );
 
-        let directory = setup::configured(&config);
+        let directory = setup::configured_directory(&config);
         Self {
             site: Site::for_gateway(directory, &ENVIRONMENT),
             application,
@@ -75,8 +75,8 @@ impl Machine {
         for store in ["data", "parking"] {
             fs::rename(self.path("copy").join(store), machine.path(store)).expect("a store");
         }
-        let left = fs::read_dir(self.path("copy")).expect("the backup");
-        assert_eq!(left.count(), 1, "only the digests are left");
+        let remaining_files = fs::read_dir(self.path("copy")).expect("the backup");
+        assert_eq!(remaining_files.count(), 1, "only the digests are left");
         let gateway = machine.site.serve().await;
         (machine, gateway)
     }
@@ -111,13 +111,13 @@ async fn park_two(gateway: &Gateway) {
     until_two_are_parked(gateway).await;
 }
 
-async fn queued(gateway: &Gateway) -> BTreeSet<String> {
-    let events = gateway.queued().await;
+async fn queued_ids(gateway: &Gateway) -> BTreeSet<String> {
+    let events = gateway.queued_events().await;
     let ids = events.iter().map(|event| provider_id(&event["attributes"]));
     ids.collect()
 }
 
-fn mode(path: &Path) -> u32 {
+fn file_mode(path: &Path) -> u32 {
     fs::metadata(path).expect("a path").permissions().mode() & 0o777
 }
 
@@ -146,21 +146,21 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
             bodies.any(|body| body.contains("held-1")) && accepted.borrow().len() >= 200
         })
         .await;
-        let before = accepted.borrow().clone();
+        let accepted_before = accepted.borrow().clone();
         let output = machine.backup(&["copy"], 0).await;
         is_done.set(true);
-        (before, output)
+        (accepted_before, output)
     };
     let ((before, output), (), (), ()) =
         tokio::join!(backup, load("held"), load("anna"), load("ben"));
     assert_contains(&output, "2 waiting or parked events, 1 key");
-    assert_eq!(mode(&machine.path("copy")), 0o700);
+    assert_eq!(file_mode(&machine.path("copy")), 0o700);
     let sent = gateway.metric("hookgate_backups_total{result=\"sent\"}");
     assert_eq!(sent.await.expect("a metric"), 1);
 
     let (_machine, restored) = machine.restore().await;
     until_two_are_parked(&restored).await;
-    let queued = queued(&restored).await;
+    let queued = queued_ids(&restored).await;
     for (id, customer) in before {
         assert!(customer != "held" || queued.contains(&id), "{id} is lost");
         assert!(send(&restored, &id, customer).await.duplicate, "{id}");
@@ -174,9 +174,9 @@ async fn a_stopped_gateway_is_backed_up_without_changing_its_files() {
     let gateway = machine.site.serve().await;
     park_two(&gateway).await;
     gateway.stop().await;
-    let before = machine.files();
+    let files_before = machine.files();
     machine.backup(&["copy"], 0).await;
-    assert!(machine.files().eq(&before), "the files have changed");
+    assert!(machine.files().eq(&files_before), "the files have changed");
     let (_machine, restored) = machine.restore().await;
     until_two_are_parked(&restored).await;
     assert!(send(&restored, "poison-1", "poison").await.duplicate);
@@ -189,12 +189,12 @@ async fn a_killed_gateway_is_backed_up_without_changing_its_files() {
     park_two(&gateway).await;
     send(&gateway, "held-1", "held").await;
     gateway.kill().await.expect("an exit");
-    let before = machine.files();
+    let files_before = machine.files();
     machine.backup(&["copy"], 0).await;
-    assert!(machine.files().eq(&before), "the files have changed");
+    assert!(machine.files().eq(&files_before), "the files have changed");
     let (_machine, restored) = machine.restore().await;
     until_two_are_parked(&restored).await;
-    assert!(queued(&restored).await.contains("held-1"));
+    assert!(queued_ids(&restored).await.contains("held-1"));
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ async fn a_directory_that_is_not_empty_is_rejected_and_left_as_it_is() {
 }
 
 #[tokio::test]
-async fn without_embedded_data_the_command_explains_and_creates_nothing() {
+async fn a_backup_without_embedded_data_explains_why_and_creates_nothing() {
     let machine = Machine::new("").await;
     let output = machine.backup(&["copy"], 1).await;
     assert_contains(&output, "there is no embedded data");

@@ -21,7 +21,7 @@ const UNSIGNED: Rejection = (401, "signature missing", "missing-signature");
 const TOO_LARGE: Rejection = (413, "too large", "too-costly");
 
 fn site(plugin: &str, lines: &str) -> Site {
-    let site = Site::new(&setup::head());
+    let site = Site::new(&setup::base_config());
     site.source("s", plugin, &[("secret", KEY.as_bytes())], lines)
 }
 
@@ -37,33 +37,36 @@ async fn assert_rejected(
     let site = site(plugin, "");
     let (status, text, reason) = rejection;
     let gateway = site.serve().await;
-    let before = gateway.peak_memory().unwrap();
+    let memory_before = gateway.peak_memory().unwrap();
     let response = gateway.send(&Signed::post("acme/s", headers, body)).await;
     assert_eq!(
         (response.status, response.body),
         (status, format!(r#"{{"error":"{text}"}}"#).into()),
         "{plugin}"
     );
-    let grown = gateway.peak_memory().unwrap().saturating_sub(before);
-    assert!(grown < 64 << 20, "{plugin}: {grown} bytes more");
+    let memory_growth = gateway.peak_memory().unwrap().saturating_sub(memory_before);
+    assert!(
+        memory_growth < 64 << 20,
+        "{plugin}: {memory_growth} bytes more"
+    );
     let counter =
         format!(r#"hookgate_rejected_total{{tenant="acme",source="s",reason="{reason}"}}"#);
     gateway.assert_metric(&counter, 1).await;
     until(logged, async || site.log().contains(logged)).await;
 }
 
-fn part(value: &str) -> String {
+fn multipart_part(value: &str) -> String {
     format!("--x\r\nContent-Disposition: form-data; name=a\r\n\r\n{value}\r\n")
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
-    coded.write_all(bytes).unwrap();
-    coded.finish().unwrap()
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
 }
 
 /// Packs `(value, width in bits)` pairs into bytes, least significant bit first.
-fn bits(fields: &[(u32, u32)]) -> Vec<u8> {
+fn pack_bits(fields: &[(u32, u32)]) -> Vec<u8> {
     let field_bits =
         |&(value, width): &(u32, u32)| (0..width).map(move |at| u8::from(value >> at & 1 == 1));
     let bits: Vec<_> = fields.iter().flat_map(field_bits).collect();
@@ -84,15 +87,15 @@ fn brotli_bomb(window: (u32, u32), distance_bits: u32) -> Vec<u8> {
         (0, distance_bits),
     ];
     let block = [&head[..], &codes, &[((1 << 24) - 22_594, 24)]].concat();
-    bits(&[&[window][..], &block.repeat(16), &[(3, 2)]].concat())
+    pack_bits(&[&[window][..], &block.repeat(16), &[(3, 2)]].concat())
 }
 
 #[tokio::test]
-async fn a_form_that_ends_early_is_malformed() {
+async fn a_truncated_multipart_form_is_rejected_as_malformed() {
     assert_rejected(
         "mailgun",
         &[FORM],
-        part("1").into(),
+        multipart_part("1").into(),
         MALFORMED,
         "not a valid multipart form with the declared boundary",
     )
@@ -100,9 +103,9 @@ async fn a_form_that_ends_early_is_malformed() {
 }
 
 #[tokio::test]
-async fn ten_thousand_parts_are_too_many() {
+async fn a_multipart_body_with_ten_thousand_parts_is_rejected() {
     for plugin in ["mailgun", "dropbox-sign"] {
-        let body = part("1").repeat(10_000) + "--x--";
+        let body = multipart_part("1").repeat(10_000) + "--x--";
         assert_rejected(
             plugin,
             &[FORM],
@@ -115,11 +118,11 @@ async fn ten_thousand_parts_are_too_many() {
 }
 
 #[tokio::test]
-async fn ten_thousand_nested_parts_are_one_field() {
-    let opens = (1..=10_000)
+async fn ten_thousand_nested_multipart_parts_are_read_as_one_field() {
+    let opening_parts = (1..=10_000)
         .map(|n| format!("Content-Type: multipart/mixed; boundary=y{n}z\r\n\r\n--y{n}z\r\n"));
-    let closes = (1..=10_000).rev().map(|n| format!("\r\n--y{n}z--"));
-    let nested: String = opens.chain(closes).collect();
+    let closing_parts = (1..=10_000).rev().map(|n| format!("\r\n--y{n}z--"));
+    let nested: String = opening_parts.chain(closing_parts).collect();
     let body = format!("--x\r\nContent-Disposition: form-data; name=a\r\n{nested}\r\n--x--");
     assert_rejected(
         "mailgun",
@@ -192,13 +195,13 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
 async fn a_token_in_a_compressed_body_does_not_reach_the_queue() {
     let site = site("token", "options.token = \"json:/key|header:X-Key\"");
     let gateway = site.serve().await;
-    let mut to = Connection::to(gateway.ingress);
+    let mut connection = Connection::to(gateway.ingress);
     let body = format!(r#"{{"key":"{KEY}"}}"#);
     for body in [&body, "{}"] {
         let post = Signed::post("acme/s", &[GZIP, ("X-Key", KEY)], gzip(body.as_bytes()));
-        to.assert_status(&post, 202).await;
+        connection.assert_status(&post, 202).await;
     }
-    let [with, without] = &gateway.queued().await[..] else {
+    let [with, without] = &gateway.queued_events().await[..] else {
         panic!("not two messages");
     };
     assert_eq!(with["body"], body.replace(KEY, &"*".repeat(KEY.len())));

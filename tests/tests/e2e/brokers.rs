@@ -19,10 +19,10 @@ const ENVIRONMENT: [(&str, &str); 2] = [("SECRET", SECRET), ("KAFKA_PASSWORD", P
 fn site(sections: &str) -> tempfile::TempDir {
     let config = format!(
         "{}{}[retry]\nattempts = 2\nfirst = '10ms'\nmost = '50ms'\n{sections}",
-        setup::head(),
-        setup::orders("acme", "orders", "SECRET")
+        setup::base_config(),
+        setup::orders_source("acme", "orders", "SECRET")
     );
-    setup::configured(&config)
+    setup::configured_directory(&config)
 }
 
 /// Sends an order whose ordering key is the first letter of its id.
@@ -32,7 +32,7 @@ async fn send(gateway: &Gateway, id: &str, note: &str) {
 }
 
 /// Waits until a destination has had at least `count` attempts with this result.
-async fn attempts(gateway: &Gateway, destination: &str, result: &str, count: i64) {
+async fn until_attempts(gateway: &Gateway, destination: &str, result: &str, count: i64) {
     let name = format!(
         "hookgate_worker_attempts_total{{destination=\"{destination}\",result=\"{result}\"}}"
     );
@@ -62,16 +62,16 @@ async fn kafka_gets_cloudevents_in_order_after_an_outage_and_a_rejection_stops_o
     let gateway = Gateway::serve(site.path(), &ENVIRONMENT).await;
     send(&gateway, "a1", "").await;
     send(&gateway, "a2", "").await;
-    attempts(&gateway, "stream", "transient", 4).await;
+    until_attempts(&gateway, "stream", "transient", 4).await;
     kafka.control("up 1 2 3").unwrap();
-    attempts(&gateway, "stream", "done", 2).await;
+    until_attempts(&gateway, "stream", "done", 2).await;
 
     kafka.control("limit 2000").unwrap();
     send(&gateway, "b1", &"x".repeat(2000)).await;
-    attempts(&gateway, "stream", "permanent", 1).await;
+    until_attempts(&gateway, "stream", "permanent", 1).await;
     send(&gateway, "b2", "").await;
     send(&gateway, "a3", "").await;
-    attempts(&gateway, "stream", "done", 3).await;
+    until_attempts(&gateway, "stream", "done", 3).await;
 
     let records = kafka.records("%k %s %h").unwrap();
     assert_eq!(records.len(), 3, "{records:?}");
@@ -119,7 +119,7 @@ async fn check_reports_each_mistake_in_a_broker_destination() {
 }
 
 /// Calls an SQS operation of the emulator.
-async fn sqs(account: &str, operation: &str, body: Value) -> Value {
+async fn call_sqs(account: &str, operation: &str, body: Value) -> Value {
     let mut curl = tokio::process::Command::new("curl");
     curl.args([
         "-sS",
@@ -157,16 +157,16 @@ async fn two_destinations_wait_for_a_missing_queue_and_each_sends_its_own_messag
     ];
     let gateway = Gateway::serve(site.path(), &environment).await;
     send(&gateway, "a1", "").await;
-    attempts(&gateway, "one", "transient", 4).await;
+    until_attempts(&gateway, "one", "transient", 4).await;
     let queue = json!({ "QueueName": "ledger.fifo", "Attributes": { "FifoQueue": "true" } });
-    sqs(&account, "CreateQueue", queue).await;
-    attempts(&gateway, "one", "done", 1).await;
-    attempts(&gateway, "two", "done", 1).await;
+    call_sqs(&account, "CreateQueue", queue).await;
+    until_attempts(&gateway, "one", "done", 1).await;
+    until_attempts(&gateway, "two", "done", 1).await;
 
     let request = json!({
         "QueueUrl": url, "MaxNumberOfMessages": 10, "AttributeNames": ["All"], "MessageAttributeNames": ["All"],
     });
-    let response = sqs(&account, "ReceiveMessage", request).await;
+    let response = call_sqs(&account, "ReceiveMessage", request).await;
     let messages = response["Messages"].as_array().unwrap();
     assert_eq!(messages.len(), 2, "{response}");
     for message in messages {

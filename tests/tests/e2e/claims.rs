@@ -17,8 +17,8 @@ struct GithubGateway {
 
 impl GithubGateway {
     async fn start() -> Self {
-        let config = setup::head() + &setup::github("acme", "SECRET");
-        let directory = setup::configured(&config);
+        let config = setup::base_config() + &setup::github_source("acme", "SECRET");
+        let directory = setup::configured_directory(&config);
         let gateway = setup::serve(directory.path()).await;
         // The command reads the admin listener's port from its configuration.
         let admin = format!("[admin]\nlisten = \"{}\"", gateway.admin);
@@ -45,33 +45,33 @@ impl GithubGateway {
 
 #[tokio::test]
 async fn a_claim_is_found_by_the_delivery_id_of_github() {
-    let rig = GithubGateway::start().await;
-    rig.accept("d-1", r#"{"n":1}"#).await;
-    let (code, out, err) = rig.claims(&["show", "acme/github/d-1"]).await;
+    let fixture = GithubGateway::start().await;
+    fixture.accept("d-1", r#"{"n":1}"#).await;
+    let (code, out, err) = fixture.claims(&["show", "acme/github/d-1"]).await;
     assert_eq!(code, Some(0), "{err}");
     assert_contains(&out, "its message was sent to the queue");
-    let (_, _, err) = rig.claims(&["show", "acme/github/d-2"]).await;
+    let (_, _, err) = fixture.claims(&["show", "acme/github/d-2"]).await;
     assert_contains(&err, "nothing is known");
 
-    rig.accept("d-1", r#"{"n":2}"#).await;
-    let (code, _, err) = rig.claims(&["forget", "acme/github/d-1"]).await;
+    fixture.accept("d-1", r#"{"n":2}"#).await;
+    let (code, _, err) = fixture.claims(&["forget", "acme/github/d-1"]).await;
     assert_eq!((code, err.matches("d-1~").count()), (Some(1), 2), "{err}");
 }
 
 #[tokio::test]
 async fn many_claims_are_forgotten_even_if_one_is_unknown() {
     const FORGOTTEN: &str = "forgotten: the next delivery of the event is sent as generation 1\n";
-    let rig = GithubGateway::start().await;
+    let fixture = GithubGateway::start().await;
     for id in ["a", "b", "c"] {
-        rig.accept(id, "{}").await;
+        fixture.accept(id, "{}").await;
     }
-    let (code, out, err) = rig.claims(&["forget", "acme/github/a", "acme"]).await;
+    let (code, out, err) = fixture.claims(&["forget", "acme/github/a", "acme"]).await;
     assert_eq!((code, out.as_str()), (Some(1), ""), "{err}");
-    let (code, out, err) = rig.claims(&["forget", "acme/github/a"]).await;
+    let (code, out, err) = fixture.claims(&["forget", "acme/github/a"]).await;
     assert_eq!((code, out.as_str()), (Some(0), FORGOTTEN), "{err}");
 
-    let many = ["forget", "acme/github/b", "acme/github/x", "acme/github/c"];
-    let (code, out, err) = rig.claims(&many).await;
+    let forget_arguments = ["forget", "acme/github/b", "acme/github/x", "acme/github/c"];
+    let (code, out, err) = fixture.claims(&forget_arguments).await;
     assert_eq!(code, Some(1));
     assert_eq!(
         out,
@@ -79,6 +79,6 @@ async fn many_claims_are_forgotten_even_if_one_is_unknown() {
     );
     assert!(err.starts_with("error: acme/github/x: nothing"), "{err}");
     for id in ["a", "b", "c"] {
-        rig.accept(id, "{}").await;
+        fixture.accept(id, "{}").await;
     }
 }

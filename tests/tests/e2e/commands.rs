@@ -29,9 +29,10 @@ async fn output(mut command: Command) -> cli::CommandOutput {
 
 impl Fixture {
     async fn open(head: &str) -> Self {
-        let sources = ["orders", "refunds"].map(|name| setup::orders("acme", name, "SECRET"));
+        let sources =
+            ["orders", "refunds"].map(|name| setup::orders_source("acme", name, "SECRET"));
         let config = head.to_owned() + &sources.concat();
-        let directory = setup::configured(&config);
+        let directory = setup::configured_directory(&config);
         let gateway = setup::serve(directory.path()).await;
         Self { directory, gateway }
     }
@@ -67,7 +68,7 @@ impl Fixture {
 
 #[tokio::test]
 async fn events_are_counted_filtered_and_printed_as_json() {
-    let shop = Fixture::open(&setup::head()).await;
+    let shop = Fixture::open(&setup::base_config()).await;
     shop.deliver("orders", 0..103).await;
     shop.deliver("refunds", 0..2).await;
     let last = async |arguments: &[&str]| {
@@ -78,20 +79,20 @@ async fn events_are_counted_filtered_and_printed_as_json() {
     };
     let paging_hint = "100 events, of 105 in the queue; to see more, use `--after 100`";
     assert_eq!(last(&[]).await, (100, paging_hint.into()));
-    let whole = (105, "105 events".into());
-    assert_eq!(last(&["--limit", "105"]).await, whole);
-    assert_eq!(last(&["--limit", "100000"]).await, whole);
-    let rest = (5, "5 events, of 105 in the queue".into());
-    assert_eq!(last(&["--after", "100"]).await, rest);
+    let full_listing = (105, "105 events".into());
+    assert_eq!(last(&["--limit", "105"]).await, full_listing);
+    assert_eq!(last(&["--limit", "100000"]).await, full_listing);
+    let last_page = (5, "5 events, of 105 in the queue".into());
+    assert_eq!(last(&["--after", "100"]).await, last_page);
     let source_summary = (2, "2 events match, of 105 in the queue".into());
     assert_eq!(last(&["--source", "acme/refunds"]).await, source_summary);
-    let one = ["--source", "acme/orders", "--id", "o-7"];
+    let single_event_filter = ["--source", "acme/orders", "--id", "o-7"];
     assert_eq!(
-        last(&one).await,
+        last(&single_event_filter).await,
         (1, "1 event matches, of 105 in the queue".into())
     );
-    let none = (0, "0 events match, of 105 in the queue".into());
-    assert_eq!(last(&["--type", "no-such-type"]).await, none);
+    let empty_listing = (0, "0 events match, of 105 in the queue".into());
+    assert_eq!(last(&["--type", "no-such-type"]).await, empty_listing);
     let reported = shop.json(&["events", "list", "--id", "o-1"]).await;
     let sources: Vec<_> = reported["events"].as_array().unwrap().iter().collect();
     let source = |event: &&Value| event["attributes"]["ce-source"].clone();
@@ -104,8 +105,8 @@ async fn events_are_counted_filtered_and_printed_as_json() {
 }
 
 #[tokio::test]
-async fn tail_continues_after_it_has_caught_up_until_nobody_reads() {
-    let shop = Fixture::open(&setup::head()).await;
+async fn events_tail_follows_new_events_until_its_output_is_closed() {
+    let shop = Fixture::open(&setup::base_config()).await;
     shop.deliver("orders", [1]).await;
     let mut command = shop.command(&["events", "tail", "--source", "acme/orders", "--json"]);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -145,13 +146,13 @@ async fn run_with_closed_stdout(mut command: Command) -> (Option<i32>, String) {
 
 #[tokio::test]
 async fn a_closed_output_pipe_is_not_an_error_and_keeps_the_exit_code() {
-    let shop = Fixture::open(&setup::head()).await;
+    let shop = Fixture::open(&setup::base_config()).await;
     shop.deliver("orders", [1]).await;
-    let quiet = (Some(0), String::new());
+    let silent_success = (Some(0), String::new());
     for arguments in [["events", "list"], ["events", "tail"]] {
         assert_eq!(
             run_with_closed_stdout(shop.command(&arguments)).await,
-            quiet,
+            silent_success,
             "{arguments:?}"
         );
     }
@@ -162,7 +163,7 @@ async fn a_closed_output_pipe_is_not_an_error_and_keeps_the_exit_code() {
     };
     assert_eq!(
         run_with_closed_stdout(run_with(&["providers"])).await,
-        quiet
+        silent_success
     );
     // The secret is not set, so `check` must still exit with an error even though its output is closed.
     let (code, output) = run_with_closed_stdout(run_with(&["check", "--offline"])).await;
@@ -171,20 +172,23 @@ async fn a_closed_output_pipe_is_not_an_error_and_keeps_the_exit_code() {
 
 #[tokio::test]
 async fn providers_are_printed_as_json() {
-    let directory = setup::configured(&setup::head());
+    let directory = setup::configured_directory(&setup::base_config());
     std::fs::write(directory.path().join("plugins/none.json"), "{}").unwrap();
     let mut command = gateway::command(directory.path());
     command.args(["providers", "--json"]).env_remove("RUST_LOG");
     let printed = output(command).await;
     assert_eq!(printed.code, Some(0), "{}", printed.stderr);
     let reported: Value = serde_json::from_str(&printed.stdout).unwrap();
-    let all = reported["providers"].as_array().unwrap();
-    assert_eq!(all.len(), hookgate_providers::shipped::all().count());
-    let own: Vec<_> = all.iter().filter(|one| !one["file"].is_null()).collect();
-    assert_eq!(own.len(), 2, "{own:?}");
-    assert_eq!(own[0]["name"], "github");
-    assert_eq!(own[0]["file"], "plugins/github.wasm");
-    assert_eq!(own[0]["secrets"][0], "secret");
+    let providers = reported["providers"].as_array().unwrap();
+    assert_eq!(providers.len(), hookgate_providers::shipped::all().count());
+    let file_providers: Vec<_> = providers
+        .iter()
+        .filter(|one| !one["file"].is_null())
+        .collect();
+    assert_eq!(file_providers.len(), 2, "{file_providers:?}");
+    assert_eq!(file_providers[0]["name"], "github");
+    assert_eq!(file_providers[0]["file"], "plugins/github.wasm");
+    assert_eq!(file_providers[0]["secrets"][0], "secret");
     let rejected = reported["refused"][0].as_str().unwrap();
     assert!(
         rejected.starts_with("cannot load the plugin ") && rejected.contains("none.json: "),
@@ -194,9 +198,9 @@ async fn providers_are_printed_as_json() {
 
 #[tokio::test]
 async fn providers_are_listed_with_evidence_retries_identity_and_unsigned_parts() {
-    let directory = setup::configured(&setup::head());
-    let own = r#"{"v":1,"name":"klarna","version":"1","of":"token","max_attempts":2,"options":{"token":"query:t"}}"#;
-    std::fs::write(directory.path().join("plugins/own.json"), own).unwrap();
+    let directory = setup::configured_directory(&setup::base_config());
+    let own_preset = r#"{"v":1,"name":"klarna","version":"1","of":"token","max_attempts":2,"options":{"token":"query:t"}}"#;
+    std::fs::write(directory.path().join("plugins/own.json"), own_preset).unwrap();
     let mut command = gateway::command(directory.path());
     command.arg("providers");
     let table = output(command).await.stdout;
@@ -225,7 +229,7 @@ async fn providers_are_listed_with_evidence_retries_identity_and_unsigned_parts(
 
 #[tokio::test]
 async fn an_experimental_provider_loads_and_causes_a_warning() {
-    let site = hookgate_tests::site::Site::new(&setup::head());
+    let site = hookgate_tests::site::Site::new(&setup::base_config());
     let site = site.source("cases", "clio", &[("secret", SECRET.as_bytes())], "");
     let (passes, output) = site.check().await;
     let warning = "`clio` is experimental: its scheme could not be confirmed";
@@ -242,7 +246,7 @@ async fn previously_valid_durations_that_conflict_with_provider_retries_only_war
         ("stripe", "claim_ttl = '2days'", false),
         ("stripe", redelivery, false),
     ] {
-        let site = hookgate_tests::site::Site::new(&setup::head());
+        let site = hookgate_tests::site::Site::new(&setup::base_config());
         let site = site.source("s", plugin, &[("secret", SECRET.as_bytes())], lines);
         let (passes, output) = site.check().await;
         assert!(
@@ -254,15 +258,15 @@ async fn previously_valid_durations_that_conflict_with_provider_retries_only_war
 
 #[tokio::test]
 async fn a_malformed_key_is_not_reported_as_an_unknown_event() {
-    let config = setup::head() + &setup::orders("acme", "orders", "SECRET");
-    let directory = setup::configured(&config);
+    let config = setup::base_config() + &setup::orders_source("acme", "orders", "SECRET");
+    let directory = setup::configured_directory(&config);
     for key in ["acme", "acme.orders", "~short"] {
         let mut command = gateway::command(directory.path());
         command.args(["claims", "show", key]).env("SECRET", SECRET);
         let printed = output(command).await;
-        let begin = format!("error: `{key}` is neither TENANT/SOURCE/ID nor a claim's key");
+        let error_prefix = format!("error: `{key}` is neither TENANT/SOURCE/ID nor a claim's key");
         assert!(
-            printed.stderr.starts_with(&begin),
+            printed.stderr.starts_with(&error_prefix),
             "{key}: {}",
             printed.stderr
         );
@@ -272,10 +276,10 @@ async fn a_malformed_key_is_not_reported_as_an_unknown_event() {
 
 #[tokio::test]
 async fn health_reports_rejected_changes_and_unavailable_sources() {
-    let config = setup::head()
-        + &setup::orders("acme", "orders", "SECRET")
-        + &setup::orders("acme", "unset", "NO_SUCH_VARIABLE");
-    let directory = setup::configured(&config);
+    let config = setup::base_config()
+        + &setup::orders_source("acme", "orders", "SECRET")
+        + &setup::orders_source("acme", "unset", "NO_SUCH_VARIABLE");
+    let directory = setup::configured_directory(&config);
     let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
     let shop = Fixture {
         gateway: gateway.unwrap_or_else(|error| panic!("no start: {error}")),
@@ -304,7 +308,7 @@ async fn health_reports_rejected_changes_and_unavailable_sources() {
 }
 
 /// Parses a JSON log and returns the level and message of each line.
-fn logged(text: &str) -> Vec<(String, String)> {
+fn parse_json_log(text: &str) -> Vec<(String, String)> {
     let line = |line: &str| {
         let line: Value =
             serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
@@ -315,7 +319,7 @@ fn logged(text: &str) -> Vec<(String, String)> {
     text.lines().map(line).collect()
 }
 
-async fn in_json(
+async fn run_with_json_log(
     directory: &Path,
     arguments: &[&str],
     rust_log: Option<&str>,
@@ -332,29 +336,29 @@ async fn in_json(
 #[tokio::test]
 async fn every_line_on_standard_error_is_json_on_request() {
     let directory = setup::directory();
-    let output = in_json(directory.path(), &["serve"], None).await;
-    let lines = logged(&output.stderr);
+    let output = run_with_json_log(directory.path(), &["serve"], None).await;
+    let lines = parse_json_log(&output.stderr);
     assert_eq!(output.code, Some(78));
     assert_eq!(lines.len(), 1, "{lines:?}");
     assert_eq!(lines[0].0, "ERROR");
     assert!(lines[0].1.contains("the file does not exist"), "{lines:?}");
-    let output = in_json(directory.path(), &["sevre"], None).await;
+    let output = run_with_json_log(directory.path(), &["sevre"], None).await;
     assert_eq!(output.code, Some(2));
-    assert_eq!(logged(&output.stderr)[0].0, "ERROR");
+    assert_eq!(parse_json_log(&output.stderr)[0].0, "ERROR");
     let unreachable_args = ["health", "--admin", "127.0.0.1:1"];
-    let output = in_json(directory.path(), &unreachable_args, Some("off")).await;
-    let lines = logged(&output.stderr);
+    let output = run_with_json_log(directory.path(), &unreachable_args, Some("off")).await;
+    let lines = parse_json_log(&output.stderr);
     assert!(
         lines[0].1.contains("\nhint: is the gateway running?"),
         "{lines:?}"
     );
     // Use a port that is already taken, so that the startup error occurs after logging has been set up.
-    let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let listen = format!("listen = \"{}\"", occupied.local_addr().unwrap());
-    let head = setup::head().replacen("listen = \"127.0.0.1:0\"", &listen, 1);
+    let blocking_listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let listen = format!("listen = \"{}\"", blocking_listener.local_addr().unwrap());
+    let head = setup::base_config().replacen("listen = \"127.0.0.1:0\"", &listen, 1);
     setup::configure(directory.path(), &head).unwrap();
-    let output = in_json(directory.path(), &["serve"], None).await;
-    let lines = logged(&output.stderr);
+    let output = run_with_json_log(directory.path(), &["serve"], None).await;
+    let lines = parse_json_log(&output.stderr);
     let last = lines.last().expect("a line");
     assert!(last.1.starts_with("cannot listen on"), "{lines:?}");
     assert_eq!(output.code, Some(1));
@@ -364,8 +368,8 @@ async fn every_line_on_standard_error_is_json_on_request() {
 async fn an_invalid_log_filter_is_logged() {
     let directory = setup::directory();
     let unreachable_args = ["health", "--admin", "127.0.0.1:1"];
-    let output = in_json(directory.path(), &unreachable_args, Some("inof")).await;
-    let lines = logged(&output.stderr);
+    let output = run_with_json_log(directory.path(), &unreachable_args, Some("inof")).await;
+    let lines = parse_json_log(&output.stderr);
     let (level, message) = &lines[0];
     assert_eq!(level, "WARN");
     assert_contains(message, "did you mean `info` instead of `inof`?");

@@ -32,17 +32,17 @@ pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a directory");
     for entry in std::fs::read_dir(from).expect("what the release left") {
         let entry = entry.expect("an entry");
-        let to = to.join(entry.file_name());
+        let target_path = to.join(entry.file_name());
         if entry.file_type().expect("its type").is_dir() {
-            copy(&entry.path(), &to);
+            copy(&entry.path(), &target_path);
         } else {
-            std::fs::copy(entry.path(), to).expect("a copy");
+            std::fs::copy(entry.path(), target_path).expect("a copy");
         }
     }
 }
 
 /// Returns a temporary copy of the release's fixtures, which a test may modify.
-fn release() -> (TempDir, PathBuf) {
+fn copy_release_fixtures() -> (TempDir, PathBuf) {
     let directory = setup::directory();
     let release = directory.path().join("release");
     copy(Path::new(RELEASE), &release);
@@ -64,7 +64,7 @@ fn has_fields(now: &Value, before: &Value) -> bool {
 async fn assert_intact(gateway: &Gateway, fixtures: &Path, added: usize) {
     let events = read(&fixtures.join("events.json"));
     let deliveries = read(&fixtures.join("deliveries.json"));
-    let now = gateway.queued().await;
+    let now = gateway.queued_events().await;
     assert_eq!(now.len(), events.len() + added);
     for (now, before) in now.iter().zip(&events) {
         assert!(has_fields(now, before), "{now}\nwas {before}");
@@ -94,14 +94,14 @@ async fn assert_intact(gateway: &Gateway, fixtures: &Path, added: usize) {
 }
 
 async fn assert_opens_intact(left: &str) {
-    let (_directory, release) = release();
+    let (_directory, release) = copy_release_fixtures();
     std::fs::rename(release.join(left).join("data"), release.join("data")).expect("a move");
     let gateway = Gateway::serve(&release, &[]).await;
-    let now = gateway.queued().await;
+    let now = gateway.queued_events().await;
     assert_intact(&gateway, &release.join(left), 0).await;
     gateway.terminate().await.expect("it ends");
     let gateway = Gateway::serve(&release, &[]).await;
-    let queued_after = gateway.queued().await;
+    let queued_after = gateway.queued_events().await;
     assert_eq!(queued_after, now, "nothing came in twice, and nothing went");
     gateway.terminate().await.expect("it ends");
 }
@@ -122,8 +122,8 @@ async fn run(directory: &Path, arguments: &[&str]) -> Output {
 }
 
 fn output_text(output: &Output) -> String {
-    let all = [&output.stdout[..], &output.stderr].concat();
-    String::from_utf8_lossy(&all).into_owned()
+    let combined_output = [&output.stdout[..], &output.stderr].concat();
+    String::from_utf8_lossy(&combined_output).into_owned()
 }
 
 fn files(directory: &Path) -> Vec<String> {
@@ -137,14 +137,14 @@ fn files(directory: &Path) -> Vec<String> {
 
 #[tokio::test]
 async fn configurations_with_every_key_are_accepted() {
-    let (_directory, release) = release();
+    let (_directory, release) = copy_release_fixtures();
     let configurations = release.join("configurations");
     for file in files(&configurations) {
-        let checked = run(&configurations, &["check", "--offline", "--config", &file]).await;
+        let check_output = run(&configurations, &["check", "--offline", "--config", &file]).await;
         assert!(
-            checked.status.success(),
+            check_output.status.success(),
             "{file}: {}",
-            output_text(&checked)
+            output_text(&check_output)
         );
     }
     // The configuration that needs no external server must also start.
@@ -159,7 +159,7 @@ async fn configurations_with_every_key_are_accepted() {
 
 #[tokio::test]
 async fn plugins_and_a_crate_with_its_copy_of_the_sdk_work() {
-    let (directory, release) = release();
+    let (directory, release) = copy_release_fixtures();
     for file in files(&release.join("plugins")) {
         let inspected = run(&release, &["plugin", "inspect", &file]).await;
         assert!(
@@ -170,12 +170,16 @@ async fn plugins_and_a_crate_with_its_copy_of_the_sdk_work() {
     }
     let mut build = command(&release);
     build.args(["plugin", "build", "own-crate", "--out", "built"]);
-    let built = build
+    let build_output = build
         .env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES)
         .output()
         .await;
-    let built = built.expect("the gateway's program runs");
-    assert!(built.status.success(), "{}", output_text(&built));
+    let build_output = build_output.expect("the gateway's program runs");
+    assert!(
+        build_output.status.success(),
+        "{}",
+        output_text(&build_output)
+    );
     let vectors = ["--vectors", "own-crate/vectors.json"];
     let arguments = [&["plugin", "test", "built/own.wasm"][..], &vectors].concat();
     let tested = run(&release, &arguments).await;

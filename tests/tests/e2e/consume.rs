@@ -45,9 +45,10 @@ pub struct QueueSite {
 }
 
 /// Creates a directory whose configuration has the lines `extra_config` and one source.
-fn configured(extra_config: &str) -> TempDir {
-    let config = setup::head() + extra_config + &setup::orders("acme", "orders", "SECRET");
-    setup::configured(&config)
+fn configured_directory(extra_config: &str) -> TempDir {
+    let config =
+        setup::base_config() + extra_config + &setup::orders_source("acme", "orders", "SECRET");
+    setup::configured_directory(&config)
 }
 
 /// Runs a `hookgate` command and returns its exit code, standard output and standard error.
@@ -62,12 +63,19 @@ pub async fn hookgate(directory: &TempDir, arguments: &str) -> (i32, String, Str
 impl QueueSite {
     /// Starts a gateway with the embedded queue, with `extra_config` added to its configuration.
     pub async fn start(extra_config: &str) -> Self {
-        Self::serve(configured(&format!("{LISTEN}{extra_config}")), &[]).await
+        Self::serve(
+            configured_directory(&format!("{LISTEN}{extra_config}")),
+            &[],
+        )
+        .await
     }
 
     /// Starts a gateway after `fill` has created its data directory.
-    pub async fn filled(extra_config: &str, fill: impl AsyncFnOnce(&std::path::Path)) -> Self {
-        let directory = configured(&format!("{LISTEN}{extra_config}"));
+    pub async fn start_with_data(
+        extra_config: &str,
+        fill: impl AsyncFnOnce(&std::path::Path),
+    ) -> Self {
+        let directory = configured_directory(&format!("{LISTEN}{extra_config}"));
         fill(&directory.path().join("data")).await;
         Self::serve(directory, &[]).await
     }
@@ -92,10 +100,10 @@ impl QueueSite {
     }
 
     async fn in_emulator(aws: Arc<Aws>, queue_name: String, extra_config: &str) -> Self {
-        let at = aws.endpoint();
-        let directory = configured(&format!(
-            "[aws]\nregion = \"eu-central-1\"\nendpoint = \"{at}\"\n\
-             [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/{queue_name}.fifo\"\n{extra_config}"
+        let endpoint = aws.endpoint();
+        let directory = configured_directory(&format!(
+            "[aws]\nregion = \"eu-central-1\"\nendpoint = \"{endpoint}\"\n\
+             [queue]\nkind = \"sqs\"\nsqs.url = \"{endpoint}/000000000000/{queue_name}.fifo\"\n{extra_config}"
         ));
         let (code, _, output) = hookgate(&directory, "dev create-tables").await;
         assert_eq!(code, 0, "{output}");

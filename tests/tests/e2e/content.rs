@@ -38,19 +38,19 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
         )
     };
     let sources: String = names.iter().chain(presets).map(source).collect();
-    let directory = setup::configured(&(setup::head() + &sources));
+    let directory = setup::configured_directory(&(setup::base_config() + &sources));
     let link = |from: std::path::PathBuf| {
-        let to = directory
+        let target_path = directory
             .path()
             .join("plugins")
             .join(from.file_name().unwrap());
-        std::os::unix::fs::symlink(from, to).unwrap();
+        std::os::unix::fs::symlink(from, target_path).unwrap();
     };
     for name in names {
         link(setup::plugin(name));
     }
     for name in presets {
-        let file = hookgate_tests::gateway::plugins()
+        let file = hookgate_tests::gateway::plugins_directory()
             .join(name)
             .with_extension("json");
         link(file.canonicalize().unwrap());
@@ -61,12 +61,12 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
 }
 
 /// Sends both deliveries, and asserts that the first is a new event and the second is its duplicate.
-async fn one_event(gateway: &Gateway, first: &Signed, second: &Signed) {
-    let mut to = Connection::to(gateway.ingress);
-    let response = to.send(first).await;
+async fn assert_second_is_duplicate(gateway: &Gateway, first: &Signed, second: &Signed) {
+    let mut connection = Connection::to(gateway.ingress);
+    let response = connection.send(first).await;
     let is_new = response.is_success() && !response.duplicate;
     assert!(is_new, "{}: {response:?}", first.target);
-    let response = to.send(second).await;
+    let response = connection.send(second).await;
     let actual = (response.status, response.duplicate);
     assert_eq!(actual, (200, true), "{}: {response:?}", second.target);
 }
@@ -130,26 +130,36 @@ fn mailgun(at: &str, id: &str) -> Signed {
 async fn a_change_to_unsigned_content_creates_no_second_event() {
     let names = ["adyen", "twilio", "plivo", "mandrill", "braintree"];
     let (gateway, _directory) = gateway(&names, &[]).await;
-    one_event(&gateway, &adyen(""), &adyen("\n  ")).await;
-    let respelled = twilio("MessageSid=SM1&Body=%61%20b");
-    one_event(&gateway, &twilio("Body=a+b&MessageSid=SM1"), &respelled).await;
-    let respelled = plivo("2", "CallUUID=c1&Text=a%20b");
-    one_event(&gateway, &plivo("1", "Text=a+b&CallUUID=c1"), &respelled).await;
-    let respelled = mandrill("mandrill_events=%5b%5d&a=a%20b");
-    one_event(&gateway, &mandrill("a=a+b&mandrill_events=[]"), &respelled).await;
-    one_event(&gateway, &braintree("", ""), &braintree("%0A", "more=1&")).await;
+    assert_second_is_duplicate(&gateway, &adyen(""), &adyen("\n  ")).await;
+    let reencoded = twilio("MessageSid=SM1&Body=%61%20b");
+    assert_second_is_duplicate(&gateway, &twilio("Body=a+b&MessageSid=SM1"), &reencoded).await;
+    let reencoded = plivo("2", "CallUUID=c1&Text=a%20b");
+    assert_second_is_duplicate(&gateway, &plivo("1", "Text=a+b&CallUUID=c1"), &reencoded).await;
+    let reencoded = mandrill("mandrill_events=%5b%5d&a=a%20b");
+    assert_second_is_duplicate(&gateway, &mandrill("a=a+b&mandrill_events=[]"), &reencoded).await;
+    assert_second_is_duplicate(&gateway, &braintree("", ""), &braintree("%0A", "more=1&")).await;
     gateway.terminate().await.unwrap();
 }
 
 /// Mailgun signs only a timestamp and a nonce. Its events are therefore identified by their body, and the message tells
 /// consumers that the body is unsigned.
 #[tokio::test]
-async fn where_only_a_nonce_is_signed_the_body_is_the_content() {
+async fn events_are_deduplicated_by_body_if_only_a_nonce_is_signed() {
     let (gateway, _directory) = gateway(&["mailgun"], &[]).await;
-    let at = sign::timestamp();
-    one_event(&gateway, &mailgun(&at, "e1"), &mailgun(&at, "e1")).await;
-    one_event(&gateway, &mailgun(&at, "e2"), &mailgun(&at, "e2")).await;
-    for event in gateway.queued().await {
+    let timestamp = sign::timestamp();
+    assert_second_is_duplicate(
+        &gateway,
+        &mailgun(&timestamp, "e1"),
+        &mailgun(&timestamp, "e1"),
+    )
+    .await;
+    assert_second_is_duplicate(
+        &gateway,
+        &mailgun(&timestamp, "e2"),
+        &mailgun(&timestamp, "e2"),
+    )
+    .await;
+    for event in gateway.queued_events().await {
         let context = event["attributes"]["hookgate"].as_str().unwrap();
         assert_contains(context, r#""unsigned":["id","type""#);
     }
@@ -165,25 +175,25 @@ fn signed_body(source: &str, header: &str, signature: &str, body: String) -> Sig
     )
 }
 
-fn attempts(source: &str, attempt: u32) -> Signed {
+fn delivery_for_attempt(source: &str, attempt: u32) -> Signed {
     let key = SECRET.as_bytes();
     match source {
         "stripe" => {
             let body = json!({"id": "evt_1", "type": "a", "pending_webhooks": attempt}).to_string();
-            let at = (sign::now() - u64::from(attempt)).to_string();
-            let signature = HEXLOWER.encode(&sha256(key, &format!("{at}.{body}")));
+            let timestamp = (sign::now() - u64::from(attempt)).to_string();
+            let signature = HEXLOWER.encode(&sha256(key, &format!("{timestamp}.{body}")));
             signed_body(
                 source,
                 "stripe-signature",
-                &format!("t={at},v1={signature}"),
+                &format!("t={timestamp},v1={signature}"),
                 body,
             )
         }
         "hubspot" => {
             let event = |id| json!({"eventId": id, "attemptNumber": attempt});
             let body = json!([event(1), event(2)]).to_string();
-            let at = format!("{}000", sign::timestamp());
-            let signed = format!("POST{URL}/hubspot{body}{at}");
+            let timestamp = format!("{}000", sign::timestamp());
+            let signed = format!("POST{URL}/hubspot{body}{timestamp}");
             let mut signed = signed_body(
                 source,
                 "x-hubspot-signature-v3",
@@ -192,7 +202,7 @@ fn attempts(source: &str, attempt: u32) -> Signed {
             );
             signed
                 .headers
-                .push(("x-hubspot-request-timestamp".into(), at));
+                .push(("x-hubspot-request-timestamp".into(), timestamp));
             signed
         }
         "notion" => {
@@ -221,7 +231,12 @@ async fn a_retry_with_a_changed_attempt_counter_is_a_duplicate() {
     let presets = ["intercom", "line"];
     let (gateway, _directory) = gateway(&names, &presets).await;
     for source in names.into_iter().chain(presets) {
-        one_event(&gateway, &attempts(source, 1), &attempts(source, 2)).await;
+        assert_second_is_duplicate(
+            &gateway,
+            &delivery_for_attempt(source, 1),
+            &delivery_for_attempt(source, 2),
+        )
+        .await;
     }
     gateway.terminate().await.unwrap();
 }

@@ -64,16 +64,16 @@ impl Totals {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_guarantee_is_violated_wherever_the_gateway_is_killed() {
-    let from = setup::env_number("CHAOS_FROM", 0);
+    let first_seed = setup::env_number("CHAOS_FROM", 0);
     let seeds = setup::env_number("CHAOS_SEEDS", SEEDS);
     let started = Instant::now();
-    let mut left = from..from + seeds;
+    let mut remaining_seeds = first_seed..first_seed + seeds;
     let mut runs = JoinSet::new();
     let mut totals = Totals::default();
     let mut failures = Vec::new();
     loop {
         while runs.len() < CONCURRENCY
-            && let Some(seed) = left.next()
+            && let Some(seed) = remaining_seeds.next()
         {
             runs.spawn(run_seed(seed));
         }
@@ -85,7 +85,7 @@ async fn no_guarantee_is_violated_wherever_the_gateway_is_killed() {
         }
     }
     eprintln!(
-        "{seeds} runs from seed {from} in {:?}: {totals:?}",
+        "{seeds} runs from seed {first_seed} in {:?}: {totals:?}",
         started.elapsed()
     );
     let reported = |words: &str| {
@@ -122,12 +122,12 @@ async fn run_seed(seed: u64) -> Result<Totals, String> {
         Err(_) => Err(format!("it was not over in {DEADLINE:?}")),
     };
     result.map_err(|failure| {
-        let kept = directory.keep();
+        let kept_directory = directory.keep();
         format!(
             "seed {seed}: {failure}\n  plan: {:?}\n  its database and log are kept in {}\n  again: \
              CHAOS_FROM={seed} CHAOS_SEEDS=1 make test FILTER='crash:: --nocapture'",
             Plan::from_seed(seed).crashes,
-            kept.display(),
+            kept_directory.display(),
         )
     })
 }
@@ -138,10 +138,10 @@ async fn run(seed: u64, directory: &Path) -> Result<Totals, String> {
     let providers = Arc::new(Providers::new(plan));
     let mut totals = Totals::default();
     let last = run_with_crashes(&providers, directory, &mut totals).await?;
-    finish(last, providers.plan.stops).await?;
+    stop_last_gateway(last, providers.plan.stops).await?;
     let gateway = start(directory, None).await?;
     check(&providers, &gateway, &mut totals).await?;
-    finish(Some((gateway, None)), true).await?;
+    stop_last_gateway(Some((gateway, None)), true).await?;
     Ok(totals)
 }
 
@@ -156,7 +156,7 @@ async fn run_with_crashes(
     totals: &mut Totals,
 ) -> Result<Option<RunningGateway>, String> {
     let mut crashes = providers.plan.crashes.clone().into_iter();
-    let mut running = providers.begin();
+    let mut running = providers.start_all();
     loop {
         let crash = crashes.next();
         let mut gateway = start(directory, crash.as_ref()).await?;
@@ -218,7 +218,7 @@ async fn kill_while_opening(directory: &Path, after: u64) -> Result<(), String> 
 
 /// Stops or kills the last gateway, if there is one. It may still be killed by a fail point that it had not reached
 /// before.
-async fn finish(running: Option<RunningGateway>, stops: bool) -> Result<(), String> {
+async fn stop_last_gateway(running: Option<RunningGateway>, stops: bool) -> Result<(), String> {
     let Some((gateway, crash)) = running else {
         return Ok(());
     };
@@ -242,20 +242,20 @@ async fn check(
     totals: &mut Totals,
 ) -> Result<(), String> {
     let events = &providers.plan.events;
-    let seen = || -> Vec<_> {
+    let event_logs = || -> Vec<_> {
         (0..events.len())
             .map(|event| providers.event_log(event))
             .collect()
     };
-    let before = queue(gateway).await?;
+    let queue_before = queue(gateway).await?;
     let mut errors = providers.errors();
-    errors.extend(check::violations(events, &seen(), &before));
-    totals.ordered_pairs += check::ordered_pairs(events, &seen());
+    errors.extend(check::violations(events, &event_logs(), &queue_before));
+    totals.ordered_pairs += check::ordered_pairs(events, &event_logs());
     providers.address.send_replace(gateway.ingress);
     let mut line = Sender::new(Arc::clone(providers), 0);
     let mut new = 0;
     for (number, event) in events.iter().enumerate() {
-        let queued = before.iter().any(|message| message.belongs_to(event));
+        let queued = queue_before.iter().any(|message| message.belongs_to(event));
         let response = line.attempt(number).await;
         new += usize::from(!queued);
         if response
@@ -267,15 +267,15 @@ async fn check(
             ));
         }
     }
-    let after = queue(gateway).await?;
-    if after.len() != before.len() + new || !after.starts_with(&before) {
+    let queue_after = queue(gateway).await?;
+    if queue_after.len() != queue_before.len() + new || !queue_after.starts_with(&queue_before) {
         errors.push("delivering everything again changed the queue".into());
     }
-    errors.extend(check::violations(events, &seen(), &after));
+    errors.extend(check::violations(events, &event_logs(), &queue_after));
     errors.dedup();
     totals.events += events.len();
     totals.responses += *providers.responses.borrow();
-    totals.successes += seen()
+    totals.successes += event_logs()
         .iter()
         .map(|seen| seen.successes.len())
         .sum::<usize>();

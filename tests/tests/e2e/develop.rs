@@ -57,12 +57,12 @@ impl Running {
     /// Starts a command and returns it with its first output line, which reports that it is ready.
     pub async fn start(directory: &Path, line: &str) -> (Self, String) {
         let mut running = Self::spawn(directory, line);
-        let ready = running.line().await;
+        let ready = running.next_line().await;
         assert!(ready.starts_with("ready: "), "{ready}");
         (running, ready)
     }
 
-    pub async fn line(&mut self) -> String {
+    pub async fn next_line(&mut self) -> String {
         let line = timeout(DEADLINE, self.lines.next_line()).await;
         line.expect("a line in time").unwrap().expect("it runs on")
     }
@@ -87,8 +87,8 @@ pub async fn run_cli(directory: &Path, line: &str) -> (i32, String) {
 }
 
 /// Creates a directory whose configuration has fixed ports, so that they stay the same across restarts.
-fn folder() -> TempDir {
-    let mut head = setup::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
+fn configured_directory() -> TempDir {
+    let mut head = setup::base_config().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
     for _ in 0..2 {
         head = head.replacen(":0\"", &format!(":{}\"", port()), 1);
     }
@@ -96,22 +96,22 @@ fn folder() -> TempDir {
         "[queue.listen]\naddress = \"127.0.0.1:{}\"\naccess_keys.worker = \"file:secret.key\"\n",
         port()
     );
-    let directory = setup::configured(&(head + &queue + SOURCES));
+    let directory = setup::configured_directory(&(head + &queue + SOURCES));
     fs::write(directory.path().join("secret.key"), SECRET).unwrap();
     directory
 }
 
-fn push(id: &str) -> Signed {
+fn github_push(id: &str) -> Signed {
     sign::github("acme/github", SECRET, id, &format!(r#"{{"note":"{id}"}}"#))
 }
 
-fn charge(id: &str, seconds_ago: u64) -> Signed {
+fn stripe_charge(id: &str, seconds_ago: u64) -> Signed {
     let body = format!(r#"{{"id":"{id}","type":"charge.succeeded"}}"#);
     sign::stripe("acme/stripe", SECRET, sign::now() - seconds_ago, &body)
 }
 
 /// Returns a delivery with a binary body.
-fn binary() -> Signed {
+fn binary_delivery() -> Signed {
     let body = b"\xff\x00\r\n\x1b[2J";
     let signature = format!("sha256={}", sign::hmac_sha256_hex(SECRET, &[body]));
     let headers = [
@@ -131,98 +131,119 @@ async fn status(to: SocketAddr, signed: &Signed) -> u16 {
 
 #[tokio::test]
 async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in_the_queue() {
-    let directory = folder();
+    let directory = configured_directory();
     let application = Destination::default();
     let work_dir = directory.path();
-    let at = application.listen().await.unwrap();
+    let application_address = application.listen().await.unwrap();
     let gateway = Gateway::serve(work_dir, &[]).await;
-    assert_eq!(status(gateway.ingress, &charge("evt_0", 0)).await, 202);
-    let to = format!("http://localhost:{}/hooks", at.port());
-    let (mut listen, _) =
-        Running::start(work_dir, &format!("listen acme/github --body --to {to}")).await;
+    assert_eq!(
+        status(gateway.ingress, &stripe_charge("evt_0", 0)).await,
+        202
+    );
+    let application_url = format!("http://localhost:{}/hooks", application_address.port());
+    let (mut listen, _) = Running::start(
+        work_dir,
+        &format!("listen acme/github --body --to {application_url}"),
+    )
+    .await;
     assert!(
         listen
-            .line()
+            .next_line()
             .await
             .starts_with("earlier events in the queue: 1;")
     );
-    assert_eq!(status(gateway.ingress, &charge("evt_1", 0)).await, 202);
-    assert_eq!(status(gateway.ingress, &binary()).await, 202);
-    let line = listen.line().await;
+    assert_eq!(
+        status(gateway.ingress, &stripe_charge("evt_1", 0)).await,
+        202
+    );
+    assert_eq!(status(gateway.ingress, &binary_delivery()).await, 202);
+    let line = listen.next_line().await;
     assert!(
         line.starts_with("3  acme/github  github.push  binary") && line.ends_with("  8 bytes"),
         "{line}"
     );
-    assert_eq!(listen.line().await, "\u{fffd}\\u0000\\u000d");
-    assert_eq!(listen.line().await, "\\u001b[2J");
-    assert_eq!(listen.line().await, "  -> 200 OK");
-    let by_listen = application.latest().unwrap();
-    assert_eq!((application.calls(), &by_listen.1), (1, &binary().body));
-    assert_eq!(gateway.queued().await.len(), 3);
+    assert_eq!(listen.next_line().await, "\u{fffd}\\u0000\\u000d");
+    assert_eq!(listen.next_line().await, "\\u001b[2J");
+    assert_eq!(listen.next_line().await, "  -> 200 OK");
+    let listen_request = application.latest_request().unwrap();
+    assert_eq!(
+        (application.calls(), &listen_request.1),
+        (1, &binary_delivery().body)
+    );
+    assert_eq!(gateway.queued_events().await.len(), 3);
     drop(listen);
 
-    let other = Destination::default();
+    let worker_destination = Destination::default();
     let route = format!(
         "[queue]\nurl = \"http://{}/000000000000/events.fifo\"\naccess_key = \"worker\"\nsecret = \"file:secret.key\"\n\
          [admin]\nlisten = \"127.0.0.1:0\"\n[destinations.app]\nurl = \"http://{}\"\nallow_private = true\n\
          [[routes]]\nsource = \"stripe\"\nto = []\n[[routes]]\nsource = \"github\"\nto = [\"app\"]\n",
         gateway.queue.unwrap(),
-        other.listen().await.unwrap()
+        worker_destination.listen().await.unwrap()
     );
     fs::write(work_dir.join("worker.toml"), route).unwrap();
     let _worker = Worker::start(work_dir, &[]).await.unwrap();
-    until("the worker has posted it", || async { other.calls() == 1 }).await;
-    let mut by_worker = other.latest().unwrap().0;
-    let mut by_listen = by_listen.0;
+    until("the worker has posted it", || async {
+        worker_destination.calls() == 1
+    })
+    .await;
+    let mut worker_headers = worker_destination.latest_request().unwrap().0;
+    let mut listen_request = listen_request.0;
     for header_name in ["host", "user-agent"] {
-        by_worker.remove(header_name);
-        by_listen.remove(header_name);
+        worker_headers.remove(header_name);
+        listen_request.remove(header_name);
     }
     // The two applications have different URLs.
-    let marks = [&mut by_worker, &mut by_listen].map(|all| all.remove("ce-hookgatevia").unwrap());
+    let marks =
+        [&mut worker_headers, &mut listen_request].map(|all| all.remove("ce-hookgatevia").unwrap());
     assert_ne!(marks[0], marks[1]);
-    assert!(by_listen.contains_key("idempotency-key"));
-    assert_eq!(by_listen, by_worker);
+    assert!(listen_request.contains_key("idempotency-key"));
+    assert_eq!(listen_request, worker_headers);
 }
 
 #[tokio::test]
 async fn listen_waits_for_a_stopped_application_and_continues_after_a_rejection() {
-    let directory = folder();
+    let directory = configured_directory();
     let application = Destination::default();
-    let later = port();
+    let application_port = port();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     for id in ["evt_1", "evt_2"] {
-        assert_eq!(status(gateway.ingress, &charge(id, 0)).await, 202);
+        assert_eq!(status(gateway.ingress, &stripe_charge(id, 0)).await, 202);
     }
-    let line = format!("listen --after 0 --to http://127.0.0.1:{later}");
+    let line = format!("listen --after 0 --to http://127.0.0.1:{application_port}");
     let (mut listen, _) = Running::start(directory.path(), &line).await;
-    assert!(listen.line().await.starts_with("1  acme/stripe  "));
-    let waits =
-        format!("  cannot connect to http://127.0.0.1:{later}: waiting for the application");
-    assert_eq!(listen.line().await, waits);
+    assert!(listen.next_line().await.starts_with("1  acme/stripe  "));
+    let waiting_line = format!(
+        "  cannot connect to http://127.0.0.1:{application_port}: waiting for the application"
+    );
+    assert_eq!(listen.next_line().await, waiting_line);
 
     application.reject_if(|body| {
         body.starts_with(br#"{"id":"evt_1""#)
             .then_some("no\nsuch charge")
     });
-    let at = application.listen().await.unwrap();
-    let listener = TcpListener::bind(("127.0.0.1", later)).await.unwrap();
+    let application_address = application.listen().await.unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", application_port))
+        .await
+        .unwrap();
     tokio::spawn(async move {
         while let Ok((mut from, _)) = listener.accept().await {
-            let mut to = TcpStream::connect(at).await.unwrap();
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut from, &mut to).await });
+            let mut upstream = TcpStream::connect(application_address).await.unwrap();
+            tokio::spawn(
+                async move { tokio::io::copy_bidirectional(&mut from, &mut upstream).await },
+            );
         }
     });
     let rejected = "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
-    assert_eq!(listen.line().await, rejected);
-    assert!(listen.line().await.starts_with("2  acme/stripe  "));
-    assert_eq!(listen.line().await, "  -> 200 OK");
+    assert_eq!(listen.next_line().await, rejected);
+    assert!(listen.next_line().await.starts_with("2  acme/stripe  "));
+    assert_eq!(listen.next_line().await, "  -> 200 OK");
     assert_eq!(application.effects(), ["/acme/stripe evt_2"]);
 }
 
 #[tokio::test]
-async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
-    let directory = folder();
+async fn listen_continues_across_gateway_restarts_with_kept_or_wiped_data() {
+    let directory = configured_directory();
     let work_dir = directory.path();
     let mut gateway = Gateway::serve(work_dir, &[]).await;
     let (mut listen, _) = Running::start(work_dir, "listen").await;
@@ -232,8 +253,8 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
         ("c", 1, false),
         ("d", 2, false),
     ] {
-        assert_eq!(status(gateway.ingress, &charge(id, 0)).await, 202);
-        let line = listen.line().await;
+        assert_eq!(status(gateway.ingress, &stripe_charge(id, 0)).await, 202);
+        let line = listen.next_line().await;
         assert!(
             line.starts_with(&format!(
                 "{sequence}  acme/stripe  stripe.charge.succeeded  {id}  "
@@ -242,45 +263,51 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
         );
         gateway.terminate().await.unwrap();
         assert_eq!(
-            listen.line().await,
+            listen.next_line().await,
             "the gateway is unreachable: waiting for it"
         );
         if is_wiped {
             fs::remove_dir_all(work_dir.join("data")).unwrap();
         }
         gateway = Gateway::serve(work_dir, &[]).await;
-        assert_eq!(listen.line().await, "the gateway is reachable again");
+        assert_eq!(listen.next_line().await, "the gateway is reachable again");
     }
     let Running { mut child, lines } = listen;
     drop(lines);
-    assert_eq!(status(gateway.ingress, &charge("e", 0)).await, 202);
+    assert_eq!(status(gateway.ingress, &stripe_charge("e", 0)).await, 202);
     let exit = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
     assert!(exit.success(), "it ends once nobody reads");
 }
 
 /// Restarts the gateway with an empty data directory, and delivers one event with the id `restarted`.
-async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
+async fn restart_with_empty_data(gateway: Gateway, directory: &Path) -> Gateway {
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(directory.join("data")).unwrap();
     let gateway = Gateway::serve(directory, &[]).await;
-    assert_eq!(status(gateway.ingress, &charge("restarted", 0)).await, 202);
+    assert_eq!(
+        status(gateway.ingress, &stripe_charge("restarted", 0)).await,
+        202
+    );
     gateway
 }
 
 #[tokio::test]
 async fn listen_shows_new_data_that_arrived_while_it_waited_for_the_application() {
-    let directory = folder();
+    let directory = configured_directory();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let line = format!("listen --to http://{}", application.local_addr().unwrap());
     let (mut listen, _) = Running::start(directory.path(), &line).await;
-    assert_eq!(status(gateway.ingress, &charge("before", 0)).await, 202);
-    assert!(listen.line().await.contains("  before  "));
-    let unanswered = application.accept().await.unwrap();
-    let _gateway = wiped(gateway, directory.path()).await;
-    drop(unanswered);
-    assert!(listen.line().await.starts_with("  -> no response"));
-    let line = listen.line().await;
+    assert_eq!(
+        status(gateway.ingress, &stripe_charge("before", 0)).await,
+        202
+    );
+    assert!(listen.next_line().await.contains("  before  "));
+    let unanswered_connection = application.accept().await.unwrap();
+    let _gateway = restart_with_empty_data(gateway, directory.path()).await;
+    drop(unanswered_connection);
+    assert!(listen.next_line().await.starts_with("  -> no response"));
+    let line = listen.next_line().await;
     assert!(
         line.starts_with("1  ") && line.contains("restarted"),
         "{line}"
@@ -291,7 +318,7 @@ async fn listen_shows_new_data_that_arrived_while_it_waited_for_the_application(
 async fn tail_shows_new_data_that_arrived_while_it_waited_for_its_reader() {
     // These events fit in one page of results, but their output exceeds a pipe's buffer.
     const EVENTS: usize = 40;
-    let directory = folder();
+    let directory = configured_directory();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     for number in 0..EVENTS {
         let body = format!(r#"{{"note":"{number:04000}"}}"#);
@@ -299,31 +326,31 @@ async fn tail_shows_new_data_that_arrived_while_it_waited_for_its_reader() {
         assert_eq!(status(gateway.ingress, &large).await, 202);
     }
     let mut tail = Running::spawn(directory.path(), "events tail --json");
-    tail.line().await;
-    let _gateway = wiped(gateway, directory.path()).await;
+    tail.next_line().await;
+    let _gateway = restart_with_empty_data(gateway, directory.path()).await;
     for _ in 1..EVENTS {
-        assert!(tail.line().await.contains("/acme/github"));
+        assert!(tail.next_line().await.contains("/acme/github"));
     }
-    assert!(tail.line().await.contains(r#""ce-id":"restarted""#));
+    assert!(tail.next_line().await.contains(r#""ce-id":"restarted""#));
 }
 
 #[tokio::test]
 async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
-    let directory = folder();
+    let directory = configured_directory();
     let work_dir = directory.path();
     let gateway = Gateway::serve(work_dir, &[]).await;
     let (mut recorder, at) = record(work_dir, "").await;
-    let mut by_token = Signed::post("acme/token", &[], "{}");
-    by_token.target = format!("/in/acme/token/more?key={}", SECRET.replace(' ', "%20"));
+    let mut token_request = Signed::post("acme/token", &[], "{}");
+    token_request.target = format!("/in/acme/token/more?key={}", SECRET.replace(' ', "%20"));
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
     for (signed, response, file) in [
-        (binary(), 202, "000001-acme.github.json"),
+        (binary_delivery(), 202, "000001-acme.github.json"),
         (forged, 401, "000002-acme.github.json"),
-        (charge("evt_1", 1800), 202, "000003-acme.stripe.json"),
-        (by_token, 202, "000004-acme.token.json"),
+        (stripe_charge("evt_1", 1800), 202, "000003-acme.stripe.json"),
+        (token_request, 202, "000004-acme.token.json"),
     ] {
         assert_eq!(status(at, &signed).await, response);
-        let line = recorder.line().await;
+        let line = recorder.next_line().await;
         let path = work_dir.join("deliveries").join(file);
         assert!(line.ends_with(file) && !line.contains("secret"), "{line}");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
@@ -344,7 +371,7 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
         "{text}"
     );
 
-    let first = gateway.queued().await;
+    let first = gateway.queued_events().await;
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(work_dir.join("data")).unwrap();
     let gateway = Gateway::serve(work_dir, &[]).await;
@@ -360,7 +387,12 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
         let id = &event["attributes"]["ce-id"];
         [id, &event["body"], &context["headers"], &context["path"]].map(Clone::clone)
     };
-    let queued_after: Vec<_> = gateway.queued().await.iter().map(delivered).collect();
+    let queued_after: Vec<_> = gateway
+        .queued_events()
+        .await
+        .iter()
+        .map(delivered)
+        .collect();
     assert_eq!(
         queued_after,
         first.iter().map(delivered).collect::<Vec<_>>()
@@ -382,24 +414,24 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
 
 #[tokio::test]
 async fn an_old_recording_is_signed_again_and_a_forged_one_is_not() {
-    let directory = folder();
+    let directory = configured_directory();
     let work_dir = directory.path();
     let (mut recorder, at) = record(work_dir, "").await;
-    let response = Connection::to(at).send(&charge("old", 86_400)).await;
+    let response = Connection::to(at).send(&stripe_charge("old", 86_400)).await;
     assert!(
         response.status == 503 && response.retry_after.is_some(),
         "no promise without a gateway"
     );
     assert!(
         recorder
-            .line()
+            .next_line()
             .await
             .contains("503 (cannot reach the gateway at")
     );
     let gateway = Gateway::serve(work_dir, &[]).await;
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
     assert_eq!(status(at, &forged).await, 401);
-    assert_eq!(status(at, &push("edited")).await, 202);
+    assert_eq!(status(at, &github_push("edited")).await, 202);
     let edited = work_dir.join("deliveries/000003-acme.github.json");
     let text = fs::read_to_string(&edited)
         .unwrap()
@@ -421,7 +453,7 @@ async fn an_old_recording_is_signed_again_and_a_forged_one_is_not() {
         (0, 1),
         "{text}"
     );
-    let events = gateway.queued().await;
+    let events = gateway.queued_events().await;
     assert_eq!(events[1]["attributes"]["ce-id"], "old");
     assert_eq!(events[2]["attributes"]["ce-type"], "github.issues");
     assert_eq!(events[2]["body"], r#"{"another field":"edited"}"#);
@@ -430,7 +462,7 @@ async fn an_old_recording_is_signed_again_and_a_forged_one_is_not() {
 
 #[tokio::test]
 async fn an_unrecorded_request_is_reported_and_still_forwarded() {
-    let directory = folder();
+    let directory = configured_directory();
     let work_dir = directory.path();
     let gateway = Gateway::serve(work_dir, &[]).await;
     fs::create_dir(work_dir.join("kept")).unwrap();
@@ -439,7 +471,7 @@ async fn an_unrecorded_request_is_reported_and_still_forwarded() {
     let large = sign::github("acme/github", SECRET, "large", &"x".repeat(4097));
     for (signed, response, end) in [
         (
-            charge("evt_1", 0),
+            stripe_charge("evt_1", 0),
             202,
             "not saved: the path matches no source that is being recorded",
         ),
@@ -454,13 +486,13 @@ async fn an_unrecorded_request_is_reported_and_still_forwarded() {
             "exceeded `server.max_body` or `server.body_timeout`",
         ),
         (
-            push("first"),
+            github_push("first"),
             202,
             "202 Accepted  kept/000042-acme.github.json",
         ),
     ] {
         assert_eq!(status(at, &signed).await, response);
-        let line = recorder.line().await;
+        let line = recorder.next_line().await;
         assert!(line.ends_with(end), "{line}");
     }
     let chunked =
@@ -469,7 +501,7 @@ async fn an_unrecorded_request_is_reported_and_still_forwarded() {
     assert_eq!(raw::exchange(at, chunked).await.unwrap().status, 401);
     assert!(
         recorder
-            .line()
+            .next_line()
             .await
             .ends_with("with `x-name` changed because its value is not UTF-8")
     );
@@ -478,17 +510,17 @@ async fn an_unrecorded_request_is_reported_and_still_forwarded() {
         text.contains(r#""body": "{}""#) && !text.contains("chunked"),
         "{text}"
     );
-    assert_eq!(status(at, &push("beyond")).await, 202);
+    assert_eq!(status(at, &github_push("beyond")).await, 202);
     assert!(
         recorder
-            .line()
+            .next_line()
             .await
             .ends_with("not saved: `--limit` was reached")
     );
     assert_eq!(
         (
             files::names(&work_dir.join("kept")).len(),
-            gateway.queued().await.len()
+            gateway.queued_events().await.len()
         ),
         (3, 3)
     );
@@ -506,10 +538,10 @@ async fn assert_rejected(directory: &Path, line: &str, words: &str) {
 
 #[tokio::test]
 async fn startup_errors_of_listen_and_record_have_hints() {
-    let directory = folder();
+    let directory = configured_directory();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     let round = gateway.ingress;
-    let occupied = gateway.admin;
+    let occupied_address = gateway.admin;
     for (line, words) in [
         ("listen acme/githb", "hint: did you mean `acme/github`?"),
         (
@@ -523,7 +555,10 @@ async fn startup_errors_of_listen_and_record_have_hints() {
             &format!("record --listen {round}"),
             "would be forwarded in a loop",
         ),
-        (&format!("record --listen {occupied}"), "another `--listen`"),
+        (
+            &format!("record --listen {occupied_address}"),
+            "another `--listen`",
+        ),
         (
             "record --listen 127.0.0.1:0 --out secret.key/a",
             "choose another directory with `--out`",
@@ -536,7 +571,7 @@ async fn startup_errors_of_listen_and_record_have_hints() {
 
 #[tokio::test]
 async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent() {
-    let directory = folder();
+    let directory = configured_directory();
     let work_dir = directory.path();
     let _gateway = Gateway::serve(work_dir, &[]).await;
     fs::create_dir(work_dir.join("empty")).unwrap();

@@ -20,12 +20,12 @@ use crate::setup::{self, SECRET};
 
 /// Starts a gateway with this `drain_delay`.
 async fn gateway(drain_delay: &str) -> (TempDir, Gateway) {
-    let head = setup::head().replace(
+    let head = setup::base_config().replace(
         "drain_delay = \"0s\"",
         &format!("drain_delay = \"{drain_delay}\""),
     );
-    let config = head + &setup::orders("acme", "orders", "SECRET");
-    let directory = setup::configured(&config);
+    let config = head + &setup::orders_source("acme", "orders", "SECRET");
+    let directory = setup::configured_directory(&config);
     let gateway = setup::serve(directory.path()).await;
     (directory, gateway)
 }
@@ -84,13 +84,15 @@ impl Unfinished {
             .await
             .expect("the last byte is taken");
         let mut response = String::new();
-        let read = timeout(DEADLINE, self.stream.read_to_string(&mut response)).await;
-        read.expect("a response in time").expect("a whole answer");
+        let read_result = timeout(DEADLINE, self.stream.read_to_string(&mut response)).await;
+        read_result
+            .expect("a response in time")
+            .expect("a whole answer");
         response
     }
 }
 
-async fn becomes_unready(admin: SocketAddr) {
+async fn until_not_ready(admin: SocketAddr) {
     until("/readyz is 503", async || {
         let (status, _) = admin::get(admin, "/readyz").await;
         status == 503
@@ -101,7 +103,7 @@ async fn becomes_unready(admin: SocketAddr) {
 /// Starts a new gateway in `directory` and returns the event ids in its queue, in order.
 async fn queued_ids(directory: &Path) -> Vec<String> {
     let gateway = setup::serve(directory).await;
-    let events = gateway.queued().await;
+    let events = gateway.queued_events().await;
     let id = |event: &serde_json::Value| event["attributes"]["ce-id"].as_str().map(str::to_owned);
     events.iter().filter_map(id).collect()
 }
@@ -113,7 +115,7 @@ async fn deliveries_are_served_during_the_drain_delay() {
     connection.assert_status(&order("before"), 202).await;
     let unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;
     gateway.signal(Signal::TERM).unwrap();
-    becomes_unready(gateway.admin).await;
+    until_not_ready(gateway.admin).await;
     let webhook = order("kept connection");
     connection.assert_status(&webhook, 202).await;
     gateway.assert_status(&order("new connection"), 202).await;
@@ -121,8 +123,8 @@ async fn deliveries_are_served_during_the_drain_delay() {
     assert!(response.starts_with("HTTP/1.1 202"), "{response}");
     let status = timeout(DEADLINE, gateway.wait()).await.unwrap().unwrap();
     assert_eq!(status.code(), Some(0));
-    let all = ["before", "kept connection", "new connection", "unfinished"];
-    assert_eq!(queued_ids(directory.path()).await, all);
+    let all_ids = ["before", "kept connection", "new connection", "unfinished"];
+    assert_eq!(queued_ids(directory.path()).await, all_ids);
 }
 
 #[tokio::test]
@@ -161,7 +163,7 @@ async fn a_second_signal_stops_the_gateway_immediately_and_loses_nothing() {
     let mut connection = Connection::to(gateway.ingress);
     connection.assert_status(&order("before"), 202).await;
     gateway.signal(Signal::TERM).unwrap();
-    becomes_unready(gateway.admin).await;
+    until_not_ready(gateway.admin).await;
     let webhook = order("while it drains");
     connection.assert_status(&webhook, 202).await;
     let _unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;

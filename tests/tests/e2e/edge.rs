@@ -27,14 +27,14 @@ use tokio::time::timeout;
 
 use crate::payloads::events::{github, small_event};
 use crate::payloads::site::{AppSite, SECRET};
-use crate::payloads::{DELIVER, LISTEN};
+use crate::payloads::{DESTINATION_CONFIG, QUEUE_LISTENER_CONFIG};
 use crate::setup;
 
 const HOST: &str = "hooks.example.test";
 /// The prefix of the keys of the source that [`delivery`] addresses.
 const SOURCE: &str = "tenants.acme.sources.events";
 const TLS: &str = "server.tls_certificate = 'hooks.pem'\nserver.tls_key = 'hooks.key'";
-const TRUSTED: &str = "server.trusted_proxies = ['127.0.0.1', '10.0.0.0/8']";
+const TRUSTED_PROXIES_CONFIG: &str = "server.trusted_proxies = ['127.0.0.1', '10.0.0.0/8']";
 const API_KEY: &str = "the-admin-token-and-encryption-key-of-the-tests";
 const API: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:api.key'\napi.encryption_keys = ['file:api.key']";
 
@@ -67,7 +67,7 @@ fn gauge(name: &str, certificate: &str) -> String {
     format!("hookgate_tls_certificate_{name}{{certificate=\"{certificate}\"}}")
 }
 
-fn rejected(reason: &str) -> String {
+fn rejected_metric(reason: &str) -> String {
     format!("hookgate_rejected_total{{tenant=\"acme\",source=\"events\",reason=\"{reason}\"}}")
 }
 
@@ -80,10 +80,10 @@ async fn start_server(line: &str, address: SocketAddr) -> Process {
     let mut arguments = vec![format!("PATH={}:/usr/sbin", std::env::var("PATH").unwrap())];
     arguments.extend(line.split_whitespace().map(str::to_owned));
     let process = Process::start("env", &arguments, "or install coreutils").unwrap();
-    let listens = until_within(DEADLINE * 2, line, async || {
+    let until_listening = until_within(DEADLINE * 2, line, async || {
         TcpStream::connect(address).await.is_ok()
     });
-    let started = timeout(DEADLINE, listens).await.is_ok();
+    let started = timeout(DEADLINE, until_listening).await.is_ok();
     assert!(
         started,
         "{line}: {:?}\nhint: `make backends` installs it",
@@ -123,8 +123,8 @@ async fn exchange(
     // A server that rejects the request may reset the connection at any point.
     let _ = stream.write_all(request).await;
     let _ = stream.flush().await;
-    let closed = timeout(DEADLINE, stream.read_to_end(&mut response)).await;
-    assert!(closed.is_ok(), "the connection stays open");
+    let read_result = timeout(DEADLINE, stream.read_to_end(&mut response)).await;
+    assert!(read_result.is_ok(), "the connection stays open");
     raw::RawResponse::parse(&response).ok()
 }
 

@@ -61,11 +61,11 @@ async fn output_of(mut command: Command, directory: &Path) -> String {
             );
         }
     }
-    filtered(&text, directory)
+    normalize_output(&text, directory)
 }
 
 /// Removes machine-specific paths, timestamps and delivery ids from `text`.
-fn filtered(text: &str, directory: &Path) -> String {
+fn normalize_output(text: &str, directory: &Path) -> String {
     let mut text = text.to_owned();
     let canonical = directory
         .canonicalize()
@@ -74,8 +74,8 @@ fn filtered(text: &str, directory: &Path) -> String {
         text = text.replace(&path.display().to_string(), name);
     }
     let words = text.split(' ').map(|word| {
-        let begin = word.rfind('\n').map_or(0, |end| end + 1);
-        let (lines, word) = word.split_at(begin);
+        let word_start = word.rfind('\n').map_or(0, |end| end + 1);
+        let (lines, word) = word.split_at(word_start);
         let is_time = word.len() >= 20 && word.ends_with('Z') && word.as_bytes()[10] == b'T';
         let lines = if lines.starts_with("delivery=") {
             "delivery=ID\n"
@@ -88,15 +88,18 @@ fn filtered(text: &str, directory: &Path) -> String {
 }
 
 /// Starts a gateway in `directory`.
-async fn serving(directory: &Path) -> Gateway {
+async fn start_gateway(directory: &Path) -> Gateway {
     Gateway::serve(directory, &ENVIRONMENT).await
 }
 
 /// Stops a gateway and returns its exit status and its log.
-async fn stopped(gateway: Gateway, directory: &Path) -> String {
+async fn stop_transcript(gateway: Gateway, directory: &Path) -> String {
     let status = gateway.terminate().await.expect("the gateway ends");
     let log = std::fs::read_to_string(directory.join("log")).unwrap_or_default();
-    format!("serve: {status}\n--- log\n{}", filtered(&log, directory))
+    format!(
+        "serve: {status}\n--- log\n{}",
+        normalize_output(&log, directory)
+    )
 }
 
 /// Returns a transcript for a configuration with one broken source. It shows the output of `check`, and that `serve`
@@ -104,7 +107,7 @@ async fn stopped(gateway: Gateway, directory: &Path) -> String {
 async fn bad_source_transcript(directory: &TempDir) -> String {
     let directory = directory.path();
     let mut text = transcript(directory, &["check"]).await;
-    let gateway = serving(directory).await;
+    let gateway = start_gateway(directory).await;
     let mut connection = Connection::to(gateway.ingress);
     for (source, status) in [("bad", 503), ("good", 202)] {
         let order = setup::order(&format!("acme/{source}"), SECRET, "o-1", "c-1", "");
@@ -120,7 +123,7 @@ async fn bad_source_transcript(directory: &TempDir) -> String {
     let mut ready: serde_json::Value = serde_json::from_slice(&ready).expect("JSON");
     // Remove the `queue` field, because it contains a message's age, which varies.
     ready.as_object_mut().expect("an object").remove("queue");
-    let ready = filtered(&ready.to_string(), directory);
+    let ready = normalize_output(&ready.to_string(), directory);
     let _ = writeln!(text, "/readyz {status} {ready}");
-    text + &stopped(gateway, directory).await
+    text + &stop_transcript(gateway, directory).await
 }

@@ -20,7 +20,7 @@ const JSON: (&str, &str) = ("content-type", "application/json");
 const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded");
 
 fn site() -> Site {
-    Site::new(&setup::head())
+    Site::new(&setup::base_config())
 }
 
 /// Adds a source that is named like its plugin, with [`KEY`] as its secret.
@@ -50,15 +50,15 @@ async fn assert_only_genuine_accepted(
         let is_new = response.is_success() && !response.duplicate;
         assert!(is_new, "{genuine:?}: {response:?}");
     }
-    assert_eq!(gateway.queued().await.len(), genuine.len());
+    assert_eq!(gateway.queued_events().await.len(), genuine.len());
 }
 
 /// Sends a handshake and returns the string at the JSON pointer `pointer` in the response.
 async fn handshake_reply(gateway: &Gateway, handshake: Signed, pointer: &str) -> String {
     let response = gateway.send(&handshake).await;
     let json: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    let found = json.pointer(pointer).and_then(Value::as_str);
-    found.unwrap_or_default().to_owned()
+    let reply_text = json.pointer(pointer).and_then(Value::as_str);
+    reply_text.unwrap_or_default().to_owned()
 }
 
 /// Four providers sign only the body, and also expect a challenge to be answered with its signature. A challenge that
@@ -142,26 +142,26 @@ async fn a_flood_of_handshakes_gets_a_retry_response_and_events_pass() {
     let gateway = with_source(site(), "slack", "").serve().await;
     let body = r#"{"type":"url_verification","challenge":"c"}"#;
     let signed = |body: &str| {
-        let at = sign::timestamp();
-        let signature = hmac_sha256_hex(KEY, &[format!("v0:{at}:{body}").as_bytes()]);
+        let timestamp = sign::timestamp();
+        let signature = hmac_sha256_hex(KEY, &[format!("v0:{timestamp}:{body}").as_bytes()]);
         let headers = [
             JSON,
-            ("x-slack-request-timestamp", at.as_str()),
+            ("x-slack-request-timestamp", timestamp.as_str()),
             ("x-slack-signature", &format!("v0={signature}")),
         ];
         Signed::post("acme/slack", &headers, body.to_owned())
     };
-    let mut to = Connection::to(gateway.ingress);
+    let mut connection = Connection::to(gateway.ingress);
     let mut rejected = 0;
     for _ in 0..200 {
-        let response = to.send(&signed(body)).await;
+        let response = connection.send(&signed(body)).await;
         assert!([200, 429].contains(&response.status), "{response:?}");
         rejected += u32::from(response.status == 429 && response.retry_after.is_some());
     }
     // The exact number of rejections depends on how long the requests took.
     assert!(rejected > 0, "all were answered");
     let event = r#"{"type":"event_callback","event_id":"Ev1","event":{"type":"message"}}"#;
-    to.assert_status(&signed(event), 202).await;
+    connection.assert_status(&signed(event), 202).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -171,18 +171,21 @@ async fn a_flood_of_handshakes_gets_a_retry_response_and_events_pass() {
 async fn signed_bytes_with_shifted_field_boundaries_are_rejected() {
     let site = with_source(with_source(site(), "oura", ""), "plivo", "");
     let gateway = site.serve().await;
-    let at = sign::timestamp();
+    let timestamp = sign::timestamp();
     let body = r#"{"event_type":"sleep","object_id":"1","text":"x"}"#;
-    let signature = hmac_sha256_hex(KEY, &[at.as_bytes(), body.as_bytes()]).to_uppercase();
+    let signature = hmac_sha256_hex(KEY, &[timestamp.as_bytes(), body.as_bytes()]).to_uppercase();
     let oura = |at: &str, body: &str| {
         let headers = [("x-oura-timestamp", at), ("x-oura-signature", &signature)];
         Signed::post("acme/oura", &headers, body.to_owned())
     };
-    let cut = body.find(r#""text""#).unwrap();
-    let last = &at[9..];
-    let before = &at[..9];
-    let longer = oura(&format!("{at}{}", &body[..cut]), &body[cut..]);
-    let shorter = oura(before, &format!("{last}{body}"));
+    let split_offset = body.find(r#""text""#).unwrap();
+    let last = &timestamp[9..];
+    let short_timestamp = &timestamp[..9];
+    let longer_timestamp = oura(
+        &format!("{timestamp}{}", &body[..split_offset]),
+        &body[split_offset..],
+    );
+    let shorter_timestamp = oura(short_timestamp, &format!("{last}{body}"));
 
     let signed = format!("{URL}/plivo?CallUUIDc1Rate0.0050.7");
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[signed.as_bytes()]);
@@ -195,8 +198,17 @@ async fn signed_bytes_with_shifted_field_boundaries_are_rejected() {
         Signed::post("acme/plivo", &headers, body)
     };
     let rounded = plivo("0050.7", "CallUUID=c1&Rate=0");
-    let genuine = [oura(&at, body), plivo("7", "CallUUID=c1&Rate=0.0050")];
-    assert_only_genuine_accepted(&gateway, 400, &[longer, shorter, rounded], &genuine).await;
+    let genuine = [
+        oura(&timestamp, body),
+        plivo("7", "CallUUID=c1&Rate=0.0050"),
+    ];
+    assert_only_genuine_accepted(
+        &gateway,
+        400,
+        &[longer_timestamp, shorter_timestamp, rounded],
+        &genuine,
+    )
+    .await;
     gateway.terminate().await.unwrap();
 }
 
@@ -216,8 +228,8 @@ async fn an_older_signature_is_accepted_only_if_configured() {
     ];
     let plivo = Signed::post("acme/plivo", &headers, "Text=pay+me");
     let body = r#"[{"eventId":1,"subscriptionId":2,"occurredAt":3}]"#;
-    let plain = digest::digest(&digest::SHA256, format!("{KEY}{body}").as_bytes());
-    let signature = HEXLOWER.encode(plain.as_ref());
+    let plain_digest = digest::digest(&digest::SHA256, format!("{KEY}{body}").as_bytes());
+    let signature = HEXLOWER.encode(plain_digest.as_ref());
     let headers = [
         JSON,
         ("x-hubspot-signature", signature.as_str()),
@@ -240,9 +252,9 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
         "key_forms.signing_token = \"raw\"\n",
     );
     let gateway = site.serve().await;
-    let at = sign::timestamp();
+    let timestamp = sign::timestamp();
     let body = r#"{"project":{"id":1}}"#;
-    let signed = format!("msg_1.{at}.{body}");
+    let signed = format!("msg_1.{timestamp}.{body}");
     let signature = format!(
         "v1,{}",
         hmac_sha256_base64(KEY.as_bytes(), &[signed.as_bytes()])
@@ -251,7 +263,7 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
         let headers = [
             JSON,
             ("webhook-id", "msg_1"),
-            ("webhook-timestamp", &at),
+            ("webhook-timestamp", &timestamp),
             ("webhook-signature", &signature),
             ("idempotency-key", key),
         ];
@@ -271,7 +283,7 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
 /// to omit the signature.
 #[tokio::test]
 async fn a_gitlab_source_that_accepts_both_tokens_and_signatures_causes_a_warning() {
-    let both: [(&str, &[u8]); 2] = [
+    let both_secrets: [(&str, &[u8]); 2] = [
         ("secret", KEY.as_bytes()),
         ("signing_token", KEY.as_bytes()),
     ];
@@ -282,11 +294,11 @@ async fn a_gitlab_source_that_accepts_both_tokens_and_signatures_causes_a_warnin
         assert!(is_accepted, "{output}");
         output.contains("can leave the signature out and forge events")
     };
-    assert!(message(&both, "").await);
-    assert!(!message(&both[1..], "").await);
+    assert!(message(&both_secrets, "").await);
+    assert!(!message(&both_secrets[1..], "").await);
     for choice in ["true", "false"] {
         let option = format!("options.plain_token = \"{choice}\"\n");
-        assert!(!message(&both, &option).await, "{choice}");
+        assert!(!message(&both_secrets, &option).await, "{choice}");
     }
 }
 
@@ -351,10 +363,13 @@ async fn a_token_never_reaches_the_message_from_any_part_of_the_delivery() {
             "{name}"
         );
     }
-    let events = gateway.queued().await;
+    let events = gateway.queued_events().await;
     assert_eq!(events.len(), positions.len());
-    let is_whole = |event: &Value| event["body"].as_str().unwrap().contains("a%40b+c");
-    assert!(events.iter().any(is_whole), "more than the token is masked");
+    let has_unmasked_text = |event: &Value| event["body"].as_str().unwrap().contains("a%40b+c");
+    assert!(
+        events.iter().any(has_unmasked_text),
+        "more than the token is masked"
+    );
     for event in events {
         let text = event.to_string();
         assert!(!text.contains("t0ken"), "{text}");
@@ -395,7 +410,7 @@ async fn a_token_with_an_unknown_critical_extension_is_rejected() {
         &[token(&json!({"alg": "HS256"}), "3")],
     )
     .await;
-    let event = gateway.queued().await[0].to_string();
+    let event = gateway.queued_events().await[0].to_string();
     assert!(!event.contains("x-plain"), "good until it ends: {event}");
     gateway.terminate().await.unwrap();
 }

@@ -8,7 +8,7 @@ mod reload;
 mod sso;
 mod worker;
 
-use account::{Account, OBJECT};
+use account::{Account, CONFIG_OBJECT_URL};
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::poll::until;
@@ -18,17 +18,17 @@ use serde_json::json;
 
 use crate::setup;
 
-const OLD: &str = "hush-the-secret-before-it";
-const NEW: &str = "hush-the-secret-after-it";
+const OLD_SECRET: &str = "hush-the-secret-before-it";
+const NEW_SECRET: &str = "hush-the-secret-after-it";
 
 /// Returns a configuration with tenants `t0`, `t1`, …, each with one source whose secret is the corresponding reference
 /// in `references`.
 fn config(references: &[&str]) -> String {
     let source = |(n, reference): (usize, &&str)| {
-        setup::orders(&format!("t{n}"), "orders", "X").replace("env:X", reference)
+        setup::orders_source(&format!("t{n}"), "orders", "X").replace("env:X", reference)
     };
     let sources: String = references.iter().enumerate().map(source).collect();
-    let head = setup::head().replace("[admin]\nlisten = \"127.0.0.1:0\"\n", "");
+    let head = setup::base_config().replace("[admin]\nlisten = \"127.0.0.1:0\"\n", "");
     format!(
         "{head}watch = \"100ms\"\n[aws]\nsecret_refresh = \"100ms\"\n[admin]\nlisten = \"127.0.0.1:0\"\n{sources}"
     )
@@ -37,9 +37,9 @@ fn config(references: &[&str]) -> String {
 async fn status(gateway: &Gateway, tenant: usize, secret: &str) -> u16 {
     let source = format!("t{tenant}/orders");
     let id = fastrand::u64(..).to_string();
-    let mut to = Connection::to(gateway.ingress);
+    let mut connection = Connection::to(gateway.ingress);
     let order = setup::order(&source, secret, &id, "c", "");
-    to.send(&order).await.status
+    connection.send(&order).await.status
 }
 
 async fn until_accepts(gateway: &Gateway, tenant: usize, secret: &str) {
@@ -50,7 +50,7 @@ async fn until_accepts(gateway: &Gateway, tenant: usize, secret: &str) {
     .await;
 }
 
-async fn recovers(gateway: &Gateway) {
+async fn until_healthy(gateway: &Gateway) {
     until("all is well again", async || {
         let readiness = gateway.readiness().await;
         readiness["ready"] == true
@@ -64,32 +64,45 @@ async fn recovers(gateway: &Gateway) {
 #[tokio::test]
 async fn a_partial_object_is_rejected_while_serving_and_at_a_restart() {
     let aws = Account::new().await;
-    let one = config(&["env:SECRET"]);
-    let two = config(&["env:SECRET"; 2]);
-    aws.upload(&one).await;
+    let one_tenant_config = config(&["env:SECRET"]);
+    let two_tenant_config = config(&["env:SECRET"; 2]);
+    aws.upload(&one_tenant_config).await;
     let mut gateway = aws.serve().await;
-    assert_eq!(status(&gateway, 1, OLD).await, 404);
-    aws.upload(&two).await;
-    until_accepts(&gateway, 1, OLD).await;
+    assert_eq!(status(&gateway, 1, OLD_SECRET).await, 404);
+    aws.upload(&two_tenant_config).await;
+    until_accepts(&gateway, 1, OLD_SECRET).await;
     for (half, reason) in [
-        (&two[..two.len() - 5], "invalid TOML"),
-        (&two[..two.rfind("secrets.").unwrap()], "/t1/orders: "),
+        (
+            &two_tenant_config[..two_tenant_config.len() - 5],
+            "invalid TOML",
+        ),
+        (
+            &two_tenant_config[..two_tenant_config.rfind("secrets.").unwrap()],
+            "/t1/orders: ",
+        ),
         (&config(&[]), "no sources any more"),
-        (&format!("# begin\n{one}"), "its last is not `# end`"),
+        (
+            &format!("# begin\n{one_tenant_config}"),
+            "its last is not `# end`",
+        ),
         ("", "hookgate.toml: error: the S3 object is empty"),
     ] {
         aws.upload(half).await;
-        assert!(aws.reports(&gateway, "refused_change", reason).await);
-        assert_eq!(status(&gateway, 1, OLD).await, 202, "{reason}");
+        assert!(aws.until_reported(&gateway, "refused_change", reason).await);
+        assert_eq!(status(&gateway, 1, OLD_SECRET).await, 202, "{reason}");
         gateway.kill().await.unwrap();
         gateway = aws.serve().await;
-        assert!(aws.reports(&gateway, "refused_change", reason).await);
-        assert_eq!(status(&gateway, 1, OLD).await, 202, "restarted: {reason}");
+        assert!(aws.until_reported(&gateway, "refused_change", reason).await);
+        assert_eq!(
+            status(&gateway, 1, OLD_SECRET).await,
+            202,
+            "restarted: {reason}"
+        );
     }
     aws.upload(&format!("# begin\n{}# end\n", config(&[])))
         .await;
-    recovers(&gateway).await;
-    assert_eq!(status(&gateway, 0, OLD).await, 404);
+    until_healthy(&gateway).await;
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 404);
 }
 
 #[tokio::test]
@@ -102,43 +115,46 @@ async fn the_last_good_object_serves_while_s3_is_unavailable_or_slow() {
     // object again despite the unchanged ETag, it would report an error.
     let etag = aws.upload("no TOML").await;
     let text = config(&["env:SECRET"]);
-    let whole = format!(
+    let raw_response = format!(
         "HTTP/1.1 200 OK\r\netag: {etag}\r\ncontent-length: {}\r\n\r\n{text}",
         text.len()
     );
-    aws.proxy.set(Plan::script([
+    aws.proxy.set_plan(Plan::script([
         Fault::CutBefore,
-        Fault::Respond(whole.into()),
+        Fault::Respond(raw_response.into()),
     ]));
     // The gateway also runs in a different region than the bucket.
     let mut command = aws.command("serve");
     command.env("AWS_REGION", "eu-west-1");
     let gateway = Gateway::launch(command, aws.directory.path()).await;
-    let before = aws.proxy.replies();
+    let replies_before = aws.proxy.replies();
     until("it has asked again", async || {
-        aws.proxy.replies() > before + 5
+        aws.proxy.replies() > replies_before + 5
     })
     .await;
-    recovers(&gateway).await;
+    until_healthy(&gateway).await;
     aws.delete_object().await;
     for (fault, reason) in [
         (Fault::None, "there is no such object"),
         (Fault::Blackhole, "did not respond within 5s"),
         (Fault::CutBefore, "is unreachable"),
     ] {
-        aws.proxy.set(Plan::always(fault));
-        assert!(aws.reports(&gateway, "troubles", reason).await);
-        assert_eq!(status(&gateway, 0, OLD).await, 202, "{reason}");
+        aws.proxy.set_plan(Plan::always(fault));
+        assert!(aws.until_reported(&gateway, "troubles", reason).await);
+        assert_eq!(status(&gateway, 0, OLD_SECRET).await, 202, "{reason}");
     }
     gateway.kill().await.unwrap();
     let gateway = aws.serve().await;
-    assert!(aws.reports(&gateway, "troubles", OBJECT).await);
+    assert!(
+        aws.until_reported(&gateway, "troubles", CONFIG_OBJECT_URL)
+            .await
+    );
     gateway.assert_metric("hookgate_refresh_troubles", 1).await;
-    assert_eq!(status(&gateway, 0, OLD).await, 202);
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 202);
     aws.upload(&config(&["env:SECRET"; 2])).await;
-    aws.proxy.set(Plan::healthy());
-    until_accepts(&gateway, 1, OLD).await;
-    recovers(&gateway).await;
+    aws.proxy.set_plan(Plan::healthy());
+    until_accepts(&gateway, 1, OLD_SECRET).await;
+    until_healthy(&gateway).await;
 
     gateway.kill().await.unwrap();
     let mut command = aws.command("serve");
@@ -147,50 +163,52 @@ async fn the_last_good_object_serves_while_s3_is_unavailable_or_slow() {
     command.env("HOOKGATE_CONFIG_CACHE", "file/copies");
     let gateway = Gateway::launch(command, aws.directory.path()).await;
     assert!(
-        aws.reports(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
+        aws.until_reported(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
             .await
     );
     std::fs::remove_file(blocking_file).unwrap();
-    recovers(&gateway).await;
+    until_healthy(&gateway).await;
 }
 
 #[tokio::test]
 async fn secrets_come_from_another_region_only_after_a_restart() {
     let mut aws = Account::new().await;
-    aws.put_parameter("/a", OLD).await;
+    aws.put_parameter("/a", OLD_SECRET).await;
     aws.upload(&config(&["ssm:/a"])).await;
     let gateway = aws.serve().await;
     aws.region = "eu-west-1";
-    aws.put_parameter("/a", NEW).await;
+    aws.put_parameter("/a", NEW_SECRET).await;
     aws.region = "us-east-1";
-    let moved = config(&["ssm:/a", "env:SECRET"]).replace("[aws]", "[aws]\nregion = \"eu-west-1\"");
-    aws.upload(&moved).await;
-    until_accepts(&gateway, 1, OLD).await;
-    aws.logs("changes in [aws] take effect at the next start")
+    let other_region_config =
+        config(&["ssm:/a", "env:SECRET"]).replace("[aws]", "[aws]\nregion = \"eu-west-1\"");
+    aws.upload(&other_region_config).await;
+    until_accepts(&gateway, 1, OLD_SECRET).await;
+    aws.until_logged("changes in [aws] take effect at the next start")
         .await;
-    assert_eq!(status(&gateway, 0, OLD).await, 202);
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 202);
     gateway.kill().await.unwrap();
-    assert_eq!(status(&aws.serve().await, 0, NEW).await, 202);
+    assert_eq!(status(&aws.serve().await, 0, NEW_SECRET).await, 202);
 }
 
 #[tokio::test]
 async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
     let aws = Account::new().await;
     let secret_input = |value: &str| json!({ "Name": "a", "SecretId": "a", "SecretString": json!({ "k": value }).to_string() });
-    aws.secrets_manager("CreateSecret", secret_input(OLD)).await;
-    aws.put_parameter("/b", OLD).await;
+    aws.secrets_manager("CreateSecret", secret_input(OLD_SECRET))
+        .await;
+    aws.put_parameter("/b", OLD_SECRET).await;
     aws.upload(&config(&["secretsmanager:a#k", "ssm:/b"])).await;
     let gateway = aws.serve().await;
-    assert_eq!(status(&gateway, 0, OLD).await, 202);
-    aws.secrets_manager("PutSecretValue", secret_input(NEW))
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 202);
+    aws.secrets_manager("PutSecretValue", secret_input(NEW_SECRET))
         .await;
-    until_accepts(&gateway, 0, NEW).await;
-    assert_eq!(status(&gateway, 0, OLD).await, 401);
+    until_accepts(&gateway, 0, NEW_SECRET).await;
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 401);
 
     aws.upload(&config(&["secretsmanager:a#k", "ssm:/b", "ssm:/c"]))
         .await;
     assert!(
-        aws.reports(
+        aws.until_reported(
             &gateway,
             "refused_change",
             "ssm:/c: there is no such secret"
@@ -211,7 +229,7 @@ async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
         ),
         (
             put,
-            json!({ "SecretId": "a", "SecretString": OLD }),
+            json!({ "SecretId": "a", "SecretString": OLD_SECRET }),
             "stays in use: the secret is not a JSON object",
         ),
         (
@@ -221,18 +239,18 @@ async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
         ),
     ] {
         aws.secrets_manager(operation, input).await;
-        assert!(aws.reports(&gateway, "troubles", reason).await);
-        let rotated = format!("{NEW}{}", fastrand::u64(..));
+        assert!(aws.until_reported(&gateway, "troubles", reason).await);
+        let rotated = format!("{NEW_SECRET}{}", fastrand::u64(..));
         aws.put_parameter("/b", &rotated).await;
         until_accepts(&gateway, 1, &rotated).await;
-        assert_eq!(status(&gateway, 0, NEW).await, 202, "{reason}");
+        assert_eq!(status(&gateway, 0, NEW_SECRET).await, 202, "{reason}");
     }
     aws.secrets_manager("RestoreSecret", json!({ "SecretId": "a" }))
         .await;
-    aws.secrets_manager(put, secret_input(OLD)).await;
-    aws.put_parameter("/c", OLD).await;
-    until_accepts(&gateway, 2, OLD).await;
-    recovers(&gateway).await;
+    aws.secrets_manager(put, secret_input(OLD_SECRET)).await;
+    aws.put_parameter("/c", OLD_SECRET).await;
+    until_accepts(&gateway, 2, OLD_SECRET).await;
+    until_healthy(&gateway).await;
 
     aws.upload(&config(&["secretsmanager:a"])).await;
     aws.expect("check", 0, "select one of the object's keys with NAME#key")
@@ -242,11 +260,11 @@ async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
 #[tokio::test]
 async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after() {
     let aws = Account::new().await;
-    aws.put_parameter("/a", OLD).await;
+    aws.put_parameter("/a", OLD_SECRET).await;
     aws.upload(&config(&["ssm:/a", "ssm:/missing"])).await;
     let denied =
         Plan::always(Fault::aws(400, "AccessDeniedException")).for_operation("GetParameters");
-    aws.proxy.set(denied.for_operation("GetParameter"));
+    aws.proxy.set_plan(denied.for_operation("GetParameter"));
     aws.expect(
         "check",
         78,
@@ -261,23 +279,24 @@ async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after(
     .await;
     let gateway = aws.serve().await;
     assert!(
-        !aws.reports(&gateway, "troubles", "ssm:/a: AccessDenied")
+        !aws.until_reported(&gateway, "troubles", "ssm:/a: AccessDenied")
             .await
     );
-    assert_eq!(status(&gateway, 0, OLD).await, 503);
-    aws.proxy.set(Plan::healthy());
-    until_accepts(&gateway, 0, OLD).await;
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 503);
+    aws.proxy.set_plan(Plan::healthy());
+    until_accepts(&gateway, 0, OLD_SECRET).await;
     assert!(
-        aws.reports(&gateway, "troubles", "ssm:/missing: there is no such")
+        aws.until_reported(&gateway, "troubles", "ssm:/missing: there is no such")
             .await
     );
-    aws.proxy
-        .set(Plan::always(Fault::aws(400, "ThrottlingException")).for_operation("GetParameters"));
+    aws.proxy.set_plan(
+        Plan::always(Fault::aws(400, "ThrottlingException")).for_operation("GetParameters"),
+    );
     assert!(
-        aws.reports(&gateway, "troubles", "ssm:/missing: Throttling")
+        aws.until_reported(&gateway, "troubles", "ssm:/missing: Throttling")
             .await
     );
-    assert_eq!(status(&gateway, 0, OLD).await, 202);
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 202);
 }
 
 #[tokio::test]
@@ -289,15 +308,18 @@ async fn a_gateway_is_ready_without_the_secret_of_its_history_and_records_once_i
             .await;
         let history = "[databases.main]\nurl = 'ssm:/database'\n[history]\ndatabase = 'main'\n";
         aws.upload(&(config(&["env:SECRET"]) + history)).await;
-        aws.proxy.set(
+        aws.proxy.set_plan(
             Plan::always(Fault::aws(400, error))
                 .for_operation("GetParameters")
                 .for_operation("GetParameter"),
         );
         let gateway = aws.serve().await;
-        assert!(aws.reports(&gateway, "troubles", "ssm:/database").await);
-        assert_eq!(status(&gateway, 0, OLD).await, 202);
-        aws.proxy.set(Plan::healthy());
+        assert!(
+            aws.until_reported(&gateway, "troubles", "ssm:/database")
+                .await
+        );
+        assert_eq!(status(&gateway, 0, OLD_SECRET).await, 202);
+        aws.proxy.set_plan(Plan::healthy());
         let is_recorded = async || {
             gateway
                 .metric("hookgate_history_records_total")
@@ -314,7 +336,7 @@ async fn parameters_are_read_in_batches_of_ten_and_on_sighup_and_health_needs_no
     let aws = Account::new().await;
     let references: Vec<_> = (0..25).map(|n| format!("ssm:/p/{n}")).collect();
     for reference in &references {
-        aws.put_parameter(&reference[4..], OLD).await;
+        aws.put_parameter(&reference[4..], OLD_SECRET).await;
     }
     let admin = format!(
         "[admin]\ntoken = \"ssm:/p/0\"\nlisten = \"127.0.0.1:{}\"",
@@ -326,10 +348,10 @@ async fn parameters_are_read_in_batches_of_ten_and_on_sighup_and_health_needs_no
         .await;
     let gateway = aws.serve().await;
     assert_eq!(aws.proxy.requests(), 1 + 3);
-    aws.put_parameter("/p/24", NEW).await;
+    aws.put_parameter("/p/24", NEW_SECRET).await;
     gateway.signal(Signal::HUP).unwrap();
-    aws.logs("/t24/orders now uses a new secret").await;
-    assert_eq!(status(&gateway, 24, NEW).await, 202);
+    aws.until_logged("/t24/orders now uses a new secret").await;
+    assert_eq!(status(&gateway, 24, NEW_SECRET).await, 202);
     aws.expect(
         &format!("send t24/orders --to http://{}", gateway.ingress),
         0,
@@ -337,6 +359,6 @@ async fn parameters_are_read_in_batches_of_ten_and_on_sighup_and_health_needs_no
     )
     .await;
     aws.expect("events list", 0, "t24").await;
-    aws.proxy.set(Plan::always(Fault::Blackhole));
+    aws.proxy.set_plan(Plan::always(Fault::Blackhole));
     aws.expect("health", 0, "ready").await;
 }

@@ -8,12 +8,12 @@ use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::until;
 use tokio::process::Command;
 
-use crate::setup::{self, blocks, port};
+use crate::setup::{self, code_blocks, port};
 
 const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/plugins.md");
 
 async fn run(block: &str, directory: &Path) -> Output {
-    let binaries = gateway::built("hookgate");
+    let binaries = gateway::built_path("hookgate");
     let binaries = binaries
         .parent()
         .expect("a directory")
@@ -36,7 +36,7 @@ fn output_text(output: &Output) -> String {
 
 /// Returns a configuration with listeners on these ports. Both `hookgate send` and the gateway read it.
 fn config(ingress: u16, admin: u16) -> String {
-    setup::head()
+    setup::base_config()
         .replace("directory = \"plugins\"\n", "")
         .replacen("127.0.0.1:0", &format!("127.0.0.1:{ingress}"), 1)
         .replacen("127.0.0.1:0", &format!("127.0.0.1:{admin}"), 1)
@@ -54,27 +54,27 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
         guide.lines().count() < 140 && guide.len() < page.len(),
         "the guide is longer than a page"
     );
-    let at = setup::directory();
-    let file = at.path().join("hookgate.toml");
+    let temp_dir = setup::directory();
+    let file = temp_dir.path().join("hookgate.toml");
     fs::write(file, config(port(), port())).expect("a configuration");
-    let gateway = Gateway::serve(at.path(), &[]).await;
-    let blocks = blocks(&page, "sh");
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
+    let blocks = code_blocks(&page, "sh");
     assert_eq!(blocks.len(), 5, "{blocks:?}");
     for block in &blocks {
         if block.contains("hookgate send") {
             // The gateway picks up the change within a few seconds.
             until("the gateway has taken what was dropped in", || async {
-                run(block, at.path()).await.status.success()
+                run(block, temp_dir.path()).await.status.success()
             })
             .await;
             continue;
         }
-        let output = run(block, at.path()).await;
+        let output = run(block, temp_dir.path()).await;
         assert!(output.status.success(), "{block}\n{}", output_text(&output));
     }
-    let events = gateway.queued().await;
+    let events = gateway.queued_events().await;
     for source in ["/shop/acme", "/shop/lighthouse"] {
-        let from = |event: &serde_json::Value| event["attributes"]["ce-source"] == source;
-        assert!(events.iter().any(from), "{source}: {events:?}");
+        let is_from_source = |event: &serde_json::Value| event["attributes"]["ce-source"] == source;
+        assert!(events.iter().any(is_from_source), "{source}: {events:?}");
     }
 }

@@ -18,8 +18,8 @@ const NOBODY_UID: u32 = 65534;
 
 #[tokio::test]
 async fn a_gateway_dumps_no_core_and_only_root_can_read_its_memory() {
-    let at = setup::configured(&setup::head());
-    let gateway = Gateway::serve(at.path(), &[]).await;
+    let temp_dir = setup::configured_directory(&setup::base_config());
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let (limits, _) = gateway.proc_file("limits").unwrap();
     let core = limits
         .lines()
@@ -42,30 +42,30 @@ async fn a_gateway_dumps_no_core_and_only_root_can_read_its_memory() {
 
 /// The variant of the test for running as root. It starts the gateway as an unprivileged user.
 fn check_as_unprivileged_user() {
-    let at = setup::configured(&(setup::head() + "watch = \"0s\"\n"));
+    let temp_dir = setup::configured_directory(&(setup::base_config() + "watch = \"0s\"\n"));
     // That user has no access to the shared plugin cache and needs its own directory.
-    let text = fs::read_to_string(at.path().join("hookgate.toml")).unwrap();
+    let text = fs::read_to_string(temp_dir.path().join("hookgate.toml")).unwrap();
     let text: Vec<_> = text
         .lines()
         .filter(|line| !line.starts_with("cache"))
         .collect();
-    fs::write(at.path().join("hookgate.toml"), text.join("\n")).unwrap();
-    fs::remove_dir_all(at.path().join("plugins")).unwrap();
-    fs::create_dir(at.path().join("plugins")).unwrap();
-    let binary = at.path().join("hookgate");
+    fs::write(temp_dir.path().join("hookgate.toml"), text.join("\n")).unwrap();
+    fs::remove_dir_all(temp_dir.path().join("plugins")).unwrap();
+    fs::create_dir(temp_dir.path().join("plugins")).unwrap();
+    let binary = temp_dir.path().join("hookgate");
     // If this process wrote the copy, another test's child could inherit the open file, and running it would fail.
     let mut copy = Plain::new("cp");
-    copy.arg(gateway::built("hookgate")).arg(&binary);
+    copy.arg(gateway::built_path("hookgate")).arg(&binary);
     assert!(copy.status().unwrap().success());
     let chown =
         |path: &std::path::Path| std::os::unix::fs::chown(path, Some(NOBODY_UID), Some(NOBODY_UID));
-    chown(at.path()).unwrap();
-    for entry in fs::read_dir(at.path()).unwrap() {
+    chown(temp_dir.path()).unwrap();
+    for entry in fs::read_dir(temp_dir.path()).unwrap() {
         chown(&entry.unwrap().path()).unwrap();
     }
     let mut child = Plain::new(&binary)
         .args(["serve", "--config", "hookgate.toml"])
-        .current_dir(at.path())
+        .current_dir(temp_dir.path())
         .uid(NOBODY_UID)
         .gid(NOBODY_UID)
         .stdout(std::process::Stdio::piped())
@@ -74,8 +74,8 @@ fn check_as_unprivileged_user() {
         .unwrap();
     // The gateway prints `ready` after it has applied all protections.
     let mut output = String::new();
-    let mut from = std::io::BufReader::new(child.stdout.take().unwrap());
-    std::io::BufRead::read_line(&mut from, &mut output).unwrap();
+    let mut stdout_reader = std::io::BufReader::new(child.stdout.take().unwrap());
+    std::io::BufRead::read_line(&mut stdout_reader, &mut output).unwrap();
     let environ = format!("/proc/{}/environ", child.id());
     let owner = std::os::unix::fs::MetadataExt::uid(&fs::metadata(&environ).unwrap());
     child.kill().unwrap();
@@ -86,13 +86,13 @@ fn check_as_unprivileged_user() {
 
 #[tokio::test]
 async fn commands_send_the_token_and_are_denied_without_it() {
-    let head = setup::head().replacen("[admin]\n", "[admin]\ntoken = \"file:token\"\n", 1);
-    let at = setup::configured(&head);
-    fs::write(at.path().join("token"), format!("{TOKEN}\n")).unwrap();
-    let gateway = Gateway::serve(at.path(), &[]).await;
+    let head = setup::base_config().replacen("[admin]\n", "[admin]\ntoken = \"file:token\"\n", 1);
+    let temp_dir = setup::configured_directory(&head);
+    fs::write(temp_dir.path().join("token"), format!("{TOKEN}\n")).unwrap();
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let admin = gateway.admin.to_string();
     let run = async |arguments: &[&str]| {
-        let mut command = gateway::command(at.path());
+        let mut command = gateway::command(temp_dir.path());
         let output = command.args(arguments).output().await.unwrap();
         let text = [output.stdout, output.stderr].concat();
         let text = String::from_utf8_lossy(&text).into_owned();
@@ -117,14 +117,14 @@ async fn commands_send_the_token_and_are_denied_without_it() {
     assert_eq!(code, Some(1), "{printed}");
     assert_contains(&printed, "is neither env:NAME nor file:PATH");
     // A command can also take both the admin address and the token from the configuration.
-    let text = fs::read_to_string(at.path().join("hookgate.toml")).unwrap();
+    let text = fs::read_to_string(temp_dir.path().join("hookgate.toml")).unwrap();
     let port = format!("token = \"file:token\"\nlisten = \"{admin}\"");
     let text = text.replacen("token = \"file:token\"\nlisten = \"127.0.0.1:0\"", &port, 1);
-    fs::write(at.path().join("other.toml"), text).unwrap();
+    fs::write(temp_dir.path().join("other.toml"), text).unwrap();
     let (code, printed) = run(&["claims", "show", "--config", "other.toml", "acme/shop/1"]).await;
     assert_eq!(code, Some(1), "{printed}");
     assert_contains(&printed, "nothing is known about this event");
-    fs::write(at.path().join("token"), "short").unwrap();
+    fs::write(temp_dir.path().join("token"), "short").unwrap();
     let (code, printed) = run(&["health", "--config", "other.toml"]).await;
     assert_ne!(code, Some(0), "{printed}");
     assert_contains(&printed, "admin.token");
@@ -135,24 +135,28 @@ async fn commands_send_the_token_and_are_denied_without_it() {
 /// attacker could forge deliveries.
 #[tokio::test]
 async fn a_handshake_secret_is_logged_only_if_the_url_authenticates_the_request() {
-    const PROOF: &str = "4f9c1e7a2b6d8350";
+    const URL_PROOF_SECRET: &str = "4f9c1e7a2b6d8350";
     let source = |name: &str| {
         format!(
             "\n[tenants.acme.sources.{name}]\nplugin = \"{name}\"\nsecrets.secret = [\"file:secret\"]\n\
-             options.log_new_secret = \"{PROOF}\"\n"
+             options.log_new_secret = \"{URL_PROOF_SECRET}\"\n"
         )
     };
     let old = source("notion")
-        .replace(PROOF, "true")
+        .replace(URL_PROOF_SECRET, "true")
         .replace("sources.notion", "sources.old");
-    let config = setup::head() + &source("asana") + &source("notion") + &old;
-    let at = setup::configured(&config);
-    fs::write(at.path().join("secret"), TOKEN).unwrap();
+    let config = setup::base_config() + &source("asana") + &source("notion") + &old;
+    let temp_dir = setup::configured_directory(&config);
+    fs::write(temp_dir.path().join("secret"), TOKEN).unwrap();
     for name in ["asana", "notion"] {
-        let link = at.path().join("plugins").join(name).with_extension("wasm");
+        let link = temp_dir
+            .path()
+            .join("plugins")
+            .join(name)
+            .with_extension("wasm");
         std::os::unix::fs::symlink(setup::plugin(name), link).unwrap();
     }
-    let gateway = Gateway::serve(at.path(), &[]).await;
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let send = async |path: &str, secret: &str| {
         let body = format!(r#"{{"verification_token":"{secret}"}}"#);
         let headers = [("x-hook-secret", secret)];
@@ -169,19 +173,23 @@ async fn a_handshake_secret_is_logged_only_if_the_url_authenticates_the_request(
         send(&format!("acme/{path}?proof="), &format!("evil-{n}-b")).await;
         send(&format!("acme/{path}?proof=true"), &format!("evil-{n}-c")).await;
         send(
-            &format!("acme/{path}?proof={}", &PROOF[1..]),
+            &format!("acme/{path}?proof={}", &URL_PROOF_SECRET[1..]),
             &format!("evil-{n}-d"),
         )
         .await;
     }
-    send(&format!("acme/asana?proof={PROOF}"), "the-new-one-of-asana").await;
     send(
-        &format!("acme/notion?proof={PROOF}"),
+        &format!("acme/asana?proof={URL_PROOF_SECRET}"),
+        "the-new-one-of-asana",
+    )
+    .await;
+    send(
+        &format!("acme/notion?proof={URL_PROOF_SECRET}"),
         "the-new-one-of-notion",
     )
     .await;
     gateway.stop().await;
-    let log = fs::read_to_string(at.path().join("log")).unwrap();
+    let log = fs::read_to_string(temp_dir.path().join("log")).unwrap();
     assert!(!log.contains("evil-"), "{log}");
     for name in ["asana", "notion"] {
         let reported = format!("the new secret of this source is the-new-one-of-{name}");

@@ -22,9 +22,9 @@ const MIB: usize = 1 << 20;
 
 /// Starts a gateway with the lines `server` added to its `[server]` section, and warms it up with one delivery.
 async fn gateway(server: &str) -> (TempDir, Gateway) {
-    let head = setup::head().replace("[server]\n", &format!("[server]\n{server}\n"));
-    let config = head + &setup::orders("acme", "orders", "SECRET");
-    let directory = setup::configured(&config);
+    let head = setup::base_config().replace("[server]\n", &format!("[server]\n{server}\n"));
+    let config = head + &setup::orders_source("acme", "orders", "SECRET");
+    let directory = setup::configured_directory(&config);
     let gateway = setup::serve(directory.path()).await;
     assert_eq!(status(&gateway, "warm").await, 202);
     (directory, gateway)
@@ -52,7 +52,7 @@ async fn reset_rapidly(gateway: &Gateway, limit: u32) -> (Vec<Frame>, u32) {
         .expect("a connection");
     let (mut from, mut to) = stream.into_split();
     let sending = async move {
-        let mut bytes = frames::opening();
+        let mut bytes = frames::connection_preface();
         let mut sent = 0;
         while sent < limit {
             for number in sent..sent + 100 {
@@ -71,10 +71,10 @@ async fn reset_rapidly(gateway: &Gateway, limit: u32) -> (Vec<Frame>, u32) {
     let reading = async move {
         let mut output = Vec::new();
         let _ = from.read_to_end(&mut output).await;
-        frames::read(&output)
+        frames::parse_frames(&output)
     };
-    let both = timeout(DEADLINE, async { tokio::join!(reading, sending) }).await;
-    let (output, (sent, _)) = both.expect("the gateway closes the connection");
+    let results = timeout(DEADLINE, async { tokio::join!(reading, sending) }).await;
+    let (output, (sent, _)) = results.expect("the gateway closes the connection");
     (output, sent)
 }
 
@@ -88,7 +88,7 @@ async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_ar
     let (last, code) = goaway.expect("the client is told why");
     assert_eq!(code, frames::ENHANCE_YOUR_CALM);
     assert!(last < 200, "{last} is no stream that was opened");
-    let before = gateway.memory().expect("its memory");
+    let memory_before = gateway.memory().expect("its memory");
     for round in 0..20 {
         let id = format!("good-{round}");
         let (attack, good) = tokio::join!(reset_rapidly(&gateway, STREAMS), status(&gateway, &id));
@@ -97,14 +97,17 @@ async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_ar
         assert!(sent < STREAMS, "it was let do all that it wanted");
         if let Some((last, code)) = output.iter().find_map(Frame::goaway) {
             assert_eq!(code, frames::ENHANCE_YOUR_CALM, "in round {round}");
-            let opened = last.div_ceil(2);
+            let opened_streams = last.div_ceil(2);
             assert!(
-                opened < 1000,
-                "{opened} streams of one connection were begun"
+                opened_streams < 1000,
+                "{opened_streams} streams of one connection were begun"
             );
         }
     }
-    let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
+    let memory_growth = gateway
+        .memory()
+        .expect("its memory")
+        .saturating_sub(memory_before);
     assert!(
         memory_growth < 32 * MIB,
         "{memory_growth} bytes more than before"
@@ -114,12 +117,12 @@ async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_ar
 #[tokio::test]
 async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
     let (_directory, gateway) = gateway("").await;
-    let before = gateway.memory().expect("its memory");
+    let memory_before = gateway.memory().expect("its memory");
     let mut stream = TcpStream::connect(gateway.ingress)
         .await
         .expect("a connection");
     stream
-        .write_all(&frames::opening())
+        .write_all(&frames::connection_preface())
         .await
         .expect("the gateway reads");
     // The bytes received for each request: its path, its one header and one byte of its body, regardless of the
@@ -129,11 +132,11 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
     for round in 0..50 {
         // Stay below the limit on concurrent streams.
         let streams = (100 * round..100 * (round + 1)).map(|n| 2 * n + 1);
-        let opened = streams
+        let upload_frames = streams
             .clone()
             .flat_map(|n| frames::upload(n, "/in/acme/orders", 60_000));
         for (bytes, condition) in [
-            (opened.collect::<Vec<_>>(), 100 * bytes_per_stream),
+            (upload_frames.collect::<Vec<_>>(), 100 * bytes_per_stream),
             (streams.flat_map(frames::reset).collect(), 0),
         ] {
             stream
@@ -147,7 +150,10 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
             .await;
         }
     }
-    let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
+    let memory_growth = gateway
+        .memory()
+        .expect("its memory")
+        .saturating_sub(memory_before);
     assert!(
         memory_growth < 32 * MIB,
         "{memory_growth} bytes more than before"
@@ -243,28 +249,28 @@ async fn open_slow(gateway: &Gateway, kind: SlowClient) -> impl Future<Output = 
 /// Raises the open file limit of this process, and so of the gateways that it starts afterwards.
 fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
+    let raised_limit = Rlimit {
         current: limit.maximum,
         ..limit
     };
-    setrlimit(Resource::Nofile, raised).expect("the hard limit may be had");
+    setrlimit(Resource::Nofile, raised_limit).expect("the hard limit may be had");
 }
 
 #[tokio::test]
-async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out() {
+async fn a_thousand_slow_or_endless_connections_use_little_memory_and_block_no_sender() {
     const CONNECTIONS_PER_KIND: usize = 200;
     raise_file_limit();
     let server = "max_body = \"64KiB\"\nmemory_budget = \"8MiB\"\nheader_timeout = \"3s\"\nidle_timeout = \"3s\"\nbody_timeout = \"3s\"";
     let (_directory, gateway) = gateway(server).await;
     let gateway = Arc::new(gateway);
-    let before = gateway.memory().expect("its memory");
+    let memory_before = gateway.memory().expect("its memory");
     let mut queued = JoinSet::new();
     let (endless, slow): (Vec<SlowClient>, _) = SLOW_CLIENTS
         .into_iter()
         .partition(|kind| kind.next_bytes().is_some());
     for kind in slow.repeat(CONNECTIONS_PER_KIND) {
-        let closed = open_slow(&gateway, kind).await;
-        queued.spawn(async move { (kind, timeout(DEADLINE, closed).await) });
+        let until_closed = open_slow(&gateway, kind).await;
+        queued.spawn(async move { (kind, timeout(DEADLINE, until_closed).await) });
     }
     // Open the slow connections before starting the endless clients, which use up the CPU. The slow connections must
     // all be open at the same time, and they soon time out.
@@ -277,19 +283,22 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
     })
     .await;
     // Allow for the body memory budget plus 32 KiB per connection.
-    let bound = 8 * MIB + SLOW_CLIENTS.len() * CONNECTIONS_PER_KIND * (32 << 10);
+    let memory_limit = 8 * MIB + SLOW_CLIENTS.len() * CONNECTIONS_PER_KIND * (32 << 10);
     let others_are_served = async |when: &str| {
         assert_eq!(status(&gateway, when).await, 202);
-        let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
+        let memory_growth = gateway
+            .memory()
+            .expect("its memory")
+            .saturating_sub(memory_before);
         assert!(
-            memory_growth < bound,
-            "{when}: {memory_growth} bytes more than before; {bound} are the bound"
+            memory_growth < memory_limit,
+            "{when}: {memory_growth} bytes more than before; {memory_limit} are the bound"
         );
     };
     others_are_served("slow").await;
     for kind in endless.repeat(CONNECTIONS_PER_KIND) {
-        let closed = open_slow(&gateway, kind).await;
-        queued.spawn(async move { (kind, timeout(DEADLINE, closed).await) });
+        let until_closed = open_slow(&gateway, kind).await;
+        queued.spawn(async move { (kind, timeout(DEADLINE, until_closed).await) });
     }
     others_are_served("endless").await;
     while let Some(exit) = queued.join_next().await {
@@ -304,7 +313,7 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
 }
 
 /// Opens `count` connections in sequence. Each sends one request and then stays idle.
-async fn idle(gateway: &Gateway, count: usize) -> Vec<TcpStream> {
+async fn open_idle_connections(gateway: &Gateway, count: usize) -> Vec<TcpStream> {
     let mut open = Vec::with_capacity(count);
     for _ in 0..count {
         let mut stream = TcpStream::connect(gateway.ingress)
@@ -324,9 +333,12 @@ async fn ten_thousand_idle_connections_are_cheap_and_are_evicted_for_new_ones() 
     const MAX_CONNECTIONS: usize = 10_000;
     raise_file_limit();
     let (_directory, gateway) = gateway("").await;
-    let before = gateway.memory().expect("its memory");
-    let open = idle(&gateway, MAX_CONNECTIONS + 200).await;
-    let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
+    let memory_before = gateway.memory().expect("its memory");
+    let open = open_idle_connections(&gateway, MAX_CONNECTIONS + 200).await;
+    let memory_growth = gateway
+        .memory()
+        .expect("its memory")
+        .saturating_sub(memory_before);
     assert_eq!(status(&gateway, "more").await, 202);
     assert!(
         memory_growth < MAX_CONNECTIONS * (32 << 10),
@@ -337,16 +349,16 @@ async fn ten_thousand_idle_connections_are_cheap_and_are_evicted_for_new_ones() 
 
 #[tokio::test]
 async fn idle_connections_are_evicted_when_file_descriptors_run_out() {
-    let config = setup::head() + &setup::orders("acme", "orders", "SECRET");
-    let directory = setup::configured(&config);
+    let config = setup::base_config() + &setup::orders_source("acme", "orders", "SECRET");
+    let directory = setup::configured_directory(&config);
     let mut command = tokio::process::Command::new("sh");
     command
         .args(["-c", "ulimit -n 164 && exec \"$0\" serve"])
-        .arg(gateway::built("hookgate"))
+        .arg(gateway::built_path("hookgate"))
         .current_dir(directory.path())
         .env("SECRET", SECRET)
         .kill_on_drop(true);
     let gateway = Gateway::launch(command, directory.path()).await;
-    let _open = idle(&gateway, 300).await;
+    let _open = open_idle_connections(&gateway, 300).await;
     assert_eq!(status(&gateway, "more").await, 202);
 }

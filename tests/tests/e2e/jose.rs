@@ -20,24 +20,25 @@ fn key() -> KeyPair {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap()
 }
 
-fn encoded(bytes: &[u8]) -> String {
+fn base64url(bytes: &[u8]) -> String {
     BASE64URL_NOPAD.encode(bytes)
 }
 
 fn token(key: &KeyPair, header: &Value, payload: &str) -> [String; 3] {
-    let header = encoded(header.to_string().as_bytes());
-    let payload = encoded(payload.as_bytes());
+    let header = base64url(header.to_string().as_bytes());
+    let payload = base64url(payload.as_bytes());
     let random = SystemRandom::new();
     let der = key.serialize_der();
     let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &random).unwrap();
     let signature = key.sign(&random, format!("{header}.{payload}").as_bytes());
-    let signature = encoded(signature.unwrap().as_ref());
+    let signature = base64url(signature.unwrap().as_ref());
     [header, payload, signature]
 }
 
 async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir) {
-    let config = setup::head() + "\n[tenants.acme.sources.jose]\nplugin = \"jwt\"\n" + source;
-    let directory = setup::configured(&config);
+    let config =
+        setup::base_config() + "\n[tenants.acme.sources.jose]\nplugin = \"jwt\"\n" + source;
+    let directory = setup::configured_directory(&config);
     let plugin = setup::plugin("jwt");
     let plugin_path = directory.path().join("plugins/jwt.wasm");
     std::os::unix::fs::symlink(plugin, plugin_path).unwrap();
@@ -47,9 +48,9 @@ async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir)
 
 /// Sends each delivery and checks the response status and the duplicate flag.
 async fn deliver(gateway: &Gateway, all: &[(&str, Signed, (u16, bool))]) {
-    let mut to = Connection::to(gateway.ingress);
+    let mut connection = Connection::to(gateway.ingress);
     for (description, signed, expected) in all {
-        let response = to.send(signed).await;
+        let response = connection.send(signed).await;
         assert_eq!(
             (response.status, response.duplicate),
             *expected,
@@ -59,7 +60,7 @@ async fn deliver(gateway: &Gateway, all: &[(&str, Signed, (u16, bool))]) {
 }
 
 #[tokio::test]
-async fn a_detached_signature_covers_the_body_and_nothing_else_counts() {
+async fn only_a_detached_jws_signature_over_the_body_is_accepted() {
     let key = key();
     let pem = pem_of(&key);
     let source = "secrets.public_key = [\"env:KEY\"]\noptions.token = \"header:X-Jws\"\n\
@@ -70,8 +71,12 @@ async fn a_detached_signature_covers_the_body_and_nothing_else_counts() {
         let detached = format!("{header}..{signature}");
         Signed::post("acme/jose", &[JSON, ("x-jws", &detached)], body.to_owned())
     };
-    let whole = token(&key, &json!({"alg": "ES256"}), r#"{"id":"e1"}"#).join(".");
-    let attached = Signed::post("acme/jose", &[JSON, ("x-jws", &whole)], r#"{"id":"e9"}"#);
+    let compact_token = token(&key, &json!({"alg": "ES256"}), r#"{"id":"e1"}"#).join(".");
+    let attached_jws_request = Signed::post(
+        "acme/jose",
+        &[JSON, ("x-jws", &compact_token)],
+        r#"{"id":"e9"}"#,
+    );
     let first = r#"{"id":"e1"}"#;
     deliver(
         &gateway,
@@ -83,7 +88,11 @@ async fn a_detached_signature_covers_the_body_and_nothing_else_counts() {
                 delivery(first, r#"{"id":"e2"}"#),
                 (401, false),
             ),
-            ("a signature of something else", attached, (401, false)),
+            (
+                "a signature of something else",
+                attached_jws_request,
+                (401, false),
+            ),
         ],
     )
     .await;
@@ -127,22 +136,22 @@ impl Chain {
 
 #[tokio::test]
 async fn a_signature_with_a_certificate_chain_verifies_only_under_the_pinned_root() {
-    let ours = Chain::new();
-    let other = Chain::new();
+    let pinned_chain = Chain::new();
+    let other_chain = Chain::new();
     let source = format!(
         "options.token = \"json:/signedPayload\"\noptions.algorithms = \"ES256\"\noptions.x5c_roots = \"{}\"\n\
          options.x5c_extensions = \"1.3.6.1.4.1.55555.1\"\noptions.id = \"claim:/uuid\"\n\
          options.audience = \"com.acme\"\noptions.audience_at = \"/data/bundle /summary/bundle\"\n",
-        ours.pin()
+        pinned_chain.pin()
     );
     let (gateway, _directory) = gateway(&source, "").await;
     let claims =
         |id: &str, member: &str| json!({"uuid": id, member: {"bundle": "com.acme"}}).to_string();
     let body = |token: &str| json!({ "signedPayload": token }).to_string();
     let delivery = |body: String| Signed::post("acme/jose", &[JSON], body);
-    let first = ours.token(1, &claims("e1", "data"));
-    let summary = ours.token(1, &claims("e2", "summary"));
-    let foreign = json!({"uuid": "e3", "data": {"bundle": "com.other"}}).to_string();
+    let first = pinned_chain.token(1, &claims("e1", "data"));
+    let summary = pinned_chain.token(1, &claims("e2", "summary"));
+    let other_app_payload = json!({"uuid": "e3", "data": {"bundle": "com.other"}}).to_string();
     deliver(
         &gateway,
         &[
@@ -156,17 +165,17 @@ async fn a_signature_with_a_certificate_chain_verifies_only_under_the_pinned_roo
             ("a summary", delivery(body(&summary)), (202, false)),
             (
                 "another app's",
-                delivery(body(&ours.token(1, &foreign))),
+                delivery(body(&pinned_chain.token(1, &other_app_payload))),
                 (401, false),
             ),
             (
                 "a certificate for something else",
-                delivery(body(&ours.token(2, &claims("e4", "data")))),
+                delivery(body(&pinned_chain.token(2, &claims("e4", "data")))),
                 (401, false),
             ),
             (
                 "under another root",
-                delivery(body(&other.token(1, &claims("e5", "data")))),
+                delivery(body(&other_chain.token(1, &claims("e5", "data")))),
                 (401, false),
             ),
         ],

@@ -29,10 +29,10 @@ use crate::{develop, setup};
 
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
 /// Certificate paths in the format that SNS uses.
-const GOOD: &str = "/SimpleNotificationService-good.pem";
-const OTHER: &str = "/SimpleNotificationService-other.pem";
-const NONE: &str = "/SimpleNotificationService-none.pem";
-const TEXT: &str = "/SimpleNotificationService-text.pem";
+const GOOD_CERTIFICATE_PATH: &str = "/SimpleNotificationService-good.pem";
+const OTHER_CERTIFICATE_PATH: &str = "/SimpleNotificationService-other.pem";
+const MISSING_CERTIFICATE_PATH: &str = "/SimpleNotificationService-none.pem";
+const PLAIN_TEXT_PATH: &str = "/SimpleNotificationService-text.pem";
 const TOPIC: &str = "arn:aws:sns:eu-west-1:123456789012:orders";
 /// A pattern that matches all topics of the account.
 const TOPICS: &str = "arn:aws:sns:eu-west-1:123456789012:*";
@@ -44,7 +44,7 @@ const CERTIFICATE: &str = include_str!("../../fixtures/sns.pem");
 const GOOGLE: &str = "www.googleapis.com";
 
 /// The warning for a source that accepts tokens from any Google customer.
-const FORGEABLE: &str = "anybody with a Google Cloud project can forge events";
+const FORGEABLE_WARNING: &str = "anybody with a Google Cloud project can forge events";
 
 /// The documents that a mock provider host serves, by path, and the paths that were requested.
 #[derive(Default)]
@@ -54,7 +54,7 @@ struct KeyServer {
 }
 
 impl KeyServer {
-    fn has(&self, path: &str, status: u16, document: &str) {
+    fn set_document(&self, path: &str, status: u16, document: &str) {
         self.documents
             .lock()
             .unwrap()
@@ -72,8 +72,8 @@ impl KeyServer {
 
     fn respond(&self, head: &str) -> String {
         let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
-        let found = self.documents.lock().unwrap().get(&path).cloned();
-        let (status, document) = found.unwrap_or((404, String::new()));
+        let stored_document = self.documents.lock().unwrap().get(&path).cloned();
+        let (status, document) = stored_document.unwrap_or((404, String::new()));
         self.requests.lock().unwrap().push(path);
         format!(
             "HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{document}",
@@ -173,10 +173,10 @@ fn subscription(url: &str) -> Signed {
         ("TopicArn", TOPIC),
         ("Type", "SubscriptionConfirmation"),
     ];
-    message(&fields, &at(GOOD))
+    message(&fields, &certificate_url(GOOD_CERTIFICATE_PATH))
 }
 
-fn at(path: &str) -> String {
+fn certificate_url(path: &str) -> String {
     format!("https://{HOST}{path}")
 }
 
@@ -187,9 +187,9 @@ async fn gateway(sns: &Arc<KeyServer>) -> (Gateway, tempfile::TempDir) {
         "{}\n[fetch]\ncertificate_authorities = \"authority.pem\"\naddresses.\"{HOST}\" = \"{address}\"\n\n\
          [tenants.acme.sources.sns]\nplugin = \"aws-sns\"\nkey_hosts = [\"{HOST}\"]\noptions.topics = \"{TOPICS}\"\n\
          max_age = \"23days\"\n",
-        setup::head()
+        setup::base_config()
     );
-    let directory = setup::configured(&config);
+    let directory = setup::configured_directory(&config);
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     let link = directory.path().join("plugins/aws-sns.wasm");
     std::os::unix::fs::symlink(setup::plugin("aws-sns"), link).unwrap();
@@ -199,63 +199,69 @@ async fn gateway(sns: &Arc<KeyServer>) -> (Gateway, tempfile::TempDir) {
 #[tokio::test]
 async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
     let sns = Arc::new(KeyServer::default());
-    sns.has(GOOD, 200, CERTIFICATE);
+    sns.set_document(GOOD_CERTIFICATE_PATH, 200, CERTIFICATE);
     let (gateway, directory) = gateway(&sns).await;
     let work_dir = directory.path();
-    let to = format!("--to http://{}", gateway.ingress);
-    let (_recorder, recorder) = develop::record(work_dir, &to).await;
-    let signed = notification("n-1", &at(GOOD));
+    let to_flag = format!("--to http://{}", gateway.ingress);
+    let (_recorder, recorder) = develop::record(work_dir, &to_flag).await;
+    let signed = notification("n-1", &certificate_url(GOOD_CERTIFICATE_PATH));
     let response = Connection::to(recorder).send(&signed).await;
     assert_eq!(response.status, 202);
     let (code, output) =
         develop::run_cli(work_dir, "plugin test aws-sns --vectors deliveries").await;
     assert!(code == 0 && output.contains("accepted n-1"), "{output}");
-    assert_eq!(sns.requests(GOOD), 2);
+    assert_eq!(sns.requests(GOOD_CERTIFICATE_PATH), 2);
 }
 
 #[tokio::test]
 async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_is_confirmed() {
     let sns = Arc::new(KeyServer::default());
     let (gateway, _directory) = gateway(&sns).await;
-    let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Response { to.send(signed).await };
+    let mut connection = Connection::to(gateway.ingress);
+    let mut send = async |signed: &Signed| -> Response { connection.send(signed).await };
 
     // When the certificate host returns an error, the sender is asked to retry.
-    sns.has(GOOD, 503, "");
-    assert_eq!(send(&notification("n-0", &at(GOOD))).await.status, 503);
-    sns.has(OTHER, 200, CERTIFICATE);
-    assert_eq!(send(&notification("n-1", &at(OTHER))).await.status, 202);
-    let retry_response = send(&notification("n-1", &at(OTHER))).await;
+    sns.set_document(GOOD_CERTIFICATE_PATH, 503, "");
+    let signed = notification("n-0", &certificate_url(GOOD_CERTIFICATE_PATH));
+    assert_eq!(send(&signed).await.status, 503);
+    sns.set_document(OTHER_CERTIFICATE_PATH, 200, CERTIFICATE);
+    let signed = notification("n-1", &certificate_url(OTHER_CERTIFICATE_PATH));
+    assert_eq!(send(&signed).await.status, 202);
+    let retry_response = send(&notification(
+        "n-1",
+        &certificate_url(OTHER_CERTIFICATE_PATH),
+    ))
+    .await;
     assert_eq!(
         (retry_response.status, retry_response.duplicate),
         (200, true)
     );
-    assert_eq!(sns.requests(OTHER), 1, "fetched once");
+    assert_eq!(sns.requests(OTHER_CERTIFICATE_PATH), 1, "fetched once");
 
     // The cases are a host that is not SNS, a host that is not allowed, a missing file, and a file that is not a
     // certificate.
     for certificate in [
         "https://evil.example/a.pem".to_owned(),
         "https://sns.eu-west-2.amazonaws.com/a.pem".to_owned(),
-        at(NONE),
-        at(TEXT),
-        at("/elsewhere/SimpleNotificationService-good.pem"),
+        certificate_url(MISSING_CERTIFICATE_PATH),
+        certificate_url(PLAIN_TEXT_PATH),
+        certificate_url("/elsewhere/SimpleNotificationService-good.pem"),
     ] {
-        sns.has(TEXT, 200, "hello");
+        sns.set_document(PLAIN_TEXT_PATH, 200, "hello");
         let response = send(&notification("n-2", &certificate)).await;
         assert_eq!(response.status, 401, "{certificate}");
     }
-    let mut tampered = notification("n-3", &at(OTHER));
+    let mut tampered = notification("n-3", &certificate_url(OTHER_CERTIFICATE_PATH));
     tampered.body = String::from_utf8_lossy(&tampered.body)
         .replace("was paid", "is free")
         .into();
     assert_eq!(send(&tampered).await.status, 401);
 
     // A subscription is confirmed before the gateway responds, and never through a URL on a foreign host.
-    sns.has(GOOD, 200, CERTIFICATE);
+    sns.set_document(GOOD_CERTIFICATE_PATH, 200, CERTIFICATE);
     let confirm = "/?Action=ConfirmSubscription&Token=2336412f37";
     until("the failure is no longer remembered", async || {
-        let signed = notification("n-4", &at(GOOD));
+        let signed = notification("n-4", &certificate_url(GOOD_CERTIFICATE_PATH));
         gateway.send(&signed).await.is_success()
     })
     .await;
@@ -267,16 +273,23 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
         .status,
         400
     );
-    sns.has(confirm, 500, "");
+    sns.set_document(confirm, 500, "");
     assert_eq!(
-        send(&subscription(&at(confirm))).await.status,
+        send(&subscription(&certificate_url(confirm))).await.status,
         503,
         "not confirmed, so not answered"
     );
-    sns.has(confirm, 200, "<ConfirmSubscriptionResponse/>");
-    assert_eq!(send(&subscription(&at(confirm))).await.status, 200);
+    sns.set_document(confirm, 200, "<ConfirmSubscriptionResponse/>");
+    assert_eq!(
+        send(&subscription(&certificate_url(confirm))).await.status,
+        200
+    );
     assert_eq!(sns.requests(confirm), 2);
-    assert_eq!(gateway.queued().await.len(), 2, "handshakes are no events");
+    assert_eq!(
+        gateway.queued_events().await.len(),
+        2,
+        "handshakes are no events"
+    );
     let fetched = gateway
         .metric("hookgate_key_fetches_total{result=\"ok\"}")
         .await
@@ -289,10 +302,10 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
 #[tokio::test]
 async fn signed_sns_fields_may_not_contain_control_characters() {
     let sns = Arc::new(KeyServer::default());
-    sns.has(OTHER, 200, CERTIFICATE);
+    sns.set_document(OTHER_CERTIFICATE_PATH, 200, CERTIFICATE);
     let (gateway, _directory) = gateway(&sns).await;
-    let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Response { to.send(signed).await };
+    let mut connection = Connection::to(gateway.ingress);
+    let mut send = async |signed: &Signed| -> Response { connection.send(signed).await };
     // An attacker gets a message signed for their own topic, with the remaining fields embedded in its text, and then
     // splits it so that it appears to come from our topic.
     let recut = [
@@ -306,7 +319,12 @@ async fn signed_sns_fields_may_not_contain_control_characters() {
         ),
         ("Type", "Notification"),
     ];
-    assert_eq!(send(&message(&recut, &at(OTHER))).await.status, 400);
+    assert_eq!(
+        send(&message(&recut, &certificate_url(OTHER_CERTIFICATE_PATH)))
+            .await
+            .status,
+        400
+    );
 
     let fields = [
         ("Message", "hello"),
@@ -317,21 +335,29 @@ async fn signed_sns_fields_may_not_contain_control_characters() {
         ("Type", "Notification"),
     ];
     let malformed = "hookgate_rejected_total{tenant=\"acme\",source=\"sns\",reason=\"malformed\"}";
-    let before = gateway.metric(malformed).await.unwrap();
+    let rejected_before = gateway.metric(malformed).await.unwrap();
     let mut rejected = 0;
     for position in 1..5 {
         for character in (0..=0x1f).chain([0x7f]).map(char::from) {
             let mut fields = fields;
             let value = format!("{}{character}", fields[position].1);
             fields[position].1 = &value;
-            let response = send(&message(&fields, &at(OTHER))).await;
+            let response = send(&message(&fields, &certificate_url(OTHER_CERTIFICATE_PATH))).await;
             assert_eq!(response.status, 400, "{:?}", fields[position]);
             assert_eq!(response.body, r#"{"error":"malformed delivery"}"#);
             rejected += 1;
         }
     }
-    assert_eq!(gateway.metric(malformed).await.unwrap(), before + rejected);
-    assert_eq!(send(&message(&fields, &at(OTHER))).await.status, 202);
+    assert_eq!(
+        gateway.metric(malformed).await.unwrap(),
+        rejected_before + rejected
+    );
+    assert_eq!(
+        send(&message(&fields, &certificate_url(OTHER_CERTIFICATE_PATH)))
+            .await
+            .status,
+        202
+    );
     gateway.terminate().await.unwrap();
 }
 
@@ -365,79 +391,83 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     let key: ring::rsa::PublicKeyComponents<Vec<u8>> = pair.public().into();
     let [n, e] = [key.n, key.e].map(|number| BASE64URL_NOPAD.encode(&number));
     let keys = json!({"keys": [{"kty": "RSA", "alg": "RS256", "use": "sig", "kid": "k1", "n": n, "e": e}]});
-    google.has("/oauth2/v3/certs", 200, &keys.to_string());
+    google.set_document("/oauth2/v3/certs", 200, &keys.to_string());
     let (address, authority) = serve(GOOGLE, Arc::clone(&google)).await;
     let config = |email: &str| {
         format!(
             "{}watch = \"50ms\"\n\n[fetch]\ncertificate_authorities = \"authority.pem\"\n\
              addresses.\"{GOOGLE}\" = \"{address}\"\n\n[tenants.acme.sources.pubsub]\nplugin = \"google-pubsub\"\n\
              key_hosts = [\"{GOOGLE}\"]\noptions.audience = \"orders\"\n{email}",
-            setup::head()
+            setup::base_config()
         )
     };
 
-    let directory = setup::configured(&config(""));
+    let directory = setup::configured_directory(&config(""));
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     for file in ["jwt.wasm", "google-pubsub.json"] {
-        let from = gateway::plugins().join(file).canonicalize().unwrap();
-        std::os::unix::fs::symlink(from, directory.path().join("plugins").join(file)).unwrap();
+        let plugin_path = gateway::plugins_directory()
+            .join(file)
+            .canonicalize()
+            .unwrap();
+        std::os::unix::fs::symlink(plugin_path, directory.path().join("plugins").join(file))
+            .unwrap();
     }
     let gateway = Gateway::serve(directory.path(), &[]).await;
-    let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: Signed| to.send(&signed).await.status;
-    let own = "push@ours.example";
-    let foreign = "push@theirs.example";
-    assert_eq!(send(push("1", "orders", foreign)).await, 202);
+    let mut connection = Connection::to(gateway.ingress);
+    let mut send = async |signed: Signed| connection.send(&signed).await.status;
+    let own_email = "push@ours.example";
+    let foreign_email = "push@theirs.example";
+    assert_eq!(send(push("1", "orders", foreign_email)).await, 202);
 
     // The warning appears in `check`, in the startup log, in the readiness response and in a metric.
     let mut command = gateway::command(directory.path());
-    let checked = command.args(["check", "--offline"]).output().await.unwrap();
-    let output = String::from_utf8_lossy(&checked.stdout).into_owned();
-    assert!(checked.status.success(), "it is a warning: {output}");
-    assert_contains(&output, FORGEABLE);
+    let check_output = command.args(["check", "--offline"]).output().await.unwrap();
+    let output = String::from_utf8_lossy(&check_output.stdout).into_owned();
+    assert!(check_output.status.success(), "it is a warning: {output}");
+    assert_contains(&output, FORGEABLE_WARNING);
     assert_contains(&output, "options.email");
     let log = fs::read_to_string(directory.path().join("log")).unwrap();
-    assert_contains(&log, FORGEABLE);
+    assert_contains(&log, FORGEABLE_WARNING);
     assert_contains(&log, "email");
     let (status, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
     let reported = ready["forgeable_sources"][0].to_string();
     assert!(
-        status.is_success() && reported.contains("pubsub") && reported.contains(FORGEABLE),
+        status.is_success() && reported.contains("pubsub") && reported.contains(FORGEABLE_WARNING),
         "{ready}"
     );
     gateway.assert_metric("hookgate_sources_forgeable", 1).await;
 
     // Once the source names its own account, tokens for other accounts are rejected.
-    let named = config(&format!("options.email = \"{own}\"\n"));
-    fs::write(directory.path().join("hookgate.toml"), named).unwrap();
+    let restricted_config = config(&format!("options.email = \"{own_email}\"\n"));
+    fs::write(directory.path().join("hookgate.toml"), restricted_config).unwrap();
     until("the account counts", async || {
         gateway.metric("hookgate_sources_forgeable").await.unwrap() == 0
     })
     .await;
-    assert_eq!(send(push("2", "orders", foreign)).await, 401);
-    assert_eq!(send(push("3", "others", own)).await, 401);
-    assert_eq!(send(push("4", "orders", own)).await, 202);
-    assert_eq!(gateway.queued().await.len(), 2);
+    assert_eq!(send(push("2", "orders", foreign_email)).await, 401);
+    assert_eq!(send(push("3", "others", own_email)).await, 401);
+    assert_eq!(send(push("4", "orders", own_email)).await, 202);
+    assert_eq!(gateway.queued_events().await.len(), 2);
     gateway.terminate().await.unwrap();
 }
 
 #[tokio::test]
 async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_token() {
-    const LIVE: &str = "webhooks.truelayer.com";
+    const LIVE_HOST: &str = "webhooks.truelayer.com";
     const TOKEN: &str = "a-token-of-the-webhook-uri";
     let vectors = include_str!("../../../plugins/truelayer/vectors.json");
     let vector = &vectors.parse::<serde_json::Value>().unwrap()[0];
     let host = Arc::new(KeyServer::default());
     let keys = format!(r#"{{"keys":[{}]}}"#, vector["public_key"].as_str().unwrap());
-    host.has("/.well-known/jwks", 200, &keys);
-    let (address, authority) = serve(LIVE, Arc::clone(&host)).await;
+    host.set_document("/.well-known/jwks", 200, &keys);
+    let (address, authority) = serve(LIVE_HOST, Arc::clone(&host)).await;
     let fetch = format!(
-        "\n[fetch]\ncertificate_authorities = 'authority.pem'\naddresses.'{LIVE}' = '{address}'\n"
+        "\n[fetch]\ncertificate_authorities = 'authority.pem'\naddresses.'{LIVE_HOST}' = '{address}'\n"
     );
-    let mut site = hookgate_tests::site::Site::new(&(setup::head() + &fetch));
+    let mut site = hookgate_tests::site::Site::new(&(setup::base_config() + &fetch));
     site.write("authority.pem", authority);
-    let hosts = format!("key_hosts = ['{LIVE}']");
+    let hosts = format!("key_hosts = ['{LIVE_HOST}']");
     let any_age = format!("{hosts}\nmax_age = '100years'");
     let sources = [
         ("plain", "tl-webhook", &*any_age, 202),
@@ -477,7 +507,7 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
             "{name}"
         );
     }
-    let events = gateway.queued().await;
+    let events = gateway.queued_events().await;
     assert_eq!(events.len(), 2);
     assert_eq!(events[0]["attributes"]["ce-id"], vector["event_id"]);
     assert!(!format!("{events:?}{}", site.log()).contains(TOKEN));

@@ -52,11 +52,14 @@ impl Provider {
         let defaults = manifest.options.iter();
         let defaults =
             defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
-        let configured = required_options(&manifest.name).iter();
-        let configured = configured.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let configured_options = required_options(&manifest.name).iter();
+        let configured_options =
+            configured_options.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let setup = SourceSetup {
             keys,
-            options: defaults.chain(configured).collect::<BTreeMap<_, _>>(),
+            options: defaults
+                .chain(configured_options)
+                .collect::<BTreeMap<_, _>>(),
             public_url: Some(format!("https://hooks.example/in/acme/{}", manifest.name)),
             ..SourceSetup::default()
         };
@@ -99,9 +102,9 @@ impl Provider {
     }
 
     /// Returns whether the provider's ids distinguish two events that have the same content.
-    fn names_events(&self) -> bool {
+    fn has_distinct_event_ids(&self) -> bool {
         let manifest = self.manifest();
-        if NONCES.contains(&manifest.name.as_str()) {
+        if NONCE_ID_PROVIDERS.contains(&manifest.name.as_str()) {
             return false;
         }
         let sample = manifest.sample.as_ref().unwrap();
@@ -122,8 +125,8 @@ impl Provider {
             for at in &self.manifest().varying {
                 // Replace the value in the text, so that the rest of the body stays byte for byte the same.
                 if let (Some(value), Some((_, name))) = (json.pointer(at), at.rsplit_once('/')) {
-                    let other = format!("\"{name}\":{}", different_value(value));
-                    text = text.replace(&format!("\"{name}\":{value}"), &other);
+                    let changed_member = format!("\"{name}\":{}", different_value(value));
+                    text = text.replace(&format!("\"{name}\":{value}"), &changed_member);
                 }
             }
             body = text.into();
@@ -135,7 +138,7 @@ impl Provider {
 
     /// Returns deliveries of other events whose bodies differ from `first` in a single value, omitting any that cannot
     /// be signed.
-    fn siblings(
+    fn similar_deliveries(
         &self,
         first: &SampleRequest,
         id: &str,
@@ -145,9 +148,9 @@ impl Provider {
             return Vec::new();
         };
         let mut leaves = Vec::new();
-        pointers(&json, "", &mut leaves);
+        collect_pointers(&json, "", &mut leaves);
         let varying = &self.manifest().varying;
-        leaves.retain(|at| !varying.iter().any(|varying| covers(varying, at)));
+        leaves.retain(|at| !varying.iter().any(|varying| pointer_covers(varying, at)));
         let sibling = |at: String| {
             let mut json = json.clone();
             let value = json.pointer_mut(&at)?;
@@ -162,13 +165,13 @@ impl Provider {
 fn secrets(
     manifest: &Manifest,
 ) -> impl Iterator<Item = &hookgate_plugin_host::manifest::SecretSpec> {
-    let all = manifest.secrets.iter();
-    all.filter(|spec| spec.kind != SecretKind::PublicKey)
+    let secret_specs = manifest.secrets.iter();
+    secret_specs.filter(|spec| spec.kind != SecretKind::PublicKey)
 }
 
 /// Returns whether `pointer` refers to the value at `at` or to one of its ancestors. A `*` in the pointer matches any
 /// element.
-fn covers(pointer: &str, at: &str) -> bool {
+fn pointer_covers(pointer: &str, at: &str) -> bool {
     let mut parts = at.split('/');
     pointer.split('/').all(|expected| {
         parts
@@ -188,25 +191,25 @@ fn different_value(value: &Value) -> Value {
 }
 
 /// Lists the pointers to all strings, numbers and booleans.
-fn pointers(json: &Value, at: &str, all: &mut Vec<String>) {
+fn collect_pointers(json: &Value, at: &str, all: &mut Vec<String>) {
     match json {
         Value::Null => {}
         Value::Array(items) => {
             for (position, item) in items.iter().enumerate() {
-                pointers(item, &format!("{at}/{position}"), all);
+                collect_pointers(item, &format!("{at}/{position}"), all);
             }
         }
         Value::Object(fields) => {
             for (name, value) in fields {
                 let name = name.replace('~', "~0").replace('/', "~1");
-                pointers(value, &format!("{at}/{name}"), all);
+                collect_pointers(value, &format!("{at}/{name}"), all);
             }
         }
         _ => all.push(at.to_owned()),
     }
 }
 
-fn sent(request: SampleRequest) -> Signed {
+fn to_signed(request: SampleRequest) -> Signed {
     let text = |value: &http::HeaderValue| value.to_str().unwrap().to_owned();
     let headers = request.headers.iter();
     Signed {
@@ -219,16 +222,16 @@ fn sent(request: SampleRequest) -> Signed {
     }
 }
 
-fn library() -> Vec<Provider> {
+fn all_providers() -> Vec<Provider> {
     let limits = SandboxLimits {
         cache: Some(setup::PLUGIN_CACHE.into()),
         ..SandboxLimits::default()
     };
     let sandbox = Sandbox::new(limits).unwrap();
-    let registry = Registry::open(&sandbox, &gateway::plugins()).unwrap();
+    let registry = Registry::open(&sandbox, &gateway::plugins_directory()).unwrap();
     let plugins = registry.names().map(|name| registry.get(name).unwrap());
-    let all = plugins.filter(|plugin| !plugin.manifest().is_generic());
-    all.map(Provider::for_plugin).collect()
+    let provider_plugins = plugins.filter(|plugin| !plugin.manifest().is_generic());
+    provider_plugins.map(Provider::for_plugin).collect()
 }
 
 async fn gateway(providers: &[Provider]) -> (Gateway, tempfile::TempDir) {
@@ -236,10 +239,10 @@ async fn gateway(providers: &[Provider]) -> (Gateway, tempfile::TempDir) {
     let sources: String = providers.iter().map(Provider::source).collect();
     std::fs::write(
         directory.path().join("hookgate.toml"),
-        setup::head() + &sources,
+        setup::base_config() + &sources,
     )
     .unwrap();
-    let plugins = gateway::plugins().canonicalize().unwrap();
+    let plugins = gateway::plugins_directory().canonicalize().unwrap();
     std::os::unix::fs::symlink(plugins, directory.path().join("plugins")).unwrap();
     let secret = [("ITS_SECRET", SECRET)];
     let gateway = Gateway::serve(directory.path(), &secret).await;
@@ -251,52 +254,52 @@ fn is_new(response: &Response) -> bool {
 }
 
 /// The providers that sign only some values of the body. Changing an unsigned value does not create a second event.
-const SIGNED_VALUES: [&str; 2] = ["adyen", "mailgun"];
+const PARTLY_SIGNING_PROVIDERS: [&str; 2] = ["adyen", "mailgun"];
 
 /// The providers whose sample uses the id placeholder for a nonce, which differs for each attempt.
-const NONCES: [&str; 1] = ["sinch"];
+const NONCE_ID_PROVIDERS: [&str; 1] = ["sinch"];
 
 #[tokio::test]
 async fn every_providers_retry_is_a_duplicate_and_a_similar_event_is_not() {
-    let mut providers = library();
+    let mut providers = all_providers();
     providers.retain(|provider| provider.sign("evt_1", 1_700_000_000_000, None).is_some());
     let (gateway, _directory) = gateway(&providers).await;
-    let mut to = Connection::to(gateway.ingress);
-    let mut wrong = Vec::new();
+    let mut connection = Connection::to(gateway.ingress);
+    let mut failures = Vec::new();
     let mut retried = 0;
     let mut siblings = 0;
     for provider in &providers {
         let name = &provider.manifest().name;
         let now = SystemClock.wall_ms();
         let first = provider.sign("evt_1", now - 2000, None).unwrap();
-        let response = to.send(&sent(first.clone())).await;
+        let response = connection.send(&to_signed(first.clone())).await;
         if !is_new(&response) {
-            wrong.push(format!("{name}: the first: {response:?}"));
+            failures.push(format!("{name}: the first: {response:?}"));
             continue;
         }
         let retry = provider.retry(&first, "evt_1", now);
-        let response = to.send(&sent(retry)).await;
+        let response = connection.send(&to_signed(retry)).await;
         if !response.is_success() || response.duplicate == provider.manifest().thin {
-            wrong.push(format!("{name}: the retry: {response:?}"));
+            failures.push(format!("{name}: the retry: {response:?}"));
         }
         retried += 1;
         let renamed = provider.sign("evt_2", now - 2000, None).unwrap();
         let renamed = provider
-            .names_events()
+            .has_distinct_event_ids()
             .then_some(("id".to_owned(), renamed));
-        let all = provider.siblings(&first, "evt_2", now);
-        for (at, sibling) in renamed.into_iter().chain(all) {
-            let response = to.send(&sent(sibling)).await;
+        let sibling_requests = provider.similar_deliveries(&first, "evt_2", now);
+        for (at, sibling) in renamed.into_iter().chain(sibling_requests) {
+            let response = connection.send(&to_signed(sibling)).await;
             // A rejection is acceptable here, because the changed value may have a meaning to the signature scheme or
             // the plugin.
-            let is_swallowed = response.is_success() && response.duplicate;
-            if is_swallowed && !SIGNED_VALUES.contains(&name.as_str()) {
-                wrong.push(format!("{name}: {at}: {response:?}"));
+            let is_deduplicated = response.is_success() && response.duplicate;
+            if is_deduplicated && !PARTLY_SIGNING_PROVIDERS.contains(&name.as_str()) {
+                failures.push(format!("{name}: {at}: {response:?}"));
             }
             siblings += usize::from(is_new(&response));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(
         retried >= 150 && siblings >= 400,
         "{retried} retries and {siblings} siblings"

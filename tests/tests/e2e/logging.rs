@@ -28,17 +28,18 @@ struct Fixture {
 }
 
 async fn fixture(level: &str) -> Fixture {
-    limited(level, "max_body = \"64KiB\"\nbody_timeout = \"300ms\"\n").await
+    fixture_with_limits(level, "max_body = \"64KiB\"\nbody_timeout = \"300ms\"\n").await
 }
 
-async fn limited(level: &str, limits: &str) -> Fixture {
-    let head = setup::head().replace("[server]\n", &format!("[server]\n{limits}"));
-    let timed = "options.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
+async fn fixture_with_limits(level: &str, limits: &str) -> Fixture {
+    let head = setup::base_config().replace("[server]\n", &format!("[server]\n{limits}"));
+    let timestamp_options =
+        "options.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
     let config = head
-        + &setup::orders("acme", "orders", "SECRET")
-        + &setup::orders("acme", "timed", "SECRET")
-        + timed;
-    let directory = setup::configured(&config);
+        + &setup::orders_source("acme", "orders", "SECRET")
+        + &setup::orders_source("acme", "timed", "SECRET")
+        + timestamp_options;
+    let directory = setup::configured_directory(&config);
     let mut command = gateway::command(directory.path());
     command
         .arg("serve")
@@ -59,7 +60,7 @@ impl Fixture {
     }
 
     /// Delivers `body` with a signature that was computed over `signed_body`.
-    async fn signed(&self, body: &str, signed_body: &str, secret: &str) -> u16 {
+    async fn post_signed(&self, body: &str, signed_body: &str, secret: &str) -> u16 {
         let signature = sign::hmac_sha256_hex(secret, &[signed_body.as_bytes()]);
         let headers = [("X-Orders-Signature", signature.as_str())];
         self.post("/in/acme/orders", &headers, body.as_bytes())
@@ -78,9 +79,9 @@ impl Fixture {
 }
 
 /// Returns the only log line that contains `description`. Panics if there is not exactly one.
-fn line<'a>(log: &'a str, description: &str) -> &'a str {
-    let mut found = log.lines().filter(|line| line.contains(description));
-    match (found.next(), found.next()) {
+fn find_log_line<'a>(log: &'a str, description: &str) -> &'a str {
+    let mut matching_lines = log.lines().filter(|line| line.contains(description));
+    match (matching_lines.next(), matching_lines.next()) {
         (Some(line), None) => line,
         (first, second) => panic!("not one line of {description:?}: {first:?}, {second:?}\n{log}"),
     }
@@ -107,16 +108,16 @@ async fn every_rejection_is_logged_with_actual_and_allowed_values() {
     assert_eq!(fixture.post(&path, &[], b"").await, 404);
     let large = vec![b'x'; (64 << 10) + 1];
     assert_eq!(fixture.post("/in/acme/orders", &[], &large).await, 413);
-    let wide = "x".repeat(200 << 10);
+    let large_header = "x".repeat(200 << 10);
     assert_eq!(
         fixture
-            .post("/in/acme/orders", &[("X-Wide", &wide)], b"")
+            .post("/in/acme/orders", &[("X-Wide", &large_header)], b"")
             .await,
         431
     );
     let short = b"POST /in/acme/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 10\r\n\r\nabc";
-    let late = raw::exchange(fixture.gateway.ingress, short).await;
-    assert_eq!(late.expect("a response").status, 408);
+    let timeout_response = raw::exchange(fixture.gateway.ingress, short).await;
+    assert_eq!(timeout_response.expect("a response").status, 408);
     let old = sign::hmac_sha256_hex(SECRET, &[b"1700000000.{\"id\":\"1\"}"]);
     let headers = [
         ("X-Orders-Signature", old.as_str()),
@@ -129,45 +130,45 @@ async fn every_rejection_is_logged_with_actual_and_allowed_values() {
         401
     );
     let log = fixture.log().await;
-    let unknown = line(&log, "no such source: refused with 404");
+    let unknown = find_log_line(&log, "no such source: refused with 404");
     assert!(
         unknown.contains(&path[..64]) && !unknown.contains(&path[..65]),
         "{unknown}"
     );
-    let large = line(&log, "too large: refused with 413");
+    let large = find_log_line(&log, "too large: refused with 413");
     assert_contains(large, "size=65537 max_body=65536");
-    let wide = line(&log, "refused with 431");
-    assert_contains(wide, "max_header_bytes=32768 max_headers=100");
-    let read = wide
+    let line_431 = find_log_line(&log, "refused with 431");
+    assert_contains(line_431, "max_header_bytes=32768 max_headers=100");
+    let read_field = line_431
         .split(" read=")
         .nth(1)
         .and_then(|rest| rest.split(' ').next());
-    let read: usize = read.unwrap().parse().unwrap();
-    assert!((32 << 10..=201 << 10).contains(&read), "{wide}");
-    let late = line(&log, "refused with 408");
-    assert_contains(late, "read=3 announced=10 body_timeout=300ms");
-    let stale = line(&log, "kind=\"stale\"");
+    let bytes_read: usize = read_field.unwrap().parse().unwrap();
+    assert!((32 << 10..=201 << 10).contains(&bytes_read), "{line_431}");
+    let line_408 = find_log_line(&log, "refused with 408");
+    assert_contains(line_408, "read=3 announced=10 body_timeout=300ms");
+    let stale = find_log_line(&log, "kind=\"stale\"");
     assert_contains(stale, " s more than `max_age` of 300 s allows");
 }
 
 #[tokio::test]
 async fn too_many_requests_at_once_are_reported_with_their_limit() {
-    let fixture = limited("info", "max_requests = 1\n").await;
-    let mut slow = TcpStream::connect(fixture.gateway.ingress).await.unwrap();
+    let fixture = fixture_with_limits("info", "max_requests = 1\n").await;
+    let mut slow_stream = TcpStream::connect(fixture.gateway.ingress).await.unwrap();
     let head = b"POST /in/acme/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 10\r\nexpect: 100-continue\r\n\r\n";
-    slow.write_all(head).await.unwrap();
+    slow_stream.write_all(head).await.unwrap();
     // The interim response shows that the gateway is waiting for the body.
     let mut interim_response = [0; 12];
-    let read = slow.read_exact(&mut interim_response);
-    timeout(Duration::from_secs(5), read)
+    let read_future = slow_stream.read_exact(&mut interim_response);
+    timeout(Duration::from_secs(5), read_future)
         .await
         .unwrap()
         .unwrap();
     assert_eq!(&interim_response, b"HTTP/1.1 100");
     assert_eq!(fixture.post("/in/acme/orders", &[], b"").await, 503);
-    drop(slow);
+    drop(slow_stream);
     let log = fixture.log().await;
-    let line = line(&log, "too many requests at once: refused with 503");
+    let line = find_log_line(&log, "too many requests at once: refused with 503");
     assert_contains(line, "max_requests=1");
 }
 
@@ -175,17 +176,29 @@ async fn too_many_requests_at_once_are_reported_with_their_limit() {
 async fn a_bad_signature_is_explained_where_that_is_cheap() {
     let fixture = fixture("info").await;
     let body = "{\"id\": \"1\"}";
-    assert_eq!(fixture.signed(body, "{\"id\": \"1\"}\n", SECRET).await, 401);
-    assert_eq!(fixture.signed(body, "{\"id\":\"1\"}", SECRET).await, 401);
-    assert_eq!(fixture.signed(body, body, "0123456789abcdef").await, 401);
-    assert_eq!(fixture.signed(body, body, "nobody's secret").await, 401);
+    assert_eq!(
+        fixture.post_signed(body, "{\"id\": \"1\"}\n", SECRET).await,
+        401
+    );
+    assert_eq!(
+        fixture.post_signed(body, "{\"id\":\"1\"}", SECRET).await,
+        401
+    );
+    assert_eq!(
+        fixture.post_signed(body, body, "0123456789abcdef").await,
+        401
+    );
+    assert_eq!(
+        fixture.post_signed(body, body, "nobody's secret").await,
+        401
+    );
     let log = fixture.log().await;
     for is_expected in [
         "with a line break after the body",
         "with the body's JSON without spaces",
         "with the key's form \\\"hex\\\"",
     ] {
-        let rejected = line(&log, is_expected);
+        let rejected = find_log_line(&log, is_expected);
         assert_contains(rejected, "kind=\"bad-signature\"");
         assert_contains(rejected, "would_fit=");
     }
@@ -199,7 +212,7 @@ async fn accepted_deliveries_are_logged_only_at_debug_level() {
         let fixture = fixture(level).await;
         assert_eq!(
             fixture
-                .signed("{\"id\":\"1\"}", "{\"id\":\"1\"}", SECRET)
+                .post_signed("{\"id\":\"1\"}", "{\"id\":\"1\"}", SECRET)
                 .await,
             202
         );
@@ -209,7 +222,7 @@ async fn accepted_deliveries_are_logged_only_at_debug_level() {
 }
 
 #[tokio::test]
-async fn a_flood_of_unauthenticated_requests_does_not_fill_the_log_and_hides_nobody_else() {
+async fn a_flood_of_unauthenticated_requests_neither_fills_the_log_nor_hides_other_rejections() {
     let fixture = fixture("info").await;
     let mut flood = String::new();
     for n in 0..2000 {
@@ -220,11 +233,14 @@ async fn a_flood_of_unauthenticated_requests_does_not_fill_the_log_and_hides_nob
         let flood = flood.replace("/no/", &format!("/no-{round}/"));
         let response = raw::exchange(fixture.gateway.ingress, flood.as_bytes()).await;
         let response = response.expect("answers");
-        let rest = String::from_utf8_lossy(&response.body);
-        assert_eq!(rest.matches("HTTP/1.1 404").count(), 2000);
+        let remaining_responses = String::from_utf8_lossy(&response.body);
+        assert_eq!(remaining_responses.matches("HTTP/1.1 404").count(), 2000);
     }
     for _ in 0..100 {
-        assert_eq!(fixture.signed("{}", "[]", "nobody's secret").await, 401);
+        assert_eq!(
+            fixture.post_signed("{}", "[]", "nobody's secret").await,
+            401
+        );
     }
     let large = vec![b'x'; (64 << 10) + 1];
     for _ in 0..100 {
@@ -249,7 +265,7 @@ async fn a_flood_of_unauthenticated_requests_does_not_fill_the_log_and_hides_nob
 }
 
 /// Sends bytes, and waits until the gateway has closed the connection.
-async fn closed_after(fixture: &Fixture, bytes: &[u8]) {
+async fn send_until_closed(fixture: &Fixture, bytes: &[u8]) {
     let stream = TcpStream::connect(fixture.gateway.ingress).await;
     let mut stream = stream.expect("a connection");
     // The gateway may reset a rejected connection at any time.
@@ -265,17 +281,17 @@ impl Fixture {
     async fn wait_for_line(&self, description: &str) -> String {
         let log = || self.site.read("log");
         until(description, async || log().contains(description)).await;
-        line(&log(), description).to_owned()
+        find_log_line(&log(), description).to_owned()
     }
 }
 
 #[tokio::test]
-async fn a_connection_that_is_closed_before_its_request_is_logged_and_a_probe_does_not() {
-    let fixture = limited("info", "header_timeout = \"300ms\"\n").await;
+async fn a_connection_closed_before_its_request_is_logged_but_a_probe_is_not() {
+    let fixture = fixture_with_limits("info", "header_timeout = \"300ms\"\n").await;
     drop(TcpStream::connect(fixture.gateway.ingress).await.unwrap());
-    closed_after(&fixture, b"POST /in/acme/orders HTTP/1.1\r\n").await;
-    let slow = fixture.wait_for_line("request headers timed out").await;
-    assert_contains(&slow, "read=31 header_timeout=300ms");
+    send_until_closed(&fixture, b"POST /in/acme/orders HTTP/1.1\r\n").await;
+    let timeout_line = fixture.wait_for_line("request headers timed out").await;
+    assert_contains(&timeout_line, "read=31 header_timeout=300ms");
     assert_eq!(
         fixture
             .post("/in/acme/orders", &[("X-Note", "\u{1b}[2J")], b"")
@@ -301,9 +317,9 @@ async fn plain_http_to_a_listener_with_tls_is_logged() {
         certificate.display(),
         key.display()
     );
-    let fixture = limited("info", &tls).await;
+    let fixture = fixture_with_limits("info", &tls).await;
     drop(TcpStream::connect(fixture.gateway.ingress).await.unwrap());
-    closed_after(&fixture, &raw::request("POST", "/in/acme/orders", &[], b"")).await;
+    send_until_closed(&fixture, &raw::request("POST", "/in/acme/orders", &[], b"")).await;
     fixture.wait_for_line("no TLS handshake").await;
     let log = fixture.log().await;
     assert_eq!(log.matches(" hookgate::http: ").count(), 1, "{log}");
@@ -311,9 +327,9 @@ async fn plain_http_to_a_listener_with_tls_is_logged() {
 
 #[tokio::test]
 async fn exceeding_the_connection_limit_of_an_address_is_logged() {
-    let fixture = limited("info", "max_connections_per_address = 1\n").await;
+    let fixture = fixture_with_limits("info", "max_connections_per_address = 1\n").await;
     let _first = TcpStream::connect(fixture.gateway.ingress).await.unwrap();
-    closed_after(&fixture, b"").await;
+    send_until_closed(&fixture, b"").await;
     let line = fixture
         .wait_for_line("too many connections from one address")
         .await;
@@ -325,9 +341,9 @@ async fn untrusted_input_is_logged_escaped_redacted_and_bounded() {
     // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
     const TERMINAL_ESCAPES: &str = "\u{9b}2J\u{202e}";
     for format in ["text", "json"] {
-        let source =
-            setup::orders("acme", "orders", "SECRET") + "public_url = \"https://h.test/a\"\n";
-        let directory = setup::configured(&(setup::head() + &source));
+        let source = setup::orders_source("acme", "orders", "SECRET")
+            + "public_url = \"https://h.test/a\"\n";
+        let directory = setup::configured_directory(&(setup::base_config() + &source));
         let mut command = gateway::command(directory.path());
         command
             .args(["serve", "--log-format", format])
@@ -362,8 +378,11 @@ async fn untrusted_input_is_logged_escaped_redacted_and_bounded() {
         let names: Vec<_> = (0..90)
             .map(|n| format!("X-Key-{n}-{}", "x".repeat(n)))
             .collect();
-        let many: Vec<_> = names.iter().map(|name| (&**name, SECRET)).collect();
-        assert_eq!(fixture.post("/in/acme/orders", &many, b"{}").await, 401);
+        let many_headers: Vec<_> = names.iter().map(|name| (&**name, SECRET)).collect();
+        assert_eq!(
+            fixture.post("/in/acme/orders", &many_headers, b"{}").await,
+            401
+        );
         let log = fixture.log().await;
         assert_eq!(log.matches("rejected").count(), 5, "{log}");
         assert_eq!(log.matches("2J").count(), 3, "{log}");
@@ -377,7 +396,7 @@ async fn untrusted_input_is_logged_escaped_redacted_and_bounded() {
 }
 
 #[tokio::test]
-async fn lines_have_the_targets_of_the_first_release_and_are_filtered_by_those_or_their_modules() {
+async fn log_lines_keep_their_released_targets_and_can_be_filtered_by_target_or_module() {
     let lines = [
         " hookgate::pipeline: rejected",
         " hookgate::cli::serve: stopped",
@@ -396,7 +415,7 @@ async fn lines_have_the_targets_of_the_first_release_and_are_filtered_by_those_o
         ("info,hookgate::pipeline::split=off", [true, true]),
     ] {
         let fixture = fixture(filter).await;
-        assert_eq!(fixture.signed("{}", "[]", SECRET).await, 401);
+        assert_eq!(fixture.post_signed("{}", "[]", SECRET).await, 401);
         let log = fixture.log().await;
         assert_eq!(
             lines.map(|line| log.contains(line)),

@@ -24,13 +24,13 @@ const SECRET: &str = "00112233445566778899aabbccddeeff";
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
 
 /// Returns a plugin that runs an infinite loop.
-fn endless() -> Vec<u8> {
+fn endless_plugin() -> Vec<u8> {
     let manifest = r#"{"v":1,"name":"endless","version":"1"}"#;
     setup::component(manifest, include_str!("../../guests/spin.wat"))
 }
 
 /// Returns an SNS notification with a certificate URL that the gateway has not seen before.
-fn unknown_key(number: usize) -> Signed {
+fn unknown_key_delivery(number: usize) -> Signed {
     let url = format!("https://{HOST}/SimpleNotificationService-{number}.pem");
     let body = serde_json::json!({
         "Type": "Notification", "MessageId": "m", "TopicArn": "arn:aws:sns:eu-west-1:123456789012:greedy",
@@ -53,34 +53,38 @@ async fn flood(gateway: std::net::SocketAddr, delivery: impl Fn(usize) -> Signed
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_greedy_tenant_causes_no_rejection_for_another() {
     // A key server that accepts connections and never responds.
-    let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let address = silent.local_addr().expect("its address");
-    let config = setup::head()
+    let unresponsive_listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = unresponsive_listener.local_addr().expect("its address");
+    let config = setup::base_config()
         + &format!("[fetch.addresses]\n\"{HOST}\" = \"{address}\"\n")
-        + &setup::orders("modest", "orders", "SECRET")
-        + &setup::orders("greedy", "orders", "SECRET")
+        + &setup::orders_source("modest", "orders", "SECRET")
+        + &setup::orders_source("greedy", "orders", "SECRET")
         + "\n[tenants.greedy.sources.endless]\nplugin = \"endless\"\n\
            [tenants.greedy.sources.sns]\nplugin = \"aws-sns\"\n\
            key_hosts = [\"sns.eu-west-1.amazonaws.com\"]\noptions.topics = \"arn:aws:sns:eu-west-1:123456789012:greedy\"\n";
-    let directory = setup::configured(&config);
+    let directory = setup::configured_directory(&config);
     let plugins = directory.path().join("plugins");
-    fs::write(plugins.join("endless.wasm"), endless()).expect("a plugin is written");
+    fs::write(plugins.join("endless.wasm"), endless_plugin()).expect("a plugin is written");
     std::os::unix::fs::symlink(setup::plugin("aws-sns"), plugins.join("aws-sns.wasm"))
         .expect("a plugin is linked");
     let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
 
-    let mut greedy = JoinSet::new();
-    let to = gateway.ingress;
+    let mut flood_tasks = JoinSet::new();
+    let ingress = gateway.ingress;
     for client in 0..8 {
-        greedy.spawn(flood(to, |_| Signed::post("greedy/endless", &[], "{}")));
-        greedy.spawn(flood(to, move |n| unknown_key(1000 * client + n)));
-        greedy.spawn(flood(to, move |n| {
+        flood_tasks.spawn(flood(ingress, |_| {
+            Signed::post("greedy/endless", &[], "{}")
+        }));
+        flood_tasks.spawn(flood(ingress, move |n| {
+            unknown_key_delivery(1000 * client + n)
+        }));
+        flood_tasks.spawn(flood(ingress, move |n| {
             setup::order("greedy/orders", SECRET, &format!("{client}-{n}"), "c", "")
         }));
     }
     for _ in 0..100 {
-        greedy.spawn(async move {
-            let mut stream = TcpStream::connect(to).await.expect("a connection");
+        flood_tasks.spawn(async move {
+            let mut stream = TcpStream::connect(ingress).await.expect("a connection");
             let head =
                 "POST /in/greedy/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 900000\r\n\r\n";
             let mut is_open = stream.write_all(head.as_bytes()).await.is_ok();
@@ -90,7 +94,7 @@ async fn a_greedy_tenant_causes_no_rejection_for_another() {
             }
         });
     }
-    let mut connection = Connection::to(to);
+    let mut connection = Connection::to(ingress);
     for number in 0..60 {
         if number % 20 == 10 {
             let mut file = OpenOptions::new()
@@ -105,7 +109,7 @@ async fn a_greedy_tenant_causes_no_rejection_for_another() {
         let response = response.expect("a response in time").expect("a response");
         assert_eq!(response.status, 202, "delivery {number}: {response:?}");
     }
-    let request = timeout(DEADLINE, silent.accept()).await;
+    let request = timeout(DEADLINE, unresponsive_listener.accept()).await;
     assert!(matches!(request, Ok(Ok(_))), "no key was looked for");
     let metrics = client::get(gateway.admin, "/metrics").await;
     let (_, metrics) = metrics.expect("its metrics");

@@ -26,14 +26,14 @@ async fn check(directory: &Path) -> (Option<i32>, String) {
 
 /// Returns the configuration of an `hmac` source, with one option replaced or added by the line `option`.
 fn source(name: &str, option: &str) -> String {
-    let plain = setup::orders("acme", name, "SECRET");
+    let base_config = setup::orders_source("acme", name, "SECRET");
     let key = option.split(" = ").next().unwrap_or_default();
-    let kept: String = plain
+    let kept_lines: String = base_config
         .lines()
         .filter(|line| key.is_empty() || !line.starts_with(&format!("{key} =")))
         .flat_map(|line| [line, "\n"])
         .collect();
-    format!("{kept}{option}\n")
+    format!("{kept_lines}{option}\n")
 }
 
 #[tokio::test]
@@ -84,11 +84,11 @@ async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery()
             false,
         ),
     ];
-    let mut config = setup::head() + &source("good", "");
+    let mut config = setup::base_config() + &source("good", "");
     for (number, (option, ..)) in cases.iter().enumerate() {
         config += &source(&format!("bad-{number}"), option);
     }
-    let directory = setup::configured(&config);
+    let directory = setup::configured_directory(&config);
     let (code, output) = check(directory.path()).await;
     assert_eq!(code, Some(78), "{output}");
     let gateway = setup::serve(directory.path()).await;
@@ -121,7 +121,7 @@ const ED25519: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
 
 /// Creates a site with a source `s-N` for each pair of plugin and options. Options are separated by `; `.
 fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
-    let mut site = Site::new(&setup::head());
+    let mut site = Site::new(&setup::base_config());
     for (number, (plugin, options)) in sources.enumerate() {
         let (secret, own) = match plugin {
             "signature" => (("public_key", ED25519), "options.header = 'X-Sig'"),
@@ -139,8 +139,9 @@ fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
 
 /// Returns the errors and warnings that `check` printed for the source `s-N`, each with its hint.
 fn problems(output: &str, number: usize) -> Vec<&str> {
-    let all = output.split("hookgate.toml:");
-    let source_problems = all.filter(|part| part.contains(&format!("sources.s-{number}.")));
+    let report_parts = output.split("hookgate.toml:");
+    let source_problems =
+        report_parts.filter(|part| part.contains(&format!("sources.s-{number}.")));
     source_problems
         .filter(|part| !part.contains(" note: "))
         .collect()
@@ -149,7 +150,7 @@ fn problems(output: &str, number: usize) -> Vec<&str> {
 /// Configurations that can never accept a delivery. Each has the plugin, its options, the offending key and the
 /// expected message.
 #[rustfmt::skip]
-const UNUSABLE: [(&str, &str, &str, &str); 23] = [
+const UNUSABLE_OPTIONS: [(&str, &str, &str, &str); 23] = [
     ("hmac", "algorithm = 'hmac-sha265'", "options.algorithm", "did you mean `hmac-sha256`?"),
     ("hmac", "algorithm = 'HMAC-SHA256 '", "options.algorithm", "did you mean `hmac-sha256`?"),
     ("hmac", "algorithm = 'HMAC-MD5'", "options.algorithm", "must be one of hmac-sha1"),
@@ -177,18 +178,18 @@ const UNUSABLE: [(&str, &str, &str, &str); 23] = [
 
 #[tokio::test]
 async fn an_unusable_option_is_one_error_and_makes_its_source_unavailable() {
-    let site = site(UNUSABLE.iter().map(|case| (case.0, case.1)));
+    let site = site(UNUSABLE_OPTIONS.iter().map(|case| (case.0, case.1)));
     let (_, output) = site.check().await;
     let gateway = site.serve().await;
     let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
-    assert_eq!(unavailable.len(), UNUSABLE.len(), "{output}");
+    assert_eq!(unavailable.len(), UNUSABLE_OPTIONS.len(), "{output}");
     assert!(
         ready.to_string().contains("(did you mean `hmac-sha256`?)"),
         "{ready}"
     );
     let mut connection = Connection::to(gateway.ingress);
-    for (number, (_, options, key, message)) in UNUSABLE.iter().enumerate() {
+    for (number, (_, options, key, message)) in UNUSABLE_OPTIONS.iter().enumerate() {
         let mut reported = problems(&output, number);
         reported.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
         let is_reported =
@@ -201,7 +202,7 @@ async fn an_unusable_option_is_one_error_and_makes_its_source_unavailable() {
 }
 
 #[tokio::test]
-async fn a_harmless_mistake_is_at_most_a_warning() {
+async fn a_harmless_option_mistake_is_never_an_error() {
     // Each case has options for `hmac`, and whether they cause a warning.
     let cases = [
         (
@@ -263,11 +264,12 @@ async fn tokens_and_their_times_may_be_in_one_of_several_locations() {
 
 #[tokio::test]
 async fn a_change_to_an_invalid_option_is_rejected_while_serving() {
-    let config = setup::head() + &source("orders", "");
-    let directory = setup::configured(&config);
+    let config = setup::base_config() + &source("orders", "");
+    let directory = setup::configured_directory(&config);
     let gateway = setup::serve(directory.path()).await;
-    let bad = setup::head() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
-    std::fs::write(directory.path().join("hookgate.toml"), bad).unwrap();
+    let bad_config =
+        setup::base_config() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
+    std::fs::write(directory.path().join("hookgate.toml"), bad_config).unwrap();
     until("the change is refused", async || {
         let (_, ready) = client::get(gateway.admin, "/readyz")
             .await
@@ -286,8 +288,8 @@ async fn a_change_to_an_invalid_option_is_rejected_while_serving() {
 async fn a_source_with_all_kinds_of_options_is_tested_and_works() {
     let signed = "options.timestamp = \"header:X-Time\"\noptions.timestamp_unit = \"ms\"\n\
                   options.signed = \"{timestamp}:{header:X-Salt}:{body}\"\noptions.type = \"header:X-Kind\"";
-    let config = setup::head() + &source("orders", signed);
-    let directory = setup::configured(&config);
+    let config = setup::base_config() + &source("orders", signed);
+    let directory = setup::configured_directory(&config);
     let (code, output) = check(directory.path()).await;
     assert_eq!(code, Some(0), "{output}");
     let gateway = setup::serve(directory.path()).await;

@@ -29,18 +29,18 @@ use crate::setup;
 const DIRECTORY: &str = "payloads.directory = 'payloads'";
 /// Makes a [`large_event`] too large for a message.
 const SMALL_QUEUE: &str = "queue.max_message = '32KiB'";
-const SPILL: &str = "tenants.acme.sources.events.overload = 'spill'";
+const SPILL_CONFIG: &str = "tenants.acme.sources.events.overload = 'spill'";
 /// Lets one event through after each start.
 const RATE_LIMIT: &str = "limits.rate = '1/h'\nlimits.burst = 1";
-pub const LISTEN: &str =
+pub const QUEUE_LISTENER_CONFIG: &str =
     "queue.listen = { address = '@QUEUE@', access_keys.worker = 'env:ACCESS' }";
 /// Delivers all events to the site's application.
-pub const DELIVER: &str = "tenants.acme.destinations.app = { url = '@APPLICATION@', allow_private = true }\n\
+pub const DESTINATION_CONFIG: &str = "tenants.acme.destinations.app = { url = '@APPLICATION@', allow_private = true }\n\
     tenants.acme.routes = [{ to = ['app'] }]\nworker.visibility = '3s'\nretry = { first = '10ms', most = '100ms' }";
 
 /// Returns the ids of the events in the embedded queue, in order.
-async fn queued(gateway: &Gateway) -> Vec<String> {
-    let messages = gateway.queued().await;
+async fn queued_ids(gateway: &Gateway) -> Vec<String> {
+    let messages = gateway.queued_events().await;
     let ids = messages
         .iter()
         .map(|message| &message["attributes"]["ce-id"]);
@@ -48,7 +48,7 @@ async fn queued(gateway: &Gateway) -> Vec<String> {
 }
 
 /// Groups event ids by ordering key, and keeps the order within each key.
-fn by_key(mut ids: Vec<String>) -> Vec<String> {
+fn sort_by_key(mut ids: Vec<String>) -> Vec<String> {
     ids.sort_by_key(|id| id.chars().next());
     ids
 }

@@ -44,7 +44,7 @@ struct Row {
 }
 
 fn site() -> Site {
-    Site::new(&setup::head())
+    Site::new(&setup::base_config())
 }
 
 /// Returns a JSON POST request to a source.
@@ -71,9 +71,10 @@ fn github(source: &str, key: &str, id: &str, body: &str) -> Signed {
 
 /// Returns the messages of one source.
 async fn messages(gateway: &Gateway, source: &str) -> Vec<Value> {
-    let all = gateway.queued().await;
+    let queued_messages = gateway.queued_events().await;
     let source = format!("/acme/{source}");
-    all.into_iter()
+    queued_messages
+        .into_iter()
         .filter(|event| event["attributes"]["ce-source"] == source.as_str())
         .collect()
 }
@@ -104,24 +105,24 @@ async fn assert_all_queued(rows: &[Row]) {
         site = site.source(row.source, row.plugin, &secrets, row.lines);
     }
     let gateway = site.serve().await;
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for row in rows {
         let mut responses = Vec::new();
         for delivery in &row.deliveries {
             let response = gateway.send(delivery).await;
             responses.push((response.status, response.duplicate, response.body));
         }
-        let found = messages(&gateway, row.source).await.len();
+        let queued_count = messages(&gateway, row.source).await.len();
         let sent = row.deliveries.len();
-        if found != sent {
+        if queued_count != sent {
             let source = row.source;
-            let from = row.from;
-            wrong.push(format!(
-                "{source} ({from}): {found} of {sent}; answered {responses:?}"
+            let citation = row.from;
+            failures.push(format!(
+                "{source} ({citation}): {queued_count} of {sent}; answered {responses:?}"
             ));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
     gateway.terminate().await.unwrap();
 }
 

@@ -16,24 +16,24 @@ fn quoted(path: &Path) -> String {
 /// Returns a gateway with one source for each published signature of every plugin.
 async fn gateway(directory: &Path) -> (Gateway, Vec<Published>) {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plugins");
-    let mut all = Vec::new();
+    let mut all_vectors = Vec::new();
     for plugin in published::plugins(&sources).expect("the plugins' directories") {
         let vectors = published::load(&sources, &plugin, &directory.join("secrets"));
-        all.extend(vectors.expect("the plugin's vectors"));
+        all_vectors.extend(vectors.expect("the plugin's vectors"));
     }
-    let config: String = all
+    let config: String = all_vectors
         .iter()
         .map(|published| published.config.clone() + "\n")
         .collect();
-    let plugins = gateway::plugins()
+    let plugins = gateway::plugins_directory()
         .canonicalize()
         .expect("the built plugins");
-    let head = setup::head().replace("\"plugins\"", &quoted(&plugins));
+    let head = setup::base_config().replace("\"plugins\"", &quoted(&plugins));
     std::fs::write(directory.join("hookgate.toml"), head + &config).expect("a configuration");
     let gateway = Gateway::start(directory, &[]).await;
     (
         gateway.unwrap_or_else(|error| panic!("no start: {error}")),
-        all,
+        all_vectors,
     )
 }
 
@@ -44,16 +44,16 @@ async fn published_signatures_are_handled_over_http_as_published() {
     assert!(all.len() >= 62, "{} signatures", all.len());
     let mut connection = Connection::to(gateway.ingress);
     let mut accepted = 0;
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for (n, published) in all.iter().enumerate() {
         let response = connection.send(&published.delivery).await;
         if !published.is_expected(&response) {
             let title = &published.title;
             let valid = published.valid;
-            wrong.push(format!("{n} {title} {valid}: {response:?}"));
+            failures.push(format!("{n} {title} {valid}: {response:?}"));
         }
         accepted += usize::from(published.is_event && response.is_success() && !response.duplicate);
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
-    assert_eq!(gateway.queued().await.len(), accepted);
+    assert!(failures.is_empty(), "{failures:#?}");
+    assert_eq!(gateway.queued_events().await.len(), accepted);
 }

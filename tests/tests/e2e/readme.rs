@@ -13,7 +13,7 @@ use hookgate_tests::site::Site;
 use hookgate_tests::worker::{Destination, Worker};
 use tokio::process::Command;
 
-use crate::setup::{self, blocks, port};
+use crate::setup::{self, code_blocks, port};
 
 const README: &str = include_str!("../../../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/guides/getting-started.md");
@@ -23,7 +23,7 @@ const UPGRADING: &str = include_str!("../../../docs/operations/upgrading.md");
 const MAKEFILE: &str = include_str!("../../../Makefile");
 
 /// The pages in which every TOML block is a complete configuration.
-const CONFIGURED: [&str; 5] = [
+const PAGES_WITH_CONFIG: [&str; 5] = [
     README,
     GETTING_STARTED,
     include_str!("../../../docs/guides/destinations.md"),
@@ -42,9 +42,9 @@ const QUICK_START: [&str; 3] = [
 const SECRET: &str = "at least sixteen bytes";
 
 #[tokio::test]
-async fn the_configurations_are_free_of_problems() {
-    let pages = CONFIGURED.concat();
-    let blocks = blocks(&pages, "toml");
+async fn the_documented_configurations_pass_check() {
+    let pages = PAGES_WITH_CONFIG.concat();
+    let blocks = code_blocks(&pages, "toml");
     assert!(blocks.len() >= 2, "{} blocks", blocks.len());
     for config in blocks {
         let directory = setup::directory();
@@ -54,14 +54,14 @@ async fn the_configurations_are_free_of_problems() {
             .skip(1)
             .filter_map(|rest| rest.split('"').next());
         let environment = names.map(|name| (name, SECRET));
-        let checked = gateway::command(directory.path())
+        let check_output = gateway::command(directory.path())
             .args(["check", "--offline"])
             .envs(environment)
             .output()
             .await
             .expect("the gateway runs");
-        let output = String::from_utf8_lossy(&checked.stdout);
-        assert!(checked.status.success(), "{config}\n{output}");
+        let output = String::from_utf8_lossy(&check_output.stdout);
+        assert!(check_output.status.success(), "{config}\n{output}");
         let is_harmless = |line: &str| line.contains(": note: ") || line.starts_with("no problems");
         assert!(output.lines().all(is_harmless), "{config}\n{output}");
     }
@@ -75,7 +75,7 @@ fn section<'a>(page: &'a str, title: &str) -> &'a str {
 
 /// Returns the commands in the shell blocks of `text`, without their comments.
 fn commands(text: &str) -> Vec<&str> {
-    let lines = blocks(text, "sh").into_iter().flat_map(str::lines);
+    let lines = code_blocks(text, "sh").into_iter().flat_map(str::lines);
     lines
         .map(|line| line.split(" #").next().unwrap_or_default().trim_end())
         .collect()
@@ -83,17 +83,17 @@ fn commands(text: &str) -> Vec<&str> {
 
 /// Returns the tables of a TOML file for whose header line `keeps` returns true.
 fn tables(text: &str, keeps: impl Fn(&str) -> bool) -> String {
-    let mut kept = String::new();
-    let mut is_kept = false;
+    let mut kept_tables = String::new();
+    let mut is_in_kept_table = false;
     for line in text.split_inclusive('\n') {
         if line.starts_with('[') {
-            is_kept = keeps(line.trim_end());
+            is_in_kept_table = keeps(line.trim_end());
         }
-        if is_kept {
-            kept.push_str(line);
+        if is_in_kept_table {
+            kept_tables.push_str(line);
         }
     }
-    kept
+    kept_tables
 }
 
 /// A shell in an empty directory that runs a page's commands one at a time, and the application that they deliver to.
@@ -141,7 +141,7 @@ impl Shell {
     }
 
     fn command(&self, line: &str) -> Command {
-        let programs = gateway::built("hookgate").with_file_name("");
+        let programs = gateway::built_path("hookgate").with_file_name("");
         let path = std::env::var("PATH").unwrap_or_default();
         let line = self.with_application(line);
         let mut shell = Command::new("bash");
@@ -164,7 +164,7 @@ impl Shell {
     }
 
     /// Runs the commands in order, and returns what those in the foreground printed.
-    async fn follow(&mut self, lines: &[&str]) -> String {
+    async fn run_lines(&mut self, lines: &[&str]) -> String {
         let mut printed = String::new();
         for line in lines {
             if let Some(line) = line.strip_suffix(" &") {
@@ -216,17 +216,17 @@ impl Shell {
 
     /// Asserts that the application has accepted exactly one event, and that it came from `source`.
     fn assert_one_event_from(&self, source: &str) {
-        let called = self.application.called();
+        let received_events = self.application.accepted_events();
         let start = format!("/{source} ");
         assert!(
-            matches!(&called[..], [event] if event.starts_with(&start)),
-            "{called:?}"
+            matches!(&received_events[..], [event] if event.starts_with(&start)),
+            "{received_events:?}"
         );
     }
 }
 
 #[tokio::test]
-async fn three_commands_bring_an_event_to_the_application() {
+async fn the_quick_start_delivers_an_event_to_the_application() {
     let (_, installed) = section(README, "Install, run and test")
         .split_once("in an empty directory")
         .expect("the quick start");
@@ -234,7 +234,7 @@ async fn three_commands_bring_an_event_to_the_application() {
         let lines = commands(text);
         assert_eq!(lines, QUICK_START);
         let mut shell = Shell::new().await;
-        shell.follow(&lines).await;
+        shell.run_lines(&lines).await;
         shell.until_drained().await;
         shell.assert_one_event_from("acme/stripe");
         shell.stop().await;
@@ -244,7 +244,7 @@ async fn three_commands_bring_an_event_to_the_application() {
 /// Runs commands that send one event of `source`, show it after the application has rejected it, and replay it.
 async fn park_and_replay(lines: &[&str], source: &str) {
     let mut shell = Shell::with_broken_application().await;
-    let printed = shell.follow(lines).await;
+    let printed = shell.run_lines(lines).await;
     assert_contains(&printed, "422 Unprocessable Entity: not repaired yet");
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     shell.assert_one_event_from(source);
@@ -252,12 +252,12 @@ async fn park_and_replay(lines: &[&str], source: &str) {
 }
 
 #[tokio::test]
-async fn the_first_steps_bring_a_rejected_event_to_the_application_after_its_repair() {
+async fn the_getting_started_guide_delivers_a_rejected_event_once_the_application_is_fixed() {
     park_and_replay(&commands(GETTING_STARTED), "acme/stripe").await;
 }
 
 #[tokio::test]
-async fn the_separate_worker_brings_a_rejected_event_to_the_application_after_its_repair() {
+async fn the_separate_worker_delivers_a_rejected_event_once_the_application_is_fixed() {
     let text = section(UPGRADING, "The separate worker program");
     park_and_replay(&commands(text), "acme/github").await;
 }
@@ -266,13 +266,13 @@ async fn the_separate_worker_brings_a_rejected_event_to_the_application_after_it
 async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_move() {
     let mut shell = Shell::with_broken_application().await;
     shell
-        .follow(&["hookgate init", "hookgate-worker init"])
+        .run_lines(&["hookgate init", "hookgate-worker init"])
         .await;
-    let before =
-        shell.site.read("hookgate.toml") + &setup::orders("acme", "orders", "ORDERS_SECRET");
-    shell.site.write("hookgate.toml", &before);
+    let old_config =
+        shell.site.read("hookgate.toml") + &setup::orders_source("acme", "orders", "ORDERS_SECRET");
+    shell.site.write("hookgate.toml", &old_config);
     shell
-        .follow(&["hookgate serve &", "hookgate-worker run &"])
+        .run_lines(&["hookgate serve &", "hookgate-worker run &"])
         .await;
     let ingress = shell.gateway.as_ref().expect("a gateway").ingress;
     let ids = ["e1", "e2", "e3"];
@@ -284,16 +284,16 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     shell.stop().await;
 
     let guide = section(UPGRADING, "Moving to the single program");
-    let copied = guide
+    let copied_sections = guide
         .lines()
         .find(|line| line.ends_with("| Copy unchanged |"))
         .expect("the sections to copy");
     let worker_settings = tables(&shell.site.read("worker.toml"), |header| {
         let name = header.trim_matches(['[', ']']).split('.').next();
-        copied.contains(&format!("[{}]", name.unwrap_or_default()))
+        copied_sections.contains(&format!("[{}]", name.unwrap_or_default()))
     });
     assert!(guide.contains("remove `[queue.listen]`"));
-    let gateway_settings = tables(&before, |header| header != "[queue.listen]");
+    let gateway_settings = tables(&old_config, |header| header != "[queue.listen]");
     shell
         .site
         .write("hookgate.toml", &(gateway_settings + &worker_settings));
@@ -301,20 +301,20 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
         std::fs::remove_file(shell.site.path().join(file)).expect("a file");
     }
 
-    let printed = shell.follow(&commands(guide)).await;
+    let printed = shell.run_lines(&commands(guide)).await;
     assert_contains(&printed, "acme.orders.ann");
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     let expected = ids.map(|id| format!("/acme/orders {id}"));
-    assert_eq!(shell.application.called(), expected);
+    assert_eq!(shell.application.accepted_events(), expected);
     shell.stop().await;
 }
 
 #[tokio::test]
 async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application() {
     let mut shell = Shell::new().await;
-    shell.follow(&QUICK_START[..2]).await;
+    shell.run_lines(&QUICK_START[..2]).await;
     let gateway = shell.gateway.as_ref().expect("a gateway");
-    let script = blocks(section(MANAGEMENT_API, "Onboard a tenant"), "sh")
+    let script = code_blocks(section(MANAGEMENT_API, "Onboard a tenant"), "sh")
         .concat()
         .replace("127.0.0.1:8080", &gateway.ingress.to_string())
         .replace("127.0.0.1:8082", &gateway.api.expect("the API").to_string());
@@ -332,7 +332,7 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
     shell.assert_one_event_from("globex/github");
 
     let function = script.lines().next().expect("the function `api`");
-    let operations = blocks(section(MANAGEMENT_API, "Operate a tenant"), "sh");
+    let operations = code_blocks(section(MANAGEMENT_API, "Operate a tenant"), "sh");
     shell
         .site
         .write("operate.sh", format!("{function}\n{}", operations.concat()));
@@ -360,8 +360,10 @@ async fn portal_events(api: SocketAddr, tenant: &str, link: &str) -> String {
     ];
     let mut open = Signed::post("", &headers, ticket.to_owned());
     open.target = format!("/console/tenants/{tenant}/portal");
-    let opened = Connection::to(api).send(&open).await;
-    let cookie = opened.headers["set-cookie"].to_str().expect("a session");
+    let sign_in_response = Connection::to(api).send(&open).await;
+    let cookie = sign_in_response.headers["set-cookie"]
+        .to_str()
+        .expect("a session");
     let mut list = Signed::get(
         "",
         &[("cookie", cookie.split(';').next().unwrap_or_default())],
@@ -377,13 +379,13 @@ async fn the_guide_to_shared_sources_ends_with_two_customers_in_separate_portals
     let mut links = Vec::new();
     for line in commands(guide) {
         if line.starts_with("hookgate init") {
-            shell.follow(&[line]).await;
-            let added = blocks(guide, "toml")[0];
+            shell.run_lines(&[line]).await;
+            let added = code_blocks(guide, "toml")[0];
             let header = added.lines().next().expect("the source's header");
             let config = shell.site.read("hookgate.toml").replace(header, added);
             shell.site.write("hookgate.toml", config);
         } else if line.ends_with(" &") {
-            shell.follow(&[line]).await;
+            shell.run_lines(&[line]).await;
         } else if line.ends_with(" unbound") {
             until("the account is listed", async || {
                 shell.run(line).await.contains("4711")
@@ -402,7 +404,7 @@ async fn the_guide_to_shared_sources_ends_with_two_customers_in_separate_portals
         }
     }
     shell.application.until_calls(3).await;
-    let mut sources = shell.application.called();
+    let mut sources = shell.application.accepted_events();
     for event in &mut sources {
         event.truncate(event.find(' ').unwrap_or(0));
     }
@@ -454,7 +456,7 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
         .find_map(|line| line.strip_prefix("DEMO := "));
     let directory = setup::directory();
     let plugins = plugins.expect("the demo's plugins");
-    let (output, printed) = demo(&gateway::built("demo"), plugins, directory.path()).await;
+    let (output, printed) = demo(&gateway::built_path("demo"), plugins, directory.path()).await;
     assert!(output.status.success(), "{printed}");
     assert_eq!(directory.path().read_dir().expect("a directory").count(), 0);
 
@@ -470,16 +472,19 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
         });
         lines.collect::<Vec<_>>().join("\n")
     };
-    let excerpt = blocks(GETTING_STARTED, "text")
+    let excerpt = code_blocks(GETTING_STARTED, "text")
         .into_iter()
         .find(|block| block.contains("\nOK: "));
     let excerpt = words(excerpt.expect("the demo's lines"));
     let printed = words(&printed);
-    let mut rest = printed.lines();
+    let mut remaining_lines = printed.lines();
     for line in excerpt.lines() {
-        assert!(rest.any(|printed| printed == line), "{line}\n{printed}");
+        assert!(
+            remaining_lines.any(|printed| printed == line),
+            "{line}\n{printed}"
+        );
     }
-    assert_eq!(rest.next(), None, "the summary is the last line");
+    assert_eq!(remaining_lines.next(), None, "the summary is the last line");
 }
 
 #[tokio::test]
@@ -493,8 +498,15 @@ async fn a_demo_that_gets_a_wrong_response_fails_and_keeps_its_logs() {
     let programs = setup::directory();
     let mut shell = Command::new("sh");
     shell.args(["-c", prepare]).current_dir(programs.path());
-    let built = gateway::built("demo").with_file_name("");
-    assert!(shell.arg(built).status().await.expect("sh runs").success());
+    let build_directory = gateway::built_path("demo").with_file_name("");
+    assert!(
+        shell
+            .arg(build_directory)
+            .status()
+            .await
+            .expect("sh runs")
+            .success()
+    );
     let program = programs.path().join("demo");
     let (output, printed) = demo(&program, "github hmac", directory.path()).await;
     assert_eq!(output.status.code(), Some(1), "{printed}");

@@ -26,11 +26,11 @@ struct Fixture {
 /// Starts a gateway with the sources `orders` and `broken`, and with `extra_config` added to its configuration.
 async fn fixture(extra_config: &str) -> Fixture {
     let limits = "[server]\nmax_body = \"256KiB\"\nbody_timeout = \"1s\"\n";
-    let config = setup::head().replace("[server]\n", limits)
-        + &setup::orders("acme", "orders", "SECRET")
-        + &setup::orders("acme", "broken", "UNSET")
+    let config = setup::base_config().replace("[server]\n", limits)
+        + &setup::orders_source("acme", "orders", "SECRET")
+        + &setup::orders_source("acme", "broken", "UNSET")
         + extra_config;
-    let directory = setup::configured(&config);
+    let directory = setup::configured_directory(&config);
     let token = directory.path().join("plugins/token.wasm");
     std::fs::copy(setup::plugin("token"), token).expect("the plugin");
     let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
@@ -70,7 +70,7 @@ impl Fixture {
 }
 
 /// Returns a request with the body `body` and a signature that was computed over `signed_body`.
-fn signed(target: &str, body: &str, signed_body: &str) -> Vec<u8> {
+fn signed_request(target: &str, body: &str, signed_body: &str) -> Vec<u8> {
     let signature = sign::hmac_sha256_hex(SECRET, &[signed_body.as_bytes()]);
     let headers = [("X-Orders-Signature", &*signature), ("X-Event", "paid")];
     raw::request("POST", target, &headers, body.as_bytes())
@@ -81,18 +81,19 @@ async fn a_rejection_is_listed_and_shown_with_its_cause() {
     let fixture = fixture("").await;
     assert_eq!(fixture.text(&["list"]).await, "0 rejections\n");
     let body = r#"{"id": "o-1", "card": "private"}"#;
-    let good = raw::exchange(fixture.gateway.ingress, &signed(ORDERS, body, body)).await;
-    assert_eq!(good.unwrap().status, 202);
-    let request = signed(ORDERS, body, &body.replace(' ', ""));
+    let valid_response =
+        raw::exchange(fixture.gateway.ingress, &signed_request(ORDERS, body, body)).await;
+    assert_eq!(valid_response.unwrap().status, 202);
+    let request = signed_request(ORDERS, body, &body.replace(' ', ""));
     let id = fixture.assert_rejected(401, &request).await;
-    let listed = fixture.text(&["list"]).await;
-    let lines: Vec<_> = listed.lines().collect();
+    let listing = fixture.text(&["list"]).await;
+    let lines: Vec<_> = listing.lines().collect();
     let row = format!(
         "Z  {id}  acme/orders  401     bad-signature  no signature matches; would fit: with the body's JSON without spaces"
     );
-    assert!(lines[1].ends_with(&row), "{listed}");
+    assert!(lines[1].ends_with(&row), "{listing}");
     assert_eq!(lines[2..], ["1 rejection"]);
-    let shown = fixture
+    let show_output = fixture
         .text(&["show", &format!(" {} ", id.to_uppercase())])
         .await;
     let digest = HEXLOWER.encode(&sha256(body.as_bytes()));
@@ -104,16 +105,17 @@ async fn a_rejection_is_listed_and_shown_with_its_cause() {
         " x-orders-signature: …\n",
         " x-event: paid\n",
     ] {
-        assert!(shown.contains(line), "{line}: {shown}");
+        assert!(show_output.contains(line), "{line}: {show_output}");
     }
-    assert!(!shown.contains("private"), "{shown}");
-    assert_eq!(fixture.text(&["show"]).await, shown);
+    assert!(!show_output.contains("private"), "{show_output}");
+    assert_eq!(fixture.text(&["show"]).await, show_output);
 }
 
 #[tokio::test]
 async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
-    let strict = setup::orders("acme", "strict", "SECRET") + "no_event_id = \"reject\"\n";
-    let fixture = fixture(&(strict + "[queue]\nmax_message = \"64KiB\"\n")).await;
+    let strict_source =
+        setup::orders_source("acme", "strict", "SECRET") + "no_event_id = \"reject\"\n";
+    let fixture = fixture(&(strict_source + "[queue]\nmax_message = \"64KiB\"\n")).await;
     let head = |length: usize| {
         format!("POST {ORDERS} HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\nabc")
     };
@@ -122,7 +124,7 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
     let cases = [
         (empty("POST", ORDERS), 401, "missing-signature", "absent"),
         (
-            signed("/in/acme/strict", "{}", "{}"),
+            signed_request("/in/acme/strict", "{}", "{}"),
             400,
             "no-event-id",
             "no event id",
@@ -142,7 +144,7 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
             "at least 300000 bytes, but `server.max_body` allows 262144",
         ),
         (
-            signed(ORDERS, &large, &large),
+            signed_request(ORDERS, &large, &large),
             413,
             "too-large",
             "`queue.max_message`",
@@ -169,23 +171,23 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
         ids.insert(0, id);
     }
     let page = fixture.json(&["list"]).await;
-    let listed = page["rejects"].as_array().unwrap().iter();
-    let listed: Vec<_> = listed
+    let listed_ids = page["rejects"].as_array().unwrap().iter();
+    let listed_ids: Vec<_> = listed_ids
         .map(|entry| entry["delivery"].as_str().unwrap())
         .collect();
-    assert_eq!(listed, ids);
+    assert_eq!(listed_ids, ids);
     let unknown = fixture.text(&["list", "--status", "404"]).await;
     let reported = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 rejection\n";
     assert!(unknown.ends_with(reported), "{unknown}");
-    let cut = fixture
+    let truncated_listing = fixture
         .text(&["list", "--source", "/acme/orders", "--limit", "2"])
         .await;
     assert!(
-        cut.ends_with("the newest 2 of 5 rejections; to see all, use `--limit 5`\n"),
-        "{cut}"
+        truncated_listing.ends_with("the newest 2 of 5 rejections; to see all, use `--limit 5`\n"),
+        "{truncated_listing}"
     );
-    let unread = fixture.text(&["show", &ids[2]]).await;
-    assert_contains(&unread, " 300000 bytes, no digest\n");
+    let unread_body_output = fixture.text(&["show", &ids[2]]).await;
+    assert_contains(&unread_body_output, " 300000 bytes, no digest\n");
     // A large body is hashed only after the response has been sent.
     let digest = HEXLOWER.encode(&sha256(large.as_bytes()));
     until("the digest", async || {
@@ -224,16 +226,19 @@ async fn no_credential_is_stored_from_any_part_of_a_request() {
     ] {
         let request = raw::request("POST", &format!("{path}?hush&a=hush"), &headers, b"hush");
         let delivery = fixture.assert_rejected(status, &request).await;
-        let shown = fixture.text(&["show", &delivery]).await;
-        assert_contains(&shown, &format!("POST {path}?…\n"));
-        assert_contains(&shown, " user-agent: Provider/1.0\n");
-        assert_contains(&shown, &format!(" x-request-id: {id}\n"));
+        let show_output = fixture.text(&["show", &delivery]).await;
+        assert_contains(&show_output, &format!("POST {path}?…\n"));
+        assert_contains(&show_output, " user-agent: Provider/1.0\n");
+        assert_contains(&show_output, &format!(" x-request-id: {id}\n"));
         for (name, _) in headers {
-            assert_contains(&shown, &format!(" {}: ", name.to_lowercase()));
+            assert_contains(&show_output, &format!(" {}: ", name.to_lowercase()));
         }
     }
-    let all = fixture.json(&["list"]).await.to_string();
-    assert!(!all.contains("hush") && !all.contains(SECRET), "{all}");
+    let listing = fixture.json(&["list"]).await.to_string();
+    assert!(
+        !listing.contains("hush") && !listing.contains(SECRET),
+        "{listing}"
+    );
 }
 
 #[tokio::test]
@@ -241,10 +246,10 @@ async fn text_of_an_unauthenticated_request_is_shown_escaped_and_truncated() {
     // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
     const TERMINAL_ESCAPES: &str = "\u{9b}2J\u{202e}";
     let fixture = fixture("").await;
-    let long = format!("{TERMINAL_ESCAPES}\t{}", "x".repeat(280));
+    let long_value = format!("{TERMINAL_ESCAPES}\t{}", "x".repeat(280));
     let names: Vec<_> = (0..90).map(|n| format!("X-Note-{n}")).collect();
     let mut headers = vec![("User-Agent", TERMINAL_ESCAPES)];
-    headers.extend(names.iter().map(|name| (&**name, &*long)));
+    headers.extend(names.iter().map(|name| (&**name, &*long_value)));
     for (path, status) in [(ORDERS, 401), ("", 404)] {
         let target = format!("{path}/{TERMINAL_ESCAPES}{}", "x".repeat(2000));
         let request = raw::request("POST", &target, &headers, b"{}");
@@ -260,22 +265,22 @@ async fn text_of_an_unauthenticated_request_is_shown_escaped_and_truncated() {
         }
         let reject = fixture.json(&["show", &id]).await;
         assert!(reject.to_string().len() < 6000, "{reject}");
-        let left_out = &reject["request"]["headers_left_out"];
-        assert!(left_out.as_u64().unwrap() > 40, "{reject}");
-        let shown = fixture.text(&["show", &id]).await;
+        let omitted_headers = &reject["request"]["headers_left_out"];
+        assert!(omitted_headers.as_u64().unwrap() > 40, "{reject}");
+        let show_output = fixture.text(&["show", &id]).await;
         assert!(
-            shown.ends_with(&format!(" and {left_out} more\n")),
-            "{shown}"
+            show_output.ends_with(&format!(" and {omitted_headers} more\n")),
+            "{show_output}"
         );
     }
-    let listed = fixture.text(&["list"]).await;
-    assert_contains(&listed, r"no such source: /\u009b2J\u202e");
+    let listing = fixture.text(&["list"]).await;
+    assert_contains(&listing, r"no such source: /\u009b2J\u202e");
 }
 
 #[tokio::test]
 async fn a_flood_keeps_its_newest_rejections_and_evicts_no_others() {
     let fixture = fixture("").await;
-    let rare = fixture
+    let rare_rejection = fixture
         .assert_rejected(405, &raw::request("DELETE", ORDERS, &[], b""))
         .await;
     for round in 0..10 {
@@ -289,40 +294,43 @@ async fn a_flood_keeps_its_newest_rejections_and_evicts_no_others() {
     let mut last = String::new();
     for _ in 0..200 {
         last = fixture
-            .assert_rejected(401, &signed(ORDERS, "{ }", "{}"))
+            .assert_rejected(401, &signed_request(ORDERS, "{ }", "{}"))
             .await;
     }
     let unknown = fixture.json(&["list", "--status", "404"]).await;
     assert_eq!(unknown["total"], 50);
     assert_eq!(unknown["rejects"][1]["request"]["path"], "/in/no-9/999");
-    let own = fixture
+    let source_rejects = fixture
         .json(&["list", "--source", "acme/orders", "--limit", "1000"])
         .await;
-    let own = own["rejects"].as_array().unwrap();
-    assert_eq!(own.len(), 50);
+    let source_rejects = source_rejects["rejects"].as_array().unwrap();
+    assert_eq!(source_rejects.len(), 50);
     assert_eq!(
-        (&own[0]["delivery"], &own[49]["delivery"]),
-        (&json!(last), &json!(rare))
+        (
+            &source_rejects[0]["delivery"],
+            &source_rejects[49]["delivery"]
+        ),
+        (&json!(last), &json!(rare_rejection))
     );
-    let explained = own
+    let explained = source_rejects
         .iter()
         .filter(|entry| entry["explanation"]["would_fit"].is_string());
     assert!(explained.count() >= 10);
-    let plain = own
+    let undiagnosed = source_rejects
         .iter()
         .find(|entry| entry["explanation"].is_null())
         .unwrap();
-    let shown = fixture
-        .text(&["show", plain["delivery"].as_str().unwrap()])
+    let show_output = fixture
+        .text(&["show", undiagnosed["delivery"].as_str().unwrap()])
         .await;
-    assert_contains(&shown, "explanation  not diagnosed");
+    assert_contains(&show_output, "explanation  not diagnosed");
 }
 
 #[tokio::test]
 async fn rejections_survive_a_reload_and_missing_ones_are_reported() {
     let fixture = fixture("").await;
     let id = fixture
-        .assert_rejected(401, &signed(ORDERS, "{}", "[]"))
+        .assert_rejected(401, &signed_request(ORDERS, "{}", "[]"))
         .await;
     let config = fixture.directory.path().join("hookgate.toml");
     let renamed = std::fs::read_to_string(&config)
@@ -336,10 +344,10 @@ async fn rejections_survive_a_reload_and_missing_ones_are_reported() {
     let newest = fixture.json(&["show", "--source", "acme/orders"]).await;
     assert_eq!(newest["delivery"], *id);
     assert_eq!(fixture.json(&["show", "--source", "orders"]).await, newest);
-    let other = "00000000-0000-7000-8000-000000000000";
+    let unknown_id = "00000000-0000-7000-8000-000000000000";
     for (arguments, code, message) in [
         (
-            &["show", other][..],
+            &["show", unknown_id][..],
             1,
             "no rejection is recorded for that delivery",
         ),

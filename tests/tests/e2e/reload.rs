@@ -18,13 +18,13 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::setup::{self, head, order, plugin};
+use crate::setup::{self, base_config, order, plugin};
 
 /// The number of reloads in the load test. `SENDERS` is the number of connections that deliver in the meantime.
 const SWAPS: usize = 200;
 const SENDERS: usize = 4;
 
-/// The number of different files that [`variant`] returns.
+/// The number of different files that [`plugin_variant`] returns.
 const VARIANTS: usize = 7;
 
 /// The timeout for a reload under load. A reload may compile for seconds, on a thread that gets a tenth of a busy core.
@@ -37,13 +37,13 @@ const KEYS: [&str; 2] = [
 const HEADERS: [&str; 2] = ["X-First-Signature", "X-Second-Signature"];
 
 /// Returns version `n` of the configuration. The source's signature header and its key both alternate between versions.
-fn version(n: usize, watch: &str) -> String {
+fn config_version(n: usize, watch: &str) -> String {
     let header = HEADERS[n % 2];
     let key = n % 2;
     format!(
         "{}watch = \"{watch}\"\n\n[tenants.acme.sources.orders]\nplugin = \"hmac\"\n\
          secrets.secret = [\"file:key{key}\"]\noptions.header = \"{header}\"\noptions.id = \"json:/id\"\n",
-        head()
+        base_config()
     )
 }
 
@@ -59,7 +59,7 @@ fn signed(id: &str, exchanged: bool) -> Signed {
 
 /// Returns the `hmac` plugin with meaningless bytes appended, so that the file changes but its behaviour does not. The
 /// variants repeat after seven, so that most reloads find theirs already compiled.
-fn variant(n: usize) -> Vec<u8> {
+fn plugin_variant(n: usize) -> Vec<u8> {
     let mut bytes = fs::read(plugin("hmac")).unwrap();
     let text = format!("variant {}", n % VARIANTS);
     let name = u8::try_from(text.len()).unwrap();
@@ -77,13 +77,17 @@ fn replace(path: &Path, content: impl AsRef<[u8]>) {
 
 /// Creates a gateway directory whose plugin directory is a symbolic link, as in a Kubernetes volume mount.
 fn site(watch: &str) -> TempDir {
-    let at = setup::directory();
+    let temp_dir = setup::directory();
     for (n, key) in KEYS.iter().enumerate() {
-        fs::write(at.path().join(format!("key{n}")), key).unwrap();
+        fs::write(temp_dir.path().join(format!("key{n}")), key).unwrap();
     }
-    directory(at.path(), 0, &variant(0));
-    fs::write(at.path().join("hookgate.toml"), version(0, watch)).unwrap();
-    at
+    directory(temp_dir.path(), 0, &plugin_variant(0));
+    fs::write(
+        temp_dir.path().join("hookgate.toml"),
+        config_version(0, watch),
+    )
+    .unwrap();
+    temp_dir
 }
 
 /// Creates a new plugin directory and points the symbolic link at it.
@@ -114,7 +118,7 @@ async fn reload(gateway: &Gateway, result: &str, before: i64) {
 
 async fn reload_within(limit: Duration, gateway: &Gateway, result: &str, before: i64) {
     let description = format!("a reload that is {result}, after {before}");
-    let is_counted = || async { gateway.reloads(result).await > before };
+    let is_counted = || async { gateway.reload_count(result).await > before };
     until_within(limit, &description, is_counted).await;
 }
 
@@ -125,13 +129,13 @@ async fn deliver(
     stop: Arc<AtomicBool>,
     all: Arc<AtomicUsize>,
 ) -> usize {
-    let mut to = to;
+    let mut connection = to;
     let mut accepted = 0;
     while !stop.load(Ordering::SeqCst) {
         let id = format!("{sender}-{accepted}");
-        let response = to.send(&signed(&id, true)).await;
+        let response = connection.send(&signed(&id, true)).await;
         assert_eq!(response.status, 401, "{id}, with the signatures exchanged");
-        let response = to.send(&signed(&id, false)).await;
+        let response = connection.send(&signed(&id, false)).await;
         assert_eq!(response.status, 202, "{id}");
         accepted += 1;
         all.fetch_add(2, Ordering::SeqCst);
@@ -142,10 +146,13 @@ async fn deliver(
 /// Puts all variants but one into the plugin cache. A reload compiles at a low priority, which takes ten times as long
 /// under load, so only the remaining variant is compiled that way.
 async fn precompile_variants() {
-    let at = site("20ms");
+    let temp_dir = site("20ms");
     for n in 1..VARIANTS {
-        replace(&at.path().join("plugins/hmac.wasm"), variant(n));
-        let gateway = Gateway::serve(at.path(), &[]).await;
+        replace(
+            &temp_dir.path().join("plugins/hmac.wasm"),
+            plugin_variant(n),
+        );
+        let gateway = Gateway::serve(temp_dir.path(), &[]).await;
         gateway.terminate().await.expect("it ends");
     }
 }
@@ -153,56 +160,62 @@ async fn precompile_variants() {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
     precompile_variants().await;
-    let at = site("20ms");
-    let path = |name: &str| at.path().join(name);
-    let gateway = Gateway::serve(at.path(), &[]).await;
+    let temp_dir = site("20ms");
+    let path = |name: &str| temp_dir.path().join(name);
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let stop = Arc::new(AtomicBool::new(false));
-    let all = Arc::new(AtomicUsize::new(0));
+    let delivery_count = Arc::new(AtomicUsize::new(0));
     let senders: Vec<_> = (0..SENDERS)
         .map(|n| {
-            let to = Connection::to(gateway.ingress);
-            tokio::spawn(deliver(to, n, Arc::clone(&stop), Arc::clone(&all)))
+            let connection = Connection::to(gateway.ingress);
+            tokio::spawn(deliver(
+                connection,
+                n,
+                Arc::clone(&stop),
+                Arc::clone(&delivery_count),
+            ))
         })
         .collect();
     for n in 1..=SWAPS {
         let result = if n % 5 == 3 { "refused" } else { "taken" };
-        let before = gateway.reloads(result).await;
-        let delivered = all.load(Ordering::SeqCst);
+        let reloads_before = gateway.reload_count(result).await;
+        let delivered = delivery_count.load(Ordering::SeqCst);
         match n % 5 {
-            0 => replace(&path("plugins/hmac.wasm"), variant(n)),
-            1 => replace(&path("hookgate.toml"), version(n / 5 + 1, "20ms")),
-            2 => directory(at.path(), n, &variant(n)),
+            0 => replace(&path("plugins/hmac.wasm"), plugin_variant(n)),
+            1 => replace(&path("hookgate.toml"), config_version(n / 5 + 1, "20ms")),
+            2 => directory(temp_dir.path(), n, &plugin_variant(n)),
             // Overwrite the plugin in place with a partial file. The next change repairs it.
-            3 => fs::write(path("plugins/hmac.wasm"), &variant(n)[..4_000]).unwrap(),
-            _ => fs::write(path("plugins/hmac.wasm"), variant(n)).unwrap(),
+            3 => fs::write(path("plugins/hmac.wasm"), &plugin_variant(n)[..4_000]).unwrap(),
+            _ => fs::write(path("plugins/hmac.wasm"), plugin_variant(n)).unwrap(),
         }
         // Trigger some reloads immediately with SIGHUP, and leave the others to the file watcher.
         if n % 3 == 0 {
             gateway.signal(Signal::HUP).unwrap();
         }
-        reload_within(RELOAD_TIMEOUT, &gateway, result, before).await;
-        let moved = || async { all.load(Ordering::SeqCst) >= delivered + SENDERS };
-        until("deliveries between two swaps", moved).await;
+        reload_within(RELOAD_TIMEOUT, &gateway, result, reloads_before).await;
+        let has_progressed =
+            || async { delivery_count.load(Ordering::SeqCst) >= delivered + SENDERS };
+        until("deliveries between two swaps", has_progressed).await;
     }
     stop.store(true, Ordering::SeqCst);
     let mut accepted = 0;
     for sender in senders {
         accepted += sender.await.unwrap();
     }
-    assert_eq!(gateway.queued().await.len(), accepted);
+    assert_eq!(gateway.queued_events().await.len(), accepted);
     assert!(accepted > SWAPS, "{accepted} deliveries are no load");
     println!(
         "{SWAPS} swaps, {} deliveries, {accepted} accepted",
-        all.load(Ordering::SeqCst)
+        delivery_count.load(Ordering::SeqCst)
     );
 }
 
 #[tokio::test]
-async fn a_broken_plugin_dropped_in_changes_nothing_and_reports_why() -> io::Result<()> {
-    let at = site("20ms");
-    let gateway = Gateway::serve(at.path(), &[]).await;
+async fn a_reload_with_a_broken_plugin_file_changes_nothing_and_reports_why() -> io::Result<()> {
+    let temp_dir = site("20ms");
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     assert_eq!(readyz(&gateway).await["refused_change"], Value::Null);
-    fs::write(at.path().join("plugins/acme.wasm"), "not a component")?;
+    fs::write(temp_dir.path().join("plugins/acme.wasm"), "not a component")?;
     reload(&gateway, "refused", 0).await;
     assert_eq!(gateway.metric("hookgate_reload_refused").await?, 1);
     let reason = readyz(&gateway).await["refused_change"]
@@ -210,30 +223,33 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_reports_why() -> io::Res
         .unwrap()
         .to_owned();
     assert_contains(&reason, "plugins/acme.wasm: the file is not WebAssembly");
-    let mut to = Connection::to(gateway.ingress);
-    assert_eq!(to.deliver(&signed("1", false)).await?.status, 202);
-    fs::remove_file(at.path().join("plugins/acme.wasm"))?;
+    let mut connection = Connection::to(gateway.ingress);
+    assert_eq!(connection.deliver(&signed("1", false)).await?.status, 202);
+    fs::remove_file(temp_dir.path().join("plugins/acme.wasm"))?;
     reload(&gateway, "taken", 0).await;
     assert_eq!(readyz(&gateway).await["refused_change"], Value::Null);
     assert_eq!(gateway.metric("hookgate_reload_refused").await?, 0);
     gateway.terminate().await?;
-    let log = fs::read_to_string(at.path().join("log"))?;
+    let log = fs::read_to_string(temp_dir.path().join("log"))?;
     assert_contains(&log, "what was before holds");
     Ok(())
 }
 
 #[tokio::test]
 async fn removing_a_used_plugin_and_an_invalid_configuration_are_rejected() -> io::Result<()> {
-    let at = site("0s");
+    let temp_dir = site("0s");
     // Use a name that no shipped provider has, because a shipped provider would serve as the fallback.
-    let own = at.path().join("plugins/own.json");
-    let file = at.path().join("hookgate.toml");
+    let own_preset = temp_dir.path().join("plugins/own.json");
+    let file = temp_dir.path().join("hookgate.toml");
     fs::write(
-        &own,
+        &own_preset,
         r#"{"v":1,"name":"own","version":"1","of":"hmac","options":{}}"#,
     )?;
-    fs::write(&file, version(0, "0s").replace("\"hmac\"", "\"own\""))?;
-    let gateway = Gateway::serve(at.path(), &[]).await;
+    fs::write(
+        &file,
+        config_version(0, "0s").replace("\"hmac\"", "\"own\""),
+    )?;
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let mut rejected = 0;
     let mut reason = async |description: &str| {
         gateway.signal(Signal::HUP).unwrap();
@@ -248,58 +264,64 @@ async fn removing_a_used_plugin_and_an_invalid_configuration_are_rejected() -> i
         let response = gateway.send(&signed(&id, false)).await;
         assert_eq!(response.status, 202, "{description}");
     };
-    fs::remove_file(own)?;
+    fs::remove_file(own_preset)?;
     reason("/acme/orders: ").await;
-    fs::write(&file, version(0, "0s").replace("options.id", "optoins.id"))?;
+    fs::write(
+        &file,
+        config_version(0, "0s").replace("options.id", "optoins.id"),
+    )?;
     reason("unknown key").await;
-    fs::remove_file(at.path().join("key0"))?;
-    fs::write(&file, version(0, "0s"))?;
+    fs::remove_file(temp_dir.path().join("key0"))?;
+    fs::write(&file, config_version(0, "0s"))?;
     reason("key0").await;
-    fs::write(at.path().join("key0"), KEYS[0])?;
+    fs::write(temp_dir.path().join("key0"), KEYS[0])?;
     let watch = "watch = \"0s\"\n";
     let pinned = format!("{watch}pinned.hmac = \"{}\"\n", "0".repeat(64));
-    fs::write(&file, version(0, "0s").replace(watch, &pinned))?;
+    fs::write(&file, config_version(0, "0s").replace(watch, &pinned))?;
     reason("is pinned to 0000").await;
     Ok(())
 }
 
 #[tokio::test]
 async fn a_rotated_secret_a_new_source_and_a_source_that_is_gone_take_effect() -> io::Result<()> {
-    let at = site("20ms");
-    let gateway = Gateway::serve(at.path(), &[]).await;
-    let mut to = Connection::to(gateway.ingress);
-    assert_eq!(to.deliver(&signed("1", false)).await?.status, 202);
-    replace(&at.path().join("key0"), "the key after the rotation");
+    let temp_dir = site("20ms");
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
+    let mut connection = Connection::to(gateway.ingress);
+    assert_eq!(connection.deliver(&signed("1", false)).await?.status, 202);
+    replace(&temp_dir.path().join("key0"), "the key after the rotation");
     reload(&gateway, "taken", 0).await;
-    assert_eq!(to.deliver(&signed("2", false)).await?.status, 401);
-    fs::write(at.path().join("new"), "the secret of the new source")?;
-    let extra_config = setup::orders("acme", "new", "NONE").replace("env:NONE", "file:new");
-    let both = version(0, "20ms") + &extra_config;
-    replace(&at.path().join("hookgate.toml"), &both);
+    assert_eq!(connection.deliver(&signed("2", false)).await?.status, 401);
+    fs::write(temp_dir.path().join("new"), "the secret of the new source")?;
+    let extra_config = setup::orders_source("acme", "new", "NONE").replace("env:NONE", "file:new");
+    let two_source_config = config_version(0, "20ms") + &extra_config;
+    replace(&temp_dir.path().join("hookgate.toml"), &two_source_config);
     reload(&gateway, "taken", 1).await;
     let new = order("acme/new", "the secret of the new source", "3", "c", "");
-    assert_eq!(to.deliver(&new).await?.status, 202);
-    replace(&at.path().join("hookgate.toml"), version(0, "20ms"));
+    assert_eq!(connection.deliver(&new).await?.status, 202);
+    replace(
+        &temp_dir.path().join("hookgate.toml"),
+        config_version(0, "20ms"),
+    );
     reload(&gateway, "taken", 2).await;
-    assert_eq!(to.deliver(&new).await?.status, 404);
+    assert_eq!(connection.deliver(&new).await?.status, 404);
     Ok(())
 }
 
 #[tokio::test]
 async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io::Result<()> {
-    let at = site("0s");
+    let temp_dir = site("0s");
     let config = format!(
         "{}[destinations.app]\nurl = 'http://127.0.0.1:{}'\nallow_private = true\nsecrets = ['file:app']\n\
          [[routes]]\nto = ['app']\n",
-        version(0, "0s").replace("[admin]\n", "[admin]\nidle_metrics = false\n"),
+        config_version(0, "0s").replace("[admin]\n", "[admin]\nidle_metrics = false\n"),
         setup::port()
     );
     fs::write(
-        at.path().join("app"),
+        temp_dir.path().join("app"),
         format!("whsec_{}", "0123456789abcdef".repeat(3)),
     )?;
-    fs::write(at.path().join("hookgate.toml"), config)?;
-    let gateway = Gateway::serve(at.path(), &[]).await;
+    fs::write(temp_dir.path().join("hookgate.toml"), config)?;
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let faults =
         r#"hookgate_deliveries_total{tenant="acme",source="orders",outcome="plugin-fault"}"#;
     let paused = r#"hookgate_worker_destination_paused{destination="app"}"#;
@@ -309,8 +331,8 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
         assert!(gateway.metric(name).await.is_err(), "{name}");
     }
 
-    let mut to = Connection::to(gateway.ingress);
-    assert_eq!(to.deliver(&signed("1", false)).await?.status, 202);
+    let mut connection = Connection::to(gateway.ingress);
+    assert_eq!(connection.deliver(&signed("1", false)).await?.status, 202);
     for name in [faults, paused] {
         until(name, || async { gateway.metric(name).await.is_ok() }).await;
     }
@@ -321,18 +343,21 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
 /// the process could never exit.
 #[tokio::test]
 async fn a_pipe_in_the_plugin_directory_blocks_neither_reloads_nor_shutdown() {
-    let at = site("20ms");
-    let gateway = Gateway::serve(at.path(), &[]).await;
-    let pipe = at.path().join("plugins/pipe.wasm");
+    let temp_dir = site("20ms");
+    let gateway = Gateway::serve(temp_dir.path(), &[]).await;
+    let pipe = temp_dir.path().join("plugins/pipe.wasm");
     mknodat(CWD, pipe, FileType::Fifo, Mode::RWXU, 0).unwrap();
     for n in 1..4 {
-        let before = gateway.reloads("taken").await;
-        replace(&at.path().join("hookgate.toml"), version(n, "20ms"));
-        reload(&gateway, "taken", before).await;
+        let reloads_before = gateway.reload_count("taken").await;
+        replace(
+            &temp_dir.path().join("hookgate.toml"),
+            config_version(n, "20ms"),
+        );
+        reload(&gateway, "taken", reloads_before).await;
     }
     let response = gateway.send(&signed("1", false)).await;
     assert_eq!(response.status, 202);
-    assert_eq!(gateway.reloads("refused").await, 0);
+    assert_eq!(gateway.reload_count("refused").await, 0);
     let exit = tokio::time::timeout(DEADLINE, gateway.terminate()).await;
     let exit = exit.expect("the process does not end");
     assert!(exit.unwrap().success());

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use crate::payloads::events::{accept, event};
 use crate::payloads::site::{AppSite, SECRET};
-use crate::setup::{self, blocks};
+use crate::setup::{self, code_blocks};
 
 // These settings use dotted keys, so they must precede all sections.
 
@@ -31,7 +31,7 @@ const QUICK_RETRIES: &str = "worker.visibility = '3s'\nretry = { first = '10ms',
 const HISTORY: &str = "history = {}";
 
 /// Returns a destination at the path `/NAME` of the site's application, and a route to it, each with further keys.
-fn routed(name: &str, destination: &str, route: &str) -> String {
+fn destination_with_route(name: &str, destination: &str, route: &str) -> String {
     format!(
         "[destinations.{name}]\nurl = '@APPLICATION@{name}'\nallow_private = true\n{destination}\n\
          [[routes]]\nto = ['{name}']\n{route}\n"
@@ -39,8 +39,8 @@ fn routed(name: &str, destination: &str, route: &str) -> String {
 }
 
 /// Moves the destinations in `sections` from the site's application to another server.
-fn served_by(server: &MockServer, sections: &str) -> String {
-    replaced(
+fn point_at_server(server: &MockServer, sections: &str) -> String {
+    replace_text(
         sections,
         "@APPLICATION@",
         &format!("http://{}/", server.address),
@@ -49,15 +49,15 @@ fn served_by(server: &MockServer, sections: &str) -> String {
 
 /// Panics if `from` is missing, so that a changed guide cannot make a test call a real service.
 #[track_caller]
-fn replaced(text: &str, from: &str, to: &str) -> String {
+fn replace_text(text: &str, from: &str, to: &str) -> String {
     assert_contains(text, from);
     text.replace(from, to)
 }
 
 /// Replaces a guide's value of `url` with the path `/NAME` of the site's application.
 #[track_caller]
-fn redirected(config: &str, url: &str, name: &str) -> String {
-    replaced(
+fn replace_guide_url(config: &str, url: &str, name: &str) -> String {
+    replace_text(
         config,
         &format!("\"{url}\""),
         &format!("'@APPLICATION@{name}'\nallow_private = true"),
@@ -66,10 +66,12 @@ fn redirected(config: &str, url: &str, name: &str) -> String {
 
 /// Sends SIGHUP, and waits until the configuration is applied.
 async fn reload(gateway: &Gateway) {
-    const APPLIED: &str = "hookgate_reloads_total{result=\"taken\"}";
-    let before = gateway.metric(APPLIED).await.unwrap_or(0);
+    const APPLIED_RELOADS_METRIC: &str = "hookgate_reloads_total{result=\"taken\"}";
+    let reloads_before = gateway.metric(APPLIED_RELOADS_METRIC).await.unwrap_or(0);
     gateway.signal(Signal::HUP).unwrap();
-    gateway.until_metric(APPLIED, before + 1).await;
+    gateway
+        .until_metric(APPLIED_RELOADS_METRIC, reloads_before + 1)
+        .await;
 }
 
 fn with_header(mut request: Signed, name: &str, value: &str) -> Signed {
@@ -101,7 +103,7 @@ fn requests(site: &AppSite, name: &str) -> Vec<RecordedRequest> {
 }
 
 /// Waits until [`requests`] has at least `count` requests, and returns all of them.
-async fn received(site: &AppSite, name: &str, count: usize) -> Vec<RecordedRequest> {
+async fn until_received(site: &AppSite, name: &str, count: usize) -> Vec<RecordedRequest> {
     let description = format!("{name} receives {count} requests");
     until_within(STEP_TIMEOUT, &description, async || {
         requests(site, name).len() >= count
@@ -125,12 +127,13 @@ fn bodies(requests: &[RecordedRequest]) -> Vec<Value> {
 }
 
 /// Waits until the history has an event in this state at a destination.
-async fn recorded(site: &AppSite, id: &str, destination: &str, state: &str) {
+async fn until_recorded(site: &AppSite, id: &str, destination: &str, state: &str) {
     let search = format!("history search --state {state} --destination {destination} --json");
-    site.prints(&search, &format!("\"{id}\"")).await;
+    site.until_prints(&search, &format!("\"{id}\"")).await;
 }
 
 /// Waits until an event is parked with an error that contains `error`.
-async fn parked(site: &AppSite, id: &str, error: &str) {
-    site.prints(&format!("parked show --id {id}"), error).await;
+async fn until_parked(site: &AppSite, id: &str, error: &str) {
+    site.until_prints(&format!("parked show --id {id}"), error)
+        .await;
 }

@@ -38,8 +38,8 @@ secrets.secret = ["env:SEND_SECRET"]
 "#;
 
 /// Creates a directory whose configuration has all the sources in `SOURCES`.
-fn configured() -> TempDir {
-    setup::configured(&(setup::head() + SOURCES))
+fn configured_directory() -> TempDir {
+    setup::configured_directory(&(setup::base_config() + SOURCES))
 }
 
 /// Runs `hookgate send`. Returns whether it succeeded, and its combined standard output and standard error.
@@ -55,26 +55,34 @@ async fn send(directory: &Path, arguments: &[&str]) -> (bool, String) {
 
 #[tokio::test]
 async fn a_sent_sample_is_accepted_and_queued() {
-    let directory = configured();
+    let directory = configured_directory();
     let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
-    let to = format!("http://{}", gateway.ingress);
+    let gateway_url = format!("http://{}", gateway.ingress);
     for source in ["shopify", "slack", "standard", "twilio"] {
         let path = format!("acme/{source}");
-        let (good, output) = send(directory.path(), &[&path, "--to", &to]).await;
+        let (good, output) = send(directory.path(), &[&path, "--to", &gateway_url]).await;
         assert!(good, "{source}: {output}");
         assert_contains(&output, "hookgate-delivery: ");
     }
-    let twice = ["acme/shopify", "--to", &to, "--id", "one", "--count", "2"];
-    let (good, output) = send(directory.path(), &twice).await;
+    let send_twice_arguments = [
+        "acme/shopify",
+        "--to",
+        &gateway_url,
+        "--id",
+        "one",
+        "--count",
+        "2",
+    ];
+    let (good, output) = send(directory.path(), &send_twice_arguments).await;
     assert!(good && output.contains("202 Accepted\n"), "{output}");
     assert_contains(&output, "hookgate-duplicate: true\n");
-    assert_eq!(gateway.queued().await.len(), 5);
+    assert_eq!(gateway.queued_events().await.len(), 5);
     gateway.terminate().await.unwrap();
 }
 
 #[tokio::test]
 async fn a_failure_to_send_is_reported_with_its_reason() {
-    let directory = configured();
+    let directory = configured_directory();
     let unknown_source = ["acme/nobody"];
     let misspelt = ["acme/slakc"];
     let asymmetric = ["acme/asymmetric"];
@@ -123,7 +131,7 @@ fn certificate(directory: &Path, name: &str) {
 
 #[tokio::test]
 async fn a_gateway_that_listens_with_tls_is_identified_by_the_certificate_of_its_configuration() {
-    let directory = configured();
+    let directory = configured_directory();
     certificate(directory.path(), "own");
     certificate(directory.path(), "other");
     let file = directory.path().join("hookgate.toml");
@@ -134,16 +142,16 @@ async fn a_gateway_that_listens_with_tls_is_identified_by_the_certificate_of_its
     };
     tls("own");
     let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
-    let to = format!("https://{}", gateway.ingress);
-    let (good, output) = send(directory.path(), &["acme/slack", "--to", &to]).await;
+    let gateway_url = format!("https://{}", gateway.ingress);
+    let (good, output) = send(directory.path(), &["acme/slack", "--to", &gateway_url]).await;
     assert!(good, "{output}");
     assert!(
-        output.starts_with(&format!("POST {to}/in/acme/slack\n")),
+        output.starts_with(&format!("POST {gateway_url}/in/acme/slack\n")),
         "{output}"
     );
-    assert_eq!(gateway.queued().await.len(), 1);
+    assert_eq!(gateway.queued_events().await.len(), 1);
     // Under a configuration with a different certificate, `send` does not trust this gateway and sends it no sample.
-    let other_directory = configured();
+    let other_directory = configured_directory();
     for end in ["pem", "key"] {
         let name = format!("other.{end}");
         std::fs::copy(
@@ -155,7 +163,11 @@ async fn a_gateway_that_listens_with_tls_is_identified_by_the_certificate_of_its
     let file = other_directory.path().join("hookgate.toml");
     let tls = "[server]\ntls_certificate = \"other.pem\"\ntls_key = \"other.key\"";
     std::fs::write(&file, config.replace("[server]", tls)).unwrap();
-    let (good, output) = send(other_directory.path(), &["acme/slack", "--to", &to]).await;
+    let (good, output) = send(
+        other_directory.path(),
+        &["acme/slack", "--to", &gateway_url],
+    )
+    .await;
     assert!(!good && output.contains("certificate"), "{output}");
-    assert_eq!(gateway.queued().await.len(), 1);
+    assert_eq!(gateway.queued_events().await.len(), 1);
 }

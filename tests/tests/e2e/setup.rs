@@ -35,7 +35,7 @@ pub fn port() -> u16 {
 }
 
 /// Returns the fenced code blocks of a Markdown page that have the given language.
-pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
+pub fn code_blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
     let fenced = page.split("```").skip(1).step_by(2);
     fenced
         .filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n'))
@@ -44,13 +44,15 @@ pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 
 /// Returns the path of the built plugin called `name`.
 pub fn plugin(name: &str) -> PathBuf {
-    let file = gateway::plugins().join(name).with_extension("wasm");
+    let file = gateway::plugins_directory()
+        .join(name)
+        .with_extension("wasm");
     file.canonicalize()
         .unwrap_or_else(|_| panic!("{} is missing: `make plugins`", file.display()))
 }
 
 /// Returns the base configuration: listeners on free ports, no drain delay, and the shared cache of compiled plugins.
-pub fn head() -> String {
+pub fn base_config() -> String {
     format!(
         "[server]\nlisten = \"127.0.0.1:0\"\ndrain_delay = \"0s\"\n\n[admin]\nlisten = \"127.0.0.1:0\"\n\n\
          [plugins]\ndirectory = \"plugins\"\ncache = \"{PLUGIN_CACHE}\"\n"
@@ -58,7 +60,7 @@ pub fn head() -> String {
 }
 
 /// Returns the configuration of an `hmac` source for orders, with its secret in the environment variable `variable`.
-pub fn orders(tenant: &str, name: &str, variable: &str) -> String {
+pub fn orders_source(tenant: &str, name: &str, variable: &str) -> String {
     format!(
         "\n[tenants.{tenant}.sources.{name}]\nplugin = \"hmac\"\nsecrets.secret = [\"env:{variable}\"]\n\
          options.header = \"X-Orders-Signature\"\noptions.id = \"json:/id\"\n\
@@ -67,13 +69,13 @@ pub fn orders(tenant: &str, name: &str, variable: &str) -> String {
 }
 
 /// Returns the configuration of a GitHub source, with its secret in the environment variable `variable`.
-pub fn github(tenant: &str, variable: &str) -> String {
+pub fn github_source(tenant: &str, variable: &str) -> String {
     format!(
         "\n[tenants.{tenant}.sources.github]\nplugin = \"github\"\nsecrets.secret = [\"env:{variable}\"]\n"
     )
 }
 
-/// Returns a signed delivery for a source that [`orders`] configured.
+/// Returns a signed delivery for a source that [`orders_source`] configured.
 pub fn order(source: &str, secret: &str, id: &str, customer: &str, note: &str) -> Signed {
     let body = format!(r#"{{"id":"{id}","customer":"{customer}","note":"{note}"}}"#);
     let signature = sign::hmac_sha256_hex(secret, &[body.as_bytes()]);
@@ -109,7 +111,7 @@ pub fn report(line: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_countdown_may_outlast_the_deadline() {
+async fn until_zero_waits_past_the_deadline_while_the_count_keeps_falling() {
     let start = tokio::time::Instant::now();
     let step = DEADLINE.as_secs() - 1;
     let steps = || usize::try_from(start.elapsed().as_secs() / step).unwrap();
@@ -119,13 +121,13 @@ async fn a_slow_countdown_may_outlast_the_deadline() {
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "no progress in 30s: 1 events")]
-async fn a_count_that_only_rises_and_falls_is_no_progress() {
+async fn until_zero_times_out_if_the_count_only_oscillates() {
     let mut counts = [2, 1].into_iter().cycle();
     until_zero("events", || std::future::ready(counts.next().unwrap())).await;
 }
 
 /// Creates a temporary directory and calls [`configure`] for it.
-pub fn configured(config: &str) -> TempDir {
+pub fn configured_directory(config: &str) -> TempDir {
     let directory = directory();
     configure(directory.path(), config).expect("a configuration is written");
     directory

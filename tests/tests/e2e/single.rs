@@ -57,19 +57,19 @@ impl Application {
         format!(
             "{}[tenants.{name}.destinations.app]\nurl = '{}'\nallow_private = true\n{extra_config}\n\
              [[tenants.{name}.routes]]\nto = ['app']\n",
-            setup::orders(name, "orders", "SECRET"),
+            setup::orders_source(name, "orders", "SECRET"),
             self.url
         )
     }
 
     /// Waits for as many requests as `expected` has, and asserts that they are these events, as `TENANT ID`.
-    async fn receives(&self, expected: &[&str]) {
+    async fn assert_receives(&self, expected: &[&str]) {
         self.mock.until_calls(expected.len()).await;
-        let called = self.mock.called().into_iter();
-        let called: Vec<_> = called
+        let received_events = self.mock.accepted_events().into_iter();
+        let received_events: Vec<_> = received_events
             .map(|event| event.replace("/orders", "").replace('/', ""))
             .collect();
-        assert_eq!(called, expected);
+        assert_eq!(received_events, expected);
     }
 }
 
@@ -84,7 +84,7 @@ impl std::ops::Deref for SingleSite {
 impl SingleSite {
     fn new(sections: &str) -> Self {
         let admin = format!("[admin]\nlisten = \"127.0.0.1:{}\"", setup::port());
-        let head = setup::head().replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin);
+        let head = setup::base_config().replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin);
         let site = Self {
             site: Site::for_gateway(setup::directory(), &ENVIRONMENT),
             head: format!("{head}watch = '0s'\n[retry]\nfirst = '10ms'\nmost = '100ms'\n"),
@@ -100,15 +100,16 @@ impl SingleSite {
 
     /// Changes the file, sends SIGHUP, and returns whether the change was applied.
     async fn reload(&self, gateway: &Gateway, sections: &str) -> bool {
-        let applied = gateway.reloads("taken").await;
-        let rejected = gateway.reloads("refused").await;
+        let applied = gateway.reload_count("taken").await;
+        let rejected = gateway.reload_count("refused").await;
         self.configure(sections);
         gateway.signal(Signal::HUP).unwrap();
         until("the reload ends", async || {
-            gateway.reloads("taken").await > applied || gateway.reloads("refused").await > rejected
+            gateway.reload_count("taken").await > applied
+                || gateway.reload_count("refused").await > rejected
         })
         .await;
-        gateway.reloads("taken").await > applied
+        gateway.reload_count("taken").await > applied
     }
 
     async fn json(&self, arguments: &str) -> Value {
@@ -133,7 +134,7 @@ async fn until_drained(gateway: &Gateway) {
     gateway.until_dequeued().await;
     until("the backlogs are empty", async || {
         !gateway
-            .page("/destinations")
+            .admin_page("/destinations")
             .await
             .contains("in the backlog")
     })

@@ -21,7 +21,7 @@ const PROVIDER_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Returns a plugin that accepts every delivery, takes the event id from the `x-id` header, and declares a short
 /// provider timeout.
-fn impatient() -> Vec<u8> {
+fn short_timeout_plugin() -> Vec<u8> {
     let manifest = format!(
         r#"{{"v":1,"name":"impatient","version":"1","timeout_ms":{}}}"#,
         PROVIDER_TIMEOUT.as_millis()
@@ -47,42 +47,46 @@ async fn send_while_suspended(gateway: &Gateway, signed: &Signed) -> [Response; 
     let retried = async {
         gateway.until_suspended().await;
         let retry = deliver(gateway, signed);
-        let continued = async {
+        let resume_later = async {
             // This sleep is deliberate: the test is about time passing while the gateway is suspended.
             tokio::time::sleep(2 * PROVIDER_TIMEOUT).await;
             assert!(gateway.is_stopped().expect("the process is there"));
             gateway.signal(Signal::CONT).expect("the process is there");
         };
-        tokio::join!(retry, continued).0
+        tokio::join!(retry, resume_later).0
     };
     tokio::join!(deliver(gateway, signed), retried).into()
 }
 
 async fn stop_at(point: &str) {
-    let config = setup::head() + "\n[tenants.acme.sources.shop]\nplugin = \"impatient\"\n";
-    let directory = setup::configured(&config);
-    fs::write(directory.path().join("plugins/impatient.wasm"), impatient()).expect("a plugin");
+    let config = setup::base_config() + "\n[tenants.acme.sources.shop]\nplugin = \"impatient\"\n";
+    let directory = setup::configured_directory(&config);
+    fs::write(
+        directory.path().join("plugins/impatient.wasm"),
+        short_timeout_plugin(),
+    )
+    .expect("a plugin");
     let stopping = gateway(directory.path(), Some(point)).await;
     let signed = Signed::post("acme/shop", &[("x-id", "e-1")], "{}");
     let [first, retry] = send_while_suspended(&stopping, &signed).await;
-    let late = deliver(&stopping, &signed).await;
+    let late_response = deliver(&stopping, &signed).await;
     assert!(
         [202, 503].contains(&first.status) && !first.duplicate,
         "{point}: at first {first:?}"
     );
-    for response in [&retry, &late] {
+    for response in [&retry, &late_response] {
         assert!(
             response.status == 200 && response.duplicate,
             "{point}: then {response:?}"
         );
     }
-    assert_eq!(retry.body, late.body, "{point}");
+    assert_eq!(retry.body, late_response.body, "{point}");
     if first.is_success() {
-        assert_eq!(first.body, late.body, "{point}");
+        assert_eq!(first.body, late_response.body, "{point}");
     }
     stopping.stop().await;
     let next = gateway(directory.path(), None).await;
-    let events = next.queued().await;
+    let events = next.queued_events().await;
     let ids: Vec<_> = events
         .iter()
         .map(|event| provider_id(&event["attributes"]))
@@ -93,14 +97,14 @@ async fn stop_at(point: &str) {
         "{point}: {events:#?}\nat first {first:?}\nnow {:?}",
         Moment::now()
     );
-    let accepted: Value = serde_json::from_slice(&late.body).expect("the answer is JSON");
+    let accepted: Value = serde_json::from_slice(&late_response.body).expect("the answer is JSON");
     let context = events[0]["attributes"]["hookgate"].as_str();
     let context: Value = serde_json::from_str(context.unwrap_or_default()).expect("JSON");
     assert_eq!(accepted["delivery_id"], context["delivery"], "{point}");
 }
 
 #[tokio::test]
-async fn an_event_whose_process_was_stopped_is_there_once_and_its_retry_is_a_duplicate() {
+async fn an_event_of_a_suspended_gateway_is_queued_once_and_its_retry_is_a_duplicate() {
     let points = [
         "before-commit",
         "inside-commit",
@@ -108,8 +112,8 @@ async fn an_event_whose_process_was_stopped_is_there_once_and_its_retry_is_a_dup
         "before-answer",
         "inside-answer",
     ];
-    let stops = points.map(|point| tokio::spawn(stop_at(point)));
-    for stop in stops {
+    let stop_tasks = points.map(|point| tokio::spawn(stop_at(point)));
+    for stop in stop_tasks {
         stop.await.expect("nothing lost and nothing doubled");
     }
 }

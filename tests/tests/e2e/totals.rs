@@ -1,11 +1,11 @@
 //! Runs the `totals` projection example as its documentation describes.
 
-use hookgate_tests::gateway::built;
+use hookgate_tests::gateway::built_path;
 use tokio::process::Command;
 
 #[tokio::test]
 async fn the_example_shows_a_payment_by_a_merge_before_it_is_projected() {
-    let output = Command::new(built("examples/totals")).output().await;
+    let output = Command::new(built_path("examples/totals")).output().await;
     let output = output.expect("the example is built");
     assert!(output.status.success(), "{output:?}");
     let printed = String::from_utf8_lossy(&output.stdout);

@@ -74,10 +74,10 @@ impl std::ops::Deref for WorkerSite {
 
 impl WorkerSite {
     async fn new(extra_config: &str) -> Self {
-        Self::parking(Parking::File, extra_config).await
+        Self::with_parking(Parking::File, extra_config).await
     }
 
-    async fn parking(parking: Parking, extra_config: &str) -> Self {
+    async fn with_parking(parking: Parking, extra_config: &str) -> Self {
         let site = Self::for_queue(QueueSite::start(extra_config).await, parking).await;
         match parking {
             Parking::File => {}
@@ -116,7 +116,7 @@ endpoint = "{dynamodb}"
             }
         };
         let destination = Destination::default();
-        let at = destination.listen().await.expect("a destination");
+        let application_address = destination.listen().await.expect("a destination");
         let directory = setup::directory();
         let admin = SocketAddr::from(([127, 0, 0, 1], port()));
         let queue = format!("http://{}/000000000000", consumed.queue());
@@ -139,7 +139,7 @@ first = "10ms"
 most = "50ms"
 
 [destinations.effects]
-url = "http://{at}/"
+url = "http://{application_address}/"
 secrets = ["file:signing.key"]
 allow_private = true
 
@@ -158,7 +158,7 @@ to = ["effects"]
         Self {
             consumed,
             destination,
-            url: format!("http://{at}/"),
+            url: format!("http://{application_address}/"),
             site,
             account,
             dynamodb,
@@ -192,7 +192,7 @@ to = ["effects"]
     }
 
     /// Runs a worker that passes the fail point `point` `passes` times and is killed there the next time.
-    async fn killed_at(&self, point: &str, passes: usize) {
+    async fn until_killed_at(&self, point: &str, passes: usize) {
         let victim =
             std::cell::RefCell::new(self.worker(&format!("{point}={passes}*off->return")).await);
         let has_exited = || async { victim.borrow_mut().has_exited() };
@@ -209,7 +209,7 @@ to = ["effects"]
     }
 
     /// Waits until the site's destination has processed `count` events.
-    async fn processed(&self, count: usize) {
+    async fn until_processed(&self, count: usize) {
         until_zero("events to process", || async {
             count.saturating_sub(self.destination.effects().len())
         })
@@ -233,8 +233,8 @@ to = ["effects"]
 
     /// Returns the ids of one customer's processed events, in processing order.
     fn effects_of(&self, customer: &str) -> Vec<String> {
-        let all = self.destination.effects().into_iter();
-        let ids = all.filter_map(|id| Some(id.strip_prefix(SOURCE)?.to_owned()));
+        let effects = self.destination.effects().into_iter();
+        let ids = effects.filter_map(|id| Some(id.strip_prefix(SOURCE)?.to_owned()));
         ids.filter(|id| id.starts_with(customer)).collect()
     }
 
@@ -242,14 +242,14 @@ to = ["effects"]
     /// because many concurrent tests that constantly poll their gateways would starve the workers of CPU.
     async fn is_consumed(&self, effects: usize) -> bool {
         let gateway = &self.consumed.gateway;
-        self.destination.effects().len() == effects && gateway.queued().await.is_empty()
+        self.destination.effects().len() == effects && gateway.queued_events().await.is_empty()
     }
 }
 
 /// Returns the size of the backlog in one line of a worker's list of destinations.
 fn backlog_size(line: &str) -> usize {
-    let before = line.split_once(" in the backlog");
-    let count = before.and_then(|(before, _)| before.rsplit(' ').next());
+    let line_parts = line.split_once(" in the backlog");
+    let count = line_parts.and_then(|(before, _)| before.rsplit(' ').next());
     count.map_or(0, |count| count.parse().expect("a number"))
 }
 
@@ -291,7 +291,7 @@ pub async fn create_table(endpoint: &str, account: &str) -> aws_sdk_dynamodb::Cl
     client
 }
 
-fn numbered(customer: &str, count: usize) -> Vec<String> {
+fn numbered_ids(customer: &str, count: usize) -> Vec<String> {
     (0..count).map(|n| format!("{customer}{n}")).collect()
 }
 

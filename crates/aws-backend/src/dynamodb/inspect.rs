@@ -11,37 +11,40 @@ use hookgate_aws::{self as aws, CallFailure};
 use hookgate_backend::inspect::{Finding, Inspect, Inspection};
 
 use super::DynamoStore;
-use super::record::text;
+use super::record::string_attribute;
 use crate::aws_call_failed;
 
 /// A key that cannot collide with an event's key: tenant names never start with `~`, and hashed keys are longer.
-const PROBE: &str = "~check";
+const PROBE_KEY: &str = "~check";
 
 /// Reports every problem with the table that would cause claims to be lost or kept incorrectly.
 impl Inspect for DynamoStore {
     async fn inspect(&self) -> Inspection {
-        let described = self
+        let response = self
             .client
             .describe_table()
             .table_name(&self.table)
             .send()
             .await;
-        let mut findings = match described {
+        let mut findings = match response {
             Ok(described) => described
                 .table
                 .map_or(Vec::new(), |table| check_schema(&table)),
-            Err(error) => vec![self.unreadable(&error)],
+            Err(error) => vec![self.unreadable_table_finding(&error)],
         };
         if !findings.iter().any(Finding::is_error) {
-            findings.extend(self.deletion().await);
-            findings.extend(Box::pin(self.permissions()).await);
+            findings.extend(self.check_ttl().await);
+            findings.extend(Box::pin(self.check_permissions()).await);
         }
         findings.into()
     }
 }
 
 impl DynamoStore {
-    fn unreadable(&self, error: &SdkError<DescribeTableError, HttpResponse>) -> Finding {
+    fn unreadable_table_finding(
+        &self,
+        error: &SdkError<DescribeTableError, HttpResponse>,
+    ) -> Finding {
         let table = &self.table;
         if let Some(DescribeTableError::ResourceNotFoundException(_)) = error.as_service_error() {
             let region = self.client.config().region();
@@ -59,14 +62,14 @@ impl DynamoStore {
 
     /// Returns a finding unless DynamoDB is configured to delete expired items. Correctness does not depend on the
     /// deletion, but storage cost does.
-    async fn deletion(&self) -> Option<Finding> {
-        let read = self
+    async fn check_ttl(&self) -> Option<Finding> {
+        let response = self
             .client
             .describe_time_to_live()
             .table_name(&self.table)
             .send()
             .await;
-        let description = match read {
+        let description = match response {
             Ok(read) => read.time_to_live_description,
             Err(error) => {
                 let action = format!("call dynamodb:DescribeTimeToLive on `{}`", self.table);
@@ -77,11 +80,11 @@ impl DynamoStore {
         let status = description
             .as_ref()
             .and_then(|ttl| ttl.time_to_live_status());
-        let is_on = matches!(
+        let is_ttl_enabled = matches!(
             status,
             Some(TimeToLiveStatus::Enabled | TimeToLiveStatus::Enabling)
         );
-        (!is_on || attribute != Some("expires_at")).then(|| {
+        (!is_ttl_enabled || attribute != Some("expires_at")).then(|| {
             Finding::warning(format!(
                 "the table `{}` does not delete expired claims: time to live is not enabled for \
                  the attribute `expires_at`",
@@ -95,37 +98,46 @@ impl DynamoStore {
     }
 
     /// Returns a finding for each missing permission. The probe calls do not modify the table.
-    async fn permissions(&self) -> Vec<Finding> {
+    async fn check_permissions(&self) -> Vec<Finding> {
         let client = &self.client;
         let table = &self.table;
         let get = client
             .get_item()
             .table_name(table)
-            .key("pk", text(PROBE))
+            .key("pk", string_attribute(PROBE_KEY))
             .send();
-        let put = client.put_item().table_name(table).item("pk", text(PROBE));
+        let put = client
+            .put_item()
+            .table_name(table)
+            .item("pk", string_attribute(PROBE_KEY));
         let put = put.condition_expression(NEVER).send();
         let update = client
             .update_item()
             .table_name(table)
-            .key("pk", text(PROBE));
+            .key("pk", string_attribute(PROBE_KEY));
         let update = update.condition_expression(NEVER).send();
         let delete = client
             .delete_item()
             .table_name(table)
-            .key("pk", text(PROBE));
+            .key("pk", string_attribute(PROBE_KEY));
         let delete = delete.condition_expression(NEVER).send();
         let (get, put, update, delete) = tokio::join!(get, put, update, delete);
-        let tried = [
-            ("GetItem", get.err().and_then(|error| refused(&error))),
-            ("PutItem", put.err().and_then(|error| refused(&error))),
-            ("UpdateItem", update.err().and_then(|error| refused(&error))),
-            ("DeleteItem", delete.err().and_then(|error| refused(&error))),
+        let probe_results = [
+            ("GetItem", get.err().and_then(|error| probe_failure(&error))),
+            ("PutItem", put.err().and_then(|error| probe_failure(&error))),
+            (
+                "UpdateItem",
+                update.err().and_then(|error| probe_failure(&error)),
+            ),
+            (
+                "DeleteItem",
+                delete.err().and_then(|error| probe_failure(&error)),
+            ),
         ];
-        let refused = tried
+        let denied_actions = probe_results
             .into_iter()
             .filter_map(|(action, failure)| Some((action, failure?)));
-        refused
+        denied_actions
             .map(|(action, failure)| {
                 aws_call_failed(&format!("call dynamodb:{action} on `{table}`"), &failure)
             })
@@ -133,7 +145,7 @@ impl DynamoStore {
     }
 }
 
-fn refused<E>(error: &SdkError<E, HttpResponse>) -> Option<CallFailure>
+fn probe_failure<E>(error: &SdkError<E, HttpResponse>) -> Option<CallFailure>
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
 {
@@ -154,10 +166,10 @@ fn check_schema(table: &TableDescription) -> Vec<Finding> {
     if keys == ["pk"] && is_text {
         return Vec::new();
     }
-    let found = keys.join("`, `");
+    let key_names = keys.join("`, `");
     vec![
         Finding::error(format!(
-            "the table `{name}` has the key `{found}`, but the claim store needs `pk` (type S) as \
+            "the table `{name}` has the key `{key_names}`, but the claim store needs `pk` (type S) as \
              the only key"
         ))
         .hint("a table's key cannot be changed: specify another table in `store.dynamodb.table`"),

@@ -12,15 +12,15 @@ pub(super) type Item = HashMap<String, AttributeValue>;
 pub(super) const PROCESSING: &str = "processing";
 pub(super) const ACCEPTED: &str = "accepted";
 
-pub(super) fn text(text: &str) -> AttributeValue {
+pub(super) fn string_attribute(text: &str) -> AttributeValue {
     AttributeValue::S(text.to_owned())
 }
 
-pub(super) fn number(number: impl Into<u64>) -> AttributeValue {
+pub(super) fn number_attribute(number: impl Into<u64>) -> AttributeValue {
     AttributeValue::N(number.into().to_string())
 }
 
-pub(super) fn token(token: ClaimToken) -> AttributeValue {
+pub(super) fn token_attribute(token: ClaimToken) -> AttributeValue {
     AttributeValue::S(format!("{token:?}"))
 }
 
@@ -33,19 +33,19 @@ pub(super) fn to_item(key: &str, claim: &Claim) -> Item {
     let response = claim.response.as_ref();
     let response = response.and_then(|response| serde_json::to_string(response).ok());
     let fields = [
-        ("pk", Some(text(key))),
-        ("version", Some(number(claim.version))),
-        ("state", Some(text(state))),
-        ("token", Some(token(claim.token))),
-        ("lease_until", Some(number(claim.lease_until))),
-        ("first_at", Some(number(claim.first_at))),
-        ("accepted_at", claim.accepted_at.map(number)),
-        ("generation", Some(number(claim.generation))),
-        ("group", Some(text(&claim.group))),
-        ("queue", Some(text(&claim.queue))),
-        ("body_sha256", Some(text(&claim.body_sha256))),
+        ("pk", Some(string_attribute(key))),
+        ("version", Some(number_attribute(claim.version))),
+        ("state", Some(string_attribute(state))),
+        ("token", Some(token_attribute(claim.token))),
+        ("lease_until", Some(number_attribute(claim.lease_until))),
+        ("first_at", Some(number_attribute(claim.first_at))),
+        ("accepted_at", claim.accepted_at.map(number_attribute)),
+        ("generation", Some(number_attribute(claim.generation))),
+        ("group", Some(string_attribute(&claim.group))),
+        ("queue", Some(string_attribute(&claim.queue))),
+        ("body_sha256", Some(string_attribute(&claim.body_sha256))),
         ("response", response.map(AttributeValue::S)),
-        ("expires_at", Some(number(claim.expires_at))),
+        ("expires_at", Some(number_attribute(claim.expires_at))),
     ];
     let fields = fields.into_iter();
     fields
@@ -54,8 +54,8 @@ pub(super) fn to_item(key: &str, claim: &Claim) -> Item {
 }
 
 /// Parses an item as a claim. An invalid item is reported as a store error, because it must not be treated as absent.
-pub(super) fn claim(item: &Item) -> Result<Claim, StoreError> {
-    read(item).ok_or_else(|| {
+pub(super) fn parse_claim(item: &Item) -> Result<Claim, StoreError> {
+    try_parse_claim(item).ok_or_else(|| {
         let key = item.get("pk").and_then(|pk| pk.as_s().ok());
         let key = key.map_or("?", String::as_str);
         StoreError::Refused(format!("the item {key} is not a claim"))
@@ -64,27 +64,27 @@ pub(super) fn claim(item: &Item) -> Result<Claim, StoreError> {
 
 /// Parses an item that a scan returned. Returns `None` if the item is not a claim, so that it does not stop the search
 /// for another event.
-pub(super) fn scanned(item: &Item) -> Option<ScannedClaim> {
+pub(super) fn parse_scanned_claim(item: &Item) -> Option<ScannedClaim> {
     Some(ScannedClaim {
         key: item.get("pk")?.as_s().ok()?.clone(),
         body_sha256: item.get("body_sha256")?.as_s().ok()?.clone(),
     })
 }
 
-fn read(item: &Item) -> Option<Claim> {
+fn try_parse_claim(item: &Item) -> Option<Claim> {
     let text = |name: &str| item.get(name)?.as_s().ok();
     Some(Claim {
-        version: integer(item, "version")?,
+        version: parse_integer(item, "version")?,
         state: match text("state")?.as_str() {
             PROCESSING => ClaimState::Processing,
             ACCEPTED => ClaimState::Accepted,
             _ => return None,
         },
         token: ClaimToken::parse(text("token")?)?,
-        lease_until: integer(item, "lease_until")?,
-        first_at: integer(item, "first_at")?,
-        accepted_at: integer(item, "accepted_at"),
-        generation: integer(item, "generation")?,
+        lease_until: parse_integer(item, "lease_until")?,
+        first_at: parse_integer(item, "first_at")?,
+        accepted_at: parse_integer(item, "accepted_at"),
+        generation: parse_integer(item, "generation")?,
         group: text("group")?.clone(),
         queue: text("queue")?.clone(),
         body_sha256: text("body_sha256")?.clone(),
@@ -92,10 +92,10 @@ fn read(item: &Item) -> Option<Claim> {
             Some(response) => Some(serde_json::from_str(response).ok()?),
             None => None,
         },
-        expires_at: integer(item, "expires_at")?,
+        expires_at: parse_integer(item, "expires_at")?,
     })
 }
 
-fn integer<N: std::str::FromStr>(item: &Item, name: &str) -> Option<N> {
+fn parse_integer<N: std::str::FromStr>(item: &Item, name: &str) -> Option<N> {
     item.get(name)?.as_n().ok()?.parse().ok()
 }

@@ -9,8 +9,8 @@ use aws_sdk_dynamodb::operation::scan::ScanOutput;
 use hookgate_backend::store::StoreError;
 use hookgate_backend::store::search::{HASHED_KEY_PREFIX, ScanClaims, ScanPage};
 
-use super::record::{self, Item, number, text};
-use super::{DynamoStore, failed};
+use super::record::{self, Item, number_attribute, string_attribute};
+use super::{DynamoStore, to_store_error};
 
 /// The maximum number of items that one call reads. It keeps a page well within the timeout for one call.
 const PAGE_SIZE: i32 = 1000;
@@ -32,11 +32,11 @@ impl DynamoStore {
             .limit(PAGE_SIZE)
             .projection_expression("pk, body_sha256")
             .filter_expression("begins_with(pk, :hashed) AND expires_at > :now")
-            .expression_attribute_values(":hashed", text(HASHED_KEY_PREFIX))
-            .expression_attribute_values(":now", number(self.clock.wall_ms() / 1000))
+            .expression_attribute_values(":hashed", string_attribute(HASHED_KEY_PREFIX))
+            .expression_attribute_values(":now", number_attribute(self.clock.wall_ms() / 1000))
             .send()
             .await;
-        scanned.map_err(|error| match failed(&error) {
+        scanned.map_err(|error| match to_store_error(&error) {
             StoreError::Refused(reason) if reason.contains("AccessDenied") => {
                 StoreError::Refused(format!("{reason}\nhint: {PERMISSION_HINT}"))
             }
@@ -59,7 +59,11 @@ impl ScanClaims for DynamoStore {
                 _ => break scanned?,
             }
         };
-        let claims = output.items().iter().filter_map(record::scanned).collect();
+        let claims = output
+            .items()
+            .iter()
+            .filter_map(record::parse_scanned_claim)
+            .collect();
         Ok(ScanPage {
             claims,
             records_read: u64::try_from(output.scanned_count).unwrap_or_default(),

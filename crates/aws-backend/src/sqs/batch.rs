@@ -49,11 +49,11 @@ pub(super) struct BatchSender {
 impl BatchSender {
     pub(super) async fn send(&self, batch: Vec<PendingMessage>) {
         let batch = drop_expired(batch);
-        let Some(error) = self.attempt(batch).await else {
+        let Some(error) = self.try_send_batch(batch).await else {
             return;
         };
-        let is_one = error.batch.len() == 1;
-        if is_one || !PER_ENTRY_ERROR_CODES.contains(&error.code.as_str()) {
+        let is_single_message = error.batch.len() == 1;
+        if is_single_message || !PER_ENTRY_ERROR_CODES.contains(&error.code.as_str()) {
             let BatchFailure { batch, text, .. } = error;
             return reply_to_all(batch, || QueueError::Refused(text.clone()));
         }
@@ -63,8 +63,10 @@ impl BatchSender {
             "a batch was refused: its messages are sent one by one"
         );
         for alone in error.batch {
-            let alone = drop_expired(vec![alone]);
-            if let Some(BatchFailure { batch, text, .. }) = self.attempt(alone).await {
+            let single_message = drop_expired(vec![alone]);
+            if let Some(BatchFailure { batch, text, .. }) =
+                self.try_send_batch(single_message).await
+            {
                 reply_to_all(batch, || QueueError::Refused(text.clone()));
             }
         }
@@ -72,7 +74,7 @@ impl BatchSender {
 
     /// Sends one batch request and reports the result to each message's delivery. If SQS rejects the whole request,
     /// returns the batch to the caller instead.
-    async fn attempt(&self, batch: Vec<PendingMessage>) -> Option<BatchFailure> {
+    async fn try_send_batch(&self, batch: Vec<PendingMessage>) -> Option<BatchFailure> {
         let leases = batch.iter().map(|waiting| &waiting.input.lease);
         let fence = LeaseFence(leases.min_by_key(|lease| lease.remaining())?.clone());
         let entries = batch.iter().enumerate();
@@ -104,8 +106,8 @@ impl BatchSender {
                     .iter()
                     .any(|waiting| !waiting.input.lease.is_running()) =>
             {
-                let others = drop_expired(batch);
-                reply_to_all(others, || {
+                let unexpired = drop_expired(batch);
+                reply_to_all(unexpired, || {
                     QueueError::Busy(
                         "another message's lease expired before the batch could be sent".into(),
                     )
@@ -229,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_throttled_entry_is_retried_though_sqs_calls_it_the_senders_fault() {
+    fn a_throttled_batch_entry_is_retried_even_if_sqs_sets_sender_fault() {
         let failed = |code: &str, sender_fault| {
             let entry = BatchResultErrorEntry::builder()
                 .id("0")

@@ -13,7 +13,7 @@ use hookgate_backend::inspect::{Finding, Inspect, Inspection, QueueFacts, Retent
 use hookgate_backend::queue::{QueueDepth, QueueError};
 use serde::Deserialize;
 
-use super::{SqsQueue, is_missing};
+use super::{SqsQueue, is_missing_queue_error};
 use crate::aws_call_failed;
 
 type Attributes = HashMap<QueueAttributeName, String>;
@@ -51,11 +51,11 @@ impl SqsQueue {
     async fn inspect_one(&self) -> Inspection {
         let attributes = match self.attributes(&self.url).await {
             Ok(attributes) => attributes,
-            Err(error) => return vec![self.unreadable(&error)].into(),
+            Err(error) => return vec![self.unreadable_queue_finding(&error)].into(),
         };
         let mut findings = self.check_configuration(&attributes);
         let mut is_known = true;
-        let dead_letters = match self.dead_letters(&attributes).await {
+        let dead_letters = match self.dead_letter_retention(&attributes).await {
             Ok(None) => {
                 let message = format!("the queue {} has no dead-letter queue", self.url);
                 findings.push(Finding::warning(message).hint(
@@ -72,7 +72,7 @@ impl SqsQueue {
             }
         };
         if !findings.iter().any(Finding::is_error) {
-            findings.extend(self.may_send().await);
+            findings.extend(self.check_send_permission().await);
         }
         if !is_known {
             return findings.into();
@@ -92,7 +92,7 @@ impl SqsQueue {
     }
 
     /// Returns the depth of each separate queue.
-    pub async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
+    pub async fn separate_queue_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
         join_all(self.separate.iter().map(Self::depth)).await
     }
 
@@ -111,20 +111,23 @@ impl SqsQueue {
         &self,
         url: &str,
     ) -> Result<Attributes, SdkError<GetQueueAttributesError, HttpResponse>> {
-        let read = self
+        let response = self
             .client
             .get_queue_attributes()
             .queue_url(url)
             .attribute_names(QueueAttributeName::All)
             .send()
             .await?;
-        Ok(read.attributes.unwrap_or_default())
+        Ok(response.attributes.unwrap_or_default())
     }
 
-    fn unreadable(&self, error: &SdkError<GetQueueAttributesError, HttpResponse>) -> Finding {
+    fn unreadable_queue_finding(
+        &self,
+        error: &SdkError<GetQueueAttributesError, HttpResponse>,
+    ) -> Finding {
         let url = &self.url;
         let code = error.code().unwrap_or_default();
-        if is_missing(code) {
+        if is_missing_queue_error(code) {
             let region = self.client.config().region();
             let region = region.map_or_else(|| "the default region".into(), ToString::to_string);
             return Finding::error(format!("there is no queue {url} in {region}")).hint(
@@ -140,8 +143,9 @@ impl SqsQueue {
 
     fn check_configuration(&self, attributes: &Attributes) -> Vec<Finding> {
         let url = &self.url;
-        let is = |name, value| attributes.get(&name).is_some_and(|found| found == value);
-        if !is(QueueAttributeName::FifoQueue, "true") {
+        let attribute_equals =
+            |name, value| attributes.get(&name).is_some_and(|found| found == value);
+        if !attribute_equals(QueueAttributeName::FifoQueue, "true") {
             let message = format!(
                 "the queue {url} is a standard queue, which neither preserves order nor \
                  deduplicates messages"
@@ -151,14 +155,14 @@ impl SqsQueue {
             )];
         }
         let mut findings = Vec::new();
-        if is(QueueAttributeName::ContentBasedDeduplication, "true") {
+        if attribute_equals(QueueAttributeName::ContentBasedDeduplication, "true") {
             let message = format!(
                 "the queue {url} has content-based deduplication enabled, which Hookgate does not need"
             );
             findings.push(Finding::note(message));
         }
-        let scoped = is(QueueAttributeName::DeduplicationScope, "messageGroup")
-            && is(QueueAttributeName::FifoThroughputLimit, "perMessageGroupId");
+        let scoped = attribute_equals(QueueAttributeName::DeduplicationScope, "messageGroup")
+            && attribute_equals(QueueAttributeName::FifoThroughputLimit, "perMessageGroupId");
         if !scoped {
             let message = format!(
                 "the queue {url} is not in high-throughput mode: SQS throttles it at 300 requests/s"
@@ -167,7 +171,7 @@ impl SqsQueue {
                 "set DeduplicationScope = messageGroup and FifoThroughputLimit = perMessageGroupId",
             ));
         }
-        let delay = number(attributes, &QueueAttributeName::DelaySeconds).unwrap_or(0);
+        let delay = numeric_attribute(attributes, &QueueAttributeName::DelaySeconds).unwrap_or(0);
         if delay > 0 {
             findings.push(Finding::note(format!(
                 "the queue {url} delays every message by {delay} s"
@@ -177,33 +181,36 @@ impl SqsQueue {
     }
 
     /// Returns the retention of the dead-letter queue, or `None` if the queue has no dead-letter queue.
-    async fn dead_letters(&self, attributes: &Attributes) -> Result<Option<Duration>, Finding> {
+    async fn dead_letter_retention(
+        &self,
+        attributes: &Attributes,
+    ) -> Result<Option<Duration>, Finding> {
         let Some(policy) = attributes.get(&QueueAttributeName::RedrivePolicy) else {
             return Ok(None);
         };
-        let unread = |failure: &CallFailure| {
+        let read_failure = |failure: &CallFailure| {
             aws_call_failed(
                 "read the dead-letter queue's attributes with sqs:GetQueueUrl and sqs:GetQueueAttributes",
                 failure,
             )
         };
         let arn = serde_json::from_str::<Redrive>(policy).map(|policy| policy.dead_letters);
-        let arn = arn.map_err(|error| unread(&CallFailure::Rejected(error.to_string())))?;
+        let arn = arn.map_err(|error| read_failure(&CallFailure::Rejected(error.to_string())))?;
         // arn:aws:sqs:REGION:ACCOUNT:NAME
         let mut parts = arn.rsplit(':');
         let name = parts.next().unwrap_or_default();
         let account = parts.next().unwrap_or_default();
         let url = self.client.get_queue_url().queue_name(name);
         let url = url.queue_owner_aws_account_id(account).send().await;
-        let url = url.map_err(|error| unread(&aws::failure(&error)))?;
+        let url = url.map_err(|error| read_failure(&aws::failure(&error)))?;
         let attributes = self.attributes(url.queue_url().unwrap_or_default()).await;
-        let attributes = attributes.map_err(|error| unread(&aws::failure(&error)))?;
+        let attributes = attributes.map_err(|error| read_failure(&aws::failure(&error)))?;
         Ok(retention(&attributes))
     }
 
     /// Returns a finding if the gateway cannot send to the queue. The probe message contains a character that SQS
     /// forbids, so it is never enqueued.
-    async fn may_send(&self) -> Option<Finding> {
+    async fn check_send_permission(&self) -> Option<Finding> {
         let probe = SendMessageBatchRequestEntry::builder()
             .id("probe")
             .message_group_id("~check")
@@ -226,16 +233,17 @@ impl SqsQueue {
     }
 }
 
-fn number(attributes: &Attributes, name: &QueueAttributeName) -> Option<u64> {
+fn numeric_attribute(attributes: &Attributes, name: &QueueAttributeName) -> Option<u64> {
     attributes.get(name)?.parse().ok()
 }
 
 fn retention(attributes: &Attributes) -> Option<Duration> {
-    number(attributes, &QueueAttributeName::MessageRetentionPeriod).map(Duration::from_secs)
+    numeric_attribute(attributes, &QueueAttributeName::MessageRetentionPeriod)
+        .map(Duration::from_secs)
 }
 
 fn depth(attributes: &Attributes) -> QueueDepth {
-    let count = |name| number(attributes, &name).unwrap_or(0);
+    let count = |name| numeric_attribute(attributes, &name).unwrap_or(0);
     QueueDepth {
         visible: count(QueueAttributeName::ApproximateNumberOfMessages),
         in_flight: count(QueueAttributeName::ApproximateNumberOfMessagesNotVisible),
@@ -245,7 +253,7 @@ fn depth(attributes: &Attributes) -> QueueDepth {
 }
 
 fn queue_facts(attributes: &Attributes, dead_letters: Option<Duration>) -> Option<QueueFacts> {
-    let max_message = number(attributes, &QueueAttributeName::MaximumMessageSize)?;
+    let max_message = numeric_attribute(attributes, &QueueAttributeName::MaximumMessageSize)?;
     Some(QueueFacts {
         retention: Retention {
             queue: retention(attributes)?,

@@ -63,15 +63,15 @@ fn attributes_md5(message: &Message) -> String {
     let mut framed = Vec::new();
     for (name, value) in sorted {
         for part in [name.as_ref(), data_type(name)] {
-            frame(&mut framed, part);
+            append_length_prefixed(&mut framed, part);
         }
         framed.push(STRING_TRANSPORT);
-        frame(&mut framed, value);
+        append_length_prefixed(&mut framed, value);
     }
     HEXLOWER.encode(&Md5::digest(&framed))
 }
 
-fn frame(framed: &mut Vec<u8>, text: &str) {
+fn append_length_prefixed(framed: &mut Vec<u8>, text: &str) {
     let length = u32::try_from(text.len()).unwrap_or(u32::MAX);
     framed.extend_from_slice(&length.to_be_bytes());
     framed.extend_from_slice(text.as_bytes());

@@ -33,7 +33,7 @@ pub enum S3Error {
 }
 
 /// Returns the text that follows a start tag.
-pub(super) fn element<'a>(xml: &'a str, tag: &str) -> Option<&'a str> {
+pub(super) fn element_text<'a>(xml: &'a str, tag: &str) -> Option<&'a str> {
     xml.split_once(tag)?.1.split('<').next()
 }
 
@@ -49,12 +49,12 @@ impl S3Error {
                 .take(64)
                 .collect()
         };
-        let message = element(xml, "<Message>").and_then(|text| text.lines().next());
+        let message = element_text(xml, "<Message>").and_then(|text| text.lines().next());
         Self::Rejected {
             status,
-            code: element(xml, "<Code>").map(word),
+            code: element_text(xml, "<Code>").map(word),
             message: message.map(str::to_owned),
-            region: region.or(element(xml, "<Region>")).map(str::to_owned),
+            region: region.or(element_text(xml, "<Region>")).map(str::to_owned),
         }
     }
 

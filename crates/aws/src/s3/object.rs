@@ -6,10 +6,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::Bucket;
 use super::error::S3Error;
-use crate::reader::{MAX_MIB, ReadError, ReadSession};
+use crate::reader::{MAX_RESPONSE_MIB, ReadError, ReadSession};
 
 /// The characters of an object key that are percent-encoded in the request path.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+const ESCAPED_CHARS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
     .remove(b'_')
@@ -70,7 +70,7 @@ impl S3Object {
         let mut bucket = Bucket::new(session, &self.bucket, self.region.as_deref())?;
         let (url, name) = self.directory_and_name(&bucket.url);
         bucket.url = url;
-        let limit = MAX_MIB << 20;
+        let limit = MAX_RESPONSE_MIB << 20;
         let exchange =
             async |host: &str| match bucket.clone().get(name, limit, self.etag.clone()).await {
                 Ok((content, _)) if content.len() > limit => Err(ReadError::too_large()),
@@ -87,7 +87,7 @@ impl S3Object {
         let Some((directory, name)) = self.key.rsplit_once('/') else {
             return (bucket_url.to_owned(), &self.key);
         };
-        let directory = utf8_percent_encode(directory, ESCAPED);
+        let directory = utf8_percent_encode(directory, ESCAPED_CHARS);
         (format!("{bucket_url}/{directory}"), name)
     }
 }
@@ -147,9 +147,12 @@ mod tests {
             let error = S3Error::rejected(StatusCode::FORBIDDEN, None, &xml);
             classify(&error, "us-east-1").err().unwrap().to_string()
         };
-        let denied = error("AccessDenied");
-        assert!(denied.starts_with("AccessDenied: No\nhint: "), "{denied}");
-        assert!(denied.contains("missing object"), "{denied}");
+        let access_denied = error("AccessDenied");
+        assert!(
+            access_denied.starts_with("AccessDenied: No\nhint: "),
+            "{access_denied}"
+        );
+        assert!(access_denied.contains("missing object"), "{access_denied}");
         assert!(error("SignatureDoesNotMatch").contains("clock"));
     }
 }

@@ -10,7 +10,7 @@ use super::*;
 use crate::AwsHttpClient;
 
 /// Returns a bucket whose server responds once, and the head of the request.
-async fn responding(status: u16, body: String) -> (Bucket, JoinHandle<String>) {
+async fn bucket_with_response(status: u16, body: String) -> (Bucket, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let http = AwsHttpClient::new(Duration::from_secs(5), None, None).connector(None, None);
     let bucket = Bucket {
@@ -37,7 +37,7 @@ async fn responding(status: u16, body: String) -> (Bucket, JoinHandle<String>) {
 #[tokio::test]
 async fn a_key_is_escaped_once_and_an_error_omits_the_session_token() {
     let xml = "<Error><Code>Denied</Code><Message>No\nTOKEN</Message><A>TOKEN</A></Error>";
-    let (bucket, request) = responding(403, xml.into()).await;
+    let (bucket, request) = bucket_with_response(403, xml.into()).await;
     let error = bucket.delete("a b/ä+?.toml").await.unwrap_err();
     assert_eq!(error.to_string(), "403 Forbidden Denied");
     assert!(!format!("{error:?}").contains("TOKEN"));
@@ -47,7 +47,7 @@ async fn a_key_is_escaped_once_and_an_error_omits_the_session_token() {
 
 #[tokio::test]
 async fn every_upload_has_a_signed_checksum() {
-    let (bucket, request) = responding(200, String::new()).await;
+    let (bucket, request) = bucket_with_response(200, String::new()).await;
     bucket
         .put("a", Bytes::new(), HeaderMap::new())
         .await
@@ -64,27 +64,28 @@ async fn the_errors_that_the_sdk_retries_are_transient() {
         ("PriorRequestNotComplete", true),
         ("InvalidRequest", false),
     ] {
-        let (bucket, _) = responding(400, format!("<Error><Code>{code}</Code></Error>")).await;
+        let (bucket, _) =
+            bucket_with_response(400, format!("<Error><Code>{code}</Code></Error>")).await;
         let error = bucket.delete("a").await.unwrap_err();
         assert_eq!(error.classify("S3").is_transient(), is_transient, "{code}");
     }
 }
 
 #[tokio::test]
-async fn a_copy_succeeds_only_with_a_result() {
+async fn an_s3_copy_succeeds_only_if_the_response_has_a_copy_result() {
     for (xml, is_copied) in [(" ", false), ("<CopyObjectResult/>", true)] {
-        let (bucket, _) = responding(200, xml.into()).await;
+        let (bucket, _) = bucket_with_response(200, xml.into()).await;
         assert_eq!(bucket.copy("a", "b").await.is_ok(), is_copied);
     }
 }
 
 #[tokio::test]
-async fn foreign_keys_do_not_fail_a_listing() {
+async fn invalid_object_keys_do_not_fail_a_listing() {
     let fields = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>";
     let entries = ["a/", "a//b", "a/b", "a/&#9;"]
         .map(|key| format!("<Contents><Key>{key}</Key>{fields}</Contents>"));
     let xml = format!("<ListBucketResult>{}</ListBucketResult>", entries.concat());
-    let (bucket, _) = responding(200, xml).await;
+    let (bucket, _) = bucket_with_response(200, xml).await;
     let objects = bucket.list("a/", None).await.unwrap().result.objects;
     assert_eq!(objects.len(), 1);
     assert_eq!(objects[0].location.as_ref(), "a/b");

@@ -27,10 +27,10 @@ use crate::endpoint::Service;
 use crate::sigv4::{self, SigningScope};
 
 /// The size up to which the body of an error is read.
-const MAX_ERROR: usize = 64 << 10;
+const MAX_ERROR_BYTES: usize = 64 << 10;
 
 /// The maximum size of an XML response. A page of a listing has up to 1,000 keys of up to 1,024 bytes.
-const MAX_XML: usize = 4 << 20;
+const MAX_XML_BYTES: usize = 4 << 20;
 
 #[derive(Clone)]
 pub(super) struct Transport {
@@ -52,7 +52,7 @@ impl Transport {
             bucket,
             headers: HeaderMap::new(),
             sends_checksum: false,
-            limit: MAX_XML,
+            limit: MAX_XML_BYTES,
             prepare_body: Ok,
         }
     }
@@ -105,7 +105,7 @@ impl Transport {
         let response = (self.bucket.send)(self.sign(request).await?).await;
         let response = response.map_err(|error| S3Error::Unreachable(error_chain(&error)))?;
         let (head, mut body) = response.into_parts();
-        let limit = self.limit.max(MAX_ERROR);
+        let limit = self.limit.max(MAX_ERROR_BYTES);
         let size = usize::try_from(body.size_hint().lower()).unwrap_or(limit);
         let mut bytes = Vec::with_capacity(size.min(limit));
         while bytes.len() <= limit

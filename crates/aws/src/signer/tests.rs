@@ -15,7 +15,7 @@ use aws_smithy_runtime_api::client::result::ConnectorError;
 use super::*;
 
 /// One second before midnight UTC, when the signing key changes.
-const START: Duration = Duration::from_secs(20_000 * 86_400 - 1);
+const START_TIME: Duration = Duration::from_secs(20_000 * 86_400 - 1);
 
 #[derive(Debug)]
 struct HeaderRecorder(mpsc::Sender<Headers>);
@@ -37,7 +37,7 @@ struct Call {
     body: &'static str,
 }
 
-const FIRST: Call = Call {
+const FIRST_CALL: Call = Call {
     ms: 900,
     url: "https://service.test",
     secret: "secret",
@@ -48,7 +48,7 @@ const FIRST: Call = Call {
 
 fn client(config: Builder) -> Client {
     let (sender, _) = mpsc::channel();
-    let config = recording(config, sender)
+    let config = with_header_recorder(config, sender)
         .behavior_version_latest()
         .region(Region::new("eu-central-1"))
         .retry_config(RetryConfig::disabled())
@@ -56,16 +56,16 @@ fn client(config: Builder) -> Client {
     Client::from_conf(config.build())
 }
 
-fn recording(config: Builder, sender: mpsc::Sender<Headers>) -> Builder {
+fn with_header_recorder(config: Builder, sender: mpsc::Sender<Headers>) -> Builder {
     let connector = SharedHttpConnector::new(HeaderRecorder(sender));
     config.http_client(http_client_fn(move |_, _| connector.clone()))
 }
 
-async fn headers(client: &Client, call: Call) -> BTreeMap<String, String> {
+async fn signed_headers(client: &Client, call: Call) -> BTreeMap<String, String> {
     let (sender, recorded) = mpsc::channel();
-    let time = SystemTime::UNIX_EPOCH + START + Duration::from_millis(call.ms);
+    let time = SystemTime::UNIX_EPOCH + START_TIME + Duration::from_millis(call.ms);
     let credentials = Credentials::new("id", call.secret, call.token.map(Into::into), None, "test");
-    let config = recording(Config::builder(), sender)
+    let config = with_header_recorder(Config::builder(), sender)
         .time_source(StaticTimeSource::new(time))
         .credentials_provider(credentials)
         .endpoint_url(call.url);
@@ -87,11 +87,11 @@ async fn headers(client: &Client, call: Call) -> BTreeMap<String, String> {
 /// Asserts that the second call has exactly the headers that the SDK would give it at the time `ms`.
 async fn assert_signed_at(ms: u64, first: Call, second: Call) {
     let caching_client = client(Config::builder().push_auth_scheme(CachingSigner::default()));
-    headers(&caching_client, first).await;
-    let expected = headers(&client(Config::builder()), Call { ms, ..second }).await;
+    signed_headers(&caching_client, first).await;
+    let expected = signed_headers(&client(Config::builder()), Call { ms, ..second }).await;
     assert!(expected.contains_key(AUTHORIZATION));
     assert_eq!(
-        headers(&caching_client, second).await,
+        signed_headers(&caching_client, second).await,
         expected,
         "{second:?}"
     );
@@ -100,13 +100,13 @@ async fn assert_signed_at(ms: u64, first: Call, second: Call) {
 #[tokio::test]
 async fn another_body_within_a_second_is_signed_with_the_first_timestamp() {
     for (token, url) in [
-        (FIRST.token, FIRST.url),
+        (FIRST_CALL.token, FIRST_CALL.url),
         (None, "http://service.test:8000/"),
     ] {
         let first = Call {
             url,
             token,
-            ..FIRST
+            ..FIRST_CALL
         };
         let ms = 1899;
         let body = "a longer body";
@@ -126,7 +126,7 @@ async fn alternating_operations_each_reuse_their_own_timestamp() {
             let call = |ms| Call {
                 ms,
                 header,
-                ..FIRST
+                ..FIRST_CALL
             };
             let signed_ms = if index < MAX_TEMPLATES {
                 template_ms
@@ -134,8 +134,8 @@ async fn alternating_operations_each_reuse_their_own_timestamp() {
                 ms
             };
             assert_eq!(
-                headers(&caching_client, call(ms)).await,
-                headers(&plain_client, call(signed_ms)).await,
+                signed_headers(&caching_client, call(ms)).await,
+                signed_headers(&plain_client, call(signed_ms)).await,
                 "{header} at {ms}"
             );
         }
@@ -143,7 +143,7 @@ async fn alternating_operations_each_reuse_their_own_timestamp() {
 }
 
 #[tokio::test]
-async fn any_other_difference_is_left_to_the_sdk() {
+async fn a_request_that_differs_in_more_than_its_body_is_signed_by_the_sdk() {
     let changes: [fn(&mut Call); 6] = [
         |call| call.ms = 1900,
         |call| call.url = "https://other.test",
@@ -152,23 +152,26 @@ async fn any_other_difference_is_left_to_the_sdk() {
         |call| call.token = None,
         |call| call.header = "b",
     ];
-    let later = Call { ms: 1100, ..FIRST };
+    let later_call = Call {
+        ms: 1100,
+        ..FIRST_CALL
+    };
     for change in changes {
-        let mut second = later;
+        let mut second = later_call;
         change(&mut second);
-        assert_signed_at(second.ms, FIRST, second).await;
+        assert_signed_at(second.ms, FIRST_CALL, second).await;
     }
     // The clock was set back.
-    assert_signed_at(FIRST.ms, later, FIRST).await;
+    assert_signed_at(FIRST_CALL.ms, later_call, FIRST_CALL).await;
 }
 
 #[tokio::test]
 async fn a_request_that_the_template_cannot_reproduce_is_left_to_the_sdk() {
-    for (url, header) in [("https://service.test/path", "a"), (FIRST.url, "a  b")] {
+    for (url, header) in [("https://service.test/path", "a"), (FIRST_CALL.url, "a  b")] {
         let first = Call {
             url,
             header,
-            ..FIRST
+            ..FIRST_CALL
         };
         assert_signed_at(1100, first, Call { ms: 1100, ..first }).await;
     }

@@ -19,7 +19,7 @@ pub fn event_id(id: &str) -> Option<EventId> {
 
 /// Parses an event identity that an operator entered, either in the form that consumers see (`ce-id`) or as the
 /// provider sent it.
-pub fn identity_of(text: &str) -> Option<Identity> {
+pub fn parse_identity(text: &str) -> Option<Identity> {
     Identity::parse(text).or_else(|| event_id(text).map(Identity::Id))
 }
 
@@ -115,9 +115,9 @@ impl EventKey {
             Identity::Id(id) | Identity::Distinct(id, _) => id.as_str(),
         };
         for part in [self.tenant.as_str(), self.source.as_str(), id] {
-            length_prefixed(&mut digest, part.as_bytes());
+            hash_length_prefixed(&mut digest, part.as_bytes());
         }
-        length_prefixed(
+        hash_length_prefixed(
             &mut digest,
             content.as_ref().map_or(&[], |content| &content.0),
         );
@@ -128,11 +128,11 @@ impl EventKey {
 
     /// Returns the event's message group id for the source's ordering mode.
     pub fn group_id(&self, ordering: Ordering, ordering_key: Option<&str>) -> String {
-        self.group_id_at((&self.tenant, &self.source), ordering, ordering_key)
+        self.group_id_for_recipient((&self.tenant, &self.source), ordering, ordering_key)
     }
 
     /// Like [`Self::group_id`], at the tenant and the source that receive the event.
-    pub fn group_id_at(
+    pub fn group_id_for_recipient(
         &self,
         (tenant, source): (&Name, &Name),
         ordering: Ordering,
@@ -173,14 +173,14 @@ fn hashed_id(tenant: &Name, source: &Name, kind: &str, value: &str, generation: 
         value,
         &generation.to_string(),
     ] {
-        length_prefixed(&mut digest, part.as_bytes());
+        hash_length_prefixed(&mut digest, part.as_bytes());
     }
     let mut id = String::from("~");
     BASE64URL_NOPAD.encode_append(&digest.finish(), &mut id);
     id
 }
 
-fn length_prefixed(digest: &mut Sha256, part: &[u8]) {
+fn hash_length_prefixed(digest: &mut Sha256, part: &[u8]) {
     // The parts are names, ids and digests, which are all far smaller than 4 GiB.
     digest.update(&u32::try_from(part.len()).unwrap_or(u32::MAX).to_be_bytes());
     digest.update(part);

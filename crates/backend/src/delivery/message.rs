@@ -21,7 +21,7 @@ use super::{CarriedSecret, Delivery, Event, EventKey, EventPart, redact};
 
 /// The maximum size of the `hookgate` attribute in bytes, unless a long path, query or kept signature requires more.
 /// Headers that exceed the limit are omitted, and the `headers-cut` flag is set.
-const MAX_CONTEXT: usize = 8 * 1024;
+const MAX_CONTEXT_BYTES: usize = 8 * 1024;
 
 /// The minimum space for headers in the `hookgate` attribute, in bytes, regardless of the length of the path and query.
 const MIN_HEADER_BYTES: usize = 1024;
@@ -33,7 +33,7 @@ static VIA: HeaderName = HeaderName::from_static(hookgate_message::header::VIA);
 static ACCOUNT: HeaderName = HeaderName::from_static(hookgate_message::header::ACCOUNT);
 
 /// No worker sends a longer value of [`VIA`].
-const MAX_VIA: usize = 128;
+const MAX_VIA_LENGTH: usize = 128;
 
 /// The inputs from which a queue message is built.
 #[derive(Debug, Clone)]
@@ -135,7 +135,10 @@ impl Envelope<'_> {
         };
         optional(
             attribute::SUBJECT,
-            event.ordering_key.as_deref().and_then(carried),
+            event
+                .ordering_key
+                .as_deref()
+                .and_then(sanitize_attribute_text),
         );
         optional(attribute::CONTENT_TYPE, self.header("content-type"));
         optional(
@@ -145,7 +148,7 @@ impl Envelope<'_> {
                     .filter(|value| is_traceparent(value))
             }),
         );
-        optional(attribute::HOOKGATE, Some(self.context(encoding)));
+        optional(attribute::HOOKGATE, Some(self.context_json(encoding)));
         Message {
             deduplication_id: self.key.deduplication_id(self.generation),
             group_id: self.group_id.to_owned(),
@@ -188,7 +191,11 @@ impl Envelope<'_> {
     }
 
     fn event_type(&self) -> String {
-        let kind = self.event.event_type.as_deref().and_then(carried);
+        let kind = self
+            .event
+            .event_type
+            .as_deref()
+            .and_then(sanitize_attribute_text);
         [self.plugin, ".", kind.as_deref().unwrap_or("event")].concat()
     }
 
@@ -198,12 +205,12 @@ impl Envelope<'_> {
     }
 
     /// Builds the JSON of the `hookgate` attribute in one pass. Headers that would exceed the size limit are omitted.
-    fn context(&self, encoding: Encoding) -> String {
+    fn context_json(&self, encoding: Encoding) -> String {
         const LONGEST_SUFFIX: &str = r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut","metadata-only","spilled"]}"#;
         let event = self.event;
         let delivery = self.delivery;
-        let sequence = event.sequence.as_deref().and_then(carried);
-        let id = event.id.as_deref().and_then(as_sent);
+        let sequence = event.sequence.as_deref().and_then(sanitize_attribute_text);
+        let id = event.id.as_deref().and_then(sanitize_provider_id);
         let is_named = |label: &EventPart| match label {
             EventPart::Id => event.id.is_some(),
             EventPart::Type => event.event_type.is_some(),
@@ -261,14 +268,14 @@ impl Envelope<'_> {
         self.write_kept_names(&mut json);
         // The path and query are part of the event's content and are never truncated. The limit applies only to the
         // headers.
-        let limit = MAX_CONTEXT.max(json.len() + MIN_HEADER_BYTES);
+        let limit = MAX_CONTEXT_BYTES.max(json.len() + MIN_HEADER_BYTES);
         json.extend_from_slice(b",\"headers\":[");
-        let is_cut = self.write_headers(&mut json, limit - LONGEST_SUFFIX.len());
+        let is_truncated = self.write_headers(&mut json, limit - LONGEST_SUFFIX.len());
         let flags = [
             (self.flags.possible_duplicate, POSSIBLE_DUPLICATE),
             (self.flags.same_id, SAME_ID),
             (self.flags.same_content, SAME_CONTENT),
-            (is_cut, HEADERS_CUT),
+            (is_truncated, HEADERS_CUT),
             (self.flags.metadata_only, METADATA_ONLY),
             (self.flags.recovered, RECOVERED),
         ];
@@ -285,9 +292,9 @@ impl Envelope<'_> {
         self.is_body_signed && self.tokens.is_empty()
     }
 
-    fn is_kept(&self, header: &HeaderName) -> bool {
+    fn is_kept_signature(&self, header: &HeaderName) -> bool {
         self.kept_signatures.is_some_and(|kept| {
-            kept.includes(header, self.signature_headers, self.is_token_signature())
+            kept.is_signature_header(header, self.signature_headers, self.is_token_signature())
         })
     }
 
@@ -298,7 +305,7 @@ impl Envelope<'_> {
                 .delivery
                 .headers
                 .keys()
-                .filter(|name| self.is_kept(name))
+                .filter(|name| self.is_kept_signature(name))
                 .map(HeaderName::as_str);
             json.extend_from_slice(b",\"kept\":");
             write_json(
@@ -324,21 +331,22 @@ impl Envelope<'_> {
             }
             write_json(json, &(name.as_str(), header_text(value)));
         };
-        let shown = || {
+        let visible_headers = || {
             headers
                 .iter()
-                .filter(|(_, value)| !redact::holds_token(value, self.tokens))
+                .filter(|(_, value)| !redact::contains_token(value, self.tokens))
         };
         // This header precedes the others, because a loop would never end if it were omitted.
-        let via = headers
-            .get(&VIA)
-            .filter(|value| value.len() <= MAX_VIA && !redact::holds_token(value, self.tokens));
+        let via = headers.get(&VIA).filter(|value| {
+            value.len() <= MAX_VIA_LENGTH && !redact::contains_token(value, self.tokens)
+        });
         let via = via.filter(|_| !self.signature_headers.contains(&VIA));
         if let Some(value) = via {
             write(json, &VIA, value);
         }
         if self.kept_signatures.is_some() {
-            for (name, value) in shown().filter(|(name, _)| self.is_kept(name)) {
+            for (name, value) in visible_headers().filter(|(name, _)| self.is_kept_signature(name))
+            {
                 write(json, name, value);
             }
             limit = limit.max(json.len() + MIN_HEADER_BYTES);
@@ -351,20 +359,20 @@ impl Envelope<'_> {
         let hop_by_hop: HashSet<_> = hop_by_hop
             .filter_map(|name| HeaderName::from_bytes(name).ok())
             .collect();
-        for (name, value) in shown() {
+        for (name, value) in visible_headers() {
             if self.signature_headers.contains(name)
                 || redact::is_withheld(name)
                 || hop_by_hop.contains(name)
                 || (via.is_some() && *name == VIA)
                 || *name == ACCOUNT
-                || self.is_kept(name)
+                || self.is_kept_signature(name)
             {
                 continue;
             }
-            let before = json.len();
+            let length_before = json.len();
             write(json, name, value);
             if json.len() > limit {
-                json.truncate(before);
+                json.truncate(length_before);
                 return true;
             }
         }
@@ -389,25 +397,26 @@ fn header_text(value: &HeaderValue) -> Cow<'_, str> {
 
 /// Returns a provider's id unchanged if SQS accepts its characters and it is at most 1024 bytes long. Otherwise returns
 /// its digest.
-fn as_sent(id: &str) -> Option<Cow<'_, str>> {
+fn sanitize_provider_id(id: &str) -> Option<Cow<'_, str>> {
     const MAX_LENGTH: usize = 1024;
     if id.len() <= MAX_LENGTH && is_queue_text(id.as_bytes()) {
         return Some(id.into()).filter(|_| !id.is_empty());
     }
-    carried(id).map(Cow::Owned)
+    sanitize_attribute_text(id).map(Cow::Owned)
 }
 
 /// Makes provider-supplied text safe for a message attribute. As with event ids, text that SQS cannot carry is replaced
 /// by its digest.
-fn carried(text: &str) -> Option<String> {
+fn sanitize_attribute_text(text: &str) -> Option<String> {
     event_id(text).map(String::from)
 }
 
 fn rfc3339(ms: u64) -> String {
     // RFC 3339 cannot represent years after 9999. Clamp the time, so that an invalid timestamp from a plugin does not
     // fail the delivery.
-    const LAST: u64 = 253_402_300_799_999;
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(LAST))).to_string()
+    const MAX_RFC3339_MS: u64 = 253_402_300_799_999;
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(MAX_RFC3339_MS)))
+        .to_string()
 }
 
 /// Returns whether `value` is a W3C Trace Context `traceparent`: four groups of 2, 32, 16 and 2 lowercase hex digits,

@@ -5,7 +5,7 @@
 use http::HeaderName;
 
 /// Older signatures that a provider sends along with its current one, and that cover neither the body nor a time.
-const REUSABLE: [&str; 2] = ["x-plivo-signature-v2", "x-plivo-signature-ma-v2"];
+const REPLAYABLE_SIGNATURES: [&str; 2] = ["x-plivo-signature-v2", "x-plivo-signature-ma-v2"];
 
 /// The places in which a source that keeps its signatures receives tokens.
 #[derive(Debug, Clone, Default)]
@@ -21,23 +21,24 @@ impl KeptSignatures {
     ///
     /// `declared` lists the source's signature headers. `is_token_signature` is true if the value that the `token`
     /// option names has turned out to be a signature, such as a JWT with a digest of the body.
-    pub(super) fn includes(
+    pub(super) fn is_signature_header(
         &self,
         name: &HeaderName,
         declared: &[HeaderName],
         is_token_signature: bool,
     ) -> bool {
-        let has = |parts: &[&str]| parts.iter().any(|part| name.as_str().contains(part));
-        if is_credential(name) || REUSABLE.contains(&name.as_str()) {
+        let name_contains_any =
+            |parts: &[&str]| parts.iter().any(|part| name.as_str().contains(part));
+        if is_credential(name) || REPLAYABLE_SIGNATURES.contains(&name.as_str()) {
             false
         } else if self.token_headers.contains(name) {
             is_token_signature
         } else {
             // Providers send older and rotated signatures in further headers, which a manifest does not declare.
-            let is_related = has(&["signature", "hmac", "timestamp", "nonce"])
+            let is_related = name_contains_any(&["signature", "hmac", "timestamp", "nonce"])
                 || ["webhook-id", "svix-id"].contains(&name.as_str());
             declared.contains(name)
-                || (is_related && !has(&["token", "secret", "api-key", "api_key"]))
+                || (is_related && !name_contains_any(&["token", "secret", "api-key", "api_key"]))
         }
     }
 }

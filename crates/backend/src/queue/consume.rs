@@ -47,7 +47,7 @@ impl QueueId {
     }
 
     /// Returns the queue with this name, if there is one.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|id| id.name() == name)
     }
 }
@@ -94,7 +94,7 @@ impl Default for QueuePolicy {
 
 impl QueuePolicy {
     /// Returns the retention of both queues, or `None` if retention never takes effect.
-    pub fn limited(&self) -> Option<Retention> {
+    pub fn effective_retention(&self) -> Option<Retention> {
         (self.is_consumed || self.limits_from == LimitsFrom::Start).then_some(Retention {
             queue: self.retention,
             dead_letters: Some(self.dead_retention),
@@ -289,7 +289,7 @@ pub trait Consume: Send + Sync + 'static {
     fn start_move(&self, per_second: Option<u32>) -> Option<String>;
 
     /// Lists the recent move tasks of this process, newest first.
-    fn moves(&self) -> Vec<MoveTask>;
+    fn move_tasks(&self) -> Vec<MoveTask>;
 
     /// Cancels a move task and returns the number of messages that it moved, or `None` if no such task is running.
     fn cancel_move(&self, handle: &str) -> Option<u64>;
@@ -321,8 +321,8 @@ mod tests {
     #[test]
     fn queues_are_identified_by_their_names() {
         for id in QueueId::ALL {
-            assert_eq!(QueueId::named(id.name()), Some(id));
+            assert_eq!(QueueId::from_name(id.name()), Some(id));
         }
-        assert_eq!(QueueId::named("events"), None);
+        assert_eq!(QueueId::from_name("events"), None);
     }
 }

@@ -112,13 +112,13 @@ impl EventQueue for MemoryQueue {
         }
         let now = self.clock.wall_ms();
         let window = millis(self.window);
-        let known = messages.sent_at.get(&message.deduplication_id);
-        if known.is_some_and(|sent_at| now < sent_at + window) {
+        let earlier_sent_at = messages.sent_at.get(&message.deduplication_id);
+        if earlier_sent_at.is_some_and(|sent_at| now < sent_at + window) {
             return Ok(SendResult::Deduplicated);
         }
-        let forgotten = messages.add(now, copy);
+        let evicted = messages.add(now, copy);
         drop(messages);
-        drop(forgotten);
+        drop(evicted);
         Ok(SendResult::New)
     }
 
@@ -130,11 +130,11 @@ impl EventQueue for MemoryQueue {
 impl Browse for MemoryQueue {
     fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError> {
         let messages = self.lock();
-        let behind = messages
+        let later_messages = messages
             .all
             .iter()
             .filter(|messages| messages.sequence > after);
-        Ok(behind.take(limit).cloned().collect())
+        Ok(later_messages.take(limit).cloned().collect())
     }
 
     fn count(&self) -> Result<u64, QueueError> {

@@ -4,7 +4,7 @@ use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 
 use super::{Claim, ClaimState, ClaimStore, ReopenRequest, StoreError};
-use crate::delivery::identity::identity_of;
+use crate::delivery::identity::parse_identity;
 use crate::delivery::{EventKey, Name};
 
 /// Parses `TENANT/SOURCE/ID`, where the id is a `ce-id` or the id that the provider sent.
@@ -16,12 +16,12 @@ pub fn parse_event(text: &str) -> Option<EventKey> {
     let tenant = Name::new(tenant)?;
     // The claims of a shared source are its owner's.
     let (tenant, source) = Name::split_shared(source).or(Some(tenant).zip(Name::new(source)))?;
-    Some(EventKey::new(tenant, source, identity_of(id)?))
+    Some(EventKey::new(tenant, source, parse_identity(id)?))
 }
 
 /// Converts `TENANT/SOURCE/ID` to a claim key. A claim key is returned unchanged. Returns `None` for any other text,
 /// which cannot identify a claim.
-pub fn key_of(event: &str) -> Option<String> {
+pub fn parse_claim_key(event: &str) -> Option<String> {
     if is_key(event) {
         return Some(event.to_owned());
     }
@@ -91,19 +91,28 @@ mod tests {
 
     #[test]
     fn an_event_is_named_by_its_source_and_id_or_by_its_key() {
-        assert_eq!(key_of("acme/gh/a.b").as_deref(), Some("acme.gh.a.b"));
-        assert_eq!(key_of("acme.gh.a.b").as_deref(), Some("acme.gh.a.b"));
-        let slashed = key_of("acme/gh/a/b");
-        assert_eq!(slashed.as_deref(), Some("acme.gh.a/b"));
+        assert_eq!(
+            parse_claim_key("acme/gh/a.b").as_deref(),
+            Some("acme.gh.a.b")
+        );
+        assert_eq!(
+            parse_claim_key("acme.gh.a.b").as_deref(),
+            Some("acme.gh.a.b")
+        );
+        let key_with_slash = parse_claim_key("acme/gh/a/b");
+        assert_eq!(key_with_slash.as_deref(), Some("acme.gh.a/b"));
         let digest = "ab".repeat(32);
-        let distinct = key_of(&format!("acme/gh/id~{digest}")).unwrap();
+        let distinct = parse_claim_key(&format!("acme/gh/id~{digest}")).unwrap();
         assert!(
             distinct.starts_with('~') && distinct.len() == 44,
             "{distinct}"
         );
-        assert_eq!(key_of(&distinct).as_ref(), Some(&distinct));
-        assert_eq!(key_of("acme.gh.a/b").as_deref(), Some("acme.gh.a/b"));
-        let none = [
+        assert_eq!(parse_claim_key(&distinct).as_ref(), Some(&distinct));
+        assert_eq!(
+            parse_claim_key("acme.gh.a/b").as_deref(),
+            Some("acme.gh.a/b")
+        );
+        let invalid_inputs = [
             "",
             "acme",
             "acme/gh",
@@ -117,8 +126,8 @@ mod tests {
             "~short",
             "acme.gh.id~1",
         ];
-        for none in none {
-            assert_eq!(key_of(none), None, "{none}");
+        for none in invalid_inputs {
+            assert_eq!(parse_claim_key(none), None, "{none}");
         }
     }
 }

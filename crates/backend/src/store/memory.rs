@@ -106,7 +106,7 @@ impl ClaimStore for MemoryStore {
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let mut claims = self.claims();
         let found = claims.by_key.get(&settlement.key);
-        if rules::settles(found, &settlement.claim, self.clock.wall_ms()) {
+        if rules::can_settle(found, &settlement.claim, self.clock.wall_ms()) {
             claims.record(&settlement.key, settlement.claim.clone());
         }
         Ok(Replication::Durable)
@@ -117,7 +117,7 @@ impl ClaimStore for MemoryStore {
         let Some(found) = claims
             .by_key
             .get_mut(key)
-            .filter(|found| rules::releases(found, token))
+            .filter(|found| rules::can_release(found, token))
         else {
             return Ok(());
         };

@@ -63,25 +63,25 @@ impl KeyLines {
     }
 
     /// Returns the line of the key at `path`, or else of the innermost table that would contain it.
-    pub(super) fn nearest(&self, path: &[String]) -> Option<usize> {
+    pub(super) fn nearest_line(&self, path: &[String]) -> Option<usize> {
         let (name, rest) = path.split_first()?;
         let key = self.get(name)?;
-        key.children.nearest(rest).or(Some(key.line))
+        key.children.nearest_line(rest).or(Some(key.line))
     }
 
     /// Returns the first line with a key at or under `path`.
-    pub(super) fn first_under(&self, path: &[String]) -> Option<usize> {
+    pub(super) fn first_line_under(&self, path: &[String]) -> Option<usize> {
         match path {
-            [] => self.0.iter().map(KeyLine::first).min(),
-            [name] => self.get(name).map(KeyLine::first),
-            [name, rest @ ..] => self.get(name)?.children.first_under(rest),
+            [] => self.0.iter().map(KeyLine::first_line).min(),
+            [name] => self.get(name).map(KeyLine::first_line),
+            [name, rest @ ..] => self.get(name)?.children.first_line_under(rest),
         }
     }
 }
 
 impl KeyLine {
-    fn first(&self) -> usize {
-        let nested = self.children.0.iter().map(Self::first);
+    fn first_line(&self) -> usize {
+        let nested = self.children.0.iter().map(Self::first_line);
         nested.fold(self.line, usize::min)
     }
 }

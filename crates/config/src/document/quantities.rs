@@ -43,7 +43,7 @@ fn check_value<'a, T: DeserializeOwned>(
             }
         }
         DeValue::String(text) => {
-            if let Some(warning) = warning(path, text).filter(|_| is_quantity::<T>(path)) {
+            if let Some(warning) = quantity_warning(path, text).filter(|_| is_quantity::<T>(path)) {
                 let path = path
                     .iter()
                     .fold(KeyPath::default(), |path, step| match step {
@@ -57,7 +57,7 @@ fn check_value<'a, T: DeserializeOwned>(
     }
 }
 
-fn warning(path: &[Step<'_>], text: &str) -> Option<&'static str> {
+fn quantity_warning(path: &[Step<'_>], text: &str) -> Option<&'static str> {
     let is_short = |time: Duration| !time.is_zero() && time < Duration::from_hours(1);
     if matches!(path.last(), Some(Step::Key(key)) if key.ends_with("retention"))
         && parse_duration(text).is_some_and(is_short)

@@ -41,23 +41,23 @@ pub(super) fn from_file(
     written_by: Option<&str>,
     problems: &mut Problems,
 ) -> Option<String> {
-    let whole = KeyPath::default();
+    let root_path = KeyPath::default();
     let problem = match read.map(String::from_utf8) {
         Ok(Ok(text)) => return Some(text),
         Ok(Err(error)) => {
-            let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            Problem::error(whole, "the file is not UTF-8, which TOML requires")
-                .at(before.split(|b| *b == b'\n').count())
+            let valid_prefix = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+            Problem::error(root_path, "the file is not UTF-8, which TOML requires")
+                .at_line(valid_prefix.split(|b| *b == b'\n').count())
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let path = "check the path; relative paths are resolved against the working directory";
             let first =
                 written_by.map(|command| format!("\n`{command}` creates an initial configuration"));
             let hint = format!("{path}{}", first.unwrap_or_default());
-            Problem::error(whole, "the file does not exist").hint(hint)
+            Problem::error(root_path, "the file does not exist").hint(hint)
         }
         Err(error) => Problem::error(
-            whole,
+            root_path,
             format!("cannot read the file: {}", io_reason(&error)),
         )
         .hint(file_hint(&error)),

@@ -80,17 +80,17 @@ mod tests {
 
     #[test]
     fn references_are_displayed_normalized_and_empty_parts_are_rejected() {
-        let shown = |text| SecretRef::parse(text).map(|at| at.to_string());
+        let normalize = |text| SecretRef::parse(text).map(|at| at.to_string());
         let arn = "secretsmanager:arn:aws:secretsmanager:eu-west-1:1:secret:a-AbCdEf#b#c";
-        assert_eq!(shown(arn).unwrap(), arn);
-        assert_eq!(shown("ssm: /a/b:3 # c").unwrap(), "ssm:/a/b:3#c");
+        assert_eq!(normalize(arn).unwrap(), arn);
+        assert_eq!(normalize("ssm: /a/b:3 # c").unwrap(), "ssm:/a/b:3#c");
         for text in ["ssm:", "ssm: ", "secretsmanager:#a", "secretsmanager:a#"] {
-            assert_eq!(shown(text), None, "{text}");
+            assert_eq!(normalize(text), None, "{text}");
         }
     }
 
     #[test]
-    fn a_value_that_was_stored_from_a_file_is_the_clean_one() {
+    fn a_trailing_newline_or_byte_order_mark_is_stripped_from_an_aws_secret() {
         for text in ["a/b", "a/b\n", "a/b\r\n"] {
             assert_eq!(value("s", text).unwrap(), "a/b");
         }
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_without_text_is_rejected_with_the_cause() {
+    fn a_json_key_without_a_text_value_is_rejected_with_the_cause() {
         for (text, cause) in [
             ("plain", "not a JSON object"),
             (r#"{"K": "a"}"#, "keys are case-sensitive"),

@@ -60,21 +60,21 @@ fn is_invisible(character: char) -> bool {
 
 fn is_quoted(text: &str) -> bool {
     let pairs = [('"', '"'), ('\'', '\''), ('`', '`'), ('“', '”'), ('‘', '’')];
-    let is_between = |(open, close)| {
+    let is_enclosed_by = |(open, close)| {
         text.strip_prefix(open)
             .is_some_and(|rest: &str| rest.ends_with(close))
     };
-    pairs.into_iter().any(is_between)
+    pairs.into_iter().any(is_enclosed_by)
 }
 
 /// Returns whether the text looks like a variable assignment from a shell script or a container's environment file.
 /// Base64 that ends in `=` does not count.
 fn is_assignment(text: &str) -> bool {
     let commands = ["export ", "set ", "$env:"];
-    let commanded = commands
+    let after_command = commands
         .iter()
         .find_map(|command| text.strip_prefix(command));
-    let line = commanded.unwrap_or(text);
+    let line = after_command.unwrap_or(text);
     let Some((name, value)) = line.split_once(": ").or_else(|| line.split_once('=')) else {
         return false;
     };
@@ -86,7 +86,7 @@ fn is_assignment(text: &str) -> bool {
         .iter()
         .any(|word| name.ends_with(word));
     let is_name = is_word && (is_of_secret || !name.bytes().any(|b| b.is_ascii_lowercase()));
-    (is_name || commanded.is_some()) && !value.trim_end_matches('=').is_empty()
+    (is_name || after_command.is_some()) && !value.trim_end_matches('=').is_empty()
 }
 
 #[cfg(test)]
@@ -103,7 +103,7 @@ mod tests {
                 .flat_map(endian)
                 .collect()
         };
-        let odd: &[(Vec<u8>, &str)] = &[
+        let suspicious_secrets: &[(Vec<u8>, &str)] = &[
             (format!("\u{feff}{SECRET}").into(), "byte order mark"),
             (utf16(u16::to_le_bytes), "UTF-16"),
             (utf16(u16::to_be_bytes), "UTF-16"),
@@ -135,7 +135,7 @@ mod tests {
             (format!("WEBHOOK_SECRET={SECRET}").into(), "NAME=value"),
             (format!("export webhook={SECRET}").into(), "NAME=value"),
         ];
-        for (value, expected) in odd {
+        for (value, expected) in suspicious_secrets {
             let message = check(value).unwrap_or_default();
             assert!(message.contains(expected), "{value:?}: {message}");
             assert!(!message.contains("ordinary"));
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn typical_secrets_get_no_warning() {
-        let plain: &[&[u8]] = &[
+        let typical_secrets: &[&[u8]] = &[
             SECRET.as_bytes(),
             b"",
             b"\"",
@@ -160,7 +160,7 @@ mod tests {
             b"\xff\xfe\x01\x02\x03\x04 ",
             b"-----BEGIN PUBLIC KEY-----\nMCow\n-----END PUBLIC KEY-----",
         ];
-        for value in plain {
+        for value in typical_secrets {
             assert_eq!(check(value), None, "{value:?}");
         }
     }

@@ -42,9 +42,9 @@ impl Moment {
     /// Parses a date with an optional time of day and offset, or Unix time in seconds or milliseconds.
     pub fn parse_absolute(text: &str) -> Option<Self> {
         let text = text.trim().to_ascii_uppercase();
-        unix_time(&text)
+        parse_unix_time(&text)
             .map(Self::exact)
-            .or_else(|| calendar_time(&text))
+            .or_else(|| parse_calendar_time(&text))
     }
 
     /// Returns a warning, with a hint on its second line, if a valid time may not mean what was intended.
@@ -82,7 +82,7 @@ fn is_digits(text: &str) -> bool {
 }
 
 /// Accepts only times from 2001 to 2286, so that `3600`, `20260131` and `202601311200` are not mistaken for Unix time.
-fn unix_time(text: &str) -> Option<u64> {
+fn parse_unix_time(text: &str) -> Option<u64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     match whole.len() {
         _ if !is_digits(whole) || !is_digits(fraction) => None,
@@ -92,7 +92,7 @@ fn unix_time(text: &str) -> Option<u64> {
     }
 }
 
-fn calendar_time(text: &str) -> Option<Moment> {
+fn parse_calendar_time(text: &str) -> Option<Moment> {
     let (date, rest) = text.split_at_checked(10)?;
     if rest.starts_with(|c: char| c.is_ascii_digit()) {
         return None;

@@ -51,8 +51,9 @@ impl EventRate {
 
     /// Returns a warning, with a hint on its second line, if [`Self::parse_whole`] changes the rate or its unit is ambiguous.
     pub fn whole_warning(text: &str) -> Option<&'static str> {
-        let lost = Self::parse(text)?.per_second() - f64::from(Self::parse_whole(text).ok()?);
-        (lost > TOLERANCE)
+        let rounding_loss =
+            Self::parse(text)?.per_second() - f64::from(Self::parse_whole(text).ok()?);
+        (rounding_loss > TOLERANCE)
             .then_some("the rate is rounded down to a whole number per second\nhint: for example, 100/m becomes 60/m")
             .or_else(|| unit_warning(text))
     }

@@ -7,16 +7,16 @@ const HOUR: u64 = 3_600_000;
 /// 2027-01-01T14:00:00Z.
 const TIME: u64 = 1_798_812_000_000;
 
-fn moment(text: &str) -> Option<Moment> {
+fn parse_moment(text: &str) -> Option<Moment> {
     Moment::parse(text, TIME + 2 * HOUR).ok()
 }
 
 #[test]
-fn a_time_is_read_as_people_type_it() {
-    let same = "2027-01-01T14:00:00Z|2027-01-01t14:00:00.000123z|2027-01-01T14:00Z| 2027-01-01 14:00 |2027-01-01 14:00:00 UTC|\
+fn common_time_formats_are_parsed() {
+    let equivalent_times = "2027-01-01T14:00:00Z|2027-01-01t14:00:00.000123z|2027-01-01T14:00Z| 2027-01-01 14:00 |2027-01-01 14:00:00 UTC|\
         2027-01-01T19:30:00+05:30|2027-01-01T19:30:00 05:30|2027-01-01 6:00 -0800|2027-01-01 15:00:00+01|2027-01-01 15:00 GMT+1|\
         1798812000|1798812000000|2H|2 hours ago|120 Minutes AGO|2 h ago|1h 60m";
-    let others = [
+    let other_times = [
         ("1798812000.25", TIME + 250),
         ("2027-01-01", TIME - 14 * HOUR),
         ("Today", TIME - 14 * HOUR),
@@ -27,9 +27,13 @@ fn a_time_is_read_as_people_type_it() {
         ("0001-01-01T00:00:00Z", 0),
         ("9999-12-31T23:00:00-08:00", Moment::LAST),
     ];
-    for (text, expected) in same.split('|').map(|text| (text, TIME)).chain(others) {
+    for (text, expected) in equivalent_times
+        .split('|')
+        .map(|text| (text, TIME))
+        .chain(other_times)
+    {
         assert_eq!(
-            moment(text).map(|time| time.millis),
+            parse_moment(text).map(|time| time.millis),
             Some(expected),
             "{text}"
         );
@@ -38,22 +42,22 @@ fn a_time_is_read_as_people_type_it() {
 
 #[test]
 fn an_unclear_time_is_rejected() {
-    let all = "|soon|ago|2026|20270101|202701011400|2027-02-30|1900-02-29|01/02/2027|2027-01-01 14|2027-01-01 2:00 PM|\
+    let invalid_times = "|soon|ago|2026|20270101|202701011400|2027-02-30|1900-02-29|01/02/2027|2027-01-01 14|2027-01-01 2:00 PM|\
         2027-01-01 14:00 CET|2027-01-01T14:00+24:00|2027-01-01T14:00+|2027-01-0é|2027-01-01T14:00+1é1";
-    for text in all.split('|') {
-        assert_eq!(moment(text), None, "{text}");
+    for text in invalid_times.split('|') {
+        assert_eq!(parse_moment(text), None, "{text}");
     }
 }
 
 #[test]
-fn only_the_same_day_at_both_ends_selects_that_day() {
+fn a_period_covers_a_whole_day_only_if_both_ends_are_that_date() {
     for (since, until, hours) in [
         ("2027-01-01", "today", 24),
         ("2027-01-01", "2027-01-02", 24),
         ("2027-01-01T00:00Z", "2027-01-01T00:00Z", 0),
         ("1h", "2h", 0),
     ] {
-        let period = Period::new(moment(since), moment(until));
+        let period = Period::new(parse_moment(since), parse_moment(until));
         assert_eq!(
             period.until.unwrap().saturating_sub(period.since.unwrap()),
             hours * HOUR
@@ -63,7 +67,7 @@ fn only_the_same_day_at_both_ends_selects_that_day() {
 }
 
 #[test]
-fn a_capital_m_keeps_its_meanings_and_gets_a_warning() {
+fn the_unit_capital_m_is_still_parsed_but_gets_a_warning() {
     assert_eq!(parse_duration("30M"), parse_duration("30 Months"));
     assert_eq!(parse_duration("5 MIN"), Some(Duration::from_mins(5)));
     assert_eq!(EventRate::parse_whole("600/M"), Ok(10));
@@ -81,7 +85,7 @@ fn a_capital_m_keeps_its_meanings_and_gets_a_warning() {
 }
 
 #[test]
-fn a_printed_duration_is_read_back() {
+fn a_formatted_duration_round_trips() {
     for duration in (0..18).map(|power| Duration::from_nanos(11_u64.pow(power))) {
         assert_eq!(parse_duration(&format_duration(duration)), Some(duration));
     }
@@ -110,7 +114,7 @@ fn a_rounded_rate_and_the_time_zero_get_warnings() {
         ["0", "120/m", "7/70ms"].map(EventRate::whole_warning),
         [None; 3]
     );
-    assert_eq!(moment("0"), moment("now"));
+    assert_eq!(parse_moment("0"), parse_moment("now"));
     assert!(Moment::warning("0").unwrap().contains("means now"));
     assert_eq!(Moment::warning("now"), None);
 }

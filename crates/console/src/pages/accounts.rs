@@ -7,14 +7,16 @@ use hookgate_control::{Account, EarlierEvents, Finding, Replay, UnboundAccount};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::page_of;
+use super::page_target;
 use crate::client::{ApiCall, Problem, Result};
 use crate::model::List;
-use crate::view::components::{action_button, confirmation, empty, field, notice, pager, table};
-use crate::view::form::finding;
-use crate::view::format::{ago, count};
+use crate::view::components::{
+    action_button, confirmation, empty_state, field, notice, pager, table,
+};
+use crate::view::form::render_finding;
+use crate::view::format::{count, time_ago};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, link, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, link, with_query};
 
 const UNBIND_QUESTION: &str =
     "The account's later events go to the source's owner. The tenant keeps the earlier ones.";
@@ -33,7 +35,7 @@ impl<'a> NamedAccount<'a> {
             let value = visit.fields.get(name);
             value.ok_or_else(|| Problem::invalid(name, "this field is required"))
         };
-        let named = Self {
+        let named_account = Self {
             tenant: match (visit.fields.get("tenant"), &visit.tenant) {
                 (None, Some(tenant)) => tenant,
                 _ => required("tenant")?,
@@ -41,20 +43,20 @@ impl<'a> NamedAccount<'a> {
             source: required("source")?,
             account: required("account")?,
         };
-        if !named.source.contains('/') {
+        if !named_account.source.contains('/') {
             return Err(Problem::invalid(
                 "source",
                 "write the source as tenant/source",
             ));
         }
-        Ok(named)
+        Ok(named_account)
     }
 
     /// Returns the API's path.
     fn path(&self) -> String {
         let (owner, source) = self.source.split_once('/').unwrap_or_default();
         let [tenant, owner, source, account] =
-            [self.tenant, owner, source, self.account].map(segment);
+            [self.tenant, owner, source, self.account].map(encode_path_segment);
         format!("/tenants/{tenant}/accounts/{owner}/{source}/{account}")
     }
 
@@ -76,7 +78,7 @@ fn events_url(tenant: &str, source: &str, account: &str) -> String {
 
 /// Returns the part of a tenant's sources page about its accounts, if it has any.
 pub(super) async fn shared_sources(visit: &Visit) -> Result<Option<Markup>> {
-    let accounts: List<Account> = visit.get(&page_of(visit, "/accounts", &[])).await?;
+    let accounts: List<Account> = visit.get(&page_target(visit, "/accounts", &[])).await?;
     Ok((!accounts.items.is_empty()).then(|| {
         html! {
             h2 { "Shared sources" }
@@ -89,7 +91,7 @@ pub(super) async fn shared_sources(visit: &Visit) -> Result<Option<Markup>> {
 fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
     let tenant = visit.tenant.as_deref().unwrap_or_default();
     let row = |bound: &Account| {
-        let named = NamedAccount {
+        let named_account = NamedAccount {
             tenant,
             source: &bound.source,
             account: &bound.account,
@@ -99,7 +101,7 @@ fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
             "unbind",
             "Unbind the account",
             "danger",
-            &named.fields(),
+            &named_account.fields(),
         );
         html! {
             tr {
@@ -108,7 +110,7 @@ fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
                 td.mono data-label="In routes" { (bound.source_name) }
                 @if visit.is_admin() {
                     td { div.actions {
-                        a.button href=(named.replay_url()) { "Earlier events" }
+                        a.button href=(named_account.replay_url()) { "Earlier events" }
                         @if can_edit { (confirmation("Unbind", UNBIND_QUESTION, unbind)) }
                     } }
                 }
@@ -130,7 +132,7 @@ fn unbound_rows(visit: &Visit, accounts: &[UnboundAccount]) -> Markup {
             tr {
                 td.clip.mono { a href=(events_url(owner, source, &unbound.account)) { bdi { (unbound.account) } } }
                 td data-label="Source" { (unbound.source) }
-                td data-label="Last event" { (ago(Some(unbound.last_event_at), visit.now)) }
+                td data-label="Last event" { (time_ago(Some(unbound.last_event_at), visit.now)) }
                 @if visit.is_admin() {
                     td.wide { form.row method="post" action=(visit.link("/accounts")) {
                         input type="hidden" name="source" value=(unbound.source);
@@ -163,13 +165,13 @@ fn bind_form(visit: &Visit) -> Markup {
     }
 }
 
-async fn of_tenant(visit: &Visit) -> Result<Markup> {
-    let accounts: List<Account> = visit.get(&page_of(visit, "/accounts", &[])).await?;
+async fn render_tenant_accounts(visit: &Visit) -> Result<Markup> {
+    let accounts: List<Account> = visit.get(&page_target(visit, "/accounts", &[])).await?;
     let can_edit = visit.is_admin() && visit.can_edit().await;
     Ok(html! {
         div.card.flush {
             @if accounts.items.is_empty() {
-                (empty("No account is bound to this tenant", "An account is a customer's installation of your app. Its events arrive at a shared source, and belong to the tenant that it is bound to."))
+                (empty_state("No account is bound to this tenant", "An account is a customer's installation of your app. Its events arrive at a shared source, and belong to the tenant that it is bound to."))
             } @else {
                 (bound_rows(visit, &accounts.items, can_edit))
             }
@@ -179,16 +181,17 @@ async fn of_tenant(visit: &Visit) -> Result<Markup> {
     })
 }
 
-async fn unbound(visit: &Visit) -> Markup {
-    let accounts: Result<List<UnboundAccount>> =
-        visit.get(&page_of(visit, "/unbound-accounts", &[])).await;
+async fn render_unbound_accounts(visit: &Visit) -> Markup {
+    let accounts: Result<List<UnboundAccount>> = visit
+        .get(&page_target(visit, "/unbound-accounts", &[]))
+        .await;
     html! {
         @match &accounts {
             Err(problem) => (problem),
             Ok(accounts) => {
                 div.card.flush {
                     @if accounts.items.is_empty() {
-                        (empty("There are no unbound accounts", "An account appears here when it sends an event to a shared source before it is bound to a tenant."))
+                        (empty_state("There are no unbound accounts", "An account appears here when it sends an event to a shared source before it is bound to a tenant."))
                     } @else {
                         (unbound_rows(visit, &accounts.items))
                     }
@@ -205,12 +208,16 @@ async fn list_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let messages = html! { @if let Some(problem) = problem { (problem) } };
     let page = match visit.tenant {
         Some(_) => {
-            let all = html! { @if visit.is_operator() { a.button href=(link(None, "/accounts")) { "Unbound accounts" } } };
-            Page::new("Accounts", html! { (messages) (of_tenant(visit).await?) }).with_actions(all)
+            let unbound_link = html! { @if visit.is_operator() { a.button href=(link(None, "/accounts")) { "Unbound accounts" } } };
+            Page::new(
+                "Accounts",
+                html! { (messages) (render_tenant_accounts(visit).await?) },
+            )
+            .with_actions(unbound_link)
         }
         None => Page::new(
             "Unbound accounts",
-            html! { (messages) (unbound(visit).await) },
+            html! { (messages) (render_unbound_accounts(visit).await) },
         ),
     };
     page.with_problem(problem).into()
@@ -221,20 +228,20 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 async fn apply(visit: &Visit) -> Result<Reply> {
-    let named = NamedAccount::read(visit)?;
-    let accounts_url = link(Some(named.tenant), "/accounts");
+    let named_account = NamedAccount::read(visit)?;
+    let accounts_url = link(Some(named_account.tenant), "/accounts");
     if visit.fields.get("action") == Some("unbind") {
-        let call = ApiCall::new(Method::DELETE, &named.path());
+        let call = ApiCall::new(Method::DELETE, &named_account.path());
         visit.client.send::<Option<Vec<Finding>>>(call).await?;
         return Ok(Reply::Redirect(accounts_url));
     }
-    let call = ApiCall::new(Method::PUT, &named.path());
+    let call = ApiCall::new(Method::PUT, &named_account.path());
     let (bound, _): (Account, _) = visit.client.send(call).await?;
     if !bound.warnings.is_empty() {
-        return offer_replay(visit, &named, &bound.warnings).await;
+        return offer_replay(visit, &named_account, &bound.warnings).await;
     }
     Ok(Reply::Redirect(match bound.earlier_events {
-        Some(1..) => named.replay_url(),
+        Some(1..) => named_account.replay_url(),
         _ => accounts_url,
     }))
 }
@@ -258,7 +265,7 @@ fn replay_form(named: &NamedAccount<'_>, earlier: &EarlierEvents) -> Markup {
         @if !earlier.is_complete {
             (notice("warn", "there are too many events for one replay", Some("replay them in parts with the command hookgate accounts replay")))
         } @else if events == 0 {
-            div.card.flush { (empty("There are no earlier events", "The source's owner has no events of this account in the history.")) }
+            div.card.flush { (empty_state("There are no earlier events", "The source's owner has no events of this account in the history.")) }
         } @else {
             form.card.stack method="post" action=(link(Some(named.tenant), "/accounts/replay")) {
                 @for (name, value) in named.fields() { input type="hidden" name=(name) value=(value); }
@@ -282,23 +289,26 @@ async fn offer_replay(
         Method::POST,
         &format!("{}/replay?dry_run=true", named.path()),
     );
-    let earlier: Result<(EarlierEvents, _)> = visit.client.send(call.with_json(&json!({}))).await;
-    if let Err(problem) = &earlier
+    let earlier_events: Result<(EarlierEvents, _)> =
+        visit.client.send(call.with_json(&json!({}))).await;
+    if let Err(problem) = &earlier_events
         && warnings.is_empty()
     {
         return Err(problem.clone());
     }
-    let warnings = earlier
+    let warnings = earlier_events
         .as_ref()
         .map_or(warnings, |(earlier, _)| &earlier.warnings);
     let body = html! {
         div.introduction { p { "The account " code { bdi { (named.account) } } " of " (named.source) " is bound to " (named.tenant) "." } }
-        @for warning in warnings { (finding("warn", warning)) }
-        @if let Ok((earlier, _)) = &earlier { (replay_form(named, earlier)) }
+        @for warning in warnings { (render_finding("warn", warning)) }
+        @if let Ok((earlier, _)) = &earlier_events { (replay_form(named, earlier)) }
     };
-    let back =
+    let back_link =
         html! { a.button href=(link(Some(named.tenant), "/accounts")) { "The tenant's accounts" } };
-    Page::new("Earlier events", body).with_actions(back).into()
+    Page::new("Earlier events", body)
+        .with_actions(back_link)
+        .into()
 }
 
 pub(crate) async fn show_replay(visit: Arc<Visit>) -> Result<Reply> {
@@ -306,12 +316,12 @@ pub(crate) async fn show_replay(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 pub(crate) async fn replay(visit: Arc<Visit>) -> Result<Reply> {
-    let named = NamedAccount::read(&visit)?;
+    let named_account = NamedAccount::read(&visit)?;
     let settings = json!({ "new_key": visit.fields.get("new_key").is_some() });
-    let call = ApiCall::new(Method::POST, &format!("{}/replay", named.path()));
+    let call = ApiCall::new(Method::POST, &format!("{}/replay", named_account.path()));
     let (job, _): (Replay, _) = visit.client.send(call.with_json(&settings)).await?;
     Ok(Reply::Redirect(link(
-        Some(named.tenant),
+        Some(named_account.tenant),
         &format!("/replays/{}", job.id),
     )))
 }

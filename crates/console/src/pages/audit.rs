@@ -6,10 +6,10 @@ use hookgate_control::Timestamp;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::page_of;
+use super::page_target;
 use crate::client::Result;
 use crate::model::List;
-use crate::view::components::{empty, field, pager, table};
+use crate::view::components::{empty_state, field, pager, table};
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link};
@@ -41,12 +41,12 @@ fn row(record: &AuditRecord) -> Markup {
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     visit.require(visit.is_operator())?;
-    let typed = visit.fields.get("tenant").map(str::to_lowercase);
-    let tenant = visit.tenant.as_deref().or(typed.as_deref());
+    let tenant_filter = visit.fields.get("tenant").map(str::to_lowercase);
+    let tenant = visit.tenant.as_deref().or(tenant_filter.as_deref());
     let filter = Vec::from_iter(tenant.map(|tenant| ("tenant", tenant)));
     let records: List<AuditRecord> = visit
         .client
-        .get(&page_of(&visit, "/audit", &filter))
+        .get(&page_target(&visit, "/audit", &filter))
         .await?;
     let body = html! {
         @if visit.tenant.is_none() {
@@ -55,10 +55,10 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         div.card.flush {
             @if !records.items.is_empty() {
                 (table(&["Time (UTC)", "By", "Action", "Tenant", "Object and changed fields"], html! { @for record in &records.items { (row(record)) } }))
-            } @else if typed.is_some() {
-                (empty("No change matches", "Enter a tenant's whole name, and not its display name."))
+            } @else if tenant_filter.is_some() {
+                (empty_state("No change matches", "Enter a tenant's whole name, and not its display name."))
             } @else {
-                (empty("No change has been recorded", "Changes through the console and the API are listed here. Changes to the configuration file are not."))
+                (empty_state("No change has been recorded", "Changes through the console and the API are listed here. Changes to the configuration file are not."))
             }
         }
         (pager(&visit, "/audit", &visit.fields.select(&["tenant"]), records.next.as_deref()))

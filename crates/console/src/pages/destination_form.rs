@@ -17,7 +17,7 @@ use crate::visit::Visit;
 pub(crate) struct DestinationForm;
 
 /// The keys that the form of an HTTP destination lacks on purpose.
-const OMITTED: [&str; 6] = [
+const OMITTED_SETTINGS: [&str; 6] = [
     "queue",
     "kafka",
     "proxy",
@@ -31,7 +31,7 @@ fn input(key: &str, label: &str) -> Input {
 }
 
 fn other_inputs<'a>(sections: impl Iterator<Item = &'a Section>, is_admin: bool) -> Vec<Input> {
-    schema_form::other_inputs::<DestinationSettings>(sections, &OMITTED, is_admin)
+    schema_form::other_inputs::<DestinationSettings>(sections, &OMITTED_SETTINGS, is_admin)
 }
 
 /// Returns an input for each stored entry of a map of secrets, followed by `new`, which adds entries.
@@ -47,7 +47,7 @@ fn secret_entries(new: Input, label: &str, settings: &Value) -> Vec<Input> {
     inputs
 }
 
-fn pem(key: &str, label: &str) -> Input {
+fn pem_input(key: &str, label: &str) -> Input {
     let kind = InputKind::Secret(SecretInput {
         is_multiline: true,
         ..SecretInput::default()
@@ -55,7 +55,7 @@ fn pem(key: &str, label: &str) -> Input {
     Input::new(&path(key), label, kind).example("-----BEGIN …")
 }
 
-fn basics(visit: &Visit) -> Section {
+fn basics_section(visit: &Visit) -> Section {
     let signing = SecretInput {
         is_list: true,
         can_generate: true,
@@ -78,19 +78,19 @@ fn basics(visit: &Visit) -> Section {
     Section::open(inputs)
 }
 
-fn headers(settings: &Value) -> Section {
+fn headers_section(settings: &Value) -> Section {
     let mut inputs = vec![input("headers", "Fixed headers").example("X-Environment: production")];
     let new = input("secret_headers", "New secret headers").example("Authorization: Bearer TOKEN");
     inputs.extend(secret_entries(new, "Secret header", settings));
     Section::collapsed("Headers", inputs)
 }
 
-fn wrap_cloudevents() -> Input {
+fn wrap_cloudevents_input() -> Input {
     input("wrap_cloudevents", "Send CloudEvents as plain JSON")
         .help("For a provider that itself sends CloudEvents, so that your SDK reads Hookgate's ce- headers instead of the body.")
 }
 
-fn delivery(visit: &Visit, is_http: bool) -> Section {
+fn delivery_section(visit: &Visit, is_http: bool) -> Section {
     let mut inputs = vec![
         input("max_per_second", "Maximum attempts per second")
             .help("Enter a number, or a rate such as 30/m."),
@@ -108,7 +108,7 @@ fn delivery(visit: &Visit, is_http: bool) -> Section {
                 .help("These park the key immediately."),
             select("request", "Request", &["post", "original"])
                 .help("With \"original\", the provider's method, path and query are kept."),
-            wrap_cloudevents(),
+            wrap_cloudevents_input(),
         ]);
     }
     if visit.is_admin() {
@@ -118,10 +118,10 @@ fn delivery(visit: &Visit, is_http: bool) -> Section {
     Section::collapsed("Rate and retries", inputs)
 }
 
-fn http(visit: &Visit, settings: &Value) -> Vec<Section> {
+fn http_sections(visit: &Visit, settings: &Value) -> Vec<Section> {
     vec![
-        basics(visit),
-        headers(settings),
+        basics_section(visit),
+        headers_section(settings),
         Section::collapsed(
             "Basic authentication",
             [
@@ -141,12 +141,12 @@ fn http(visit: &Visit, settings: &Value) -> Vec<Section> {
         Section::collapsed(
             "TLS",
             [
-                pem(
+                pem_input(
                     "certificate_authorities",
                     "Certificate authorities to trust",
                 ),
-                pem("client_certificate", "Client certificate"),
-                pem("client_key", "Client key"),
+                pem_input("client_certificate", "Client certificate"),
+                pem_input("client_key", "Client key"),
             ],
         ),
     ]
@@ -166,22 +166,22 @@ impl ObjectForm for DestinationForm {
             .filter(|_| draft.is_new() && visit.is_admin());
         let is_kind = |kind: &str| requested == Some(kind) || !settings[kind].is_null();
         let (mut sections, is_http) = if is_kind("queue") {
-            (brokers::queue(), false)
+            (brokers::queue_sections(), false)
         } else if is_kind("kafka") {
-            (brokers::kafka(), false)
+            (brokers::kafka_sections(), false)
         } else {
-            (http(visit, settings), true)
+            (http_sections(visit, settings), true)
         };
-        sections.extend(visit.is_admin().then(|| reshape::refetch(settings)));
+        sections.extend(visit.is_admin().then(|| reshape::refetch_section(settings)));
         sections.extend([
-            reshape::transform(visit),
-            reshape::template(settings, is_http),
-            delivery(visit, is_http),
+            reshape::transform_section(visit),
+            reshape::template_section(settings, is_http),
+            delivery_section(visit, is_http),
         ]);
-        let mut http_only = http(visit, settings);
-        http_only.push(delivery(visit, true));
-        let others = other_inputs(sections.iter().chain(&http_only), visit.is_admin());
-        sections.push(Section::collapsed(OTHER_SETTINGS, others));
+        let mut http_only = http_sections(visit, settings);
+        http_only.push(delivery_section(visit, true));
+        let extra_inputs = other_inputs(sections.iter().chain(&http_only), visit.is_admin());
+        sections.push(Section::collapsed(OTHER_SETTINGS, extra_inputs));
         draft.sections = sections;
         if is_http && draft.is_new() && visit.is_admin() {
             let url = visit.link("/new-destination?kind=");
@@ -201,10 +201,10 @@ mod tests {
     fn a_key_without_an_input_gets_one_if_the_visitor_may_set_it() {
         let sections = [Section::open([input("url", "URL")])];
         for is_admin in [false, true] {
-            let others = other_inputs(sections.iter(), is_admin);
-            let shown = ["notify_after", "timeout", "url", "proxy", "database"]
-                .map(|key| others.iter().any(|input| input.name() == key));
-            assert_eq!(shown, [true, is_admin, false, false, false]);
+            let extra_inputs = other_inputs(sections.iter(), is_admin);
+            let has_input = ["notify_after", "timeout", "url", "proxy", "database"]
+                .map(|key| extra_inputs.iter().any(|input| input.name() == key));
+            assert_eq!(has_input, [true, is_admin, false, false, false]);
         }
     }
 }

@@ -12,10 +12,10 @@ use serde_json::json;
 use super::{event, setup};
 use crate::client::{Problem, Result};
 use crate::model::{List, TenantObject};
-use crate::view::components::{action_button, badge, empty, notice, table};
-use crate::view::format::{ago, number};
+use crate::view::components::{action_button, badge, empty_state, notice, table};
+use crate::view::format::{number, time_ago};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, link, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, link, with_query};
 
 /// The combined knowledge of the history and the parking store, either of which may be unavailable.
 #[derive(Default)]
@@ -47,12 +47,18 @@ impl Destination {
         let LatestResults { tenant, name, .. } = &self.latest;
         match name.split_once('/').filter(|_| tenant.is_some()) {
             Some((tenant, "(held)")) => link(Some(tenant), "/events?state=waiting"),
-            Some((tenant, name)) => link(Some(tenant), &format!("/destinations/{}", segment(name))),
-            None => link(None, &format!("/destinations/{}", segment(name))),
+            Some((tenant, name)) => link(
+                Some(tenant),
+                &format!("/destinations/{}", encode_path_segment(name)),
+            ),
+            None => link(
+                None,
+                &format!("/destinations/{}", encode_path_segment(name)),
+            ),
         }
     }
 
-    fn circuit(&self) -> &'static str {
+    fn circuit_state(&self) -> &'static str {
         match self.latest.succeeded_at.or(self.latest.failed_at) {
             _ if self.latest.circuit_open => "Open",
             Some(_) => "Closed",
@@ -62,11 +68,11 @@ impl Destination {
 }
 
 /// Returns the destinations in the order of their names, with those that need attention first.
-pub(super) fn combine(
+pub(super) fn merge_health_and_backlogs(
     health: &Result<Health>,
     backlogs: &Result<List<Backlog>>,
 ) -> Vec<Destination> {
-    let mut all = BTreeMap::<&str, Destination>::new();
+    let mut by_name = BTreeMap::<&str, Destination>::new();
     for backlog in backlogs.iter().flat_map(|backlogs| &backlogs.items) {
         let latest = LatestResults {
             tenant: backlog.tenant.clone(),
@@ -75,7 +81,7 @@ pub(super) fn combine(
         };
         let is_paused = backlog.paused_since.is_some();
         let has_history = health.is_ok();
-        all.insert(
+        by_name.insert(
             &backlog.name,
             Destination {
                 latest,
@@ -86,16 +92,17 @@ pub(super) fn combine(
         );
     }
     for latest in health.iter().flat_map(|health| &health.destinations) {
-        let destination = all.entry(&latest.name).or_default();
+        let destination = by_name.entry(&latest.name).or_default();
         (destination.latest, destination.has_history) = (latest.clone(), true);
     }
-    let mut all: Vec<_> = all.into_values().collect();
-    all.sort_by_key(|destination| (!destination.latest.failing, !destination.is_paused));
-    all
+    let mut sorted_destinations: Vec<_> = by_name.into_values().collect();
+    sorted_destinations
+        .sort_by_key(|destination| (!destination.latest.failing, !destination.is_paused));
+    sorted_destinations
 }
 
 /// Describes the latest failure.
-pub(super) fn failure(latest: &LatestResults) -> String {
+pub(super) fn describe_failure(latest: &LatestResults) -> String {
     latest
         .status
         .map_or("No response".into(), |status| format!("HTTP {status}"))
@@ -107,10 +114,10 @@ fn row(visit: &Visit, destination: &Destination) -> Markup {
         tr {
             td { a href=(destination.url()) { bdi { (latest.name) } } @if latest.tenant.is_none() { " " span.muted { "global" } } }
             td data-label="Health" { (badge(destination.state())) }
-            td data-label="Circuit" { (destination.circuit()) }
+            td data-label="Circuit" { (destination.circuit_state()) }
             td data-label="Backlog" { (destination.backlog.map_or("–".into(), number)) }
-            td data-label="Last delivery" { @if latest.succeeded_at.or(latest.failed_at).is_some() { (ago(latest.succeeded_at, visit.now)) } @else { "–" } }
-            td data-label="Last failure" { span { @if latest.failed_at.is_some() { (failure(latest)) ", " (ago(latest.failed_at, visit.now)) } @else { "–" } } }
+            td data-label="Last delivery" { @if latest.succeeded_at.or(latest.failed_at).is_some() { (time_ago(latest.succeeded_at, visit.now)) } @else { "–" } }
+            td data-label="Last failure" { span { @if latest.failed_at.is_some() { (describe_failure(latest)) ", " (time_ago(latest.failed_at, visit.now)) } @else { "–" } } }
         }
     }
 }
@@ -130,7 +137,7 @@ async fn read(
     match problems[..] {
         [first, _] => Err(first.clone()),
         _ => Ok((
-            combine(&health, &backlogs),
+            merge_health_and_backlogs(&health, &backlogs),
             html! { @for problem in problems { (problem) } },
         )),
     }
@@ -145,9 +152,9 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 @if !all.is_empty() {
                     (table(&["Name", "Health", "Circuit", "Backlog", "Last delivery", "Last failure"], html! { @for destination in &all { (row(&visit, destination)) } }))
                 } @else if visit.tenant.is_some() {
-                    (empty("This tenant has no destinations", "A destination is the URL that events are delivered to. Add one, and then a route to it."))
+                    (empty_state("This tenant has no destinations", "A destination is the URL that events are delivered to. Add one, and then a route to it."))
                 } @else {
-                    (empty("No destination needs attention", html! { a href="/console/tenants" { "Choose a tenant" } " to see all of its destinations." }))
+                    (empty_state("No destination needs attention", html! { a href="/console/tenants" { "Choose a tenant" } " to see all of its destinations." }))
                 }
             }
         }
@@ -162,21 +169,21 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
 /// Shows the response of the latest failure, unless the history no longer has its event.
 async fn latest_failure(visit: &Visit, latest: &LatestResults) -> Option<Markup> {
     let delivery = latest.delivery.as_deref()?;
-    let timeline = event::timeline(visit, delivery).await.ok()?;
+    let timeline = event::fetch_timeline(visit, delivery).await.ok()?;
     let entry = timeline.entries.iter().rfind(|entry| {
         entry.kind == "failed" && entry.destination.as_ref() == Some(&latest.name)
     })?;
     Some(html! {
         section.card {
             h2 { "Latest failure" }
-            div.outcome { (ago(Some(entry.at), visit.now)) (event::outcome(entry)) }
-            p { a href=(visit.link(&format!("/deliveries/{}", segment(delivery)))) { "Open the event" } }
+            div.outcome { (time_ago(Some(entry.at), visit.now)) (event::render_outcome(entry)) }
+            p { a href=(visit.link(&format!("/deliveries/{}", encode_path_segment(delivery)))) { "Open the event" } }
         }
     })
 }
 
 /// Reads one status from the store, because the list of all may not show a pause yet. Fails if there is no such destination.
-async fn own_status(visit: &Visit, path: &str) -> Result<Result<DestinationStatus>> {
+async fn fetch_status(visit: &Visit, path: &str) -> Result<Result<DestinationStatus>> {
     let status: Result<DestinationStatus> = visit.get(&format!("{path}/status")).await;
     match status {
         Err(problem) if matches!(problem.status, 403 | 404) => Err(problem),
@@ -184,7 +191,7 @@ async fn own_status(visit: &Visit, path: &str) -> Result<Result<DestinationStatu
     }
 }
 
-fn as_backlogs(visit: &Visit, name: &str, status: &DestinationStatus) -> List<Backlog> {
+fn status_to_backlogs(visit: &Visit, name: &str, status: &DestinationStatus) -> List<Backlog> {
     let backlog = Backlog {
         tenant: visit.tenant.clone(),
         name: name.to_owned(),
@@ -201,7 +208,7 @@ fn as_backlogs(visit: &Visit, name: &str, status: &DestinationStatus) -> List<Ba
 }
 
 /// Shows where events go, and the steps that change them first.
-fn target(settings: &DestinationSettings) -> Markup {
+fn render_target(settings: &DestinationSettings) -> Markup {
     let (kind, address) = match (&settings.url, &settings.queue, &settings.kafka) {
         (Some(url), ..) => ("URL", url.clone()),
         (_, Some(queue), _) => ("SQS queue", queue.clone()),
@@ -227,8 +234,8 @@ fn target(settings: &DestinationSettings) -> Markup {
     }
 }
 
-async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
-    let path = format!("/destinations/{}", segment(&visit.object));
+async fn details_page(visit: &Visit, message: Markup) -> Result<Reply> {
+    let path = format!("/destinations/{}", encode_path_segment(&visit.object));
     // The API does not show the settings of a global destination.
     let (object, name) = match &visit.tenant {
         Some(tenant) => (
@@ -241,9 +248,9 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
         ),
         None => (None, visit.object.clone()),
     };
-    let status = own_status(visit, &path).await?;
+    let status = fetch_status(visit, &path).await?;
     let next_attempt = status.as_ref().ok().and_then(|status| status.next_attempt);
-    let backlogs = status.map(|status| as_backlogs(visit, &name, &status));
+    let backlogs = status.map(|status| status_to_backlogs(visit, &name, &status));
     let (all, notices) = read(visit, backlogs).await?;
     let steps = setup::after_destination(visit).await;
     let destination = all
@@ -263,21 +270,21 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
         }
         dl.card.facts {
             div { dt { "Health" } dd { (badge(destination.state())) } }
-            div { dt { "Circuit" } dd { (destination.circuit()) } }
+            div { dt { "Circuit" } dd { (destination.circuit_state()) } }
             div { dt { "Backlog" } dd { (destination.backlog.map_or("–".into(), number)) } }
-            div { dt { "Last delivery" } dd { @if destination.has_history { (ago(latest.succeeded_at, visit.now)) } @else { "–" } } }
-            @if let Some(at) = next_attempt { div { dt { "Next attempt" } dd { (event::upcoming(at, visit.now)) } } }
-            @if let Some(object) = &object { (target(&object.settings)) }
+            div { dt { "Last delivery" } dd { @if destination.has_history { (time_ago(latest.succeeded_at, visit.now)) } @else { "–" } } }
+            @if let Some(at) = next_attempt { div { dt { "Next attempt" } dd { (event::render_future_time(at, visit.now)) } } }
+            @if let Some(object) = &object { (render_target(&object.settings)) }
         }
         (failure.unwrap_or_default())
     };
     let url = visit.link(&path);
-    let only_this = [("destination", &visit.object)];
+    let destination_filter = [("destination", &visit.object)];
     let can_test = object
         .as_ref()
         .is_none_or(|object| object.settings.url.is_some());
     let actions = html! {
-        a.button href=(with_query(&visit.link("/events"), &only_this)) { "Events" }
+        a.button href=(with_query(&visit.link("/events"), &destination_filter)) { "Events" }
         @if visit.can_act() {
             @if object.is_some_and(|object| object.managed_by == ManagedBy::Api) { a.button href={ (url) "/edit" } { "Edit" } }
             @if can_test { (action_button(&url, "test", "Send a test event", "", &[])) }
@@ -288,11 +295,11 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    details(&visit, Markup::default()).await
+    details_page(&visit, Markup::default()).await
 }
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
-    let path = format!("/destinations/{}", segment(&visit.object));
+    let path = format!("/destinations/{}", encode_path_segment(&visit.object));
     match visit.fields.get("action") {
         Some(action @ ("pause" | "resume")) => {
             visit
@@ -315,7 +322,7 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
                     result.hint.as_deref(),
                 )
             };
-            details(&visit, message).await
+            details_page(&visit, message).await
         }
         _ => Err(Problem::not_found("action")),
     }

@@ -13,10 +13,10 @@ use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, Section};
 use crate::model::TenantObject;
 use crate::view::components::{action_button, confirmation};
-use crate::view::form::{Form, finding};
+use crate::view::form::{Form, render_finding};
 use crate::view::layout::{Page, Reply};
 use crate::view::wording::with_labels;
-use crate::visit::{Visit, segment};
+use crate::visit::{Visit, encode_path_segment};
 
 /// The form of one kind of object.
 pub(crate) trait ObjectForm: 'static {
@@ -68,7 +68,7 @@ impl Draft {
 }
 
 fn path<F: ObjectForm>(name: &str) -> String {
-    format!("/{}s/{}", F::NOUN, segment(name))
+    format!("/{}s/{}", F::NOUN, encode_path_segment(name))
 }
 
 /// Returns the page that shows an object, or the list if `name` is empty.
@@ -89,9 +89,9 @@ async fn load<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
     if visit.object.is_empty() {
         visit.get::<IgnoredAny>("").await?;
     } else {
-        let read =
+        let read_request =
             visit.send::<TenantObject<Value>>(ApiCall::new(Method::GET, &path::<F>(&visit.object)));
-        let (object, etag) = read.await?;
+        let (object, etag) = read_request.await?;
         (draft.settings, draft.etag) = (object.settings, Some(etag));
     }
     F::describe(visit, &mut draft).await?;
@@ -147,7 +147,7 @@ fn page<F: ObjectForm>(
         "danger",
         &[("etag", etag.unwrap_or_default())],
     );
-    let body = html! { (draft.introduction) (form) @if let Some(trial) = trial { (preview::trial(visit, trial)) } };
+    let body = html! { (draft.introduction) (form) @if let Some(trial) = trial { (preview::render_trial(visit, trial)) } };
     Page::new(title, body)
         .with_actions(html! { @if !is_new { (confirmation("Delete", F::ON_DELETION, delete)) } })
         .with_problem(problem)
@@ -181,8 +181,14 @@ async fn send_new<T: DeserializeOwned>(
         .get("name")
         .ok_or_else(|| Problem::invalid("name", "enter a name"))?
         .to_lowercase();
-    let call = ApiCall::new(method, &format!("{target}/{}{suffix}", segment(&name)));
-    match visit.send(call.with_json(settings).expecting(None)).await {
+    let call = ApiCall::new(
+        method,
+        &format!("{target}/{}{suffix}", encode_path_segment(&name)),
+    );
+    match visit
+        .send(call.with_json(settings).with_expected_etag(None))
+        .await
+    {
         Ok((object, _)) => Ok((name, object)),
         Err(problem) => Err(match problem.status() {
             StatusCode::PRECONDITION_FAILED => Problem::invalid("name", "this name is in use"),
@@ -201,7 +207,7 @@ pub(super) async fn change<T: DeserializeOwned>(
     noun: &str,
     etag: &str,
 ) -> Result<T> {
-    match visit.send(call.expecting(Some(etag))).await {
+    match visit.send(call.with_expected_etag(Some(etag))).await {
         Ok((object, _)) => Ok(object),
         Err(problem) if problem.status() == StatusCode::PRECONDITION_FAILED => {
             let message = format!("somebody else has changed this {noun}, so nothing was saved");
@@ -225,14 +231,14 @@ async fn change_object<F: ObjectForm, T: DeserializeOwned>(
     .await
 }
 
-fn submitted<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Value> {
+fn submitted_settings<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Value> {
     let mut settings = form::apply(&draft.sections, &draft.settings, &visit.fields)?;
     F::finish(&mut settings)?;
     Ok(settings)
 }
 
-async fn try_out<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Trial> {
-    let settings = submitted::<F>(visit, draft)?;
+async fn run_trial<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Trial> {
+    let settings = submitted_settings::<F>(visit, draft)?;
     let mut trial: Trial = send::<F, _>(visit, draft, Method::POST, "/preview", &settings).await?;
     remove_unused_warning(&mut trial.warnings);
     Ok(trial)
@@ -244,7 +250,7 @@ fn remove_unused_warning(warnings: &mut Vec<Finding>) {
 }
 
 async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObject<IgnoredAny>> {
-    let settings = submitted::<F>(visit, draft)?;
+    let settings = submitted_settings::<F>(visit, draft)?;
     let check = async {
         send::<F, IgnoredAny>(visit, draft, Method::PUT, "?dry_run=true", &settings)
             .await
@@ -278,16 +284,20 @@ async fn send<F: ObjectForm, T: DeserializeOwned>(
 }
 
 /// Leads to the page at `url`, after showing the warnings about a change that has been saved.
-pub(super) fn saved(url: String, warnings: &[Finding]) -> Result<Reply> {
-    continue_to(url, "Saved, with warnings", warnings)
+pub(super) fn redirect_after_save(url: String, warnings: &[Finding]) -> Result<Reply> {
+    redirect_with_warnings(url, "Saved, with warnings", warnings)
 }
 
 /// Leads to the page at `url`, after showing any warnings under `title`.
-pub(super) fn continue_to(url: String, title: &'static str, warnings: &[Finding]) -> Result<Reply> {
+pub(super) fn redirect_with_warnings(
+    url: String,
+    title: &'static str,
+    warnings: &[Finding],
+) -> Result<Reply> {
     if warnings.is_empty() {
         return Ok(Reply::Redirect(url));
     }
-    let body = html! { @for warning in warnings { (finding("warn", warning)) } a.button.primary href=(url) { "Continue" } };
+    let body = html! { @for warning in warnings { (render_finding("warn", warning)) } a.button.primary href=(url) { "Continue" } };
     Page::new(title, body).into()
 }
 
@@ -298,7 +308,7 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
             ApiCall::new(Method::DELETE, &path::<F>(&visit.object)),
         )
         .await?;
-        return continue_to(
+        return redirect_with_warnings(
             page_url::<F>(&visit, ""),
             "Deleted, with warnings",
             &warnings.unwrap_or_default(),
@@ -306,14 +316,19 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
     }
     let draft = load::<F>(&visit).await?;
     if F::HAS_TRIAL && visit.fields.get("action") == Some("try") {
-        let tried = try_out::<F>(&visit, &draft).await;
-        return page::<F>(&visit, draft, tried.as_ref().err(), tried.as_ref().ok());
+        let trial_result = run_trial::<F>(&visit, &draft).await;
+        return page::<F>(
+            &visit,
+            draft,
+            trial_result.as_ref().err(),
+            trial_result.as_ref().ok(),
+        );
     }
     match save::<F>(&visit, &draft).await {
         Ok(mut object) => {
             remove_unused_warning(&mut object.warnings);
             let warnings = with_labels(&draft.sections, &object.warnings);
-            saved(page_url::<F>(&visit, &object.name), &warnings)
+            redirect_after_save(page_url::<F>(&visit, &object.name), &warnings)
         }
         Err(problem) => page::<F>(&visit, draft, Some(&problem), None),
     }

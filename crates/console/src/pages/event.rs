@@ -10,23 +10,23 @@ use maud::{Markup, html};
 
 use super::parked;
 use crate::client::{Problem, Result};
-use crate::view::components::{action_button, badge, empty, gaps};
+use crate::view::components::{action_button, badge, empty_state, render_gaps};
 use crate::view::format::{api_name, count, duration, rfc3339, time, time_part};
 use crate::view::layout::{Page, Reply};
 use crate::view::payload;
-use crate::visit::{Visit, link, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, link, with_query};
 
 /// The number of entries that are shown at each end of a long timeline.
 const ENTRIES_AT_EACH_END: usize = 50;
 
-pub(super) async fn timeline(visit: &Visit, delivery: &str) -> Result<Timeline> {
+pub(super) async fn fetch_timeline(visit: &Visit, delivery: &str) -> Result<Timeline> {
     visit
-        .get(&format!("/deliveries/{}", segment(delivery)))
+        .get(&format!("/deliveries/{}", encode_path_segment(delivery)))
         .await
 }
 
 /// Shows an entry's status, latency and response.
-pub(super) fn outcome(entry: &TimelineEntry) -> Markup {
+pub(super) fn render_outcome(entry: &TimelineEntry) -> Markup {
     html! {
         @if let Some(status) = entry.status { span { "HTTP " (status) } }
         @if let Some(sender) = &entry.sender { span.muted { "from " (sender) } }
@@ -35,22 +35,22 @@ pub(super) fn outcome(entry: &TimelineEntry) -> Markup {
     }
 }
 
-fn entries(timeline: &Timeline) -> Markup {
-    let all = &timeline.entries;
+fn render_timeline_entries(timeline: &Timeline) -> Markup {
+    let all_entries = &timeline.entries;
     let omitted = timeline
         .entries
         .len()
         .saturating_sub(2 * ENTRIES_AT_EACH_END);
     html! {
         ol.timeline {
-            @for (index, entry) in all.iter().enumerate() {
+            @for (index, entry) in all_entries.iter().enumerate() {
                 @if omitted > 0 && index == ENTRIES_AT_EACH_END { li.muted { (count(omitted as u64, "step")) " not shown" } }
                 @if !(ENTRIES_AT_EACH_END..ENTRIES_AT_EACH_END + omitted).contains(&index) {
                     li {
                         (badge(&entry.kind))
                         @if let Some(destination) = &entry.destination { bdi { (destination) } }
                         @if let Some(job) = entry.replay { span.muted { "replay " (job) } }
-                        (outcome(entry))
+                        (render_outcome(entry))
                         time.muted datetime=(rfc3339(entry.at)) { (time_part(entry.at, 5..23)) }
                     }
                 }
@@ -59,7 +59,7 @@ fn entries(timeline: &Timeline) -> Markup {
     }
 }
 
-fn facts(visit: &Visit, event: &Event) -> Markup {
+fn render_event_details(visit: &Visit, event: &Event) -> Markup {
     let search = |name, value: &str| {
         link(
             Some(&event.tenant),
@@ -81,11 +81,11 @@ fn facts(visit: &Visit, event: &Event) -> Markup {
 }
 
 /// Shows a time in the future, and how far away it is.
-pub(super) fn upcoming(at: Timestamp, now: u64) -> Markup {
+pub(super) fn render_future_time(at: Timestamp, now: u64) -> Markup {
     html! { (time(at)) " UTC, in " (duration(at.0.saturating_sub(now).next_multiple_of(1000))) }
 }
 
-fn waiting(visit: &Visit, event: &Event, wait: &Wait) -> Markup {
+fn render_wait_reason(visit: &Visit, event: &Event, wait: &Wait) -> Markup {
     let explanation = match wait.reason {
         WaitReason::Queued => "It is still in the queue, from which a worker delivers it.",
         WaitReason::TenantPaused => {
@@ -118,13 +118,13 @@ fn waiting(visit: &Visit, event: &Event, wait: &Wait) -> Markup {
                 "."
             }
             " " (explanation)
-            @if let Some(until) = wait.until { " The next attempt is not before " (upcoming(until, visit.now)) "." }
+            @if let Some(until) = wait.until { " The next attempt is not before " (render_future_time(until, visit.now)) "." }
             @if wait.reason == WaitReason::BehindParked { " " a href=(parked::url(&event.tenant, &event.group)) { "See the parked key" } }
         }
     }
 }
 
-fn request(mut request: StoredRequest) -> Markup {
+fn render_request(mut request: StoredRequest) -> Markup {
     html! {
         section.card { h2 { "Payload" } (payload::show(&take_body(&mut request))) }
         section.card {
@@ -139,11 +139,11 @@ fn request(mut request: StoredRequest) -> Markup {
     }
 }
 
-fn actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
+fn render_actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
     let is_parked = event.state == Some(EventState::Parked);
     let since = rfc3339(event.received_at);
     let until = rfc3339(Timestamp(event.received_at.0 + 1));
-    let only_this = [
+    let event_filter = [
         ("source", &event.source),
         ("id", &event.id),
         ("since", &since),
@@ -155,31 +155,31 @@ fn actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
             @if visit.can_act() { (action_button(&link(Some(&event.tenant), "/parked/key"), "retry", "Retry", "primary", &[("key", &event.group)])) }
         }
         @if has_body {
-            a.button href=(visit.link(&format!("/deliveries/{}/payload", segment(&event.delivery)))) { "Download" }
-            a.button href=(link(Some(&event.tenant), &format!("/deliveries/{}/preview", segment(&event.delivery)))) { "Preview" }
-            @if visit.can_act() { a.button.primary[!is_parked] href=(link(Some(&event.tenant), &with_query("/replays/new", &only_this))) { "Replay…" } }
+            a.button href=(visit.link(&format!("/deliveries/{}/payload", encode_path_segment(&event.delivery)))) { "Download" }
+            a.button href=(link(Some(&event.tenant), &format!("/deliveries/{}/preview", encode_path_segment(&event.delivery)))) { "Preview" }
+            @if visit.can_act() { a.button.primary[!is_parked] href=(link(Some(&event.tenant), &with_query("/replays/new", &event_filter))) { "Replay…" } }
         }
     }
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    let mut timeline = timeline(&visit, &visit.object).await?;
+    let mut timeline = fetch_timeline(&visit, &visit.object).await?;
     let stored = timeline.request.take();
     let event = timeline.event.as_ref();
-    let buttons = event.map(|event| actions(&visit, event, stored.is_some()));
+    let buttons = event.map(|event| render_actions(&visit, event, stored.is_some()));
     let body = html! {
-        (gaps(&timeline.gaps))
+        (render_gaps(&timeline.gaps))
         @if let Some(event) = event {
-            @for wait in &timeline.waiting { (waiting(&visit, event, wait)) }
-            (facts(&visit, event))
+            @for wait in &timeline.waiting { (render_wait_reason(&visit, event, wait)) }
+            (render_event_details(&visit, event))
         }
         div.columns {
-            section.card { h2 { "Timeline (UTC)" } (entries(&timeline)) }
+            section.card { h2 { "Timeline (UTC)" } (render_timeline_entries(&timeline)) }
             div {
                 @match (stored, event) {
-                    (Some(stored), _) => (request(stored)),
-                    (None, Some(_)) => div.card.flush { (empty("The payload is not stored", "This source does not store bodies, so the event cannot be replayed.")) },
-                    (None, None) => div.card.flush { (empty("No event is stored", "This delivery was rejected, or repeated an event that the history no longer has.")) },
+                    (Some(stored), _) => (render_request(stored)),
+                    (None, Some(_)) => div.card.flush { (empty_state("The payload is not stored", "This source does not store bodies, so the event cannot be replayed.")) },
+                    (None, None) => div.card.flush { (empty_state("No event is stored", "This delivery was rejected, or repeated an event that the history no longer has.")) },
                 }
             }
         }
@@ -197,13 +197,13 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 pub(crate) async fn download(visit: Arc<Visit>) -> Result<Reply> {
-    let timeline = timeline(&visit, &visit.object).await?;
+    let timeline = fetch_timeline(&visit, &visit.object).await?;
     let (event, mut request) = timeline
         .event
         .zip(timeline.request)
         .ok_or_else(|| Problem::not_found("payload"))?;
     Ok(Reply::Download(
-        format!("{}.payload", segment(&event.delivery)),
+        format!("{}.payload", encode_path_segment(&event.delivery)),
         take_body(&mut request),
     ))
 }

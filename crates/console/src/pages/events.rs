@@ -5,14 +5,14 @@ use std::sync::Arc;
 use hookgate_control::Event;
 use maud::{Markup, html};
 
-use super::page_of;
+use super::page_target;
 use crate::client::Result;
 use crate::model::List;
-use crate::view::components::{badge, empty, field, gaps, pager, table};
-use crate::view::form::finding;
+use crate::view::components::{badge, empty_state, field, pager, render_gaps, table};
+use crate::view::form::render_finding;
 use crate::view::format::{api_name, count, time};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The fields of a search, which have the names of the API's parameters.
 pub(super) const FILTER: [&str; 10] = [
@@ -78,7 +78,7 @@ fn form(visit: &Visit) -> Markup {
 fn row(visit: &Visit, event: &Event) -> Markup {
     html! {
         tr {
-            td.clip { a href=(visit.link(&format!("/deliveries/{}", segment(&event.delivery)))) { bdi { (event.kind) } } }
+            td.clip { a href=(visit.link(&format!("/deliveries/{}", encode_path_segment(&event.delivery)))) { bdi { (event.kind) } } }
             td data-label="State" { (badge(&event.state.map_or("accepted".into(), api_name))) }
             td data-label="Source" { (visit.source_name(&event.tenant, &event.source)) }
             td.clip.mono data-label="Id" { bdi { (event.provider_id) } }
@@ -96,24 +96,24 @@ pub(super) fn rows(visit: &Visit, events: &[Event]) -> Markup {
     )
 }
 
-fn results(visit: &Visit, events: &List<Event>, filter_fields: &[(&str, &str)]) -> Markup {
+fn render_results(visit: &Visit, events: &List<Event>, filter_fields: &[(&str, &str)]) -> Markup {
     html! {
-        @for warning in &events.warnings { (finding("warn", warning)) }
-        (gaps(&events.gaps))
+        @for warning in &events.warnings { (render_finding("warn", warning)) }
+        (render_gaps(&events.gaps))
         div.card.flush {
             @if !events.items.is_empty() {
                 (rows(visit, &events.items))
             } @else if events.next.is_some() {
-                (empty("No event was found yet", "The search continues on the next page."))
+                (empty_state("No event was found yet", "The search continues on the next page."))
             } @else if events.scan.is_some() {
-                (empty("No event has this text", "Remove a filter, or widen the period."))
+                (empty_state("No event has this text", "Remove a filter, or widen the period."))
             } @else if filter_fields.is_empty() {
-                (empty("No events yet", html! {
+                (empty_state("No events yet", html! {
                     "Events appear here when a source accepts them. If a provider has sent one, look at the "
                     a href=(visit.link("/rejections")) { "rejections" } "."
                 }))
             } @else {
-                (empty("No event matches", "Values must match exactly, except that * matches any text in a source or a type. Remove a filter, or widen the period."))
+                (empty_state("No event matches", "Values must match exactly, except that * matches any text in a source or a type. Remove a filter, or widen the period."))
             }
         }
         @if let Some(scan) = &events.scan {
@@ -144,7 +144,9 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let can_replay = filter_fields.is_empty() && visit.tenant.is_some() && visit.can_act();
     filter_fields.extend(visit.fields.select(&FILTER));
     let is_live = visit.fields.get("live").is_some();
-    let events: Result<List<Event>> = visit.get(&page_of(&visit, "/events", &filter_fields)).await;
+    let events: Result<List<Event>> = visit
+        .get(&page_target(&visit, "/events", &filter_fields))
+        .await;
     if let Some(event) = events
         .as_ref()
         .ok()
@@ -158,7 +160,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         (form(&visit))
         div data-refresh=[is_live.then_some(2)] {
             @match &events {
-                Ok(events) => (results(&visit, events, &filter_fields)),
+                Ok(events) => (render_results(&visit, events, &filter_fields)),
                 Err(problem) => (problem),
             }
         }

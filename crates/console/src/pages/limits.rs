@@ -50,11 +50,11 @@ fn sections() -> Vec<Section> {
             .example("7days")
             .help("Older events are removed from the history for good."),
     ])];
-    schema_form::add_others::<Limits>(&mut sections, &[], true);
+    schema_form::add_other_settings::<Limits>(&mut sections, &[], true);
     sections
 }
 
-fn read_only(sections: &[Section], settings: &Value) -> Markup {
+fn render_read_only(sections: &[Section], settings: &Value) -> Markup {
     let rows = html! {
         @for input in sections.iter().flat_map(|section| &section.inputs) {
             @let value = input.display_values(settings).concat();
@@ -82,9 +82,9 @@ async fn page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     };
     let body = html! {
         div.introduction { p { "A limit that is not set here has the gateway's default." } }
-        @if let Ok(used) = &used { (usage::warnings(used)) }
+        @if let Ok(used) = &used { (usage::render_limit_warnings(used)) }
         div.columns {
-            @if can_edit { (form) } @else { div { @if let Some(problem) = problem { (problem) } (read_only(&sections, &limits.settings)) } }
+            @if can_edit { (form) } @else { div { @if let Some(problem) = problem { (problem) } (render_read_only(&sections, &limits.settings)) } }
             @match &used {
                 Ok(used) => (usage::card(used)),
                 Err(problem) => (problem),
@@ -113,7 +113,7 @@ async fn put(visit: &Visit) -> Result<TenantLimits> {
 
 pub(crate) async fn save(visit: Arc<Visit>) -> Result<Reply> {
     match put(&visit).await {
-        Ok(saved) => editor::saved(
+        Ok(saved) => editor::redirect_after_save(
             visit.link("/limits"),
             &with_labels(&sections(), &saved.warnings),
         ),

@@ -13,8 +13,8 @@ use super::{parked, setup, usage};
 use crate::client::Result;
 use crate::model::List;
 use crate::view::chart::{Chart, Series, queue_gauge};
-use crate::view::components::{badge, empty, gaps, notice};
-use crate::view::format::{ago, count, duration, number};
+use crate::view::components::{badge, empty_state, notice, render_gaps};
+use crate::view::format::{count, duration, number, time_ago};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link, with_query};
 
@@ -98,7 +98,7 @@ fn item(
 fn destination_item(visit: &Visit, destination: &Destination) -> Markup {
     let latest = &destination.latest;
     let description = html! {
-        @if latest.failing { (destinations::failure(latest)) ", " (ago(latest.failed_at, visit.now)) ". " }
+        @if latest.failing { (destinations::describe_failure(latest)) ", " (time_ago(latest.failed_at, visit.now)) ". " }
         @if let Some(events @ 1..) = destination.backlog { (count(events, "event")) " waiting." }
     };
     item(
@@ -111,7 +111,7 @@ fn destination_item(visit: &Visit, destination: &Destination) -> Markup {
 
 fn key_item(visit: &Visit, key: &ParkedKey) -> Markup {
     let error = key.events.first().and_then(|event| event.error.as_deref());
-    let description = html! { (count(key.count, "event")) ", parked " (ago(Some(key.since), visit.now)) @if let Some(error) = error { ": " bdi { (error) } } };
+    let description = html! { (count(key.count, "event")) ", parked " (time_ago(Some(key.since), visit.now)) @if let Some(error) = error { ": " bdi { (error) } } };
     item(
         "parked",
         &key.key,
@@ -122,7 +122,7 @@ fn key_item(visit: &Visit, key: &ParkedKey) -> Markup {
 
 fn source_item(visit: &Visit, source: &LatestResults) -> Markup {
     let name = visit.source_name(source.tenant.as_deref().unwrap_or_default(), &source.name);
-    let description = html! { "The latest delivery was rejected as " (source.cause.as_deref().unwrap_or_default()) ", " (ago(source.failed_at, visit.now)) "." };
+    let description = html! { "The latest delivery was rejected as " (source.cause.as_deref().unwrap_or_default()) ", " (time_ago(source.failed_at, visit.now)) "." };
     let url = link(
         source.tenant.as_deref(),
         &with_query("/rejections", &[("source", &source.name)]),
@@ -132,20 +132,20 @@ fn source_item(visit: &Visit, source: &LatestResults) -> Markup {
 
 fn silent_item(visit: &Visit, source: &SilentSource) -> Markup {
     let description =
-        html! { "It has accepted no event since " (ago(Some(source.since), visit.now)) "." };
+        html! { "It has accepted no event since " (time_ago(Some(source.since), visit.now)) "." };
     let url = link(Some(&source.tenant), &format!("/sources/{}", source.name));
     let name = visit.source_name(&source.tenant, &source.name);
     item("silent", &name, description, (url, "Open the source"))
 }
 
-fn attention(
+fn render_attention_list(
     visit: &Visit,
     health: &Result<Health>,
     backlogs: &Result<List<Backlog>>,
     keys: &Result<List<ParkedKey>>,
     silent: &[SilentSource],
 ) -> Markup {
-    let mut unhealthy = destinations::combine(health, backlogs);
+    let mut unhealthy = destinations::merge_health_and_backlogs(health, backlogs);
     unhealthy
         .retain(|destination| matches!(destination.state(), "failing" | "rate-limited" | "paused"));
     let rejecting: Vec<_> = health
@@ -154,7 +154,7 @@ fn attention(
         .filter(|source| source.failing)
         .collect();
     let parked: Vec<_> = keys.iter().flat_map(|keys| &keys.items).collect();
-    let more = [
+    let more_links = [
         (
             unhealthy.len() > MAX_SHOWN,
             "/destinations",
@@ -193,7 +193,7 @@ fn attention(
                 }
             }
             @if silent.len() > MAX_SHOWN { p.muted { "And " (count((silent.len() - MAX_SHOWN) as u64, "more silent source")) "." } }
-            @for (_, path, label) in more.iter().filter(|(has_more, ..)| *has_more) { a.more href=(visit.link(path)) { (label) } }
+            @for (_, path, label) in more_links.iter().filter(|(has_more, ..)| *has_more) { a.more href=(visit.link(path)) { (label) } }
         }
     }
 }
@@ -232,21 +232,21 @@ fn queue_card(queue: &QueueStatus) -> Markup {
 }
 
 /// Says what to do while no deliveries arrive.
-async fn first_steps(visit: &Visit) -> Markup {
-    if let Some(steps) = setup::steps(visit).await {
+async fn render_first_steps(visit: &Visit) -> Markup {
+    if let Some(steps) = setup::render_setup_steps(visit).await {
         return steps;
     }
     let has_no_tenant = |all: List<Tenant>| all.items.is_empty();
     if visit.tenant.is_none() && visit.get("/tenants?limit=1").await.is_ok_and(has_no_tenant) {
         let advice = html! { "A tenant is a customer or a team, with its own sources, destinations and events." };
-        return html! { div.card.flush { (empty("Welcome to Hookgate", html! { (advice) br; (setup::add_button(visit, "tenant", visit.is_admin())) })) } };
+        return html! { div.card.flush { (empty_state("Welcome to Hookgate", html! { (advice) br; (setup::add_button(visit, "tenant", visit.is_admin())) })) } };
     }
     let advice = if visit.tenant.is_some() {
         html! { "Give the URL of " a href=(visit.link("/sources")) { "a source" } " to its provider, or choose a longer period." }
     } else {
         html! { a href="/console/tenants" { "Choose a tenant" } " to find the URLs of its sources, or choose a longer period." }
     };
-    html! { div.card.flush { (empty("No deliveries in this period", advice)) } }
+    html! { div.card.flush { (empty_state("No deliveries in this period", advice)) } }
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
@@ -287,14 +287,14 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     };
     let ((activity, health, used), (backlogs, keys), control) =
         tokio::join!(history, parking, control);
-    let silent = super::silence::sources(&visit).await;
+    let silent = super::silence::silent_sources(&visit).await;
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
     };
     let advice = match &activity {
         Ok(activity) if has_traffic(activity) => Markup::default(),
-        Ok(_) => first_steps(&visit).await,
-        Err(_) => setup::steps(&visit).await.unwrap_or_default(),
+        Ok(_) => render_first_steps(&visit).await,
+        Err(_) => setup::render_setup_steps(&visit).await.unwrap_or_default(),
     };
     let body = html! {
         div data-refresh="5" {
@@ -303,10 +303,10 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             }
             @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
             @for problem in control.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }
-            @if let Some(used) = &used { (usage::warnings(used)) }
+            @if let Some(used) = &used { (usage::render_limit_warnings(used)) }
             (advice)
-            (attention(&visit, &health, &backlogs, &keys, &silent))
-            @if let Ok(activity) = &activity { (gaps(&activity.gaps)) }
+            (render_attention_list(&visit, &health, &backlogs, &keys, &silent))
+            @if let Ok(activity) = &activity { (render_gaps(&activity.gaps)) }
             div.charts {
                 @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }
                 @if let Some(queue) = &queue { (queue_card(queue)) }

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use crate::client::{Problem, Result};
 use crate::model::List;
-use crate::view::components::{action_button, badge, confirmation, empty, notice, table};
-use crate::view::format::{ago, count, number};
+use crate::view::components::{action_button, badge, confirmation, empty_state, notice, table};
+use crate::view::format::{count, number, time_ago};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link, with_query};
 
@@ -17,7 +17,7 @@ pub(super) fn url(tenant: &str, key: &str) -> String {
     link(Some(tenant), &with_query("/parked/key", &[("key", key)]))
 }
 
-pub(super) fn state(key: &ParkedKey) -> Markup {
+pub(super) fn render_state(key: &ParkedKey) -> Markup {
     badge(if key.retrying { "retrying" } else { "parked" })
 }
 
@@ -40,7 +40,7 @@ fn lacks_route(key: &ParkedKey) -> bool {
     error.is_some_and(|error| error.starts_with("no route "))
 }
 
-fn actions(visit: &Visit, key: &ParkedKey) -> Markup {
+fn render_actions(visit: &Visit, key: &ParkedKey) -> Markup {
     let url = visit.link("/parked/key");
     let hidden = [("key", key.key.as_str())];
     let button = |action, label, class| action_button(&url, action, label, class, &hidden);
@@ -87,10 +87,10 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             }
             @if let Some(key) = key {
                 dl.card.facts {
-                    div { dt { "State" } dd { (state(key)) } }
+                    div { dt { "State" } dd { (render_state(key)) } }
                     div { dt { "Source" } dd { (key.source) } }
                     div { dt { "Events" } dd { (number(key.count)) } }
-                    div { dt { "Parked" } dd { (ago(Some(key.since), visit.now)) } }
+                    div { dt { "Parked" } dd { (time_ago(Some(key.since), visit.now)) } }
                 }
                 div.card.flush { (table(&["Type", "Id", "Destination", "Attempts", "Error"], html! { @for event in &key.events { (event_row(&visit, key, event)) } })) }
                 p.muted {
@@ -102,7 +102,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                     ", then retry. The events are delivered in order."
                 }
             } @else {
-                div.card.flush { (empty("This key is not parked", html! {
+                div.card.flush { (empty_state("This key is not parked", html! {
                     a href=(with_query(&visit.link("/events"), &[("key", name)])) { "Its events" } " show what became of them."
                 })) }
             }
@@ -110,7 +110,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     };
     let buttons = key
         .filter(|_| visit.can_act())
-        .map(|key| actions(&visit, key));
+        .map(|key| render_actions(&visit, key));
     Page::new(name, body)
         .with_actions(buttons.unwrap_or_default())
         .into()

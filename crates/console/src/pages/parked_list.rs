@@ -9,11 +9,13 @@ use hookgate_control::{ParkedEvent, ParkedKey};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::{page_of, parked};
+use super::{page_target, parked};
 use crate::client::Result;
 use crate::model::List;
-use crate::view::components::{action_button, confirmation, empty, field, notice, pager, table};
-use crate::view::format::{ago, count, number};
+use crate::view::components::{
+    action_button, confirmation, empty_state, field, notice, pager, table,
+};
+use crate::view::format::{count, number, time_ago};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link, with_query};
 
@@ -55,16 +57,16 @@ impl Summary {
     async fn read(visit: &Visit, filter: &[(&str, &str)]) -> Result<Self> {
         let started = Instant::now();
         let mut summary = Self::default();
-        let mut after = None::<String>;
+        let mut after_key = None::<String>;
         loop {
-            let cursor = Vec::from_iter(after.as_deref().map(|after| ("after", after)));
+            let cursor = Vec::from_iter(after_key.as_deref().map(|after| ("after", after)));
             let target = with_query("/parked", &[filter, &[("limit", "100")], &cursor].concat());
             let page: List<ParkedKey> = visit.get(&target).await?;
             for key in page.items {
                 summary.add(key);
             }
-            after = page.next;
-            summary.is_complete = after.is_none();
+            after_key = page.next;
+            summary.is_complete = after_key.is_none();
             if summary.is_complete
                 || summary.keys >= MAX_SUMMARIZED
                 || started.elapsed() >= SUMMARY_TIMEOUT
@@ -99,7 +101,7 @@ impl Summary {
         )
     }
 
-    fn causes(&self) -> Markup {
+    fn render_causes(&self) -> Markup {
         let mut causes: Vec<_> = self.causes.iter().collect();
         causes.sort_by_key(|(_, keys)| Reverse(**keys));
         let rows = html! {
@@ -134,16 +136,21 @@ fn key_row(visit: &Visit, key: &ParkedKey, can_retry: bool) -> Markup {
                 @if can_retry { input.select type="checkbox" name="selected" value=(key.key) aria-label={ "Select " (key.key) }; }
                 a href=(parked::url(&key.tenant, &key.key)) { bdi { (key.key) } }
             }
-            td data-label="State" { (parked::state(key)) }
+            td data-label="State" { (parked::render_state(key)) }
             td data-label="Source" { (visit.source_name(&key.tenant, &key.source)) }
             td data-label="Events" { (number(key.count)) }
             td.clip data-label="Error" { bdi { (key.events.first().and_then(|event| event.error.as_deref()).unwrap_or_default()) } }
-            td data-label="Parked" { (ago(Some(key.since), visit.now)) }
+            td data-label="Parked" { (time_ago(Some(key.since), visit.now)) }
         }
     }
 }
 
-fn keys(visit: &Visit, keys: &List<ParkedKey>, filter: &[(&str, &str)], can_retry: bool) -> Markup {
+fn render_keys(
+    visit: &Visit,
+    keys: &List<ParkedKey>,
+    filter: &[(&str, &str)],
+    can_retry: bool,
+) -> Markup {
     let rows = html! { @for key in &keys.items { (key_row(visit, key, can_retry)) } };
     html! {
         form method="post" action=(visit.link("/parked")) {
@@ -152,11 +159,11 @@ fn keys(visit: &Visit, keys: &List<ParkedKey>, filter: &[(&str, &str)], can_retr
                 @if !keys.items.is_empty() {
                     (table(&["Key", "State", "Source", "Events", "Error", "Parked"], rows))
                 } @else if keys.next.is_some() {
-                    (empty("No key was found yet", "The search continues on the next page."))
+                    (empty_state("No key was found yet", "The search continues on the next page."))
                 } @else if filter.is_empty() {
-                    (empty("No key is parked", "If a destination rejects an event for good, that event and the later ones of its key wait here for you."))
+                    (empty_state("No key is parked", "If a destination rejects an event for good, that event and the later ones of its key wait here for you."))
                 } @else {
-                    (empty("No parked key matches", "The type is that of a key's first event, and * matches any text."))
+                    (empty_state("No parked key matches", "The type is that of a key's first event, and * matches any text."))
                 }
             }
             @if can_retry && !keys.items.is_empty() { div.actions { button.button name="action" value="selected" { "Retry the selected keys" } } }
@@ -167,7 +174,7 @@ fn keys(visit: &Visit, keys: &List<ParkedKey>, filter: &[(&str, &str)], can_retr
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let filter = visit.fields.select(&FILTER);
-    let page: List<ParkedKey> = visit.get(&page_of(&visit, "/parked", &filter)).await?;
+    let page: List<ParkedKey> = visit.get(&page_target(&visit, "/parked", &filter)).await?;
     let summary = Summary::read(&visit, &filter).await?;
     let url = visit.link("/parked");
     let can_retry = visit.tenant.is_some() && visit.can_act();
@@ -182,8 +189,8 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         @if rest.is_some() { (notice("warn", "there are more keys than one request could retry", Some("choose Continue for the others"))) }
         div data-refresh=[(summary.retrying > 0).then_some(2)] data-progress {
             @if summary.retrying > 0 { (notice("warn", &format!("{} left to retry", summary.describe(summary.retrying)), Some("a key leaves this list when its events have been delivered"))) }
-            (summary.causes())
-            (keys(&visit, &page, &filter, can_retry))
+            (summary.render_causes())
+            (render_keys(&visit, &page, &filter, can_retry))
         }
     };
     let question = format!(
@@ -203,15 +210,15 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
 /// Retries the keys that match `filter`. Returns the position from which to continue, if time has run out.
 async fn retry_all(visit: &Visit, filter: &BTreeMap<&str, &str>) -> Result<Option<String>> {
     let started = Instant::now();
-    let mut after = visit.fields.get("rest").map(str::to_owned);
+    let mut cursor = visit.fields.get("rest").map(str::to_owned);
     loop {
-        let change = json!({ "action": "retry", "filter": filter, "after": after });
-        after = visit
+        let change = json!({ "action": "retry", "filter": filter, "after": cursor });
+        cursor = visit
             .post::<List<ParkedKey>>("/parked", &change)
             .await?
             .next;
-        if after.is_none() || started.elapsed() >= RETRY_TIMEOUT {
-            return Ok(after);
+        if cursor.is_none() || started.elapsed() >= RETRY_TIMEOUT {
+            return Ok(cursor);
         }
     }
 }
@@ -223,7 +230,7 @@ pub(crate) async fn retry(visit: Arc<Visit>) -> Result<Reply> {
     if visit.fields.get("action") == Some("all") {
         rest = retry_all(&visit, &filter).await?;
     }
-    for key in visit.fields.all("selected") {
+    for key in visit.fields.get_all("selected") {
         filter.insert("key", key);
         let change = json!({ "action": "retry", "filter": filter });
         visit.post::<List<ParkedKey>>("/parked", &change).await?;

@@ -13,19 +13,19 @@ use super::editor;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
 use crate::model::List;
-use crate::view::components::{action_button, badge, confirmation, empty, table};
-use crate::view::form::{Form, finding};
+use crate::view::components::{action_button, badge, confirmation, empty_state, table};
+use crate::view::form::{Form, render_finding};
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 const HEADINGS: [&str; 5] = ["Version", "Kind", "Size", "SHA-256", "Uploaded (UTC)"];
 
 fn path(name: &str) -> String {
-    format!("/plugins/{}", segment(name))
+    format!("/plugins/{}", encode_path_segment(name))
 }
 
-fn cells(version: &PluginVersion) -> Markup {
+fn version_cells(version: &PluginVersion) -> Markup {
     html! {
         td.clip data-label="Version" { bdi { (version.version) } }
         td data-label="Kind" { @if let Some(base) = &version.base { "Preset of " (base) } @else { "WebAssembly" } }
@@ -39,7 +39,7 @@ async fn list_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let plugins: List<Plugin> = visit.get("/plugins").await?;
     let rows = html! {
         @for plugin in &plugins.items {
-            tr { td { a href=(visit.link(&path(&plugin.name))) { (plugin.name) } } @if let Some(version) = plugin.versions.first() { (cells(version)) } }
+            tr { td { a href=(visit.link(&path(&plugin.name))) { (plugin.name) } } @if let Some(version) = plugin.versions.first() { (version_cells(version)) } }
         }
     };
     let sections = [Section::open([
@@ -50,7 +50,7 @@ async fn list_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let body = html! {
         div.card.flush {
             @if plugins.items.is_empty() {
-                (empty("No plugin has been uploaded", "The built-in providers need none. Upload a plugin or a preset to add a provider, or to replace a built-in one."))
+                (empty_state("No plugin has been uploaded", "The built-in providers need none. Upload a plugin or a preset to add a provider, or to replace a built-in one."))
             } @else {
                 (table(&[&["Name"], &HEADINGS[..]].concat(), rows))
             }
@@ -95,24 +95,26 @@ async fn put(visit: &Visit) -> Result<Plugin> {
 pub(crate) async fn upload(visit: Arc<Visit>) -> Result<Reply> {
     visit.require(visit.is_admin())?;
     match put(&visit).await {
-        Ok(plugin) => editor::saved(visit.link(&path(&plugin.name)), &plugin.warnings),
+        Ok(plugin) => {
+            editor::redirect_after_save(visit.link(&path(&plugin.name)), &plugin.warnings)
+        }
         Err(problem) => list_page(&visit, Some(&problem)).await,
     }
 }
 
-async fn details(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
+async fn details_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let plugin: Plugin = visit.get(&path(&visit.object)).await?;
     let url = visit.link(&path(&plugin.name));
     let rows = html! {
         @for (index, version) in plugin.versions.iter().enumerate() {
             tr {
-                (cells(version))
+                (version_cells(version))
                 td { @if index == 0 { (badge("active")) } @else if visit.is_admin() { (action_button(&url, "rollback", "Use this version", "", &[("digest", &version.digest)])) } }
             }
         }
     };
     let body = html! {
-        @if let Some(problem) = problem { @if problem.errors.is_empty() { (problem) } @for error in &problem.errors { (finding("bad", error)) } }
+        @if let Some(problem) = problem { @if problem.errors.is_empty() { (problem) } @for error in &problem.errors { (render_finding("bad", error)) } }
         div.card.flush { (table(&[&HEADINGS[..], &["State"]].concat(), rows)) }
     };
     let question = "This deletes all versions. It fails if a source needs the plugin, and no built-in provider can take its place.";
@@ -128,7 +130,7 @@ async fn details(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    details(&visit, None).await
+    details_page(&visit, None).await
 }
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
@@ -144,6 +146,6 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     };
     match visit.send::<IgnoredAny>(call).await {
         Ok(_) => Ok(Reply::Redirect(visit.link(next))),
-        Err(problem) => details(&visit, Some(&problem)).await,
+        Err(problem) => details_page(&visit, Some(&problem)).await,
     }
 }

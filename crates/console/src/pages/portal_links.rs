@@ -78,8 +78,8 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
         visit
             .send::<IgnoredAny>(ApiCall::new(Method::DELETE, "/sessions"))
             .await?;
-        let ended = notice("good", "the tenant's links and sessions have ended", None);
-        return page(&visit, &ended, None);
+        let ended_notice = notice("good", "the tenant's links and sessions have ended", None);
+        return page(&visit, &ended_notice, None);
     }
     let settings = form::apply(&sections(), &json!({}), &visit.fields)?;
     match visit.post::<PortalLink>("/portal-links", &settings).await {

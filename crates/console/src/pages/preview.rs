@@ -8,11 +8,11 @@ use hookgate_control::{
 use maud::{Markup, html};
 
 use crate::client::Result;
-use crate::view::components::{badge, empty, notice, table};
-use crate::view::form::finding;
+use crate::view::components::{badge, empty_state, notice, table};
+use crate::view::form::render_finding;
 use crate::view::format::{count, time};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment};
+use crate::visit::{Visit, encode_path_segment};
 
 fn row(route: &RoutePreview) -> Markup {
     html! {
@@ -25,7 +25,7 @@ fn row(route: &RoutePreview) -> Markup {
     }
 }
 
-fn request(request: &RequestPreview) -> Markup {
+fn render_request(request: &RequestPreview) -> Markup {
     let size = count(request.body_bytes as u64, "byte");
     html! {
         div.request {
@@ -44,8 +44,8 @@ fn request(request: &RequestPreview) -> Markup {
     }
 }
 
-fn requests(destination: &DestinationPreview) -> Markup {
-    let shown = destination.requests.len();
+fn render_requests(destination: &DestinationPreview) -> Markup {
+    let shown_count = destination.requests.len();
     html! {
         @if let Some(error) = &destination.error {
             (notice("bad", "the event would be parked", Some(error.as_str())))
@@ -53,28 +53,28 @@ fn requests(destination: &DestinationPreview) -> Markup {
             p { "The requests depend on a refetch, which a preview does not make. Its URL is " code { bdi { (url) } } "." }
         } @else if destination.items == 0 {
             p.muted { "Nothing would be sent." }
-        } @else if destination.items > shown {
-            p.muted { "The first " (shown) " of " (destination.items) " requests." }
+        } @else if destination.items > shown_count {
+            p.muted { "The first " (shown_count) " of " (destination.items) " requests." }
         }
-        @for built in &destination.requests { (request(built)) }
+        @for built in &destination.requests { (render_request(built)) }
     }
 }
 
-fn tried_event(visit: &Visit, tried: &TriedEvent, is_open: bool) -> Markup {
+fn render_trial_event(visit: &Visit, tried: &TriedEvent, is_open: bool) -> Markup {
     let event = &tried.event;
-    let has = |result: &&str| tried.routes.iter().any(|route| route.result == *result);
+    let has_result = |result: &&str| tried.routes.iter().any(|route| route.result == *result);
     let result = match &tried.destination {
         Some(destination) if destination.error.is_some() => "failed",
         _ => ["failed", "matched", "filtered", "skipped"]
             .into_iter()
-            .find(has)
+            .find(has_result)
             .unwrap_or("unknown"),
     };
     html! {
         section.card.preview {
             p {
                 (badge(result)) " "
-                a href=(visit.link(&format!("/deliveries/{}", segment(&event.delivery)))) target="_blank" { bdi { (event.kind) } } " "
+                a href=(visit.link(&format!("/deliveries/{}", encode_path_segment(&event.delivery)))) target="_blank" { bdi { (event.kind) } } " "
                 span.mono { bdi { (event.provider_id) } } " "
                 span.muted { (time(event.received_at)) " UTC" }
             }
@@ -83,14 +83,14 @@ fn tried_event(visit: &Visit, tried: &TriedEvent, is_open: bool) -> Markup {
                 p.muted { "Route " bdi { (route.name) } ": " bdi { (route.reason) } }
             }
             @if let Some(destination) = &tried.destination {
-                details open[is_open || result == "failed"] { summary { "Requests" } (requests(destination)) }
+                details open[is_open || result == "failed"] { summary { "Requests" } (render_requests(destination)) }
             }
         }
     }
 }
 
 /// Shows the results of a form's unsaved settings. The form's button leads to the id `trial`.
-pub(super) fn trial(visit: &Visit, trial: &Trial) -> Markup {
+pub(super) fn render_trial(visit: &Visit, trial: &Trial) -> Markup {
     let first = trial
         .items
         .iter()
@@ -99,15 +99,15 @@ pub(super) fn trial(visit: &Visit, trial: &Trial) -> Markup {
         section id="trial" {
             h2 { "Results for " (count(trial.items.len() as u64, "recent event")) }
             p.muted { "Nothing has been saved or sent. Secrets are shown as ***." }
-            @for warning in &trial.warnings { (finding("warn", warning)) }
-            @if trial.items.is_empty() { div.card.flush { (empty("No events yet", "Try again when a source of this tenant has accepted one.")) } }
-            @for (index, tried) in trial.items.iter().enumerate() { (tried_event(visit, tried, first == Some(index))) }
+            @for warning in &trial.warnings { (render_finding("warn", warning)) }
+            @if trial.items.is_empty() { div.card.flush { (empty_state("No events yet", "Try again when a source of this tenant has accepted one.")) } }
+            @for (index, tried) in trial.items.iter().enumerate() { (render_trial_event(visit, tried, first == Some(index))) }
         }
     }
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    let path = format!("/deliveries/{}", segment(&visit.object));
+    let path = format!("/deliveries/{}", encode_path_segment(&visit.object));
     let preview: EventPreview = visit.get(&format!("{path}/preview")).await?;
     let unrouted = if visit.is_operator() {
         "a provider's event is then parked"
@@ -126,7 +126,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         @if !preview.routes.is_empty() {
             div.card.flush { (table(&["Route", "Result", "Destinations", "Reason"], html! { @for route in &preview.routes { (row(route)) } })) }
         }
-        @for selected in &preview.destinations { section.card.preview { h2 { "To " bdi { (selected.name) } } (requests(selected)) } }
+        @for selected in &preview.destinations { section.card.preview { h2 { "To " bdi { (selected.name) } } (render_requests(selected)) } }
     };
     let actions = html! { a.button href=(visit.link(&path)) { "Back to the event" } };
     Page::new("Preview", body).with_actions(actions).into()

@@ -8,12 +8,12 @@ use serde_json::json;
 
 use crate::client::{Problem, Result};
 use crate::view::components::notice;
-use crate::view::format::{ago, count, time};
+use crate::view::format::{count, time, time_ago};
 use crate::view::layout::Reply;
-use crate::visit::{Visit, segment};
+use crate::visit::{Visit, encode_path_segment};
 
 /// The periods that the form offers, in hours.
-const PERIODS: [(u64, &str); 5] = [
+const PERIOD_CHOICES: [(u64, &str); 5] = [
     (1, "The last hour"),
     (24, "The last day"),
     (72, "The last 3 days"),
@@ -22,16 +22,16 @@ const PERIODS: [(u64, &str); 5] = [
 ];
 
 fn source_path(visit: &Visit) -> String {
-    format!("/sources/{}", segment(&visit.object))
+    format!("/sources/{}", encode_path_segment(&visit.object))
 }
 
-fn run_facts(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
+fn render_run_details(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
     let counts = run.counts;
     html! {
         div.whole {
             dt { (title) }
             dd {
-                @if run.finished_at.is_some() { "Finished " (ago(run.finished_at, visit.now)) ". " } @else { "In progress. " }
+                @if run.finished_at.is_some() { "Finished " (time_ago(run.finished_at, visit.now)) ". " } @else { "In progress. " }
                 (count(counts.undelivered, "event")) " not delivered since " (time(run.since)) " UTC: "
                 (counts.recovered) @if run.dry_run { " can be recovered, " } @else { " recovered, " }
                 (counts.known) " already here, " (counts.abandoned) " not recoverable."
@@ -46,16 +46,16 @@ fn run_facts(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
 }
 
 /// Returns the state of the source's recovery, which changes while the page is open.
-pub(super) async fn status(visit: &Visit) -> Markup {
+pub(super) async fn render_status(visit: &Visit) -> Markup {
     let status: Result<RecoveryStatus> =
         visit.get(&format!("{}/recovery", source_path(visit))).await;
     html! {
         @match &status {
             Err(problem) => (problem),
             Ok(status) => dl.card.facts {
-                @if let Some(run) = &status.scheduled { (run_facts(visit, "Latest scheduled run", run)) }
-                @if let Some(run) = &status.requested { (run_facts(visit, "Latest requested run", run)) }
-                div.whole { dt { "Turned on" } dd { (ago(status.enabled_at, visit.now)) } }
+                @if let Some(run) = &status.scheduled { (render_run_details(visit, "Latest scheduled run", run)) }
+                @if let Some(run) = &status.requested { (render_run_details(visit, "Latest requested run", run)) }
+                div.whole { dt { "Turned on" } dd { (time_ago(status.enabled_at, visit.now)) } }
             },
         }
     }
@@ -66,7 +66,7 @@ pub(super) fn form(visit: &Visit) -> Markup {
         form.card.stack method="post" action=(visit.link(&format!("{}/recovery", source_path(visit)))) {
             label {
                 span { "Ask the provider for the events that were missed in" }
-                select name="hours" { @for (hours, name) in PERIODS { option value=(hours) selected[hours == 24] { (name) } } }
+                select name="hours" { @for (hours, name) in PERIOD_CHOICES { option value=(hours) selected[hours == 24] { (name) } } }
             }
             div.actions {
                 button.button name="action" value="count" { "Count them" }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use hookgate_control::{RejectedDelivery, RejectedRequest};
 use maud::{Markup, html};
 
-use super::page_of;
+use super::page_target;
 use crate::client::{Problem, Result};
 use crate::model::List;
-use crate::view::components::{empty, field, pager, table};
-use crate::view::format::{sentence, time};
+use crate::view::components::{empty_state, field, pager, table};
+use crate::view::format::{time, to_sentence};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The fields of a diagnosis, with their labels.
 const FINDINGS: [(&str, &str); 5] = [
@@ -56,10 +56,10 @@ fn cause(rejection: &RejectedDelivery) -> &str {
     rejection.reason.as_deref().unwrap_or(&rejection.kind)
 }
 
-fn diagnosis(rejection: &RejectedDelivery) -> Markup {
+fn render_diagnosis(rejection: &RejectedDelivery) -> Markup {
     html! {
         p.hint { @match &rejection.hint {
-            Some(hint) => bdi { (sentence(&format!("the signature would match {hint}"))) },
+            Some(hint) => bdi { (to_sentence(&format!("the signature would match {hint}"))) },
             None => (advice(rejection)),
         } }
         @if let Some(sender) = &rejection.sender { p.muted { "Sender: " (sender) } }
@@ -70,12 +70,15 @@ fn diagnosis(rejection: &RejectedDelivery) -> Markup {
 }
 
 fn row(visit: &Visit, rejection: &RejectedDelivery) -> Markup {
-    let url = visit.link(&format!("/rejections/{}", segment(&rejection.delivery)));
+    let url = visit.link(&format!(
+        "/rejections/{}",
+        encode_path_segment(&rejection.delivery)
+    ));
     html! {
         tr {
             td.wide {
                 a href=(url) { strong { bdi { (cause(rejection)) } } }
-                (diagnosis(rejection))
+                (render_diagnosis(rejection))
             }
             td data-label="Response" { span.badge.bad { (rejection.status) " " (rejection.kind) } }
             td data-label="Source" {
@@ -96,8 +99,9 @@ pub(super) fn rows(visit: &Visit, rejections: &[RejectedDelivery]) -> Markup {
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let filter = visit.fields.select(&["source"]);
-    let rejections: List<RejectedDelivery> =
-        visit.get(&page_of(&visit, "/rejections", &filter)).await?;
+    let rejections: List<RejectedDelivery> = visit
+        .get(&page_target(&visit, "/rejections", &filter))
+        .await?;
     let body = html! {
         form.filters role="search" {
             (field(&visit, "source", "Source", if visit.tenant.is_some() { "" } else { "tenant/source" }))
@@ -105,7 +109,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         }
         div.card.flush {
             @if rejections.items.is_empty() {
-                (empty("No rejections", "If a provider reports failed deliveries that are not listed here, check the URL that it sends to."))
+                (empty_state("No rejections", "If a provider reports failed deliveries that are not listed here, check the URL that it sends to."))
             } @else {
                 (rows(&visit, &rejections.items))
             }
@@ -116,7 +120,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     Page::new("Rejections", body).into()
 }
 
-fn request(request: &RejectedRequest) -> Markup {
+fn render_request(request: &RejectedRequest) -> Markup {
     let headers = html! {
         @for (name, value) in &request.headers {
             tr { td.mono { bdi { (name) } } td.wide.mono { bdi { (value) } } }
@@ -147,8 +151,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let body = html! {
         div.columns {
             section.card {
-                h2 { bdi { (sentence(cause(&rejection))) } }
-                (diagnosis(&rejection))
+                h2 { bdi { (to_sentence(cause(&rejection))) } }
+                (render_diagnosis(&rejection))
                 @if !rejection.is_diagnosed { p.muted { "Too many rejections of this kind arrived to diagnose this one." } }
             }
             dl.card.facts {
@@ -162,7 +166,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         }
         h2 { "Request" }
         @match &rejection.request {
-            Some(details) => (request(details)),
+            Some(details) => (render_request(details)),
             None if rejection.metadata_only => p.muted { "The source does not store requests." },
             None => p.muted { "The request was not kept, because many arrived at the same time." },
         }

@@ -7,34 +7,34 @@ use hookgate_control::{Replay, ReplayPreview, Timestamp};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::{event, events, page_of};
+use super::{event, events, page_target};
 use crate::client::Result;
 use crate::model::{List, TenantObject};
 use crate::view::components::{
-    action_button, badge, confirmation, empty, field, gaps, notice, pager, table,
+    action_button, badge, confirmation, empty_state, field, notice, pager, render_gaps, table,
 };
-use crate::view::form::finding;
+use crate::view::form::render_finding;
 use crate::view::format::{count, number, rfc3339, time};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
-fn conditions<'a>(filter: impl IntoIterator<Item = (&'a str, &'a str)>) -> Markup {
+fn render_filter<'a>(filter: impl IntoIterator<Item = (&'a str, &'a str)>) -> Markup {
     html! { @for (name, value) in filter { div { dt { "Filter: " (name) } dd.mono { bdi { (value) } } } } }
 }
 
-fn progress(job: &Replay) -> Markup {
-    let done: u64 = job.counts.values().sum();
-    html! { span { progress max=(job.total.max(1)) value=(done) aria-label="Progress" {} " " (number(done)) " of " (number(job.total)) } }
+fn render_progress(job: &Replay) -> Markup {
+    let done_count: u64 = job.counts.values().sum();
+    html! { span { progress max=(job.total.max(1)) value=(done_count) aria-label="Progress" {} " " (number(done_count)) " of " (number(job.total)) } }
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let jobs: List<Replay> = visit.get(&page_of(&visit, "/replays", &[])).await?;
+    let jobs: List<Replay> = visit.get(&page_target(&visit, "/replays", &[])).await?;
     let rows = html! {
         @for job in &jobs.items {
             tr {
                 td { a href=(visit.link(&format!("/replays/{}", job.id))) { "Replay " (job.id) } }
                 td data-label="State" { (badge(&job.state)) }
-                td data-label="Progress" { (progress(job)) }
+                td data-label="Progress" { (render_progress(job)) }
                 td data-label="To" { bdi { (job.to.as_deref().unwrap_or("The current routes")) } }
                 td.clip data-label="Reason" { bdi { (job.reason) } }
                 td data-label="Created" { (time(job.created_at)) }
@@ -44,7 +44,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let body = html! {
         div.card.flush {
             @if jobs.items.is_empty() {
-                (empty("No replays yet", html! { "To send past events again, " a href=(visit.link("/events")) { "search for them" } " and choose Replay." }))
+                (empty_state("No replays yet", html! { "To send past events again, " a href=(visit.link("/events")) { "search for them" } " and choose Replay." }))
             } @else {
                 (table(&["Job", "State", "Progress", "To", "Reason", "Created (UTC)"], rows))
             }
@@ -60,15 +60,15 @@ fn form(
     destinations: &[&str],
     events: u64,
 ) -> Markup {
-    let searched = filter.get("destination").map(String::as_str);
-    let chosen = searched.map(|name| {
+    let filter_destination = filter.get("destination").map(String::as_str);
+    let selected_name = filter_destination.map(|name| {
         name.rsplit('/')
             .next()
             .filter(|own| destinations.contains(own))
             .unwrap_or(name)
     });
     // Without a destination, the API would use that of the search.
-    let has_routes = visit.is_operator() && searched.is_none();
+    let has_routes = visit.is_operator() && filter_destination.is_none();
     html! {
         form.card.stack method="post" action=(visit.link("/replays")) {
             @for (name, value) in filter { input type="hidden" name=(name) value=(value); }
@@ -77,11 +77,11 @@ fn form(
                 select name="to" required[!has_routes] {
                     @if has_routes {
                         option value="" { "The current routes" }
-                    } @else if chosen.is_none() && destinations.len() > 1 {
+                    } @else if selected_name.is_none() && destinations.len() > 1 {
                         option value="" { "Choose a destination" }
                     }
-                    @for name in destinations.iter().copied().chain(chosen.filter(|name| !destinations.contains(name))) {
-                        option value=(name) selected[chosen == Some(name)] { (name) }
+                    @for name in destinations.iter().copied().chain(selected_name.filter(|name| !destinations.contains(name))) {
+                        option value=(name) selected[selected_name == Some(name)] { (name) }
                     }
                 }
             }
@@ -95,7 +95,7 @@ fn form(
     }
 }
 
-fn selection(visit: &Visit) -> BTreeMap<&'static str, String> {
+fn selected_filter(visit: &Visit) -> BTreeMap<&'static str, String> {
     let filter_fields = visit.fields.select(&events::FILTER).into_iter();
     filter_fields
         .map(|(name, value)| (name, value.to_owned()))
@@ -103,7 +103,7 @@ fn selection(visit: &Visit) -> BTreeMap<&'static str, String> {
 }
 
 pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
-    let mut filter = selection(&visit);
+    let mut filter = selected_filter(&visit);
     filter
         .entry("until")
         .or_insert_with(|| rfc3339(Timestamp(visit.now)));
@@ -129,16 +129,16 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
         .map(|(name, value)| (*name, value.as_str()))
         .collect();
     let body = html! {
-        @for warning in &preview.warnings { (finding("warn", warning)) }
-        (gaps(&preview.gaps))
+        @for warning in &preview.warnings { (render_finding("warn", warning)) }
+        (render_gaps(&preview.gaps))
         @if !preview.is_complete { (notice("warn", "there are more events than could be counted", Some("the job sends all of them"))) }
         @if preview.without_body > 0 { (notice("warn", &format!("{} cannot be sent", count(preview.without_body, "event")), Some("the history has no payload for them"))) }
         dl.card.facts {
             div { dt { "Selected" } dd { a href=(with_query(&visit.link("/events"), &pairs)) { (count(preview.events, "event")) } } }
-            (conditions(pairs.iter().copied()))
+            (render_filter(pairs.iter().copied()))
         }
         @if preview.events == 0 {
-            div.card.flush { (empty("No event matches", html! { a href=(visit.link("/events")) { "Search again" } "." })) }
+            div.card.flush { (empty_state("No event matches", html! { a href=(visit.link("/events")) { "Search again" } "." })) }
         } @else {
             (form(&visit, &filter, &names, preview.events - preview.without_body))
         }
@@ -148,49 +148,49 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
 
 pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
     let fields = &visit.fields;
-    let filter = selection(&visit);
+    let filter = selected_filter(&visit);
     let settings = json!({ "filter": filter, "to": fields.get("to"), "reason": fields.get("reason"), "new_key": fields.get("new_key").is_some() });
     let job: Replay = visit.post("/replays", &settings).await?;
     Ok(Reply::Redirect(visit.link(&format!("/replays/{}", job.id))))
 }
 
-fn failures(visit: &Visit, job: &Replay) -> Markup {
-    let all = job.failures.as_deref().unwrap_or_default();
+fn render_failures(visit: &Visit, job: &Replay) -> Markup {
+    let all_failures = job.failures.as_deref().unwrap_or_default();
     let rows = html! {
-        @for failure in all {
+        @for failure in all_failures {
             tr {
-                td.clip { a href=(visit.link(&format!("/deliveries/{}", segment(&failure.event.delivery)))) { bdi { (failure.event.provider_id) } } }
+                td.clip { a href=(visit.link(&format!("/deliveries/{}", encode_path_segment(&failure.event.delivery)))) { bdi { (failure.event.provider_id) } } }
                 td data-label="Destination" { bdi { (failure.destination) } }
-                td.wide data-label="Response" { div.outcome { @if let Some(attempt) = &failure.attempt { (event::outcome(attempt)) } } }
+                td.wide data-label="Response" { div.outcome { @if let Some(attempt) = &failure.attempt { (event::render_outcome(attempt)) } } }
             }
         }
     };
-    html! { @if !all.is_empty() { div.card.flush { (table(&["Event that stopped its key", "Destination", "Response"], rows)) } } }
+    html! { @if !all_failures.is_empty() { div.card.flush { (table(&["Event that stopped its key", "Destination", "Response"], rows)) } } }
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    let path = format!("/replays/{}", segment(&visit.object));
+    let path = format!("/replays/{}", encode_path_segment(&visit.object));
     let job: Replay = visit.get(&path).await?;
     let is_running = matches!(job.state.as_str(), "waiting" | "selecting" | "running");
     let body = html! {
         div data-refresh=[is_running.then_some(1)] data-progress {
-            @for warning in &job.warnings { (finding("warn", warning)) }
+            @for warning in &job.warnings { (render_finding("warn", warning)) }
             @if is_running && !job.waiting_for.is_empty() {
                 (notice("warn", &format!("the job waits for {}", job.waiting_for.join(", ")), Some("it continues when the destination is resumed or recovers")))
             }
             dl.card.facts {
                 div { dt { "State" } dd { (badge(&job.state)) } }
-                div { dt { "Progress" } dd { (progress(&job)) } }
+                div { dt { "Progress" } dd { (render_progress(&job)) } }
                 @for (outcome, events) in job.counts.iter().filter(|(_, events)| **events > 0) { div { dt.capital { (outcome) } dd { (number(*events)) } } }
             }
-            (failures(&visit, &job))
+            (render_failures(&visit, &job))
             dl.card.facts {
                 div { dt { "To" } dd { bdi { (job.to.as_deref().unwrap_or("The current routes")) } } }
                 div { dt { "Idempotency keys" } dd { @if job.new_key { "New" } @else { "Original" } } }
                 div { dt { "Created (UTC)" } dd { (time(job.created_at)) } }
                 div { dt { "By" } dd { bdi { (job.created_by) } } }
                 @if !job.reason.is_empty() { div { dt { "Reason" } dd { bdi { (job.reason) } } } }
-                (conditions(json!(job.filter).as_object().into_iter().flatten().filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))))
+                (render_filter(json!(job.filter).as_object().into_iter().flatten().filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))))
             }
         }
     };
@@ -205,7 +205,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 pub(crate) async fn cancel(visit: Arc<Visit>) -> Result<Reply> {
-    let path = format!("/replays/{}", segment(&visit.object));
+    let path = format!("/replays/{}", encode_path_segment(&visit.object));
     visit
         .post::<Replay>(&format!("{path}/cancel"), &json!({}))
         .await?;

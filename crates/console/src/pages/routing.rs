@@ -9,16 +9,16 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 
 use super::editor::{Draft, ObjectForm};
-use super::schema_form::{add_others, input, select};
+use super::schema_form::{add_other_settings, input, select};
 use super::setup;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
 use crate::model::{List, TenantObject};
-use crate::view::components::{empty, table};
-use crate::view::form::finding;
+use crate::view::components::{empty_state, table};
+use crate::view::form::render_finding;
 use crate::view::format::api_name;
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment};
+use crate::visit::{Visit, encode_path_segment};
 
 /// The settings that are either a string or a list.
 const PATTERNS: [&str; 2] = ["source", "type"];
@@ -27,20 +27,20 @@ const PATTERNS: [&str; 2] = ["source", "type"];
 const SEEN_UNMATCHED: &str = "unmatched:seen";
 
 /// The value of [`SEEN_UNMATCHED`] for a tenant without a setting.
-const DEFAULT: &str = "default";
+const DEFAULT_UNMATCHED: &str = "default";
 
 fn patterns(setting: &Value) -> Vec<&str> {
-    let all = setting
+    let values = setting
         .as_array()
         .map_or(std::slice::from_ref(setting), Vec::as_slice);
-    all.iter().filter_map(Value::as_str).collect()
+    values.iter().filter_map(Value::as_str).collect()
 }
 
 fn row(visit: &Visit, route: &TenantObject<RouteSettings>, can_edit: bool) -> Markup {
     let pattern = |setting: &Option<Patterns>| html! { @if let Some(all) = setting { @for pattern in all.as_slice() { code { bdi { (pattern) } } " " } } @else { span.muted { "Any" } } };
     html! {
         tr {
-            td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", segment(&route.name)))) { (route.name) } } @else { (route.name) } }
+            td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", encode_path_segment(&route.name)))) { (route.name) } } @else { (route.name) } }
             td data-label="Source" { (pattern(&route.settings.source)) }
             td data-label="Type" { (pattern(&route.settings.r#type)) }
             td.wide data-label="Filter" { @if let Some(when) = &route.settings.when { code { bdi { (when) } } } @else { span.muted { "None" } } }
@@ -52,7 +52,7 @@ fn row(visit: &Visit, route: &TenantObject<RouteSettings>, can_edit: bool) -> Ma
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let routes: List<TenantObject<RouteSettings>> = visit.get("/routes").await?;
     let can_edit = visit.can_edit().await;
-    let steps = setup::steps(&visit).await;
+    let steps = setup::render_setup_steps(&visit).await;
     let routing: TenantRouting = visit.get("/routing").await?;
     let unmatched = match routing.settings.unmatched.or(routing.defaults.unmatched) {
         Some(Unmatched::Skip) => {
@@ -62,10 +62,10 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     };
     let body = html! {
         (steps.unwrap_or_default())
-        @for warning in &routing.warnings { (finding("warn", warning)) }
+        @for warning in &routing.warnings { (render_finding("warn", warning)) }
         div.card.flush {
             @if routes.items.is_empty() {
-                (empty("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
+                (empty_state("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
             } @else {
                 (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (row(&visit, route, can_edit)) } }))
             }
@@ -82,7 +82,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
 pub(crate) struct RouteForm;
 
 /// Returns the tenant's destinations, and for an admin also the global ones.
-async fn destinations(visit: &Visit) -> Result<Vec<String>> {
+async fn destination_names(visit: &Visit) -> Result<Vec<String>> {
     let tenant_destinations: List<TenantObject> = visit.get("/destinations").await?;
     let mut names: Vec<_> = tenant_destinations
         .items
@@ -109,7 +109,7 @@ impl ObjectForm for RouteForm {
     const HAS_TRIAL: bool = true;
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
-        let mut names = destinations(visit).await?;
+        let mut names = destination_names(visit).await?;
         if draft.is_new() && visit.fields.get("kind") == Some("notifications") {
             draft.name = "notifications".into();
             draft.settings["type"] = "hookgate.*".into();
@@ -122,8 +122,8 @@ impl ObjectForm for RouteForm {
         } else if draft.is_new() && names.len() == 1 {
             draft.settings["to"] = json!(names);
         }
-        let chosen = draft.settings["to"].as_array().into_iter().flatten();
-        names.extend(chosen.filter_map(Value::as_str).map(str::to_owned));
+        let selected_names = draft.settings["to"].as_array().into_iter().flatten();
+        names.extend(selected_names.filter_map(Value::as_str).map(str::to_owned));
         names.sort_unstable();
         names.dedup();
         let help = if names.is_empty() {
@@ -146,7 +146,10 @@ impl ObjectForm for RouteForm {
         draft.settings["unmatched"] = json!(routing.settings.unmatched);
         draft.seen = vec![(
             SEEN_UNMATCHED,
-            routing.settings.unmatched.map_or(DEFAULT.into(), api_name),
+            routing
+                .settings
+                .unmatched
+                .map_or(DEFAULT_UNMATCHED.into(), api_name),
         )];
         draft.sections = vec![Section::open([
             input::<RouteSettings>("source", "Source").help("The name of a source, in which * matches any text. Separate several with commas, or leave it empty for all sources."),
@@ -156,7 +159,7 @@ impl ObjectForm for RouteForm {
             Input::new(&["to"], "Destinations", InputKind::Choices(names)).help(help),
             Input::new(&["drop"], "Drop the events instead", InputKind::Switch).help("They are delivered only if another route matches them."),
         ])];
-        add_others::<RouteSettings>(&mut draft.sections, &[], visit.is_admin());
+        add_other_settings::<RouteSettings>(&mut draft.sections, &[], visit.is_admin());
         Ok(())
     }
 
@@ -165,16 +168,16 @@ impl ObjectForm for RouteForm {
         visit: &Visit,
         check: impl Future<Output = Result<()>> + Send,
     ) -> Result<()> {
-        let chosen = visit.fields.get("unmatched");
-        if chosen
+        let unmatched_choice = visit.fields.get("unmatched");
+        if unmatched_choice
             != visit
                 .fields
                 .get(SEEN_UNMATCHED)
-                .filter(|seen| *seen != DEFAULT)
+                .filter(|seen| *seen != DEFAULT_UNMATCHED)
         {
             check.await?;
-            let call =
-                ApiCall::new(Method::PUT, "/routing").with_json(&json!({ "unmatched": chosen }));
+            let call = ApiCall::new(Method::PUT, "/routing")
+                .with_json(&json!({ "unmatched": unmatched_choice }));
             visit.send::<TenantRouting>(call).await?;
         }
         Ok(())
@@ -198,12 +201,12 @@ impl ObjectForm for RouteForm {
             fields.remove("unmatched");
         }
         // An empty list drops events, so it must be chosen on purpose.
-        let drops = settings
+        let should_drop = settings
             .as_object_mut()
             .and_then(|fields| fields.remove("drop"))
             == Some(true.into());
         let is_empty = settings["to"] == json!([]);
-        (drops == is_empty).then_some(()).ok_or_else(|| {
+        (should_drop == is_empty).then_some(()).ok_or_else(|| {
             Problem::invalid("to", "choose either destinations or to drop the events")
         })
     }

@@ -3,14 +3,14 @@
 use hookgate_schema::api::{Access, ApiValue, Kind};
 
 use crate::form::{Input, InputKind, Section};
-use crate::view::format::sentence;
+use crate::view::format::to_sentence;
 
 /// The title of the section with the keys for which a form has no input of its own.
 pub(super) const OTHER_SETTINGS: &str = "Other settings";
 
 /// Turns a name such as `public_key` into a label.
 pub(super) fn label(name: &str) -> String {
-    sentence(&name.replace('_', " "))
+    to_sentence(&name.replace('_', " "))
         .trim_end_matches('.')
         .to_owned()
 }
@@ -39,11 +39,11 @@ pub(super) fn other_inputs<'a, S: ApiValue>(
     is_admin: bool,
 ) -> Vec<Input> {
     let inputs = sections.flat_map(|section| &section.inputs);
-    let known: Vec<_> = inputs.map(|input| &*input.path[0]).collect();
+    let known_keys: Vec<_> = inputs.map(|input| &*input.path[0]).collect();
     let fields = S::KIND.fields().iter();
     fields
         .filter(|field| is_admin || field.access == Access::Tenant)
-        .filter(|field| !known.contains(&field.name()) && !omitted.contains(&field.name()))
+        .filter(|field| !known_keys.contains(&field.name()) && !omitted.contains(&field.name()))
         .map(|field| {
             match field.kind {
                 // A switch could not turn off a key that is on by default.
@@ -56,11 +56,11 @@ pub(super) fn other_inputs<'a, S: ApiValue>(
 }
 
 /// Adds a section with the [`other_inputs`] to a form. It is not shown if it is empty.
-pub(super) fn add_others<S: ApiValue>(
+pub(super) fn add_other_settings<S: ApiValue>(
     sections: &mut Vec<Section>,
     omitted: &[&str],
     is_admin: bool,
 ) {
-    let others = other_inputs::<S>(sections.iter(), omitted, is_admin);
-    sections.push(Section::collapsed(OTHER_SETTINGS, others));
+    let extra_inputs = other_inputs::<S>(sections.iter(), omitted, is_admin);
+    sections.push(Section::collapsed(OTHER_SETTINGS, extra_inputs));
 }

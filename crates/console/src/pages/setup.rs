@@ -21,15 +21,15 @@ pub(super) fn add_button(visit: &Visit, noun: &str, can_edit: bool) -> Markup {
     html! { @if can_edit { a.button.primary href=(visit.link(&format!("/new-{noun}"))) { "Add a " (noun) } } }
 }
 
-async fn has_any(visit: &Visit, noun: &str) -> Option<bool> {
-    let all: List<IgnoredAny> = visit.get(&format!("/{noun}s")).await.ok()?;
-    Some(!all.items.is_empty())
+async fn has_any_object(visit: &Visit, noun: &str) -> Option<bool> {
+    let objects: List<IgnoredAny> = visit.get(&format!("/{noun}s")).await.ok()?;
+    Some(!objects.items.is_empty())
 }
 
 /// Returns the list of steps, or else a notice if no route uses the destination that the visit is about.
 pub(super) async fn after_destination(visit: &Visit) -> Option<Markup> {
     let tenant = visit.tenant.as_deref()?;
-    if let Some(steps) = steps(visit).await {
+    if let Some(steps) = render_setup_steps(visit).await {
         return Some(steps);
     }
     let routes: List<TenantObject<RouteSettings>> = visit.get("/routes").await.ok()?;
@@ -46,23 +46,23 @@ pub(super) async fn after_destination(visit: &Visit) -> Option<Markup> {
 
 /// Returns the list of steps, until the tenant has a source. An account takes the place of a source, but an admin may bind
 /// it before the other steps.
-pub(super) async fn steps(visit: &Visit) -> Option<Markup> {
-    if visit.tenant.is_none() || has_any(visit, "source").await? || !visit.can_edit().await {
+pub(super) async fn render_setup_steps(visit: &Visit) -> Option<Markup> {
+    if visit.tenant.is_none() || has_any_object(visit, "source").await? || !visit.can_edit().await {
         return None;
     }
-    let done = [
-        has_any(visit, "destination").await?,
-        has_any(visit, "route").await?,
-        has_any(visit, "account").await?,
+    let completed_steps = [
+        has_any_object(visit, "destination").await?,
+        has_any_object(visit, "route").await?,
+        has_any_object(visit, "account").await?,
     ];
-    if done == [true; 3] {
+    if completed_steps == [true; 3] {
         return None;
     }
     Some(html! {
         section.card.steps {
             h2 { "Get started" }
             ol {
-                @for ((noun, meaning), is_done) in STEPS.iter().zip(done) {
+                @for ((noun, meaning), is_done) in STEPS.iter().zip(completed_steps) {
                     li.done[is_done] {
                         @if is_done { strong { "A " (noun) " exists" } } @else { a href=(visit.link(&format!("/new-{noun}"))) { "Add a " (noun) } }
                         p.muted { (meaning) }

@@ -19,12 +19,12 @@ use crate::visit::link;
 /// Returns the page to show after signing in, which must be one of the console's.
 fn next_page(fields: &Result<Fields>) -> &str {
     let next = fields.as_ref().ok().and_then(|fields| fields.get("next"));
-    let is_own = |url: &&str| {
+    let is_console_url = |url: &&str| {
         url.starts_with("/console")
             && !url.contains("/.")
             && url.bytes().all(|byte| byte.is_ascii_graphic())
     };
-    next.filter(is_own).unwrap_or("/console")
+    next.filter(is_console_url).unwrap_or("/console")
 }
 
 fn form(api: &Api, next: &str, result: &Result<()>) -> Response {
@@ -39,7 +39,7 @@ fn form(api: &Api, next: &str, result: &Result<()>) -> Response {
         @if brand.name.is_none() { p.muted { "Use a token of the management API. " code { "hookgate init" } " writes the first one to " code { "admin.key" } "." } }
         p.muted { "If a link from another site has brought you here before, open the portal there again." }
     };
-    layout::bare(&Page::new("Sign in", body).with_status_of(result), &brand)
+    layout::sessionless_page(&Page::new("Sign in", body).with_status_of(result), &brand)
 }
 
 pub(crate) async fn show(State(api): State<Arc<Api>>, request: Request) -> Response {
@@ -47,7 +47,7 @@ pub(crate) async fn show(State(api): State<Arc<Api>>, request: Request) -> Respo
     form(&api, next_page(&Fields::read(&parts, body).await), &Ok(()))
 }
 
-fn enter(session: &Session, headers: &HeaderMap, page: &str) -> Response {
+fn redirect_with_session(session: &Session, headers: &HeaderMap, page: &str) -> Response {
     (
         [(header::SET_COOKIE, session::cookie(session, headers))],
         Redirect::to(page),
@@ -77,7 +77,7 @@ pub(crate) async fn submit(
         }
     };
     match session.await {
-        Ok(session) => enter(&session, &parts.headers, next_page(&fields)),
+        Ok(session) => redirect_with_session(&session, &parts.headers, next_page(&fields)),
         Err(problem) => form(&api, next_page(&fields), &Err(problem)),
     }
 }
@@ -95,7 +95,7 @@ fn link_form(api: &Api, tenant: &str, code: Option<&str>, result: &Result<()>) -
             }
         }
     };
-    layout::bare(
+    layout::sessionless_page(
         &Page::new("Webhook portal", body).with_status_of(result),
         &api.brand(),
     )
@@ -113,7 +113,7 @@ pub(crate) async fn open_link(
     let (parts, body) = request.into_parts();
     let fields = match Fields::read(&parts, body).await {
         Ok(fields) => fields,
-        Err(problem) => return layout::bare_problem(&problem, &api.brand()),
+        Err(problem) => return layout::sessionless_problem_page(&problem, &api.brand()),
     };
     let code = fields.get("code");
     match api
@@ -122,7 +122,7 @@ pub(crate) async fn open_link(
         .await
         .map_err(Problem::from)
     {
-        Ok(session) => enter(&session, &parts.headers, &link(Some(&tenant), "")),
+        Ok(session) => redirect_with_session(&session, &parts.headers, &link(Some(&tenant), "")),
         Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => link_form(
             &api,
             &tenant,
@@ -140,14 +140,14 @@ pub(crate) async fn open_link(
 pub(crate) async fn sign_out(State(api): State<Arc<Api>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     if let Err(problem) = Fields::read(&parts, body).await {
-        return layout::bare_problem(&problem, &api.brand());
+        return layout::sessionless_problem_page(&problem, &api.brand());
     }
-    let session = session::session_of(&parts.headers).unwrap_or_default();
+    let session = session::session_cookie_value(&parts.headers).unwrap_or_default();
     let response = match api.sign_in().end(session).await {
         Ok(()) => Redirect::to("/console/sign-in").into_response(),
         Err(problem) => {
             let hint = "this browser is signed out, but a copy of its cookie would work until the session expires";
-            layout::bare_problem(&Problem::from(problem).with_hint(hint), &api.brand())
+            layout::sessionless_problem_page(&Problem::from(problem).with_hint(hint), &api.brand())
         }
     };
     ([(header::SET_COOKIE, session::expired_cookie())], response).into_response()

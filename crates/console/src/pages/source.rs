@@ -15,10 +15,10 @@ use super::source_form::{provider, provider_notes};
 use super::{events, recovery, rejections};
 use crate::client::{Problem, Result};
 use crate::model::{List, TenantObject};
-use crate::view::components::{action_button, confirmation, empty};
+use crate::view::components::{action_button, confirmation, empty_state};
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 const TEST_QUESTION: &str = "The provider's sample event reaches the destinations like a real one. This does not test the secret.";
 
@@ -36,7 +36,7 @@ fn secret_state(values: &[Secret]) -> Markup {
 }
 
 /// Shows the latest events, and the rejections since then.
-async fn deliveries(visit: &Visit) -> Result<Markup> {
+async fn render_recent_deliveries(visit: &Visit) -> Result<Markup> {
     let query = [("source", visit.object.as_str()), ("limit", "5")];
     let accepted: List<Event> = visit.get(&with_query("/events", &query)).await?;
     let mut rejected: List<RejectedDelivery> =
@@ -50,22 +50,22 @@ async fn deliveries(visit: &Visit) -> Result<Markup> {
         @if !accepted.items.is_empty() {
             h2 { "Latest events" } div.card.flush { (events::rows(visit, &accepted.items)) }
         } @else if rejected.items.is_empty() {
-            div.card.flush { (empty("Waiting for the first delivery", "Enter the URL at the provider, or send a test event. It appears here within seconds.")) }
+            div.card.flush { (empty_state("Waiting for the first delivery", "Enter the URL at the provider, or send a test event. It appears here within seconds.")) }
         }
     })
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    let path = format!("/sources/{}", segment(&visit.object));
+    let path = format!("/sources/{}", encode_path_segment(&visit.object));
     let source: TenantObject<SourceSettings> = visit.get(&path).await?;
     let plugin = source.settings.plugin.unwrap_or_default();
     let secrets = source.settings.secrets.unwrap_or_default();
     let provider = provider(&visit, &plugin).await;
-    let deliveries = deliveries(&visit).await;
-    let silent = silence::warning(&visit).await;
+    let deliveries = render_recent_deliveries(&visit).await;
+    let silent = silence::silence_warning(&visit).await;
     let suggestion = silence::suggestion(&visit).await;
     let recovery = match source.settings.recover {
-        Some(_) => Some(recovery::status(&visit).await),
+        Some(_) => Some(recovery::render_status(&visit).await),
         None => None,
     };
     let url = visit.link(&path);
@@ -123,7 +123,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
 
 /// Sends a test event, which the source's page then shows as it progresses.
 pub(crate) async fn send_test_event(visit: Arc<Visit>) -> Result<Reply> {
-    let path = format!("/sources/{}", segment(&visit.object));
+    let path = format!("/sources/{}", encode_path_segment(&visit.object));
     let sent: TestDelivery = visit.post(&format!("{path}/test"), &json!({})).await?;
     if !(200..300).contains(&sent.status) {
         let message = format!(

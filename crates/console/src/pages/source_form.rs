@@ -10,21 +10,21 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::editor::{self, Draft, ObjectForm};
-use super::schema_form::{self, add_others, label, select};
+use super::schema_form::{self, add_other_settings, label, select};
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, SecretInput, Section};
 use crate::model::{List, TenantObject};
-use crate::view::components::{empty, field};
+use crate::view::components::{empty_state, field};
 use crate::view::form::Form;
-use crate::view::format::sentence;
+use crate::view::format::to_sentence;
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The providers that are configured entirely through their options.
-const GENERIC: [&str; 5] = ["standard-webhooks", "hmac", "signature", "token", "jwt"];
+const GENERIC_PROVIDERS: [&str; 5] = ["standard-webhooks", "hmac", "signature", "token", "jwt"];
 
 /// The keys that get no input under "Other settings", because they depend on the provider or are left to the API.
-const OMITTED: [&str; 24] = [
+const OMITTED_SETTINGS: [&str; 24] = [
     "plugin",
     "secrets",
     "key_forms",
@@ -54,14 +54,14 @@ const OMITTED: [&str; 24] = [
 pub(super) async fn provider(visit: &Visit, name: &str) -> Result<Provider> {
     visit
         .client
-        .get(&format!("/providers/{}", segment(name)))
+        .get(&format!("/providers/{}", encode_path_segment(name)))
         .await
 }
 
 /// Shows the remarks in a provider's manifest, and links to its documentation.
 pub(super) fn provider_notes(provider: &Provider) -> Markup {
     html! {
-        @for note in &provider.notes { p { (sentence(note)) } }
+        @for note in &provider.notes { p { (to_sentence(note)) } }
         @if provider.documentation.starts_with("https://") {
             p { a href=(provider.documentation) target="_blank" rel="noreferrer" { "Documentation of " (provider.name) } }
         }
@@ -69,7 +69,7 @@ pub(super) fn provider_notes(provider: &Provider) -> Markup {
 }
 
 /// Lists the providers, or shows the form for the one that has been chosen.
-pub(crate) async fn choose(visit: Arc<Visit>) -> Result<Reply> {
+pub(crate) async fn choose_provider(visit: Arc<Visit>) -> Result<Reply> {
     if visit.fields.get("provider").is_some() {
         return editor::show::<SourceForm>(visit).await;
     }
@@ -79,13 +79,13 @@ pub(crate) async fn choose(visit: Arc<Visit>) -> Result<Reply> {
         text.to_lowercase()
             .replace(|c: char| !c.is_alphanumeric(), "")
     };
-    let wanted = letters(visit.fields.get("search").unwrap_or_default());
-    let all: List<String> = visit.client.get("/provider-names").await?;
-    let names = || all.items.iter().map(String::as_str);
+    let search_term = letters(visit.fields.get("search").unwrap_or_default());
+    let provider_names: List<String> = visit.client.get("/provider-names").await?;
+    let names = || provider_names.items.iter().map(String::as_str);
     let found: Vec<_> = names()
-        .filter(|name| letters(name).contains(&wanted))
+        .filter(|name| letters(name).contains(&search_term))
         .collect();
-    let generic: Vec<_> = GENERIC
+    let generic: Vec<_> = GENERIC_PROVIDERS
         .into_iter()
         .filter(|name| names().any(|other| other == *name))
         .collect();
@@ -98,7 +98,7 @@ pub(crate) async fn choose(visit: Arc<Visit>) -> Result<Reply> {
         form.filters role="search" { (field(&visit, "search", "Provider", "stripe")) div.actions { button.button.primary { "Search" } } }
         section.card {
             h2 { "Which provider sends the webhooks?" }
-            @if found.is_empty() { (empty("No provider matches", "Choose the scheme that it signs with below, or ask an operator to upload a plugin.")) } @else { (links(&found)) }
+            @if found.is_empty() { (empty_state("No provider matches", "Choose the scheme that it signs with below, or ask an operator to upload a plugin.")) } @else { (links(&found)) }
         }
         section.card { h2 { "For a provider that is not listed" } (links(&generic)) }
     };
@@ -132,7 +132,7 @@ fn option_input(option: &ProviderOption) -> Input {
     .required(option.required)
 }
 
-fn needed_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
+fn required_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
     // An existing source's secrets are rotated instead.
     let secrets = provider.secrets.iter().filter(|_| is_new);
     let mut inputs: Vec<_> = secrets
@@ -163,7 +163,7 @@ fn needed_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
     inputs
 }
 
-fn handling() -> Section {
+fn order_and_history_section() -> Section {
     Section::collapsed(
         "Order and history",
         [
@@ -181,7 +181,7 @@ fn handling() -> Section {
     )
 }
 
-fn monitoring(suggestion: Option<&str>) -> Section {
+fn monitoring_section(suggestion: Option<&str>) -> Section {
     let help = format!(
         "Without an accepted event for this long, the source is reported as silent. {}",
         suggestion.unwrap_or_default()
@@ -191,7 +191,7 @@ fn monitoring(suggestion: Option<&str>) -> Section {
 }
 
 /// The section is empty for a provider whose events cannot be recovered.
-fn recovery(provider: &str, is_admin: bool) -> Section {
+fn recovery_section(provider: &str, is_admin: bool) -> Section {
     let credential = |label: &str, is_multiline| {
         let kind = InputKind::Secret(SecretInput {
             is_multiline,
@@ -224,7 +224,7 @@ fn recovery(provider: &str, is_admin: bool) -> Section {
     Section::collapsed("Recovery of missed events", inputs)
 }
 
-fn senders() -> Section {
+fn senders_section() -> Section {
     let allowed = input("allow_from", "Allowed addresses").example("192.0.2.0/24, 2001:db8::/32");
     Section::collapsed(
         "Senders",
@@ -270,20 +270,24 @@ impl ObjectForm for SourceForm {
             super::silence::suggestion(visit).await
         };
         draft.sections = vec![
-            Section::open(needed_inputs(&provider, draft.is_new())),
+            Section::open(required_inputs(&provider, draft.is_new())),
             Section::collapsed("More options of the provider", optional),
-            handling(),
-            monitoring(suggestion.as_deref()),
-            recovery(&provider.name, visit.is_admin()),
-            senders(),
+            order_and_history_section(),
+            monitoring_section(suggestion.as_deref()),
+            recovery_section(&provider.name, visit.is_admin()),
+            senders_section(),
         ];
-        add_others::<SourceSettings>(&mut draft.sections, &OMITTED, visit.is_admin());
+        add_other_settings::<SourceSettings>(
+            &mut draft.sections,
+            &OMITTED_SETTINGS,
+            visit.is_admin(),
+        );
         Ok(())
     }
 }
 
 fn source_path(visit: &Visit) -> String {
-    format!("/sources/{}", segment(&visit.object))
+    format!("/sources/{}", encode_path_segment(&visit.object))
 }
 
 async fn rotation_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
@@ -334,11 +338,11 @@ pub(crate) async fn rotate(visit: Arc<Visit>) -> Result<Reply> {
     let field = |name| visit.fields.get(name).unwrap_or_default();
     let call = ApiCall::new(
         Method::PUT,
-        &format!("{path}/secrets/{}", segment(field("secret"))),
+        &format!("{path}/secrets/{}", encode_path_segment(field("secret"))),
     );
     let call = call.with_json(&json!({ "value": field("value"), "overlap": field("overlap") }));
     match visit.send::<TenantObject>(call).await {
-        Ok((source, _)) => editor::saved(visit.link(&path), &source.warnings),
+        Ok((source, _)) => editor::redirect_after_save(visit.link(&path), &source.warnings),
         Err(problem) => rotation_page(&visit, Some(&problem)).await,
     }
 }

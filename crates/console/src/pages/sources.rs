@@ -9,10 +9,10 @@ use maud::{Markup, html};
 use super::{accounts, setup, silence};
 use crate::client::Result;
 use crate::model::{List, TenantObject};
-use crate::view::components::{badge, empty, table};
-use crate::view::format::ago;
+use crate::view::components::{badge, empty_state, table};
+use crate::view::format::time_ago;
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, segment, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 fn row(
     visit: &Visit,
@@ -30,7 +30,7 @@ fn row(
     });
     html! {
         tr {
-            td { a href=(visit.link(&format!("/sources/{}", segment(&source.name)))) { (source.name) } }
+            td { a href=(visit.link(&format!("/sources/{}", encode_path_segment(&source.name)))) { (source.name) } }
             td data-label="Health" { @match &latest {
                 Some(LatestResults { failing: true, .. }) => a href=(search("/rejections")) { (badge("rejecting")) },
                 _ if silent.iter().any(|silent| silent.name == source.name) => (badge("silent")),
@@ -40,7 +40,7 @@ fn row(
             } }
             td data-label="Provider" { bdi { (source.settings.plugin.as_deref().unwrap_or_default()) } }
             td.wide data-label="URL" { code.selectable { (source.url.as_deref().unwrap_or_default()) } }
-            td data-label="Last accepted" { @if let Some(latest) = &latest { (ago(latest.succeeded_at, visit.now)) } }
+            td data-label="Last accepted" { @if let Some(latest) = &latest { (time_ago(latest.succeeded_at, visit.now)) } }
         }
     }
 }
@@ -48,15 +48,15 @@ fn row(
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let sources: List<TenantObject<SourceSettings>> = visit.get("/sources").await?;
     let health: Result<Health> = visit.get("/health").await;
-    let silent = silence::sources(&visit).await;
+    let silent = silence::silent_sources(&visit).await;
     let shared = accounts::shared_sources(&visit).await?;
     let body = html! {
         @if let Err(problem) = &health { (problem) }
         div.card.flush {
             @if sources.items.is_empty() && shared.is_some() {
-                (empty("There are no sources of your own", "The shared sources below need no setup."))
+                (empty_state("There are no sources of your own", "The shared sources below need no setup."))
             } @else if sources.items.is_empty() {
-                (empty("There are no sources yet", "A source is the URL that a provider sends to. Add one for each provider account."))
+                (empty_state("There are no sources yet", "A source is the URL that a provider sends to. Add one for each provider account."))
             } @else {
                 (table(&["Name", "Health", "Provider", "URL for the provider", "Last accepted"], html! {
                     @for source in &sources.items { (row(&visit, source, health.as_ref().ok(), &silent)) }

@@ -51,13 +51,13 @@ pub(crate) async fn show_new(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 /// Points to the display name if the name is not valid. The API and the editor each check a part of the rule.
-fn explain_name(problem: Problem) -> Problem {
+fn explain_name_problem(problem: Problem) -> Problem {
     if problem.detail.ends_with("is not a valid name") || problem.detail.starts_with("use at most")
     {
         let message = "use at most 63 letters, digits and hyphens, and do not start with a hyphen";
         return Problem::new(StatusCode::UNPROCESSABLE_ENTITY, message)
             .with_hint("put any other text, such as the company's name, in `display_name`")
-            .at("name");
+            .with_field("name");
     }
     problem
 }
@@ -66,7 +66,7 @@ pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
     let settings = json!({ "inherit": visit.fields.get("inherit").is_some(), "display_name": visit.fields.get("display_name") });
     match editor::create::<IgnoredAny>(&visit, "/tenants", "", &settings).await {
         Ok((name, _)) => Ok(Reply::Redirect(link(Some(&name), ""))),
-        Err(problem) => new_page(&visit, Some(&explain_name(problem))),
+        Err(problem) => new_page(&visit, Some(&explain_name_problem(problem))),
     }
 }
 
@@ -109,7 +109,7 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
     let seen = [("etag", etag.as_str())];
     let url = visit.link("/settings");
     let state = tenant.state.name();
-    let meaning = match state {
+    let state_description = match state {
         "active" => "Events are accepted and delivered.",
         "paused" => "Events are accepted, and wait until the tenant is resumed.",
         "disabled" => {
@@ -124,7 +124,7 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
         .unwrap_or_else(|problem| html! { @if is_editable { (problem) } });
     let body = html! {
         @if tenant.managed_by == ManagedBy::File { (notice("warn", "the configuration file defines this tenant", Some("change it there"))) }
-        section.card { h2 { "State" } (badge(state)) " " (meaning) }
+        section.card { h2 { "State" } (badge(state)) " " (state_description) }
         (queue)
         @if is_editable { (name_form(visit, &tenant, &etag, problem)) }
     };
@@ -169,7 +169,7 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     };
     let etag = visit.fields.get("etag").unwrap_or("*");
     let tenant: Tenant = editor::change(&visit, call, "tenant", etag).await?;
-    editor::continue_to(
+    editor::redirect_with_warnings(
         visit.link("/settings"),
         "Deleted, with warnings",
         &tenant.warnings,

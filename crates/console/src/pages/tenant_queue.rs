@@ -8,7 +8,7 @@ use serde_json::json;
 use super::editor;
 use crate::client::{ApiCall, Result};
 use crate::view::components::{action_button, confirmation};
-use crate::view::form::finding;
+use crate::view::form::render_finding;
 use crate::view::format::time;
 use crate::view::layout::Reply;
 use crate::visit::Visit;
@@ -28,9 +28,9 @@ pub(super) async fn card(visit: &Visit, is_editable: bool) -> Result<Markup> {
         return Ok(Markup::default());
     }
     let url = visit.link("/settings");
-    let separate = queue.separate_queues.iter().map(|name| Some(name.as_str()));
-    let others = std::iter::once(None)
-        .chain(separate)
+    let separate_queues = queue.separate_queues.iter().map(|name| Some(name.as_str()));
+    let other_queues = std::iter::once(None)
+        .chain(separate_queues)
         .filter(|name| *name != current);
     let move_to = |name: Option<&str>| {
         let fields = [("queue", name.unwrap_or_default()), ("etag", etag.as_str())];
@@ -43,7 +43,7 @@ pub(super) async fn card(visit: &Visit, is_editable: bool) -> Result<Markup> {
     Ok(html! {
         section.card {
             h2 { "Queue" }
-            @for warning in &queue.warnings { (finding("warn", warning)) }
+            @for warning in &queue.warnings { (render_finding("warn", warning)) }
             @if let Some(moving) = &queue.moving {
                 p {
                     "The tenant is moving to " (describe(current)) ". Its events from " (time(moving.switches_at))
@@ -51,7 +51,7 @@ pub(super) async fn card(visit: &Visit, is_editable: bool) -> Result<Markup> {
                 }
             } @else {
                 p { "The tenant uses " (describe(current)) "." }
-                @if is_editable { div.actions { @for name in others { (move_to(name)) } } }
+                @if is_editable { div.actions { @for name in other_queues { (move_to(name)) } } }
             }
         }
     })

@@ -8,13 +8,13 @@ use maud::html;
 use super::setup;
 use crate::client::Result;
 use crate::model::List;
-use crate::view::components::{badge, empty, field, pager, table};
-use crate::view::format::ago;
+use crate::view::components::{badge, empty_state, field, pager, table};
+use crate::view::format::time_ago;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link, with_query};
 
 /// Returns a text that sorts directly before the names that start with `prefix`.
-fn before(prefix: &str) -> String {
+fn cursor_before_prefix(prefix: &str) -> String {
     let mut text = prefix.to_owned();
     let last = text
         .pop()
@@ -28,13 +28,13 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let first = if prefix.is_empty() {
         String::new()
     } else {
-        before(&prefix)
+        cursor_before_prefix(&prefix)
     };
-    let after = visit.fields.get("after").unwrap_or(&first);
+    let cursor = visit.fields.get("after").unwrap_or(&first);
     let mut tenants: List<Tenant> = visit
         .get(&with_query(
             "/tenants",
-            &[("after", after), ("limit", "50")],
+            &[("after", cursor), ("limit", "50")],
         ))
         .await?;
     tenants
@@ -51,7 +51,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 td.clip data-label="Display name" { @if let Some(name) = &tenant.display_name { bdi { (name) } } }
                 td data-label="State" { (badge(tenant.state.name())) }
                 td data-label="Defined in" { @if tenant.managed_by == ManagedBy::File { "The configuration file" } @else { "The API" } }
-                td data-label="Last change" { @if tenant.updated_at.is_some() { (ago(tenant.updated_at, visit.now)) } }
+                td data-label="Last change" { @if tenant.updated_at.is_some() { (time_ago(tenant.updated_at, visit.now)) } }
             }
         }
     };
@@ -61,9 +61,9 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             @if !tenants.items.is_empty() {
                 (table(&["Name", "Display name", "State", "Defined in", "Last change"], rows))
             } @else if prefix.is_empty() {
-                (empty("There are no tenants yet", "A tenant is a customer or a team, with its own sources, destinations and events. Add one to begin."))
+                (empty_state("There are no tenants yet", "A tenant is a customer or a team, with its own sources, destinations and events. Add one to begin."))
             } @else {
-                (empty("No tenant matches", "Enter the start of a name, or nothing to list all tenants."))
+                (empty_state("No tenant matches", "Enter the start of a name, or nothing to list all tenants."))
             }
         }
         (pager(&visit, "/tenants", &visit.fields.select(&["name"]), next))

@@ -9,18 +9,18 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::{page_of, setup};
+use super::{page_target, setup};
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, InputKind, Section};
 use crate::model::List;
 use crate::view::components::{
-    action_button, badge, confirmation, empty, one_time_secret, pager, table,
+    action_button, badge, confirmation, empty_state, one_time_secret, pager, table,
 };
-use crate::view::form::{Form, finding};
+use crate::view::form::{Form, render_finding};
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::view::wording::with_labels;
-use crate::visit::{Visit, link, segment};
+use crate::visit::{Visit, encode_path_segment, link};
 
 #[derive(Deserialize)]
 struct Token {
@@ -72,14 +72,14 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let filter = Vec::from_iter(visit.tenant.as_deref().map(|tenant| ("tenant", tenant)));
     let tokens: List<Token> = visit
         .client
-        .get(&page_of(&visit, "/tokens", &filter))
+        .get(&page_target(&visit, "/tokens", &filter))
         .await?;
     let mut headings = vec!["Name", "Role", "Tenant", "Created (UTC)", "Expires (UTC)"];
     headings.extend(visit.is_admin().then_some("Action"));
     let body = html! {
         div.card.flush {
             @if tokens.items.is_empty() {
-                (empty("There are no tokens yet", "A token lets a person or a program use the console and the API."))
+                (empty_state("There are no tokens yet", "A token lets a person or a program use the console and the API."))
             } @else {
                 (table(&headings, html! { @for token in &tokens.items { (row(&visit, token)) } }))
             }
@@ -97,7 +97,10 @@ pub(crate) async fn revoke(visit: Arc<Visit>) -> Result<Reply> {
         .fields
         .get("id")
         .ok_or_else(|| Problem::not_found("token"))?;
-    let call = ApiCall::new(Method::DELETE, &format!("/tokens/{}", segment(id)));
+    let call = ApiCall::new(
+        Method::DELETE,
+        &format!("/tokens/{}", encode_path_segment(id)),
+    );
     visit.client.send::<IgnoredAny>(call).await?;
     Ok(Reply::Redirect(visit.link("/tokens")))
 }
@@ -147,8 +150,8 @@ pub(crate) async fn show_new(visit: Arc<Visit>) -> Result<Reply> {
 
 pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
     let sections = sections(&visit);
-    let given = json!({ "role": "tenant", "tenant": visit.tenant });
-    let settings = form::apply(&sections, &given, &visit.fields)?;
+    let fixed_settings = json!({ "role": "tenant", "tenant": visit.tenant });
+    let settings = form::apply(&sections, &fixed_settings, &visit.fields)?;
     let call = ApiCall::new(Method::POST, "/tokens").with_json(&settings);
     let new = match visit.client.send::<NewToken>(call).await {
         Ok((new, _)) => new,
@@ -159,7 +162,7 @@ pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
         @if let Some(end) = new.token.expires_at { "expires at " (time(end)) " UTC." } @else { "does not expire." }
     };
     let body = html! {
-        @for warning in &with_labels(&sections, &new.warnings) { (finding("warn", warning)) }
+        @for warning in &with_labels(&sections, &new.warnings) { (render_finding("warn", warning)) }
         (one_time_secret(&new.token.name, &new.secret, notes))
         a.button.primary href=(visit.link("/tokens")) { "Continue" }
     };

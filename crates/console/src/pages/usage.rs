@@ -28,7 +28,7 @@ fn rows(all: &Usage) -> Vec<UsageRow> {
 }
 
 /// Warns of each limit that is near or has been reached.
-pub(super) fn warnings(all: &Usage) -> Markup {
+pub(super) fn render_limit_warnings(all: &Usage) -> Markup {
     html! {
         @for row in rows(all) {
             @let percent = row.usage.percent();
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_limit_that_is_near_has_a_warning() {
+    fn a_warning_is_shown_only_for_usage_near_its_limit() {
         let usage = Usage {
             backlog: LimitUsage {
                 used: 79,
@@ -82,8 +82,8 @@ mod tests {
             },
             ..Usage::default()
         };
-        let shown = warnings(&usage).0;
-        assert!(shown.contains("87% of the limit on stored data") && !shown.contains("79%"));
+        let rendered = render_limit_warnings(&usage).0;
+        assert!(rendered.contains("87% of the limit on stored data") && !rendered.contains("79%"));
         assert!(card(&usage).0.contains("1.7 KiB"));
     }
 }

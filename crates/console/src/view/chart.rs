@@ -7,7 +7,7 @@ use super::format::{number, time_part};
 
 /// The height of a drawing, and the width of one step, in the drawing's units.
 const HEIGHT: u64 = 1000;
-const STEP: u64 = 10;
+const STEP_WIDTH: u64 = 10;
 
 /// One value of each step.
 pub(crate) struct Series {
@@ -57,24 +57,24 @@ impl Chart {
         let parts = self.series.iter().zip(self.values(counts)).filter(|(_, value)| *value > 0).map(|(series, value)| {
             let height = (value * HEIGHT / top).max(8);
             y = y.saturating_sub(height);
-            html! { rect class=(series.class) x=(x + 1) y=(y) width=(STEP - 2) height=(height) {} }
+            html! { rect class=(series.class) x=(x + 1) y=(y) width=(STEP_WIDTH - 2) height=(height) {} }
         });
         html! { @for part in parts { (part) } }
     }
 
     /// Returns a path that is interrupted where there is no value. A lone value is a dot.
-    fn line(series: &Series, steps: &[ActivityCounts], top: u64) -> String {
-        let mut is_joined = false;
+    fn line_path(series: &Series, steps: &[ActivityCounts], top: u64) -> String {
+        let mut continues_line = false;
         let points = (0..).zip(steps).filter_map(|(index, counts)| {
             let value = (series.value)(counts);
-            let command = if std::mem::replace(&mut is_joined, value.is_some()) {
+            let command = if std::mem::replace(&mut continues_line, value.is_some()) {
                 'L'
             } else {
                 'M'
             };
             Some(format!(
                 "{command}{} {}h0",
-                index * STEP + STEP / 2,
+                index * STEP_WIDTH + STEP_WIDTH / 2,
                 HEIGHT - value? * HEIGHT / top
             ))
         });
@@ -91,7 +91,7 @@ impl Chart {
             }
         });
         let top = axis_top(heights.max().unwrap_or(0));
-        let width = steps.len() as u64 * STEP;
+        let width = steps.len() as u64 * STEP_WIDTH;
         let is_long = steps
             .last()
             .is_some_and(|last| last.start.0 - activity.total.start.0 > 86_400_000);
@@ -110,11 +110,11 @@ impl Chart {
                     svg viewBox={ "0 0 " (width) " " (HEIGHT) } preserveAspectRatio="none" role="img" aria-label={ (self.title) " over time. " (self.describe(&activity.total)) } {
                         path.grid d={ "M0 0H" (width) "M0 " (HEIGHT / 2) "H" (width) "M0 " (HEIGHT) "H" (width) } {}
                         @for series in self.series.iter().filter(|_| !self.is_stacked) {
-                            path class={ "line " (series.class) } d=(Self::line(series, steps, top)) {}
+                            path class={ "line " (series.class) } d=(Self::line_path(series, steps, top)) {}
                         }
                         @for (index, counts) in (0_u64..).zip(steps) {
-                            @if self.is_stacked { (self.bar(index * STEP, counts, top)) }
-                            rect.hover x=(index * STEP) y="0" width=(STEP) height=(HEIGHT) { title { (label(counts)) " UTC\n" (self.describe(counts)) } }
+                            @if self.is_stacked { (self.bar(index * STEP_WIDTH, counts, top)) }
+                            rect.hover x=(index * STEP_WIDTH) y="0" width=(STEP_WIDTH) height=(HEIGHT) { title { (label(counts)) " UTC\n" (self.describe(counts)) } }
                         }
                     }
                     div.x-axis aria-hidden="true" {
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_axis_covers_its_values_and_has_a_whole_middle() {
+    fn the_axis_maximum_covers_all_values_and_has_an_integer_midpoint() {
         assert_eq!(
             [0, 1, 3, 9, 10, 11, 250, 9001].map(axis_top),
             [2, 2, 4, 10, 10, 20, 300, 10_000]

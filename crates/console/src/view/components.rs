@@ -59,7 +59,7 @@ impl Render for Problem {
     }
 }
 
-pub(crate) fn gaps(gaps: &[Gap]) -> Markup {
+pub(crate) fn render_gaps(gaps: &[Gap]) -> Markup {
     // The API describes removed events in a warning.
     let gaps: Vec<_> = gaps.iter().filter(|gap| !gap.is_removed).collect();
     html! {
@@ -73,7 +73,7 @@ pub(crate) fn gaps(gaps: &[Gap]) -> Markup {
 }
 
 /// Says why a list is empty, and what to do next.
-pub(crate) fn empty(title: &str, advice: impl Render) -> Markup {
+pub(crate) fn empty_state(title: &str, advice: impl Render) -> Markup {
     html! { div.empty { strong { (title) } p { (advice) } } }
 }
 

@@ -68,7 +68,7 @@ impl Control<'_> {
     fn secret(&self, secret: SecretInput) -> Markup {
         let name = self.input.stored_name();
         let count = self.stored.as_array().map_or(1, Vec::len);
-        let chosen = self
+        let submitted_choice = self
             .submitted
             .and_then(|fields| fields.get(&name))
             .unwrap_or_default();
@@ -89,13 +89,13 @@ impl Control<'_> {
             }
             @if !self.stored.is_null() {
                 select name=(name) aria-label={ "Stored value of " (self.input.label) } {
-                    @for (value, label, _) in choices.iter().filter(|(.., is_offered)| *is_offered) { option value=(value) selected[*value == chosen] { (label) } }
+                    @for (value, label, _) in choices.iter().filter(|(.., is_offered)| *is_offered) { option value=(value) selected[*value == submitted_choice] { (label) } }
                 }
             }
         }
     }
 
-    fn notes(&self) -> Markup {
+    fn render_notes(&self) -> Markup {
         let is_secret = matches!(
             self.input.kind,
             InputKind::Secret(_) | InputKind::SecretHeaders
@@ -134,11 +134,11 @@ impl Render for Control<'_> {
                     @for choice in choices {
                         label.check { input type="checkbox" name=(name) value=(choice) checked[is_chosen(choice)]; span { bdi { (choice) } } }
                     }
-                    (self.notes())
+                    (self.render_notes())
                 },
                 InputKind::Switch => div.field {
                     label.check { input type="checkbox" name=(name) checked[self.is_set()] aria-describedby={ (self.id) "-notes" }; span { (input.label) } }
-                    (self.notes())
+                    (self.render_notes())
                 },
                 kind => div.field {
                     div { label for=(self.id) { (input.label) } @if !input.is_required { span.muted { " optional" } } }
@@ -152,7 +152,7 @@ impl Render for Control<'_> {
                         InputKind::SecretHeaders => (self.text_box(true, true)),
                         other => (self.text_box(false, matches!(other, InputKind::Headers | InputKind::Multiline | InputKind::Json))),
                     }
-                    (self.notes())
+                    (self.render_notes())
                 },
             }
         }
@@ -183,9 +183,9 @@ impl<'a> Form<'a> {
     }
 
     /// Returns the input beside which an error is shown.
-    fn input_of(&self, error: &Finding) -> Option<&'a Input> {
+    fn input_for_error(&self, error: &Finding) -> Option<&'a Input> {
         self.inputs()
-            .find(|input| input.is_concerned_by(&error.field))
+            .find(|input| input.matches_field(&error.field))
     }
 
     fn control(&self, input: &'a Input, id: String) -> Control<'a> {
@@ -197,14 +197,14 @@ impl<'a> Form<'a> {
             sections: self.sections,
             id,
             values: match submitted {
-                Some(fields) => fields.all(&input.name()).map(str::to_owned).collect(),
+                Some(fields) => fields.get_all(&input.name()).map(str::to_owned).collect(),
                 None => input.display_values(self.settings),
             },
             stored: input.value(self.settings),
             submitted,
             errors: errors
                 .filter(|error| {
-                    self.input_of(error)
+                    self.input_for_error(error)
                         .is_some_and(|found| std::ptr::eq(found, input))
                 })
                 .collect(),
@@ -213,24 +213,24 @@ impl<'a> Form<'a> {
 
     /// Shows the problems that have no input.
     fn summary(&self, problem: &Problem) -> Markup {
-        let whole = Finding {
+        let general_finding = Finding {
             field: String::new(),
             message: problem.detail.clone(),
             hint: problem.hint.clone(),
         };
         html! {
             @if problem.errors.is_empty() {
-                (field_notice("bad", &whole, self.sections))
-            } @else if problem.errors.iter().any(|error| self.input_of(error).is_some()) {
+                (field_notice("bad", &general_finding, self.sections))
+            } @else if problem.errors.iter().any(|error| self.input_for_error(error).is_some()) {
                 (notice("bad", "nothing was saved", Some("correct the marked fields")))
             }
-            @for error in problem.errors.iter().filter(|error| self.input_of(error).is_none()) { (field_notice("bad", error, self.sections)) }
+            @for error in problem.errors.iter().filter(|error| self.input_for_error(error).is_none()) { (field_notice("bad", error, self.sections)) }
         }
     }
 }
 
 /// Shows an error or a warning of the API outside a form, with the label of its field.
-pub(crate) fn finding(tone: &str, finding: &Finding) -> Markup {
+pub(crate) fn render_finding(tone: &str, finding: &Finding) -> Markup {
     field_notice(tone, finding, &[])
 }
 

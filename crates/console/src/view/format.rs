@@ -66,7 +66,7 @@ pub(crate) fn time(time: Timestamp) -> Markup {
 }
 
 /// Shows how long ago something happened, or `Never`.
-pub(crate) fn ago(time: Option<Timestamp>, now: u64) -> Markup {
+pub(crate) fn time_ago(time: Option<Timestamp>, now: u64) -> Markup {
     html! {
         @if let Some(time) = time {
             time datetime=(rfc3339(time)) title=(rfc3339(time)) {
@@ -82,7 +82,7 @@ pub(crate) fn ago(time: Option<Timestamp>, now: u64) -> Markup {
 }
 
 /// Turns a message of the API, which starts in lower case, into a sentence. A value such as `hmac-sha1` keeps its case.
-pub(crate) fn sentence(message: &str) -> String {
+pub(crate) fn to_sentence(message: &str) -> String {
     let mut text = format!("{}.", message.trim_end_matches('.'));
     let is_value = message
         .bytes()
@@ -104,9 +104,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sentence_does_not_change_the_value_with_which_it_starts() {
+    fn sentence_formatting_does_not_capitalize_a_leading_value() {
         assert_eq!(
-            ["wait 1 s", "hmac-sha1 or hmac-md5."].map(sentence),
+            ["wait 1 s", "hmac-sha1 or hmac-md5."].map(to_sentence),
             ["Wait 1 s.", "hmac-sha1 or hmac-md5."]
         );
     }

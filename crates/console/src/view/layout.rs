@@ -153,14 +153,14 @@ fn home_link(brand: &Brand) -> Markup {
 }
 
 /// Responds with a page that needs no session.
-pub(crate) fn bare(page: &Page, brand: &Brand) -> Response {
+pub(crate) fn sessionless_page(page: &Page, brand: &Brand) -> Response {
     let body =
         html! { body.bare { main.card { (home_link(brand)) h1 { (page.title) } (page.body) } } };
     document(page.status, &page.title, brand, body)
 }
 
-pub(crate) fn bare_problem(problem: &Problem, brand: &Brand) -> Response {
-    bare(&Page::from_problem(problem), brand)
+pub(crate) fn sessionless_problem_page(problem: &Problem, brand: &Brand) -> Response {
+    sessionless_page(&Page::from_problem(problem), brand)
 }
 
 fn sidebar(visit: &Visit, frame: &Frame<'_>) -> Markup {

@@ -42,11 +42,11 @@ fn indent(json: &str) -> (Markup, bool) {
         }
         let is_key = json[range.end..].trim_start().starts_with(':');
         let token = &json[range];
-        let shown = &token[..token.floor_char_boundary(remaining)];
+        let visible_part = &token[..token.floor_char_boundary(remaining)];
         remaining = remaining.saturating_sub(whitespace.as_str().len() + token.len());
-        html! { (whitespace.as_str()) @if is_key { span.key { (shown) } } @else { (shown) } }
+        html! { (whitespace.as_str()) @if is_key { span.key { (visible_part) } } @else { (visible_part) } }
             .render_to(&mut output.0);
-        if shown.len() < token.len() {
+        if visible_part.len() < token.len() {
             return (output, false);
         }
     }

@@ -6,7 +6,7 @@
 use hookgate_control::Finding;
 use maud::{Markup, html};
 
-use super::format::sentence;
+use super::format::to_sentence;
 use crate::form::Section;
 
 /// Phrases with their replacements, which are applied in this order. `…` stands for the rest of the message.
@@ -120,8 +120,8 @@ impl<'a> Wording<'a> {
             format!("options.{key}"),
             format!("secrets.{key}"),
         ];
-        let in_form = names.iter().find_map(|name| self.input_label(name));
-        in_form.or_else(|| {
+        let form_label = names.iter().find_map(|name| self.input_label(name));
+        form_label.or_else(|| {
             LABELS
                 .iter()
                 .find(|(name, _)| *name == key)
@@ -139,7 +139,7 @@ impl<'a> Wording<'a> {
             None if name.contains([' ', '/']) || name.starts_with("tenants.") => name.to_owned(),
             None => {
                 let words = name.trim_start_matches("options.").replace(['.', '_'], " ");
-                sentence(&words).trim_end_matches('.').to_owned()
+                to_sentence(&words).trim_end_matches('.').to_owned()
             }
         }
     }
@@ -152,8 +152,8 @@ impl<'a> Wording<'a> {
         };
         let assignment = quoted.split_once(" = ").filter(|(key, _)| is_key(key));
         let key = assignment.map_or(quoted, |(key, _)| key);
-        let follows = |word: &str| text.ends_with(&format!("{word} "));
-        let is_other_name = NOUNS.split(", ").any(follows);
+        let follows_word = |word: &str| text.ends_with(&format!("{word} "));
+        let is_other_name = NOUNS.split(", ").any(follows_word);
         let is_advice = text.ends_with("set ");
         let name = match self.label(key) {
             Some(label) if !is_other_name => format!("“{label}”"),
@@ -206,7 +206,7 @@ impl<'a> Wording<'a> {
         if text.is_empty() {
             return Markup::default();
         }
-        let text = sentence(&text);
+        let text = to_sentence(&text);
         html! { @for (plain, quoted) in split_quoted(&text) { (plain) @if let Some(value) = quoted { code { (value) } } } }
     }
 }

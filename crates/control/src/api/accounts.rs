@@ -88,14 +88,14 @@ async fn list_accounts(
     Path(tenant): Path<String>,
     QueryParameters(paging): QueryParameters<Paging>,
 ) -> ApiResult<Response> {
-    let read = state.run(move |control| {
-        let after = paging.after.as_deref().unwrap_or_default();
+    let read_page = state.run(move |control| {
+        let cursor = paging.after.as_deref().unwrap_or_default();
         paging.read(
-            |limit| control.list_accounts(&tenant, after, limit),
+            |limit| control.list_accounts(&tenant, cursor, limit),
             Account::cursor,
         )
     });
-    let (items, next) = read.await?;
+    let (items, next) = read_page.await?;
     Ok(reply::json(StatusCode::OK, &AccountList { items, next }))
 }
 
@@ -109,8 +109,8 @@ async fn get_account(
     Path(parameters): Path<AccountParameters>,
 ) -> ApiResult<Response> {
     let path = parameters.parse()?;
-    let read = state.run(move |control| control.get_account(&path));
-    Ok(reply::object(read.await?, |outcome| outcome.value))
+    let read_account = state.run(move |control| control.get_account(&path));
+    Ok(reply::object(read_account.await?, |outcome| outcome.value))
 }
 
 /// Binds an account of a shared source to a tenant, which then receives its events. An account has one tenant.
@@ -128,20 +128,20 @@ async fn bind_account(
     call: Call,
 ) -> ApiResult<Response> {
     let path = parameters.parse()?;
-    let bound = path.clone();
+    let account_path = path.clone();
     let change = state.change(call, &path.tenant, move |control, call, _| {
-        control.bind_account(call, &bound)
+        control.bind_account(call, &account_path)
     });
     let outcome = change.await?;
     let count = state.run_with(&state.limits.history, move |control| {
         control.with_history(|store| path.count_earlier(store, None))
     });
-    let earlier = timeout(COUNT_TIMEOUT, count)
+    let earlier_counts = timeout(COUNT_TIMEOUT, count)
         .await
         .ok()
         .and_then(Result::ok);
     Ok(reply::object(outcome, |outcome| Account {
-        earlier_events: earlier.map(|earlier| earlier.events - earlier.already_replayed),
+        earlier_events: earlier_counts.map(|earlier| earlier.events - earlier.already_replayed),
         warnings: outcome.warnings,
         ..outcome.value
     }))
@@ -184,16 +184,16 @@ async fn replay_account(
     JsonBody(settings): JsonBody<AccountReplaySettings>,
 ) -> ApiResult<Response> {
     let path = parameters.parse()?;
-    let bound = path.clone();
-    let read = state.run(move |control| {
+    let account_path = path.clone();
+    let read_binding = state.run(move |control| {
         Ok((
-            control.time_to_settle(&bound)?,
-            control.routing_warnings(&bound)?,
+            control.time_to_settle(&account_path)?,
+            control.routing_warnings(&account_path)?,
         ))
     });
-    let (wait, warnings) = read.await?;
+    let (wait, warnings) = read_binding.await?;
     if call.is_dry_run {
-        let count = tenant.history(move |store, _| path.count_earlier(store, Some(&settings)));
+        let count = tenant.with_history(move |store, _| path.count_earlier(store, Some(&settings)));
         return Ok(reply::json(
             StatusCode::OK,
             &EarlierEvents {
@@ -205,7 +205,7 @@ async fn replay_account(
     sleep(Duration::from_millis(wait)).await;
     let now = tenant.now();
     let mut job = tenant
-        .history(move |store, scope| path.replay(store, scope, settings, now))
+        .with_history(move |store, scope| path.replay(store, scope, settings, now))
         .await?;
     job.warnings.extend(warnings);
     let _ = tenant.audit("create", format!("replays/{}", job.id)).await;
@@ -224,13 +224,13 @@ async fn list_unbound_accounts(
 ) -> ApiResult<Response> {
     check_terms([("owner", &filter.owner)])?;
     let seen = all
-        .history(move |store, _| Ok(store.seen_accounts(filter.owner.as_deref())?))
+        .with_history(move |store, _| Ok(store.seen_accounts(filter.owner.as_deref())?))
         .await?;
-    let read = state.run(move |control| {
-        let read = |limit| control.unbound_accounts(seen, paging.after.as_deref(), limit);
-        paging.read(read, UnboundAccount::cursor)
+    let read_page = state.run(move |control| {
+        let read_items = |limit| control.unbound_accounts(seen, paging.after.as_deref(), limit);
+        paging.read(read_items, UnboundAccount::cursor)
     });
-    let (items, next) = read.await?;
+    let (items, next) = read_page.await?;
     Ok(reply::json(
         StatusCode::OK,
         &UnboundAccountList { items, next },

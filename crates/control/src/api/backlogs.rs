@@ -41,10 +41,10 @@ impl BacklogCache {
     }
 
     pub async fn read(&self, host: &dyn Host) -> Backlogs {
-        let needed = self.changes.load(SeqCst);
+        let required_changes = self.changes.load(SeqCst);
         let mut latest = self.latest.lock().await;
         if let Some(reading) = &*latest
-            && reading.changes >= needed
+            && reading.changes >= required_changes
             && self.clock.monotonic() < reading.ended_at + MAX_AGE
         {
             return reading.backlogs.clone();

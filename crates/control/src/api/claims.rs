@@ -33,7 +33,7 @@ struct ClaimSelector {
     event: String,
 }
 
-async fn claim(all: &Scoped, event: String, forgets: bool) -> ApiResult<Response> {
+async fn claim_response(all: &Scoped, event: String, forgets: bool) -> ApiResult<Response> {
     let Some(key) = all.control().host.claim_key(&event) else {
         return Err(ApiError::invalid(
             "event",
@@ -44,7 +44,7 @@ async fn claim(all: &Scoped, event: String, forgets: bool) -> ApiResult<Response
     if forgets {
         all.audit("forget", format!("claims/{key}")).await?;
     }
-    let claim = all.delivery(|host| async move {
+    let claim = all.with_delivery_host(|host| async move {
         let claim = host.claim(&key, forgets).await;
         claim.map_err(|error| ApiError::Unavailable("the claim store", error))
     });
@@ -57,7 +57,7 @@ async fn get_claim(
     all: Scoped,
     QueryParameters(selector): QueryParameters<ClaimSelector>,
 ) -> ApiResult<Response> {
-    claim(&all, selector.event, false).await
+    claim_response(&all, selector.event, false).await
 }
 
 /// Allows the next delivery of an accepted event to be queued again.
@@ -70,5 +70,5 @@ async fn forget_claim(
     call: Call,
     JsonBody(selector): JsonBody<ClaimSelector>,
 ) -> ApiResult<Response> {
-    claim(&all, selector.event, !call.is_dry_run).await
+    claim_response(&all, selector.event, !call.is_dry_run).await
 }

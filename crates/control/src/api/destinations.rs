@@ -32,7 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 }
 
 fn full_name(tenant: &Scoped, name: &str) -> ApiResult<String> {
-    let found = match tenant.scope.only() {
+    let found = match tenant.scope.tenant_name() {
         Some(_) => tenant.scope.own_destination(name),
         None => tenant.scope.is_global(name).then(|| name.to_owned()),
     };
@@ -65,7 +65,7 @@ pub(super) async fn check_deletion(
 }
 
 /// Returns a destination's status, after pausing or resuming it if `is_paused` is set.
-async fn status(
+async fn status_response(
     tenant: &Scoped,
     name: &str,
     is_paused: Option<bool>,
@@ -75,8 +75,8 @@ async fn status(
     let is_restricted = tenant.scope.is_restricted();
     if is_restricted && is_paused == Some(false) {
         let name = full_name.clone();
-        let current =
-            tenant.delivery(|host| async move { Ok(host.destination_status(&name).await?) });
+        let current = tenant
+            .with_delivery_host(|host| async move { Ok(host.destination_status(&name).await?) });
         if current.await?.paused_by_admin {
             return Err(ApiError::forbidden(
                 "",
@@ -91,7 +91,7 @@ async fn status(
     }
     // A tenant must not be able to make other tenants wait for a new reading.
     let backlogs = (!is_restricted).then(|| tenant.backlogs());
-    let status = tenant.delivery(|host| async move {
+    let status = tenant.with_delivery_host(|host| async move {
         if let Some(is_paused) = is_paused {
             if is_paused && !is_restricted {
                 host.pause_as_admin(&full_name).await?;
@@ -105,15 +105,16 @@ async fn status(
     Ok(reply::json(StatusCode::OK, &status.await?))
 }
 
-async fn test(tenant: &Scoped, name: &str, call: &Call) -> ApiResult<Response> {
+async fn run_destination_test(tenant: &Scoped, name: &str, call: &Call) -> ApiResult<Response> {
     let full_name = full_name(tenant, name)?;
     let config = tenant.scope.config();
     if call.is_dry_run {
         return Ok(reply::json(StatusCode::OK, &TestResult::default()));
     }
     tenant.audit("test", format!("destinations/{name}")).await?;
-    let result =
-        tenant.delivery(|host| async move { Ok(host.test_destination(&full_name, config).await?) });
+    let result = tenant.with_delivery_host(|host| async move {
+        Ok(host.test_destination(&full_name, config).await?)
+    });
     Ok(reply::json(StatusCode::OK, &result.await?))
 }
 
@@ -126,7 +127,7 @@ async fn get_destination_status(
     tenant: Scoped,
     Path((_, name)): Path<(String, String)>,
 ) -> ApiResult<Response> {
-    status(&tenant, &name, None, false).await
+    status_response(&tenant, &name, None, false).await
 }
 
 /// Pauses a destination, for all workers and across restarts. Its events wait in its backlog.
@@ -139,7 +140,7 @@ async fn pause_destination(
     Path((_, name)): Path<(String, String)>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&tenant, &name, Some(true), call.is_dry_run).await
+    status_response(&tenant, &name, Some(true), call.is_dry_run).await
 }
 
 /// Resumes a destination. A tenant token cannot end the pause of an admin.
@@ -152,7 +153,7 @@ async fn resume_destination(
     Path((_, name)): Path<(String, String)>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&tenant, &name, Some(false), call.is_dry_run).await
+    status_response(&tenant, &name, Some(false), call.is_dry_run).await
 }
 
 /// Sends a sample event of the type `hookgate.test` from this gateway, and explains a failure.
@@ -165,7 +166,7 @@ async fn test_destination(
     Path((_, name)): Path<(String, String)>,
     call: Call,
 ) -> ApiResult<Response> {
-    test(&tenant, &name, &call).await
+    run_destination_test(&tenant, &name, &call).await
 }
 
 /// Returns whether a global destination is paused, and the size of its backlog.
@@ -177,7 +178,7 @@ async fn get_global_destination_status(
     all: Scoped,
     Path(name): Path<String>,
 ) -> ApiResult<Response> {
-    status(&all, &name, None, false).await
+    status_response(&all, &name, None, false).await
 }
 
 /// Pauses a global destination, for all tenants.
@@ -190,7 +191,7 @@ async fn pause_global_destination(
     Path(name): Path<String>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&all, &name, Some(true), call.is_dry_run).await
+    status_response(&all, &name, Some(true), call.is_dry_run).await
 }
 
 /// Resumes a global destination.
@@ -203,7 +204,7 @@ async fn resume_global_destination(
     Path(name): Path<String>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&all, &name, Some(false), call.is_dry_run).await
+    status_response(&all, &name, Some(false), call.is_dry_run).await
 }
 
 /// Sends a sample event to a global HTTP destination, if this gateway runs a worker.
@@ -216,5 +217,5 @@ async fn test_global_destination(
     Path(name): Path<String>,
     call: Call,
 ) -> ApiResult<Response> {
-    test(&all, &name, &call).await
+    run_destination_test(&all, &name, &call).await
 }

@@ -85,15 +85,17 @@ async fn erase_events(
     }
     let is_dry_run = call.is_dry_run;
     if !is_dry_run {
-        all.audit_of(&tenant, "erase", "events".into()).await?;
+        all.audit_for_tenant(&tenant, "erase", "events".into())
+            .await?;
     }
-    let within = Filter {
+    let tenant_filter = Filter {
         source,
         ..Filter::for_tenant(&tenant)
     };
     let now = all.now();
-    let erased = all
-        .history(move |store, _| Ok(store.erase(id.as_deref(), &within, is_dry_run, now, drop)?));
+    let erased = all.with_history(move |store, _| {
+        Ok(store.erase(id.as_deref(), &tenant_filter, is_dry_run, now, drop)?)
+    });
     Ok(reply::json(
         StatusCode::OK,
         &ErasureResult {

@@ -72,8 +72,8 @@ async fn list_events(
 ) -> ApiResult<Response> {
     let page = (paging.cursor()?, paging.limit()?);
     let clock = Arc::clone(&tenant.control().clock);
-    let list =
-        tenant.history(move |store, scope| search(store, scope, filter, page, options, &*clock));
+    let list = tenant
+        .with_history(move |store, scope| search(store, scope, filter, page, options, &*clock));
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 
@@ -86,9 +86,10 @@ async fn get_timeline(
     tenant: Scoped,
     Path((_, delivery)): Path<(String, String)>,
 ) -> ApiResult<Response> {
-    let timeline = tenant.history(move |store, scope| events::timeline(store, scope, &delivery));
+    let timeline =
+        tenant.with_history(move |store, scope| events::timeline(store, scope, &delivery));
     let mut timeline = timeline.await?;
-    Box::pin(waiting::explain(&tenant, &mut timeline)).await?;
+    Box::pin(waiting::explain_waits(&tenant, &mut timeline)).await?;
     Ok(reply::json(StatusCode::OK, &timeline))
 }
 
@@ -102,7 +103,7 @@ async fn get_message(
     Path((_, delivery)): Path<(String, String)>,
 ) -> ApiResult<Response> {
     let message =
-        tenant.history(move |store, scope| events::masked_message(store, scope, &delivery));
+        tenant.with_history(move |store, scope| events::masked_message(store, scope, &delivery));
     Ok(reply::json(StatusCode::OK, &message.await?))
 }
 
@@ -115,7 +116,7 @@ async fn preview_event(
     tenant: Scoped,
     Path((_, delivery)): Path<(String, String)>,
 ) -> ApiResult<Response> {
-    let stored = tenant.history(move |store, scope| events::message(store, scope, &delivery));
+    let stored = tenant.with_history(move |store, scope| events::message(store, scope, &delivery));
     let Some(message) = stored.await? else {
         let preview = EventPreview::failed("the history has no payload for this delivery".into());
         return Ok(reply::json(StatusCode::OK, &preview));
@@ -126,9 +127,9 @@ async fn preview_event(
         is_restricted: tenant.scope.is_restricted(),
         message,
     };
-    let result = tenant.delivery(|host| async move { Ok(host.preview(input).await) });
+    let result = tenant.with_delivery_host(|host| async move { Ok(host.preview(input).await) });
     let mut preview = result.await?.unwrap_or_else(EventPreview::failed);
-    if let Some(visible) = tenant.scope.visible() {
+    if let Some(visible) = tenant.scope.visible_destinations() {
         preview.restrict_to(&visible);
     }
     Ok(reply::json(StatusCode::OK, &preview))
@@ -163,8 +164,8 @@ async fn list_timelines(
     }): QueryParameters<TimelineQuery>,
 ) -> ApiResult<Response> {
     check_terms([("id", &Some(id.clone())), ("source", &source)])?;
-    let list =
-        tenant.history(move |store, scope| events::timelines(store, scope, &id, (named, source)));
+    let list = tenant
+        .with_history(move |store, scope| events::timelines(store, scope, &id, (named, source)));
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 
@@ -187,7 +188,7 @@ async fn list_gaps(
     QueryParameters(filter): QueryParameters<EventFilter>,
 ) -> ApiResult<Response> {
     let filter = filter.restrict_to(&tenant.scope, tenant.now())?;
-    let list = tenant.history(move |store, scope| events::gap_list(store, scope, &filter));
+    let list = tenant.with_history(move |store, scope| events::gap_list(store, scope, &filter));
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 

@@ -84,14 +84,14 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> ApiResult<T> {
                 Segment::Map { key } => path.then(key),
                 Segment::Enum { .. } | Segment::Unknown => path,
             });
-        rejection(path, error.inner())
+        invalid_body_error(path, error.inner())
     })?;
     json.end()
-        .map_err(|error| rejection(KeyPath::default(), &error))?;
+        .map_err(|error| invalid_body_error(KeyPath::default(), &error))?;
     Ok(value)
 }
 
-fn rejection(path: KeyPath, error: &serde_json::Error) -> ApiError {
+fn invalid_body_error(path: KeyPath, error: &serde_json::Error) -> ApiError {
     let text = error.to_string();
     if !error.is_data() {
         return ApiError::at(

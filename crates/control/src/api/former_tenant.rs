@@ -42,11 +42,11 @@ pub(super) async fn find(state: &Arc<ApiState>, tenant: &str) -> ApiResult<Forme
     let name = tenant.to_owned();
     let stored = state.run(move |control| {
         control.ensure_file_tenants_recorded()?;
-        let is_taken = control
+        let tenant_exists = control
             .get_tenant(&name)
             .is_ok_and(|found| found.value.state != TenantState::Deleted);
         Ok((
-            is_taken,
+            tenant_exists,
             control.with_store(|store| store.file_tenant(&name))?,
         ))
     });

@@ -16,7 +16,7 @@ use super::state::ApiState;
 use super::throttle::LoginQueue;
 use crate::access::{self, Actor};
 use crate::keys::TokenDigest;
-use crate::operations::tokens::{has_token_format, unknown_token};
+use crate::operations::tokens::{has_token_format, unknown_token_error};
 use crate::problem::{ApiError, ApiResult};
 
 const BAD_NAME: &str =
@@ -65,8 +65,8 @@ async fn verify_unknown(state: &Arc<ApiState>, token: TokenDigest) -> ApiResult<
         let owners = shared.run(move |control| control.token_owners(&tokens));
         owners.await
     };
-    let owner = state.token_batches.owner(token, look_up).await?;
-    let owner = owner.ok_or_else(unknown_token)?;
+    let owner = state.token_batches.find_owner(token, look_up).await?;
+    let owner = owner.ok_or_else(unknown_token_error)?;
     verify(state, token, Some(owner.as_str())).await
 }
 

@@ -193,8 +193,8 @@ object_routes!(
 );
 
 fn source_url(state: &ApiState, tenant: &str, name: &str, settings: &SourceSettings) -> String {
-    let usual = || format!("{}/in/{tenant}/{name}", state.control.host.ingress_url());
-    settings.public_url.clone().unwrap_or_else(usual)
+    let default_url = || format!("{}/in/{tenant}/{name}", state.control.host.ingress_url());
+    settings.public_url.clone().unwrap_or_else(default_url)
 }
 
 /// Gives one of a source's secrets a new value. The previous values are accepted until the overlap ends.

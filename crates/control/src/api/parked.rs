@@ -121,7 +121,7 @@ impl KeyFilter {
             destinations: match self.destination {
                 Some(name) => Some(vec![scope.named_destination("destination", &name)?]),
                 None => scope
-                    .visible()
+                    .visible_destinations()
                     .map(|names| [names, vec![UNROUTED.into()]].concat()),
             },
             key: self.key,
@@ -165,29 +165,31 @@ struct ParkedChange {
 /// Joins the host's pages, so that their number does not reveal how many keys other tenants have parked.
 async fn scan(host: Arc<dyn Host>, mut request: ParkedRequest) -> ApiResult<ParkedPage> {
     let started = Instant::now();
-    let mut all = ParkedPage::default();
+    let mut combined_page = ParkedPage::default();
     loop {
-        let page = host.parked(request.clone()).await?;
+        let page = host.run_parked_request(request.clone()).await?;
         request.limit = request.limit.saturating_sub(page.items.len());
-        all.items.extend(page.items);
-        all.spared.extend(page.spared);
+        combined_page.items.extend(page.items);
+        combined_page.spared.extend(page.spared);
         if page.next.is_none() || request.limit == 0 || started.elapsed() >= MAX_SCAN {
             return Ok(ParkedPage {
                 next: page.next,
-                ..all
+                ..combined_page
             });
         }
         request.after = page.next;
     }
 }
 
-async fn parked(tenant: &Scoped, request: ParkedRequest) -> ApiResult<Response> {
-    let mut page = tenant.delivery(|host| scan(host, request)).await?;
+async fn parked_page_response(tenant: &Scoped, request: ParkedRequest) -> ApiResult<Response> {
+    let mut page = tenant
+        .with_delivery_host(|host| scan(host, request))
+        .await?;
     page.next = page
         .next
         .map(|key| tenant.scope.encrypt_cursor(&key))
         .transpose()?;
-    if let Some(visible) = tenant.scope.visible() {
+    if let Some(visible) = tenant.scope.visible_destinations() {
         let keys = page.items.iter_mut().chain(&mut page.spared);
         for event in keys.flat_map(|key| &mut key.events) {
             hide_other_destinations(event, &visible);
@@ -235,7 +237,7 @@ async fn list_parked_keys(
         has_records: options.records == Some(true),
         ..filter.restrict_to(&tenant, paging.after)?
     };
-    parked(&tenant, request).await
+    parked_page_response(&tenant, request).await
 }
 
 /// Lists the parked keys of all tenants. The filter `source` matches `TENANT/SOURCE`.
@@ -254,7 +256,7 @@ async fn change_parked_keys(
     call: Call,
     JsonBody(change): JsonBody<ParkedChange>,
 ) -> ApiResult<Response> {
-    let (actor, reason) = tenant.scope.signature(change.reason)?;
+    let (actor, reason) = tenant.scope.author_and_reason(change.reason)?;
     if change.total_rate.is_some()
         && (change.rate.is_some() || change.action != ParkedAction::Retry)
     {
@@ -305,7 +307,7 @@ async fn change_parked_keys(
     if !call.is_dry_run {
         tenant.audit(action, "parked".into()).await?;
     }
-    let response = parked(&tenant, request).await?;
+    let response = parked_page_response(&tenant, request).await?;
     let warning = rate.and_then(JobRate::warning);
     Ok(reply::with_warnings(response, warning.as_slice()))
 }
@@ -352,7 +354,7 @@ async fn list_parked_changes(
             "the value must be from 1 to 10000",
         ));
     }
-    let items = all.delivery(|host| async move { Ok(host.parked_audit(limit).await?) });
+    let items = all.with_delivery_host(|host| async move { Ok(host.parked_audit(limit).await?) });
     Ok(reply::json(
         StatusCode::OK,
         &ParkedChangeList {

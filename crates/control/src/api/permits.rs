@@ -18,7 +18,7 @@ pub(super) enum PermitPurpose {
 }
 
 impl PermitPurpose {
-    fn permits(self) -> usize {
+    fn permit_count(self) -> usize {
         match self {
             Self::Operation => 2,
             Self::TokenLookup | Self::TicketLookup => 1,
@@ -41,14 +41,14 @@ impl Default for OperationLimits {
 }
 
 impl OperationLimits {
-    pub fn of_tenant(&self, tenant: &str, purpose: PermitPurpose) -> Arc<Semaphore> {
+    pub fn tenant_semaphore(&self, tenant: &str, purpose: PermitPurpose) -> Arc<Semaphore> {
         let key = (tenant.to_owned(), purpose);
         let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
         tenants
             .get(&key)
             .and_then(Weak::upgrade)
             .unwrap_or_else(|| {
-                let permits = Arc::new(Semaphore::new(purpose.permits()));
+                let permits = Arc::new(Semaphore::new(purpose.permit_count()));
                 tenants.retain(|_, other| other.strong_count() > 0);
                 tenants.insert(key, Arc::downgrade(&permits));
                 permits

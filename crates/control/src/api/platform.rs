@@ -132,15 +132,15 @@ async fn list_tokens(
     State(state): State<Arc<ApiState>>,
     ListQuery(query, paging): ListQuery<TenantFilter>,
 ) -> ApiResult<Response> {
-    let read = state.run(move |control| {
+    let read_page = state.run(move |control| {
         let tenant = query.tenant.as_deref();
-        let after = paging.after.as_deref().unwrap_or_default();
+        let cursor = paging.after.as_deref().unwrap_or_default();
         paging.read(
-            |limit| control.with_store(|store| store.tokens(tenant, after, limit as u64)),
+            |limit| control.with_store(|store| store.tokens(tenant, cursor, limit as u64)),
             |last| last.id.clone(),
         )
     });
-    let (items, next) = read.await?;
+    let (items, next) = read_page.await?;
     Ok(reply::json(StatusCode::OK, &TokenList { items, next }))
 }
 
@@ -182,14 +182,14 @@ async fn list_audit_records(
     State(state): State<Arc<ApiState>>,
     ListQuery(query, paging): ListQuery<TenantFilter>,
 ) -> ApiResult<Response> {
-    let before = paging.cursor()?.unwrap_or(u64::MAX);
-    let read = state.run(move |control| {
-        let read = |limit| {
-            control.with_store(|store| store.audit(query.tenant.as_deref(), before, limit as u64))
+    let cursor = paging.cursor()?.unwrap_or(u64::MAX);
+    let read_page = state.run(move |control| {
+        let read_items = |limit| {
+            control.with_store(|store| store.audit(query.tenant.as_deref(), cursor, limit as u64))
         };
-        paging.read(read, |last| last.id.to_string())
+        paging.read(read_items, |last| last.id.to_string())
     });
-    let (items, next) = read.await?;
+    let (items, next) = read_page.await?;
     Ok(reply::json(StatusCode::OK, &AuditList { items, next }))
 }
 

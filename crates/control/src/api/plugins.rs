@@ -15,7 +15,7 @@ use utoipa_axum::routes;
 
 use super::extract::{JsonBody, Preconditions, QueryParameters, call, read_body};
 use super::reply;
-use super::state::{ApiState, loading, wait_for_turn};
+use super::state::{ApiState, plugins_loading_error, wait_with_timeout};
 use crate::follower::Awaited;
 use crate::operations::Control;
 use crate::operations::plugins::{Plugin, PluginCall, Rollback};
@@ -72,9 +72,9 @@ async fn change<T: Send + 'static>(
     state: &Arc<ApiState>,
     operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
 ) -> ApiResult<T> {
-    let _guard = wait_for_turn(state.plugin_lock.lock()).await?;
+    let _guard = wait_with_timeout(state.plugin_lock.lock()).await?;
     if !state.follower.check(Awaited::AllPlugins).await {
-        return Err(loading());
+        return Err(plugins_loading_error());
     }
     let result = state.run(operation).await?;
     state.follower.check(Awaited::AllPlugins).await;

@@ -36,8 +36,8 @@ async fn get_tenant_queue(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
 ) -> ApiResult<Response> {
-    let read = state.run(move |control| control.get_queue(&tenant));
-    Ok(reply::object(read.await?, |outcome| outcome.value))
+    let read_queue = state.run(move |control| control.get_queue(&tenant));
+    Ok(reply::object(read_queue.await?, |outcome| outcome.value))
 }
 
 /// Moves a tenant to a separate SQS queue, or back to the shared one. Its events keep their order.

@@ -40,7 +40,7 @@ async fn call_host(
 ) -> ApiResult<RecoveryStatus> {
     let tenant_name = tenant.scope.tenant.clone();
     tenant.refresh().await;
-    let status = tenant.delivery(|host| async move {
+    let status = tenant.with_delivery_host(|host| async move {
         let status = host.recovery((&tenant_name, &name), request).await;
         status.map_err(|error| match error {
             RecoveryHostError::Conflict(message) => ApiError::conflict(message),

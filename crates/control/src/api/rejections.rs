@@ -72,17 +72,17 @@ async fn list_rejections(
         source: query.source,
         status: query.status,
     };
-    let before = paging.cursor()?.unwrap_or(Uuid::max());
+    let cursor = paging.cursor()?.unwrap_or(Uuid::max());
     let is_counted = query.count == Some(true);
-    let list = tenant.history(move |store, scope| {
-        let read = |limit| -> ApiResult<Vec<RejectedDelivery>> {
-            let stored = store.rejections(&filter, before, limit)?;
+    let list = tenant.with_history(move |store, scope| {
+        let read_items = |limit| -> ApiResult<Vec<RejectedDelivery>> {
+            let stored = store.rejections(&filter, cursor, limit)?;
             Ok(stored
                 .iter()
                 .map(|record| RejectedDelivery::new(record, scope))
                 .collect())
         };
-        let (items, next) = paging.read(read, |last| last.delivery.clone())?;
+        let (items, next) = paging.read(read_items, |last| last.delivery.clone())?;
         let total = is_counted
             .then(|| store.count_rejections(&filter))
             .transpose()?;

@@ -56,7 +56,7 @@ async fn run<T: Send + 'static>(
 ) -> ApiResult<T> {
     let now = tenant.now();
     let operation =
-        tenant.history(move |store, scope| work(&mut TenantReplays { store, scope, now }));
+        tenant.with_history(move |store, scope| work(&mut TenantReplays { store, scope, now }));
     operation.await
 }
 
@@ -73,11 +73,11 @@ async fn list_replays(
     tenant: Scoped,
     QueryParameters(paging): QueryParameters<Paging>,
 ) -> ApiResult<Response> {
-    let before = paging.cursor()?.unwrap_or(u64::MAX);
-    let read = run(&tenant, move |jobs| {
-        paging.read(|limit| jobs.list(before, limit), |last| last.id.to_string())
+    let cursor = paging.cursor()?.unwrap_or(u64::MAX);
+    let read_page = run(&tenant, move |jobs| {
+        paging.read(|limit| jobs.list(cursor, limit), |last| last.id.to_string())
     });
-    let (items, next) = read.await?;
+    let (items, next) = read_page.await?;
     Ok(reply::json(StatusCode::OK, &ReplayList { items, next }))
 }
 
@@ -98,7 +98,7 @@ async fn create_replay(
     if call.is_dry_run {
         let clock = Arc::clone(&tenant.control().clock);
         let mut preview = run(&tenant, move |jobs| {
-            jobs.request(settings)
+            jobs.build_request(settings)
                 .and_then(|request| jobs.preview(&request, &*clock))
         })
         .await?;
@@ -106,7 +106,7 @@ async fn create_replay(
         return Ok(reply::json(StatusCode::OK, &preview));
     }
     let mut job = run(&tenant, |jobs| {
-        jobs.request(settings)
+        jobs.build_request(settings)
             .and_then(|request| jobs.create(&request))
     })
     .await?;

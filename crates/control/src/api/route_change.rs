@@ -43,16 +43,18 @@ pub(super) async fn change_route<T: Send + 'static>(
     let change = state.change_locked(guard, call, tenant, move |control, call, tenant| {
         let mut outcome = operation(control, call, tenant)?;
         let mut document = document.outline(|_| false);
-        let before = document.to_config(tenant);
+        let old_config = document.to_config(tenant);
         document.routes.remove(&name);
         document
             .routes
             .extend(replacement.map(|route| (name, route)));
-        let after = document.to_config(tenant);
-        let destinations = control.host.destinations_losing_routes(&before, &after);
+        let new_config = document.to_config(tenant);
+        let destinations = control
+            .host
+            .destinations_losing_routes(&old_config, &new_config);
         outcome
             .warnings
-            .extend(warning(&destinations, counts.as_ref()));
+            .extend(waiting_events_warning(&destinations, counts.as_ref()));
         Ok(outcome)
     });
     change.await
@@ -66,7 +68,7 @@ fn keeps_destinations(old: &RouteSettings, new: Option<&RouteSettings>) -> bool 
 }
 
 /// Returns one warning for all destinations, in ASCII, so that it is suitable for a header.
-fn warning(
+fn waiting_events_warning(
     destinations: &BTreeSet<String>,
     counts: Option<&BTreeMap<String, u64>>,
 ) -> Option<Finding> {

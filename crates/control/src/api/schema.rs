@@ -24,7 +24,7 @@ pub(super) static DOCUMENT: LazyLock<Value> = LazyLock::new(super::openapi);
 )]
 struct BaseDocument;
 
-pub(super) fn base() -> utoipa::openapi::OpenApi {
+pub(super) fn base_document() -> utoipa::openapi::OpenApi {
     BaseDocument::openapi()
 }
 
@@ -56,7 +56,7 @@ const CHANGE_ERRORS: [(u16, &str); 2] = [
 ];
 
 /// Adds the security scheme and the error responses.
-pub(super) fn complete(document: &utoipa::openapi::OpenApi) -> Value {
+pub(super) fn complete_document(document: &utoipa::openapi::OpenApi) -> Value {
     let mut document = json!(document);
     document["components"]["securitySchemes"] =
         json!({ "token": { "type": "http", "scheme": "bearer" } });

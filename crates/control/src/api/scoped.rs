@@ -59,7 +59,7 @@ impl Scoped {
         self.state.control.clock.wall_ms()
     }
 
-    pub async fn history<T: Send + 'static>(
+    pub async fn with_history<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut HistoryStore, &TenantScope) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
@@ -74,7 +74,10 @@ impl Scoped {
         operation.await
     }
 
-    pub async fn delivery<T: Send + 'static, F: Future<Output = ApiResult<T>> + Send + 'static>(
+    pub async fn with_delivery_host<
+        T: Send + 'static,
+        F: Future<Output = ApiResult<T>> + Send + 'static,
+    >(
         &self,
         work: impl FnOnce(Arc<dyn Host>) -> F,
     ) -> ApiResult<T> {
@@ -107,11 +110,12 @@ impl Scoped {
 
     /// Writes an audit record. `object` is a path below the tenant.
     pub async fn audit(&self, action: &'static str, object: String) -> ApiResult<()> {
-        self.audit_of(&self.scope.tenant, action, object).await
+        self.audit_for_tenant(&self.scope.tenant, action, object)
+            .await
     }
 
     /// Like [`Self::audit`], for a tenant that is not in the request's path.
-    pub async fn audit_of(
+    pub async fn audit_for_tenant(
         &self,
         tenant: &str,
         action: &'static str,

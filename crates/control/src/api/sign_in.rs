@@ -26,7 +26,7 @@ impl SignIn<'_> {
         operation: impl FnOnce(&Control, Ticket) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
         let id = ticket.id.clone();
-        if self.0.throttles.has_ended(&id) {
+        if self.0.throttles.has_ticket_ended(&id) {
             return Err(kind.rejection());
         }
         let tenant = ticket.tenant.clone();
@@ -39,7 +39,7 @@ impl SignIn<'_> {
             .as_ref()
             .is_err_and(|error| error.status() == StatusCode::UNAUTHORIZED)
         {
-            self.0.throttles.record_end(id);
+            self.0.throttles.record_ticket_end(id);
         }
         result
     }
@@ -96,13 +96,13 @@ impl SignIn<'_> {
             return Ok(());
         };
         let id = ticket.id.clone();
-        let ended = self.with_ticket(TicketKind::Session, ticket, |control, ticket| {
+        let end_result = self.with_ticket(TicketKind::Session, ticket, |control, ticket| {
             control.end_session(&ticket)
         });
-        match ended.await {
+        match end_result.await {
             Err(error) if error.status() != StatusCode::UNAUTHORIZED => Err(error.into()),
             _ => {
-                self.0.throttles.record_end(id);
+                self.0.throttles.record_ticket_end(id);
                 Ok(())
             }
         }

@@ -36,7 +36,10 @@ struct SilentSourceList {
     responses((status = OK, description = "The sources", body = SilentSourceList)),
 )]
 async fn list_silent_sources(tenant: Scoped) -> Response {
-    let items = tenant.control().host.silent_sources(tenant.scope.only());
+    let items = tenant
+        .control()
+        .host
+        .silent_sources(tenant.scope.tenant_name());
     reply::json(StatusCode::OK, &SilentSourceList { items })
 }
 
@@ -57,6 +60,6 @@ async fn get_event_gaps(
     Path((_, name)): Path<(String, String)>,
 ) -> ApiResult<Response> {
     let clock = Arc::clone(&tenant.control().clock);
-    let gaps = tenant.history(move |store, scope| event_gaps(store, scope, &name, &*clock));
+    let gaps = tenant.with_history(move |store, scope| event_gaps(store, scope, &name, &*clock));
     Ok(reply::json(StatusCode::OK, &gaps.await?))
 }

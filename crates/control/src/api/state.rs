@@ -48,7 +48,7 @@ pub(super) struct ApiState {
 }
 
 /// Waits for a lock or a permit, for a limited time.
-pub(super) async fn wait_for_turn<T>(waiting: impl Future<Output = T>) -> ApiResult<T> {
+pub(super) async fn wait_with_timeout<T>(waiting: impl Future<Output = T>) -> ApiResult<T> {
     timeout(MAX_WAIT, waiting).await.map_err(|_| {
         ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -58,7 +58,7 @@ pub(super) async fn wait_for_turn<T>(waiting: impl Future<Output = T>) -> ApiRes
 }
 
 /// Returns the error for a request that may be valid once this process has loaded the latest plugins.
-pub(super) fn loading() -> ApiError {
+pub(super) fn plugins_loading_error() -> ApiError {
     ApiError::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "this gateway may not have loaded the latest plugins yet\nhint: try again",
@@ -99,8 +99,8 @@ impl ApiState {
         let Some(tenant) = tenant else {
             return Ok(None);
         };
-        let permits = self.limits.of_tenant(tenant, purpose);
-        Ok(wait_for_turn(permits.acquire_owned()).await?.ok())
+        let permits = self.limits.tenant_semaphore(tenant, purpose);
+        Ok(wait_with_timeout(permits.acquire_owned()).await?.ok())
     }
 
     /// Like [`Self::run`], for the lookup of a credential. The request limits apply only after it, so a tenant's lookups wait
@@ -125,7 +125,7 @@ impl ApiState {
         permits: &Arc<Semaphore>,
         operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
-        let permit = wait_for_turn(Arc::clone(permits).acquire_owned()).await?;
+        let permit = wait_with_timeout(Arc::clone(permits).acquire_owned()).await?;
         let state = Arc::clone(self);
         self.join(tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -162,12 +162,12 @@ impl ApiState {
         operation: impl FnOnce(&Control, &Call, &str) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
         let is_current = match plugin {
-            Some(name) => self.follower.refresh_of(Awaited::Plugin(name)).await,
+            Some(name) => self.follower.refresh_awaited(Awaited::Plugin(name)).await,
             None => true,
         };
         match self.change(call, tenant, operation).await {
             Err(error) if !is_current && error.status() == StatusCode::UNPROCESSABLE_ENTITY => {
-                Err(loading())
+                Err(plugins_loading_error())
             }
             result => result,
         }
@@ -187,7 +187,7 @@ impl ApiState {
     /// Waits until no other request to this process is changing the tenant.
     pub async fn lock_tenant(&self, tenant: &str) -> ApiResult<MutexGuard<'_, ()>> {
         let lock = &self.locks[usize::from(self.hasher.hash_one(tenant).to_le_bytes()[0])];
-        wait_for_turn(lock.lock()).await
+        wait_with_timeout(lock.lock()).await
     }
 
     /// Like [`Self::change`], with the guard that [`Self::lock_tenant`] has returned.

@@ -69,7 +69,8 @@ async fn get_activity(
 ) -> ApiResult<Response> {
     let period = query.period.unwrap_or_default();
     let now = tenant.now();
-    let counts = tenant.history(move |store, scope| activity::activity(store, scope, period, now));
+    let counts =
+        tenant.with_history(move |store, scope| activity::activity(store, scope, period, now));
     Ok(reply::json(StatusCode::OK, &counts.await?))
 }
 
@@ -89,7 +90,7 @@ async fn get_total_activity(
 )]
 async fn get_health(tenant: Scoped) -> ApiResult<Response> {
     let copy = tenant.clone();
-    let health = tenant.history(move |store, scope| copy.control().health(store, scope));
+    let health = tenant.with_history(move |store, scope| copy.control().health(store, scope));
     Ok(reply::json(StatusCode::OK, &health.await?))
 }
 
@@ -109,19 +110,19 @@ async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
     let scope = &tenant.scope;
     let cache = tenant.backlogs();
     let stored = tenant
-        .delivery(|host| async move { Ok(cache.read(&*host).await?) })
+        .with_delivery_host(|host| async move { Ok(cache.read(&*host).await?) })
         .await?;
     let mut names = scope.listed_destinations();
-    if let Some(tenant) = scope.only() {
+    if let Some(tenant) = scope.tenant_name() {
         names.extend(Some(held_backlog(tenant)).filter(|name| stored.contains_key(name)));
     } else {
-        let mut others: Vec<_> = stored
+        let mut tenant_backlogs: Vec<_> = stored
             .iter()
             .filter(|(name, _)| !scope.is_global(name))
             .collect();
-        others.sort_by_key(|(_, status)| Reverse(status.backlog_events));
+        tenant_backlogs.sort_by_key(|(_, status)| Reverse(status.backlog_events));
         names.extend(
-            others
+            tenant_backlogs
                 .into_iter()
                 .take(MAX_LISTED)
                 .map(|(name, _)| name.clone()),

@@ -43,7 +43,7 @@ struct TenantLimits {
     warnings: Vec<Finding>,
 }
 
-fn limits(outcome: Outcome<Limits>) -> Response {
+fn limits_response(outcome: Outcome<Limits>) -> Response {
     reply::object(outcome, |outcome| TenantLimits {
         settings: outcome.value,
         warnings: outcome.warnings,
@@ -56,14 +56,14 @@ async fn list_tenants(
     State(state): State<Arc<ApiState>>,
     QueryParameters(paging): QueryParameters<Paging>,
 ) -> ApiResult<Response> {
-    let after = paging.after.clone().unwrap_or_default();
-    let read = state.run(move |control| {
+    let cursor = paging.after.clone().unwrap_or_default();
+    let read_page = state.run(move |control| {
         paging.read(
-            |limit| control.list_tenants(&after, limit),
+            |limit| control.list_tenants(&cursor, limit),
             |last| last.name.clone(),
         )
     });
-    let (items, next) = read.await?;
+    let (items, next) = read_page.await?;
     Ok(reply::json(StatusCode::OK, &TenantList { items, next }))
 }
 
@@ -96,9 +96,9 @@ async fn put_tenant(
     call: Call,
     JsonBody(settings): JsonBody<TenantSettings>,
 ) -> ApiResult<Response> {
-    let former = former_tenant::find(&state, &tenant).await?;
+    let former_state = former_tenant::find(&state, &tenant).await?;
     let change = state.change(call, &tenant, move |control, call, tenant| {
-        control.put_tenant(call, tenant, &settings, former)
+        control.put_tenant(call, tenant, &settings, former_state)
     });
     Ok(reply::object(change.await?, |outcome| outcome.value))
 }
@@ -113,10 +113,10 @@ async fn delete_tenant(
     Path(tenant): Path<String>,
     call: Call,
 ) -> ApiResult<Response> {
-    let former = former_tenant::find(&state, &tenant).await?;
+    let former_state = former_tenant::find(&state, &tenant).await?;
     let outcome = state
         .change(call, &tenant, move |control, call, tenant| {
-            control.delete_tenant(call, tenant, former)
+            control.delete_tenant(call, tenant, former_state)
         })
         .await?;
     Ok(reply::json(StatusCode::ACCEPTED, &outcome.value))
@@ -131,7 +131,7 @@ async fn get_limits(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
 ) -> ApiResult<Response> {
-    Ok(limits(
+    Ok(limits_response(
         state
             .run(move |control| control.get_limits(&tenant))
             .await?,
@@ -152,7 +152,7 @@ async fn put_limits(
     let change = state.change(call, &tenant, move |control, call, tenant| {
         control.put_limits(call, tenant, &settings)
     });
-    Ok(limits(change.await?))
+    Ok(limits_response(change.await?))
 }
 
 /// Returns the handling of a tenant's events whose type has no route.
@@ -164,8 +164,8 @@ async fn get_routing(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
 ) -> ApiResult<Response> {
-    let read = state.run(move |control| control.get_routing(&tenant));
-    Ok(reply::object(read.await?, |outcome| outcome.value))
+    let read_routing = state.run(move |control| control.get_routing(&tenant));
+    Ok(reply::object(read_routing.await?, |outcome| outcome.value))
 }
 
 /// Replaces a tenant's routing settings. Keys that are already parked need a retry.

@@ -43,7 +43,7 @@ struct TestEventSettings {
     body_base64: Option<String>,
 }
 
-fn header(text: &str) -> ApiResult<(String, String)> {
+fn parse_header(text: &str) -> ApiResult<(String, String)> {
     match text.split_once(':') {
         None => Err(ApiError::invalid(
             "headers",
@@ -65,7 +65,7 @@ impl TestEventSettings {
             ),
             (text, None) => text.map(String::into_bytes),
         };
-        let headers = self.headers.iter().flatten().map(|text| header(text));
+        let headers = self.headers.iter().flatten().map(|text| parse_header(text));
         Ok(TestEvent {
             tenant,
             source,
@@ -98,7 +98,7 @@ async fn send_test_event(
     }
     tenant.audit("test", object).await?;
     tenant.refresh().await;
-    let delivery = tenant.delivery(|host| async move {
+    let delivery = tenant.with_delivery_host(|host| async move {
         host.send_test_event(event)
             .await
             .map_err(|error| match error {

@@ -81,7 +81,7 @@ impl Throttles {
     }
 
     /// Returns the counts of the current window, and the seconds until it ends.
-    fn current(&self) -> (MutexGuard<'_, ThrottleCounts>, u64) {
+    fn current_window(&self) -> (MutexGuard<'_, ThrottleCounts>, u64) {
         let now = self.clock.monotonic().as_secs();
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         if counts.window != now / WINDOW_SECONDS {
@@ -95,7 +95,7 @@ impl Throttles {
 
     /// Decides how a token from this address is looked up.
     pub fn login_queue(&self, peer: IpAddr, token: TokenDigest) -> LoginQueue {
-        let (counts, seconds) = self.current();
+        let (counts, seconds) = self.current_window();
         if let Some(tenant) = counts.known.get(&token) {
             return LoginQueue::Known(tenant.clone());
         }
@@ -108,7 +108,7 @@ impl Throttles {
     }
 
     pub fn record_login(&self, peer: IpAddr, token: TokenDigest, actor: Option<&Actor>) {
-        let (mut counts, _) = self.current();
+        let (mut counts, _) = self.current_window();
         let Some(actor) = actor else {
             counts.known.remove(&token);
             if counts.failed_logins.len() < MAX_REMEMBERED {
@@ -125,29 +125,29 @@ impl Throttles {
     }
 
     pub fn is_invalid(&self, token: TokenDigest) -> bool {
-        self.current().0.invalid.contains(&token)
+        self.current_window().0.invalid.contains(&token)
     }
 
     pub fn record_invalid(&self, token: TokenDigest) {
-        let (mut counts, _) = self.current();
+        let (mut counts, _) = self.current_window();
         if counts.invalid.len() < MAX_REMEMBERED {
             counts.invalid.insert(token);
         }
     }
 
-    pub fn has_ended(&self, ticket: &str) -> bool {
-        self.current().0.ended_sessions.contains(ticket)
+    pub fn has_ticket_ended(&self, ticket: &str) -> bool {
+        self.current_window().0.ended_sessions.contains(ticket)
     }
 
-    pub fn record_end(&self, ticket: String) {
-        let (mut counts, _) = self.current();
+    pub fn record_ticket_end(&self, ticket: String) {
+        let (mut counts, _) = self.current_window();
         if counts.ended_sessions.len() < MAX_REMEMBERED {
             counts.ended_sessions.insert(ticket);
         }
     }
 
     fn admit(&self, class: RequestClass, limit: u32, message: &'static str) -> ApiResult<()> {
-        let (mut counts, seconds) = self.current();
+        let (mut counts, seconds) = self.current_window();
         let count = counts.requests.entry(class).or_default();
         if *count >= limit {
             return Err(ApiError::Throttled(message, seconds));

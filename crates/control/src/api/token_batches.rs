@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use crate::keys::TokenDigest;
 use crate::problem::{ApiError, ApiResult};
 
-/// A token, and the channel for the result of [`TokenBatches::owner`].
+/// A token, and the channel for the result of [`TokenBatches::find_owner`].
 type WaitingToken = (TokenDigest, oneshot::Sender<ApiResult<Option<String>>>);
 
 #[derive(Default)]
@@ -23,13 +23,13 @@ pub(super) struct TokenBatches {
 }
 
 impl TokenBatches {
-    fn waiting(&self) -> MutexGuard<'_, Vec<WaitingToken>> {
+    fn lock_waiting(&self) -> MutexGuard<'_, Vec<WaitingToken>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the token's tenant, which is empty for the other roles, or `None` if the store does not have the token.
     /// If this token is the first of its batch, `look_up` finds the tenants for the whole batch.
-    pub async fn owner<F>(
+    pub async fn find_owner<F>(
         self: &Arc<Self>,
         token: TokenDigest,
         look_up: impl FnOnce(Vec<TokenDigest>) -> F + Send + 'static,
@@ -39,7 +39,7 @@ impl TokenBatches {
     {
         let (sender, result) = oneshot::channel();
         let is_first = {
-            let mut waiting = self.waiting();
+            let mut waiting = self.lock_waiting();
             waiting.push((token, sender));
             waiting.len() == 1
         };
@@ -48,7 +48,7 @@ impl TokenBatches {
             // The batch must continue if this client disconnects.
             tokio::spawn(async move {
                 let _running = batches.running.lock().await;
-                let mut batch = std::mem::take(&mut *batches.waiting());
+                let mut batch = std::mem::take(&mut *batches.lock_waiting());
                 batch.retain(|(_, sender)| !sender.is_closed());
                 let tokens: Vec<_> = batch.iter().map(|(token, _)| *token).collect();
                 let found = look_up(tokens).await;
@@ -112,7 +112,7 @@ mod tests {
             store.permits.acquire().await.unwrap().forget();
             Ok::<_, ApiError>(found)
         };
-        tokio::spawn(async move { batches.owner(token, look_up).await.unwrap() })
+        tokio::spawn(async move { batches.find_owner(token, look_up).await.unwrap() })
     }
 
     #[tokio::test]
@@ -130,16 +130,16 @@ mod tests {
         disconnecting.abort();
         let created = TokenDigest::new(b"new");
         store.tokens.lock().unwrap().insert(created, "acme".into());
-        let wrong: Vec<_> = (0..1000)
+        let invalid_requests: Vec<_> = (0..1000)
             .map(|n| request(&batches, &store, &format!("wrong-{n}")))
             .collect();
         let valid = request(&batches, &store, "new");
-        while batches.waiting().len() <= wrong.len() {
+        while batches.lock_waiting().len() <= invalid_requests.len() {
             yield_now().await;
         }
         store.permits.add_permits(2);
         assert_eq!(valid.await.unwrap().as_deref(), Some("acme"));
-        for rejected in wrong {
+        for rejected in invalid_requests {
             assert_eq!(rejected.await.unwrap(), None);
         }
         assert_eq!(store.lookups.load(SeqCst), 2);

@@ -65,7 +65,7 @@ async fn preview(
     draft: &TenantDocument,
     delivery: String,
 ) -> ApiResult<EventPreview> {
-    let stored = tenant.history(move |store, scope| events::message(store, scope, &delivery));
+    let stored = tenant.with_history(move |store, scope| events::message(store, scope, &delivery));
     let message = match stored.await {
         Ok(message) => message,
         // The history may have removed the event meanwhile.
@@ -83,7 +83,7 @@ async fn preview(
         is_restricted: tenant.scope.is_restricted(),
         message,
     };
-    let result = tenant.delivery(|host| async move { Ok(host.preview(input).await) });
+    let result = tenant.with_delivery_host(|host| async move { Ok(host.preview(input).await) });
     Ok(result.await?.unwrap_or_else(EventPreview::failed))
 }
 
@@ -104,7 +104,8 @@ async fn run<T: TenantObject + Send + 'static>(
     let draft = draft.await?;
     drop(guard);
 
-    let recent = tenant.history(|store, scope| events::recent(store, scope, MAX_EVENTS));
+    let recent =
+        tenant.with_history(|store, scope| events::recent_events(store, scope, MAX_EVENTS));
     let mut items = Vec::new();
     let mut deadline = None;
     for event in recent.await? {

@@ -37,7 +37,7 @@ async fn get_usage(State(state): State<Arc<ApiState>>, tenant: Scoped) -> ApiRes
         Ok(control.host.usage(&name, to_json(&document.limits)))
     });
     let mut usage = usage.await?;
-    let history = tenant.history(|store, scope| Ok(store.tenant_usage(&scope.tenant)?));
+    let history = tenant.with_history(|store, scope| Ok(store.tenant_usage(&scope.tenant)?));
     if let Ok(Ok(history)) = timeout(HISTORY_TIMEOUT, history).await {
         usage.history = Some(HistoryUsage {
             used: history.bytes,

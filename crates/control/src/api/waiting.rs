@@ -15,7 +15,7 @@ use crate::problem::ApiResult;
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the destinations that have yet to get an event, or `None` for an event that has not been routed.
-fn pending(event: &Event, entries: &[TimelineEntry]) -> Vec<Option<String>> {
+fn pending_destinations(event: &Event, entries: &[TimelineEntry]) -> Vec<Option<String>> {
     let waiting = event
         .destinations
         .iter()
@@ -35,7 +35,7 @@ fn pending(event: &Event, entries: &[TimelineEntry]) -> Vec<Option<String>> {
 }
 
 /// Returns the destination's condition instead of `reason`, if nothing else holds the event back.
-fn refine(reason: WaitReason, health: &Health) -> WaitReason {
+fn refine_wait_reason(reason: WaitReason, health: &Health) -> WaitReason {
     let is_next = matches!(
         reason,
         WaitReason::Queued | WaitReason::Retry | WaitReason::Backlog
@@ -52,15 +52,19 @@ fn refine(reason: WaitReason, health: &Health) -> WaitReason {
 }
 
 /// Reads the reasons from the parking store. A timeline must be available while that store is not.
-async fn stored(tenant: &Scoped, event: &Event, destinations: Vec<Option<String>>) -> Vec<Wait> {
+async fn read_stored_waits(
+    tenant: &Scoped,
+    event: &Event,
+    destinations: Vec<Option<String>>,
+) -> Vec<Wait> {
     let waiting = WaitingEvent {
         tenant: event.tenant.clone(),
         group: event.group.clone(),
         idempotency_key: event.idempotency_key.clone(),
         destinations: destinations.clone(),
     };
-    let reading = tenant.delivery(|host| async move {
-        match timeout(STORE_TIMEOUT, host.waits(&waiting)).await {
+    let reading = tenant.with_delivery_host(|host| async move {
+        match timeout(STORE_TIMEOUT, host.wait_reasons(&waiting)).await {
             Ok(waits) => Ok(Some(waits?)),
             Err(_) => Ok(None),
         }
@@ -72,34 +76,34 @@ async fn stored(tenant: &Scoped, event: &Event, destinations: Vec<Option<String>
         Some(EventState::Queued) => WaitReason::Queued,
         _ => WaitReason::Unknown,
     };
-    let unexplained = |destination| Wait {
+    let default_wait = |destination| Wait {
         destination,
         reason,
         until: None,
     };
-    destinations.into_iter().map(unexplained).collect()
+    destinations.into_iter().map(default_wait).collect()
 }
 
 /// Fills in `waiting`. The timeline has only the destinations that the token sees.
-pub(super) async fn explain(tenant: &Scoped, timeline: &mut Timeline) -> ApiResult<()> {
+pub(super) async fn explain_waits(tenant: &Scoped, timeline: &mut Timeline) -> ApiResult<()> {
     let Some(event) = &timeline.event else {
         return Ok(());
     };
-    let destinations = pending(event, &timeline.entries);
+    let destinations = pending_destinations(event, &timeline.entries);
     if destinations.is_empty() {
         return Ok(());
     }
-    let mut waits = stored(tenant, event, destinations).await;
+    let mut waits = read_stored_waits(tenant, event, destinations).await;
     let owner = event.tenant.clone();
-    let latest = tenant.history(move |store, _| {
-        let mut all = store.health(Some(owner.as_str()), Endpoint::Destination)?;
-        all.extend(store.health(None, Endpoint::Destination)?);
-        Ok(all)
+    let latest = tenant.with_history(move |store, _| {
+        let mut all_health = store.health(Some(owner.as_str()), Endpoint::Destination)?;
+        all_health.extend(store.health(None, Endpoint::Destination)?);
+        Ok(all_health)
     });
     for found in latest.await? {
         for wait in &mut waits {
             if wait.destination.as_ref() == Some(&found.name) {
-                wait.reason = refine(wait.reason, &found.health);
+                wait.reason = refine_wait_reason(wait.reason, &found.health);
             }
         }
     }
@@ -112,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failing_destination_explains_only_the_wait_of_an_event_that_is_next() {
+    fn a_failing_destination_is_the_wait_reason_only_for_the_next_event() {
         use WaitReason::{Backlog, CircuitOpen, DestinationPaused, RateLimited, Retry};
         for (reason, status, is_circuit_open, succeeded_at, expected) in [
             (Retry, 500, false, 0, Retry),
@@ -128,7 +132,7 @@ mod tests {
                 is_circuit_open,
                 ..Health::default()
             };
-            assert_eq!(refine(reason, &health), expected);
+            assert_eq!(refine_wait_reason(reason, &health), expected);
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::store::ControlStore;
 use crate::store::plugins::PluginVersion;
 
 /// The minimum time before a plugin is loaded again after a failure.
-const RETRY: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// If the plugin has been loaded, this has any error of writing the snapshot.
 type LoadResult = std::result::Result<Option<String>, String>;
@@ -41,13 +41,13 @@ impl LoadTask {
                 .load_plugin(&self.name, Some(&content))
                 .map(|()| None);
         }
-        let read = |version: &PluginVersion| {
+        let read_content = |version: &PluginVersion| {
             let store = ControlStore::open_existing(&self.host.settings().location)?;
             store
                 .ok_or(ControlLoss::Missing)?
                 .plugin_content(&version.digest)
         };
-        let content = self.version.as_ref().map(read).transpose();
+        let content = self.version.as_ref().map(read_content).transpose();
         let content = content.map_err(|error| error.to_string())?;
         self.host.load_plugin(&self.name, content.as_deref())?;
         let file = self.version.as_ref().zip(content.as_deref());
@@ -79,7 +79,7 @@ impl PluginReplica {
     /// Starts with the plugins of the snapshot.
     pub fn new(host: Arc<dyn Host>, snapshot: Option<PathBuf>) -> Self {
         let snapshot = snapshot.filter(|_| host.runs_plugins());
-        let wanted = (snapshot.as_deref())
+        let wanted_versions = (snapshot.as_deref())
             .and_then(|path| ControlStore::open_file(path).ok()?.plugins().ok())
             .unwrap_or_default();
         Self {
@@ -87,11 +87,11 @@ impl PluginReplica {
             snapshot,
             head: None,
             // This also removes from the snapshot the plugins that the store no longer has.
-            tried: wanted
+            tried: wanted_versions
                 .keys()
                 .map(|name| (name.clone(), String::new()))
                 .collect(),
-            wanted,
+            wanted: wanted_versions,
             failures: BTreeMap::new(),
             unloaded: BTreeSet::new(),
             running: None,
@@ -99,7 +99,7 @@ impl PluginReplica {
     }
 
     /// Reads the list of plugins if `head` has changed.
-    pub fn follow(&mut self, store: &ControlStore, head: u64) -> Result<()> {
+    pub fn refresh_list(&mut self, store: &ControlStore, head: u64) -> Result<()> {
         if self.head != Some(head) && self.host.runs_plugins() {
             (self.wanted, self.head) = (store.plugins()?, Some(head));
         }
@@ -174,7 +174,7 @@ impl PluginReplica {
         self.failures.remove(&name);
         if let Some(error) = result.unwrap_or_else(Some) {
             // A plugin that can never be loaded takes at most a tenth of one thread.
-            let retry_at = Instant::now() + RETRY.max(task.started.elapsed() * 10);
+            let retry_at = Instant::now() + RETRY_DELAY.max(task.started.elapsed() * 10);
             self.failures.insert(name.clone(), (error, retry_at));
         }
         if is_unchanged {
@@ -188,8 +188,8 @@ impl PluginReplica {
 
     fn start(&mut self) {
         let now = Instant::now();
-        let mut due = self.failures.iter().filter(|(_, (_, at))| *at <= now);
-        let Some(name) = self.next_outdated().or_else(|| Some(due.next()?.0)) else {
+        let mut due_retries = self.failures.iter().filter(|(_, (_, at))| *at <= now);
+        let Some(name) = self.next_outdated().or_else(|| Some(due_retries.next()?.0)) else {
             return;
         };
         let task = LoadTask {

@@ -187,7 +187,7 @@ impl Replica {
         let mut is_restored = false;
         if header.head != self.head {
             let (head, rows) = self.read_rows(&store, self.head.version)?;
-            self.take_rows(rows, changed);
+            self.replace_rows(rows, changed);
             if head != self.head {
                 is_restored = true;
                 self.read_all(&store, changed)?;
@@ -195,7 +195,7 @@ impl Replica {
             // These tenants may name a plugin that was uploaded after the first reading.
             header = self.guard.verify(&store)?;
         }
-        self.plugins.follow(&store, header.plugins)?;
+        self.plugins.refresh_list(&store, header.plugins)?;
         // This comes after the reading, so that the intact tenants of a damaged file work.
         if !was_connected {
             store.check_integrity()?;
@@ -225,23 +225,23 @@ impl Replica {
         if rows.is_empty() && store.header()?.head.version > 0 {
             return Err(ControlLoss::Incomplete.into());
         }
-        let kept: HashSet<_> = rows.iter().map(|row| row.name.as_str()).collect();
+        let current_names: HashSet<_> = rows.iter().map(|row| row.name.as_str()).collect();
         let removed: Vec<_> = self
             .rows
             .keys()
-            .filter(|name| !kept.contains(name.as_str()))
+            .filter(|name| !current_names.contains(name.as_str()))
             .cloned()
             .collect();
         for name in removed {
             self.replace(&name, None);
             changed.insert(name);
         }
-        self.take_rows(rows, changed);
+        self.replace_rows(rows, changed);
         self.head = head;
         Ok(())
     }
 
-    fn take_rows(&mut self, rows: Vec<TenantRow>, changed: &mut BTreeSet<String>) {
+    fn replace_rows(&mut self, rows: Vec<TenantRow>, changed: &mut BTreeSet<String>) {
         for row in rows {
             if self.rows.get(&row.name) != Some(&row) {
                 let name = row.name.clone();
@@ -252,14 +252,14 @@ impl Replica {
     }
 
     fn replace(&mut self, name: &str, row: Option<TenantRow>) {
-        let before = self.rows.remove(name);
-        if before.is_some() != row.is_some() {
+        let old_row = self.rows.remove(name);
+        if old_row.is_some() != row.is_some() {
             self.guard.update(|expected| match row {
                 Some(_) => expected.tenants.insert(name.to_owned()),
                 None => expected.tenants.remove(name),
             });
         }
-        let [(was_live, old), (is_live, new)] = [&before, &row].map(|row| {
+        let [(was_live, old), (is_live, new)] = [&old_row, &row].map(|row| {
             row.as_ref()
                 .map_or((false, 0), |row| (!row.state.is_deleted(), row.version))
         });
@@ -275,7 +275,7 @@ impl Replica {
         };
         self.metrics
             .deleting
-            .inc_by(is_deleting(&row) - is_deleting(&before));
+            .inc_by(is_deleting(&row) - is_deleting(&old_row));
         let mut deletions = self
             .status
             .deletions
@@ -295,7 +295,7 @@ impl Replica {
         if needs_snapshot(&self.settings) {
             self.snapshot.unsaved.insert(name.to_owned());
         }
-        self.replaced.entry(name.to_owned()).or_insert(before);
+        self.replaced.entry(name.to_owned()).or_insert(old_row);
         self.rows.extend(row.map(|row| (name.to_owned(), row)));
     }
 

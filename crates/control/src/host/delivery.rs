@@ -29,7 +29,7 @@ pub trait DeliveryHost {
 
     /// Returns why an event waits at each of its destinations, according to the parking store alone. A destination at which
     /// the event itself is parked is omitted.
-    async fn waits(&self, event: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError>;
+    async fn wait_reasons(&self, event: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError>;
 
     /// Returns the destinations that are paused or have a backlog, without `backlog_since` and `next_attempt`.
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError>;
@@ -76,7 +76,8 @@ pub trait DeliveryHost {
     async fn preview(&self, input: PreviewInput) -> Result<EventPreview, String>;
 
     /// Lists or changes one page of a tenant's parked keys.
-    async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError>;
+    async fn run_parked_request(&self, request: ParkedRequest)
+    -> Result<ParkedPage, DeliveryError>;
 
     /// Returns the newest changes to parked keys, as `hookgate parked audit --json` prints them.
     async fn parked_audit(&self, limit: usize) -> Result<Vec<serde_json::Value>, DeliveryError>;

@@ -95,7 +95,7 @@ impl TenantDocument {
     /// Converts a tenant of the configuration file, so that it can be shown. Keys that the API lacks are omitted, and the
     /// routes are numbered from 1.
     pub fn from_file(tenant: &toml::Value) -> Self {
-        fn named<T: DeserializeOwned + Default>(
+        fn parse_named_objects<T: DeserializeOwned + Default>(
             table: Option<&toml::Value>,
         ) -> BTreeMap<String, T> {
             let entries = table.and_then(toml::Value::as_table).into_iter().flatten();
@@ -110,8 +110,8 @@ impl TenantDocument {
             .flatten();
         let mut document = Self {
             limits: tenant.get("limits").map(known_fields).unwrap_or_default(),
-            sources: named(tenant.get("sources")),
-            destinations: named(tenant.get("destinations")),
+            sources: parse_named_objects(tenant.get("sources")),
+            destinations: parse_named_objects(tenant.get("destinations")),
             routes: (1..)
                 .zip(routes)
                 .map(|(n, route)| (n.to_string(), known_fields(route)))
@@ -120,7 +120,10 @@ impl TenantDocument {
                 .get("unmatched")
                 .and_then(|value| value.clone().try_into().ok()),
             queue: None,
-            accounts: tenant.get("accounts").map(accounts_in).unwrap_or_default(),
+            accounts: tenant
+                .get("accounts")
+                .map(parse_bound_accounts)
+                .unwrap_or_default(),
             secrets: SecretValues::default(),
             display_name: tenant
                 .get("display_name")
@@ -179,7 +182,7 @@ impl TenantDocument {
     }
 
     /// Returns whether the tenant has a shared source of this name.
-    pub(crate) fn shares(&self, source: &str) -> bool {
+    pub(crate) fn has_shared_source(&self, source: &str) -> bool {
         self.sources.get(source).is_some_and(is_shared)
     }
 
@@ -284,11 +287,11 @@ impl TenantDocument {
 }
 
 /// Converts a tenant's `accounts` in the file.
-fn accounts_in(table: &toml::Value) -> BoundAccounts {
-    let written: BTreeMap<String, Vec<WrittenAccount>> =
+fn parse_bound_accounts(table: &toml::Value) -> BoundAccounts {
+    let raw_accounts: BTreeMap<String, Vec<WrittenAccount>> =
         table.clone().try_into().unwrap_or_default();
     let mut accounts = BoundAccounts::new();
-    for (source, ids) in written {
+    for (source, ids) in raw_accounts {
         for id in ids.iter().flat_map(WrittenAccount::parse) {
             accounts
                 .entry(source.trim().to_owned())

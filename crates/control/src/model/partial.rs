@@ -9,12 +9,12 @@ use hookgate_schema::api::ApiValue;
 use super::document::{SecretValues, SkippedObjects, TenantConfig, TenantDocument};
 
 /// Returns the objects whose settings and secrets are the same. The value of a reference may have changed.
-fn unchanged<T: ApiValue + PartialEq>(
+fn unchanged_objects<T: ApiValue + PartialEq>(
     (old, old_secrets): (BTreeMap<String, T>, &SecretValues),
     (new, new_secrets): (&BTreeMap<String, T>, &SecretValues),
 ) -> BTreeSet<String> {
     let is_same_value = |id| old_secrets.0.get(&id) == new_secrets.0.get(&id);
-    let same = old.into_iter().filter_map(|(name, mut object)| {
+    let same_objects = old.into_iter().filter_map(|(name, mut object)| {
         let is_same = new.get(&name) == Some(&object)
             && object
                 .secret_fields()
@@ -22,7 +22,7 @@ fn unchanged<T: ApiValue + PartialEq>(
                 .all(|(_, secret)| secret.id().map(str::to_owned).is_some_and(is_same_value));
         is_same.then_some(name)
     });
-    same.collect()
+    same_objects.collect()
 }
 
 impl TenantDocument {
@@ -87,11 +87,11 @@ impl TenantDocument {
     /// Returns a configuration that skips the objects which are the same in `running`.
     pub(crate) fn config_since(&self, tenant: &str, running: Self) -> TenantConfig {
         let mut skipped = SkippedObjects {
-            sources: unchanged(
+            sources: unchanged_objects(
                 (running.sources, &running.secrets),
                 (&self.sources, &self.secrets),
             ),
-            destinations: unchanged(
+            destinations: unchanged_objects(
                 (running.destinations, &running.secrets),
                 (&self.destinations, &self.secrets),
             ),

@@ -12,18 +12,18 @@ use utoipa::ToSchema;
 
 use super::Control;
 use super::call::{Call, ManagedBy, Outcome};
-use super::replays::{RATE, Replay, TenantReplays};
+use super::replays::{DEFAULT_RATE, Replay, TenantReplays};
 use super::scope::TenantScope;
 use super::tenants::Edit;
 use crate::model::document::{TenantConfig, TenantDocument, is_shared};
 use crate::problem::{ApiError, ApiResult, Finding};
-use crate::store::accounts::{account_key, not_shared};
+use crate::store::accounts::{account_key, unshared_source_warning};
 
 /// The maximum number of events that one request copies to a tenant.
 const MAX_EARLIER_EVENTS: u64 = 10_000;
 
 /// The time in milliseconds after a binding within which every gateway applies it, and records its earlier events.
-const SETTLE: u64 = 3000;
+const BINDING_SETTLE_MS: u64 = 3000;
 
 /// An account that is bound to a tenant.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
@@ -193,21 +193,21 @@ impl AccountPath {
         settings: AccountReplaySettings,
         now: u64,
     ) -> ApiResult<Replay> {
-        let earlier = self.count_earlier(store, Some(&settings))?;
-        if !earlier.is_complete {
+        let earlier_events = self.count_earlier(store, Some(&settings))?;
+        if !earlier_events.is_complete {
             return Err(ApiError::conflict(format!(
                 "the account has more than {MAX_EARLIER_EVENTS} earlier events\nhint: replay them in parts, with `since` and `until`"
             )));
         }
-        if earlier.events == earlier.without_body {
+        if earlier_events.events == earlier_events.without_body {
             return Err(ApiError::conflict(
                 "the history has no earlier events of this account with their bodies",
             ));
         }
         let events = self.selection(&settings);
-        let (who, reason) = scope.signature(settings.reason)?;
+        let (who, reason) = scope.author_and_reason(settings.reason)?;
         store.copy_to_tenant(&events, &self.tenant, now)?;
-        let filter = events.copies(&self.tenant);
+        let filter = events.copies_filter(&self.tenant);
         let newest = store
             .search(&filter, Order::NewestFirst, None, 1)?
             .events
@@ -215,7 +215,7 @@ impl AccountPath {
         TenantReplays { store, scope, now }.create(&ReplayRequest {
             filter,
             arrived_before: newest.map_or(0, |event| event.received_at + 1),
-            rate: RATE,
+            rate: DEFAULT_RATE,
             new_key: settings.new_key == Some(true),
             who,
             reason,
@@ -234,15 +234,15 @@ impl Control {
     ) -> ApiResult<Vec<Account>> {
         let (document, _) = self.document(tenant)?;
         let slash = after.match_indices('/').nth(1).map_or(0, |(at, _)| at);
-        let after = (&after[..slash], after.get(slash + 1..).unwrap_or_default());
-        let accounts = document.all_accounts().filter(|account| *account > after);
+        let cursor = (&after[..slash], after.get(slash + 1..).unwrap_or_default());
+        let accounts = document.all_accounts().filter(|account| *account > cursor);
         let mut warnings = HashMap::new();
         let account = |(source, account)| {
             let warning = warnings.entry(source).or_insert_with(|| {
                 let error = self.shared_plugin(source).err();
                 error
                     .filter(|error| error.status().is_client_error())
-                    .map(|_| not_shared(source).into())
+                    .map(|_| unshared_source_warning(source).into())
             });
             Account {
                 warnings: warning.clone().into_iter().collect(),
@@ -300,7 +300,7 @@ impl Control {
         for name in before
             .sources
             .keys()
-            .filter(|name| before.shares(name) && !after.shares(name))
+            .filter(|name| before.has_shared_source(name) && !after.has_shared_source(name))
         {
             let source = format!("{owner}/{name}");
             let settings = self.host.settings();
@@ -310,7 +310,7 @@ impl Control {
                 .any(|document| document.accounts.contains_key(&source))
                 || self.with_store(|store| store.has_accounts_of(&source))?
             {
-                warnings.push(not_shared(&source).into());
+                warnings.push(unshared_source_warning(&source).into());
             }
         }
         Ok(warnings)
@@ -329,8 +329,8 @@ impl Control {
     /// Fails if an account belongs to a tenant.
     fn check_unbound(&self, path: &AccountPath) -> ApiResult<()> {
         let settings = self.host.settings();
-        let mut in_file = settings.file_tenants.iter();
-        let holder = match in_file.find(|(_, document)| path.find_in(document).is_some()) {
+        let mut file_tenants = settings.file_tenants.iter();
+        let holder = match file_tenants.find(|(_, document)| path.find_in(document).is_some()) {
             Some((name, _)) => Some(name.clone()),
             None => self.with_store(|store| store.tenant_of_account(&path.account().cursor()))?,
         };
@@ -344,15 +344,15 @@ impl Control {
 
     pub fn bind_account(&self, call: &Call, path: &AccountPath) -> ApiResult<Outcome<Account>> {
         self.edit(call, &path.tenant, |document| {
-            let before = path.find_in(document);
-            call.check(before.as_ref())?;
+            let existing_account = path.find_in(document);
+            call.check(existing_account.as_ref())?;
             self.shared_plugin(&path.source)?;
             self.check_unbound(path)?;
             let accounts = document.accounts.entry(path.source.clone()).or_default();
             accounts.insert(path.events.account.clone());
             Ok(Edit {
                 outcome: Outcome {
-                    is_new: before.is_none(),
+                    is_new: existing_account.is_none(),
                     ..Outcome::new(path.account(), ManagedBy::Api)
                 },
                 audit: self.audit(
@@ -368,10 +368,10 @@ impl Control {
 
     pub fn unbind_account(&self, call: &Call, path: &AccountPath) -> ApiResult<Outcome<()>> {
         self.edit(call, &path.tenant, |document| {
-            let before = path
+            let existing_account = path
                 .find_in(document)
                 .ok_or_else(|| ApiError::not_found("account"))?;
-            call.check(Some(&before))?;
+            call.check(Some(&existing_account))?;
             if let Some(accounts) = document.accounts.get_mut(&path.source) {
                 accounts.remove(&path.events.account);
             }
@@ -393,8 +393,10 @@ impl Control {
     pub fn time_to_settle(&self, path: &AccountPath) -> ApiResult<u64> {
         self.get_account(path)?;
         let changed_at = self.get_tenant(&path.tenant)?.value.updated_at;
-        let settled_at = changed_at.map_or(0, |time| time.0 + SETTLE);
-        Ok(settled_at.saturating_sub(self.clock.wall_ms()).min(SETTLE))
+        let settled_at = changed_at.map_or(0, |time| time.0 + BINDING_SETTLE_MS);
+        Ok(settled_at
+            .saturating_sub(self.clock.wall_ms())
+            .min(BINDING_SETTLE_MS))
     }
 
     /// Returns up to `limit` of the `seen` accounts that are not bound and follow a cursor, with the latest event first.
@@ -408,18 +410,20 @@ impl Control {
             let (time, key) = cursor.split_once('/')?;
             Some((time.parse::<u64>().ok()?, key.to_owned()))
         };
-        let after = after.map(|cursor| parse(cursor).ok_or_else(ApiError::invalid_cursor));
-        let after = after.transpose()?;
+        let after_position = after.map(|cursor| parse(cursor).ok_or_else(ApiError::invalid_cursor));
+        let after = after_position.transpose()?;
         if seen.is_empty() {
             return Ok(Vec::new());
         }
-        let in_api = self.with_store(crate::ControlStore::bound_accounts)?;
+        let api_accounts = self.with_store(crate::ControlStore::bound_accounts)?;
         let settings = self.host.settings();
-        let in_file = settings.file_tenants.values();
-        let in_file: HashSet<_> = in_file.flat_map(TenantDocument::all_accounts).collect();
+        let file_documents = settings.file_tenants.values();
+        let file_accounts: HashSet<_> = file_documents
+            .flat_map(TenantDocument::all_accounts)
+            .collect();
         let mut unbound: Vec<_> = seen
             .into_iter()
-            .filter(|seen| !in_file.contains(&(&*seen.source, &*seen.account)))
+            .filter(|seen| !file_accounts.contains(&(&*seen.source, &*seen.account)))
             .map(|seen| {
                 (
                     (seen.last_event_at, account_key(&seen.source, &seen.account)),
@@ -427,7 +431,7 @@ impl Control {
                 )
             })
             .filter(|(position, _)| {
-                !in_api.contains_key(&position.1)
+                !api_accounts.contains_key(&position.1)
                     && after.as_ref().is_none_or(|after| position < after)
             })
             .collect();

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Control;
-use super::events::{Gap, gaps};
+use super::events::{Gap, visible_gaps};
 use super::scope::TenantScope;
 use crate::problem::ApiResult;
 
@@ -14,7 +14,7 @@ use crate::problem::ApiResult;
 pub(crate) const MAX_LISTED: usize = 50;
 
 /// The time for which a failure keeps a source or a destination in the list for all tenants, in milliseconds.
-const RECENT: u64 = 24 * 60 * 60 * 1000;
+const RECENT_FAILURE_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The last 60 minutes, 24 hours or 7 days, in steps of a minute, an hour or four hours.
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
@@ -123,7 +123,7 @@ pub(crate) fn activity(
         Period::Day => history::Period::Day,
         Period::Week => history::Period::Week,
     };
-    let stored = store.activity(scope.only(), !scope.is_restricted(), period, now)?;
+    let stored = store.activity(scope.tenant_name(), !scope.is_restricted(), period, now)?;
     let convert = |(index, counts): (u64, &Counts)| ActivityCounts {
         start: Timestamp(stored.start + index * stored.step),
         accepted: counts.accepted,
@@ -137,35 +137,35 @@ pub(crate) fn activity(
     Ok(Activity {
         total: convert((0, &stored.total)),
         steps: (0..).zip(&stored.steps).map(convert).collect(),
-        gaps: gaps(&store.gaps(stored.start, now)?, scope),
+        gaps: visible_gaps(&store.gaps(stored.start, now)?, scope),
     })
 }
 
 impl Control {
     /// The history also has the results of objects that have since been deleted, which are left out.
     pub fn health(&self, store: &mut HistoryStore, scope: &TenantScope) -> ApiResult<Health> {
-        let mut sources = store.health(scope.only(), Endpoint::Source)?;
-        let mut destinations = store.health(scope.only(), Endpoint::Destination)?;
-        let listed = scope.listed_destinations();
+        let mut sources = store.health(scope.tenant_name(), Endpoint::Source)?;
+        let mut destinations = store.health(scope.tenant_name(), Endpoint::Destination)?;
+        let listed_names = scope.listed_destinations();
         sources.retain(|source| {
             scope.has_source(&source.name) || scope.has_shared_source(&source.name)
         });
-        destinations.retain(|destination| listed.contains(&destination.name));
-        if scope.only().is_none() {
-            let since = self.clock.wall_ms().saturating_sub(RECENT);
+        destinations.retain(|destination| listed_names.contains(&destination.name));
+        if scope.tenant_name().is_none() {
+            let since = self.clock.wall_ms().saturating_sub(RECENT_FAILURE_MS);
             let owner =
                 |found: &EndpointHealth| self.scope(scope.actor.clone(), found.tenant.clone());
-            let failing = store
-                .failing(Endpoint::Source, since, MAX_LISTED)?
+            let failing_sources = store
+                .failing_endpoints(Endpoint::Source, since, MAX_LISTED)?
                 .into_iter();
             sources.extend(
-                failing
+                failing_sources
                     .filter(|found| owner(found).is_ok_and(|owner| owner.has_source(&found.name))),
             );
-            let failing = store
-                .failing(Endpoint::Destination, since, MAX_LISTED)?
+            let failing_destinations = store
+                .failing_endpoints(Endpoint::Destination, since, MAX_LISTED)?
                 .into_iter();
-            destinations.extend(failing.filter(|found| {
+            destinations.extend(failing_destinations.filter(|found| {
                 owner(found).is_ok_and(|owner| owner.destinations.contains(&found.name))
             }));
         }

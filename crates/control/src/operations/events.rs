@@ -111,8 +111,10 @@ impl EventFilter {
     pub(crate) fn warnings(&self, now: u64) -> Vec<Finding> {
         [("since", &self.since), ("until", &self.until)]
             .into_iter()
-            .filter_map(|(field, end)| time::warning(field, Moment::warning(end.as_ref()?.text()?)))
-            .chain(time::warning("until", self.period(now).warning()))
+            .filter_map(|(field, end)| {
+                time::field_warning(field, Moment::warning(end.as_ref()?.text()?))
+            })
+            .chain(time::field_warning("until", self.period(now).warning()))
             .collect()
     }
 
@@ -148,7 +150,7 @@ impl EventFilter {
             kind: self.kind,
             id: self.id,
             key: self.key,
-            among: self.state.and_then(|_| scope.visible()),
+            among: self.state.and_then(|_| scope.visible_destinations()),
             state: self.state.map(State::from),
             destination: destination.transpose()?,
             since,
@@ -170,9 +172,9 @@ fn parse_fields(text: &str) -> ApiResult<Vec<(String, String)>> {
 }
 
 /// Selects all events that the scope can see.
-pub(super) fn whole_scope(scope: &TenantScope) -> Filter {
+pub(super) fn scope_filter(scope: &TenantScope) -> Filter {
     Filter {
-        tenant: scope.only().map(str::to_owned),
+        tenant: scope.tenant_name().map(str::to_owned),
         ..Filter::default()
     }
 }
@@ -249,7 +251,7 @@ pub(super) fn tenant_name(source: &str) -> String {
 }
 
 impl Event {
-    /// `visible` is the result of [`TenantScope::visible`].
+    /// `visible_destinations` is the result of [`TenantScope::visible_destinations`].
     pub(crate) fn new(mut event: EventSummary, visible: Option<&[String]>) -> Self {
         let mut state = Some(event.state);
         if let Some(visible) = visible.filter(|_| !event.destinations.is_empty()) {
@@ -294,7 +296,7 @@ pub struct Gap {
     pub lost: u64,
 }
 
-pub(super) fn gaps(gaps: &[history::Gap], scope: &TenantScope) -> Vec<Gap> {
+pub(super) fn visible_gaps(gaps: &[history::Gap], scope: &TenantScope) -> Vec<Gap> {
     let max_lost = if scope.is_restricted() { 1 } else { u64::MAX };
     let convert = |gap: &history::Gap| Gap {
         start: Timestamp(gap.from),
@@ -306,13 +308,13 @@ pub(super) fn gaps(gaps: &[history::Gap], scope: &TenantScope) -> Vec<Gap> {
 }
 
 /// Returns the gaps of a search or a replay, and a warning if it reaches past the events that are kept.
-pub(super) fn omissions(
+pub(super) fn gaps_and_warnings(
     outages: &[history::Gap],
     removed: Option<history::RemovedPeriod>,
     filter: &Filter,
     scope: &TenantScope,
 ) -> (Vec<Gap>, Vec<Finding>) {
-    let early = removed.filter(|period| period.is_early).map(|period| Gap {
+    let early_removal_gap = removed.filter(|period| period.is_early).map(|period| Gap {
         start: Timestamp(filter.since.unwrap_or(0)),
         end: Timestamp(period.before),
         is_removed: true,
@@ -324,7 +326,10 @@ pub(super) fn omissions(
         hint: None,
     });
     (
-        early.into_iter().chain(gaps(outages, scope)).collect(),
+        early_removal_gap
+            .into_iter()
+            .chain(visible_gaps(outages, scope))
+            .collect(),
         Vec::from_iter(warning),
     )
 }
@@ -346,7 +351,7 @@ pub(crate) fn gap_list(
     let outages = store.gaps(filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX))?;
     let removed = store.removed_period(filter)?;
     Ok(GapList {
-        gaps: omissions(&outages, removed, filter, scope).0,
+        gaps: gaps_and_warnings(&outages, removed, filter, scope).0,
         removed_before: removed.map(|period| Timestamp(period.before)),
     })
 }
@@ -459,16 +464,16 @@ fn find(
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<history::Timeline> {
-    let within = whole_scope(scope);
-    if let Some(timeline) = store.timelines(delivery, &within, 1)?.0.pop() {
+    let filter = scope_filter(scope);
+    if let Some(timeline) = store.timelines(delivery, &filter, 1)?.0.pop() {
         return Ok(timeline);
     }
-    Err(match store.removed_period(&within)? {
+    Err(match store.removed_period(&filter)? {
         Some(removed) => ApiError::new(
             StatusCode::NOT_FOUND,
             format!(
                 "there is no such delivery\nhint: {}",
-                removed.describe(&within)
+                removed.describe(&filter)
             ),
         ),
         None => ApiError::not_found("delivery"),
@@ -498,12 +503,12 @@ pub(crate) fn timelines(
     id: &str,
     (tenant, source): (Option<String>, Option<String>),
 ) -> ApiResult<TimelineList> {
-    let within = Filter {
+    let filter = Filter {
         tenant: scope.selected_tenant(tenant)?,
         source,
         ..Filter::default()
     };
-    let (found, total) = store.timelines(id, &within, history::MAX_TIMELINES)?;
+    let (found, total) = store.timelines(id, &filter, history::MAX_TIMELINES)?;
     let convert = |timeline| visible_timeline(timeline, scope);
     Ok(TimelineList {
         items: found.into_iter().map(convert).collect(),
@@ -512,7 +517,7 @@ pub(crate) fn timelines(
 }
 
 fn visible_timeline(mut timeline: history::Timeline, scope: &TenantScope) -> Timeline {
-    let visible = scope.visible();
+    let visible = scope.visible_destinations();
     if let Some(visible) = &visible {
         (timeline.entries).retain(|entry| {
             entry
@@ -533,18 +538,18 @@ fn visible_timeline(mut timeline: history::Timeline, scope: &TenantScope) -> Tim
             .map(|entry| TimelineEntry::new(entry, scope))
             .collect(),
         waiting: Vec::new(),
-        gaps: gaps(&timeline.gaps, scope),
+        gaps: visible_gaps(&timeline.gaps, scope),
     }
 }
 
 /// Returns the latest events, newest first.
-pub(crate) fn recent(
+pub(crate) fn recent_events(
     store: &mut HistoryStore,
     scope: &TenantScope,
     limit: usize,
 ) -> ApiResult<Vec<Event>> {
-    let page = store.search(&whole_scope(scope), Order::NewestFirst, None, limit)?;
-    let visible = scope.visible();
+    let page = store.search(&scope_filter(scope), Order::NewestFirst, None, limit)?;
+    let visible = scope.visible_destinations();
     let events = page.events.into_iter();
     Ok(events
         .map(|event| Event::new(event, visible.as_deref()))
@@ -588,7 +593,7 @@ pub(crate) fn masked_message(
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<StoredMessage> {
-    let timeline = match store.timelines(delivery, &whole_scope(scope), 1) {
+    let timeline = match store.timelines(delivery, &scope_filter(scope), 1) {
         // A client would repeat its request after a server error.
         Err(history::HistoryError::Damaged) => return Ok(StoredMessage::default()),
         found => found?

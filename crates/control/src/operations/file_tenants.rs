@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
-use super::tenants::own_actor;
+use super::tenants::system_actor;
 use super::{Control, lock};
 use crate::error::Result;
 use crate::host::ControlSettings;
@@ -22,15 +22,15 @@ impl Control {
         let _recording = lock(&self.recording);
         let settings = self.host.settings();
         let current: BTreeSet<_> = settings.file_tenants.keys().cloned().collect();
-        let before = lock(&self.recorded).names.clone();
+        let previous_names = lock(&self.recorded).names.clone();
         let names = FileNames {
             current: &current,
-            before: before.as_ref(),
+            before: previous_names.as_ref(),
             is_shared: settings.location.directory().is_none(),
             now: self.clock.wall_ms(),
         };
         let revocation =
-            |name: &str| self.audit(&own_actor(), "delete", Some(name), "tokens".into());
+            |name: &str| self.audit(&system_actor(), "delete", Some(name), "tokens".into());
         self.with_store(|store| store.put_file_tenants(&names, revocation))?;
         *lock(&self.recorded) = RecordedNames {
             settings: Arc::downgrade(&settings),

@@ -18,10 +18,10 @@ impl Control {
     /// is read again, because it may be waiting for its restore.
     pub fn read_history_tenants(&self) {
         let (version, location) = self.host.history();
-        let is_read = lock(&self.history_tenants)
+        let is_up_to_date = lock(&self.history_tenants)
             .as_ref()
             .is_some_and(|read| read.version == version && !read.names.is_empty());
-        let Some(location) = location.filter(|_| !is_read) else {
+        let Some(location) = location.filter(|_| !is_up_to_date) else {
             return;
         };
         let store = HistoryStore::open_with_timeout(&location, HISTORY_TIMEOUT);

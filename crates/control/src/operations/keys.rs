@@ -9,7 +9,7 @@ use crate::error::Result;
 use crate::store::ControlStore;
 
 /// The number of tenants that are encrypted again in one transaction.
-const BATCH: u64 = 200;
+const REENCRYPT_BATCH_SIZE: u64 = 200;
 
 /// An encryption key that this gateway has, or that a tenant needs.
 #[derive(Serialize, ToSchema)]
@@ -25,31 +25,35 @@ pub(crate) struct KeyUsage {
 impl Control {
     pub fn key_usage(&self) -> Result<Vec<KeyUsage>> {
         let mut used = self.with_store(ControlStore::tenants_by_key)?;
-        let mut all = Vec::new();
+        let mut usages = Vec::new();
         for (position, id) in self.host.settings().keys.ids().enumerate() {
-            all.push(KeyUsage {
+            usages.push(KeyUsage {
                 id: id.to_owned(),
                 position: Some(position),
                 tenants: used.remove(id).unwrap_or(0),
             });
         }
-        all.extend(used.into_iter().map(|(id, tenants)| KeyUsage {
+        usages.extend(used.into_iter().map(|(id, tenants)| KeyUsage {
             id,
             position: None,
             tenants,
         }));
-        Ok(all)
+        Ok(usages)
     }
 
     /// Encrypts every tenant with the first key, except those that cannot be decrypted.
     pub fn reencrypt(&self, call: &Call) -> Result<Vec<KeyUsage>> {
         let settings = self.host.settings();
-        let mut after = Some(String::new()).filter(|_| !call.is_dry_run);
-        while let Some(name) = after {
+        let mut cursor = Some(String::new()).filter(|_| !call.is_dry_run);
+        while let Some(name) = cursor {
             let mut rows = self.with_store(|store| {
-                store.tenants_with_other_keys(settings.keys.primary_id(), &name, BATCH)
+                store.tenants_with_other_keys(
+                    settings.keys.primary_id(),
+                    &name,
+                    REENCRYPT_BATCH_SIZE,
+                )
             })?;
-            after = rows.last().map(|row| row.name.clone());
+            cursor = rows.last().map(|row| row.name.clone());
             rows.retain_mut(|row| row.reencrypt(&settings.keys).is_ok());
             let audit = self.audit(&call.actor, "reencrypt", None, "encryption-keys".into());
             self.with_store(|store| store.put_tenants(&rows, &audit))?;

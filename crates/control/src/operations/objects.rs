@@ -21,7 +21,7 @@ use crate::time;
 /// The maximum number of a tenant's objects of one kind.
 const MAX_OBJECTS: usize = 100;
 
-fn shown<T: TenantObject>(actor: &Actor, object: T, managed_by: ManagedBy) -> Outcome<T> {
+fn visible_outcome<T: TenantObject>(actor: &Actor, object: T, managed_by: ManagedBy) -> Outcome<T> {
     let mut outcome = Outcome::new(object, managed_by);
     if actor.role == Role::Tenant {
         outcome.value = for_tenant(&outcome.value);
@@ -32,12 +32,12 @@ fn shown<T: TenantObject>(actor: &Actor, object: T, managed_by: ManagedBy) -> Ou
 }
 
 /// Returns the object that a change replaces or deletes, if it exists and the call may change it.
-fn existing<T: TenantObject>(
+fn find_changeable_object<T: TenantObject>(
     call: &Call,
     document: &mut TenantDocument,
     name: &str,
 ) -> ApiResult<Option<T>> {
-    let object = T::all(document).get(name).cloned();
+    let object = T::objects_mut(document).get(name).cloned();
     if call.actor.role == Role::Tenant
         && object
             .as_ref()
@@ -62,9 +62,9 @@ impl Control {
         tenant: &str,
     ) -> ApiResult<Vec<(String, Outcome<T>)>> {
         let (mut document, managed_by) = self.document(tenant)?;
-        let all = std::mem::take(T::all(&mut document)).into_iter();
-        Ok(all
-            .map(|(name, object)| (name, shown(actor, object, managed_by)))
+        let objects = std::mem::take(T::objects_mut(&mut document)).into_iter();
+        Ok(objects
+            .map(|(name, object)| (name, visible_outcome(actor, object, managed_by)))
             .collect())
     }
 
@@ -75,10 +75,10 @@ impl Control {
         name: &str,
     ) -> ApiResult<Outcome<T>> {
         let (mut document, managed_by) = self.document(tenant)?;
-        let object = T::all(&mut document)
+        let object = T::objects_mut(&mut document)
             .remove(name)
             .ok_or_else(|| ApiError::not_found(T::NOUN))?;
-        Ok(shown(actor, object, managed_by))
+        Ok(visible_outcome(actor, object, managed_by))
     }
 
     fn audit_object<T: TenantObject>(
@@ -104,7 +104,7 @@ impl Control {
         object: &T,
     ) -> ApiResult<Outcome<T>> {
         self.edit(call, tenant, |document| {
-            self.put_into(call, document, [tenant, name], object)
+            self.put_into_document(call, document, [tenant, name], object)
         })
     }
 
@@ -122,7 +122,7 @@ impl Control {
             ..call
         };
         self.edit(&call, tenant, |document| {
-            let edit = self.put_into(&call, document, [tenant, name], object)?;
+            let edit = self.put_into_document(&call, document, [tenant, name], object)?;
             let mut draft = document.clone();
             T::isolate(&mut draft, tenant, name);
             Ok(Edit {
@@ -139,26 +139,27 @@ impl Control {
         })
     }
 
-    fn put_into<T: TenantObject>(
+    fn put_into_document<T: TenantObject>(
         &self,
         call: &Call,
         document: &mut TenantDocument,
         [tenant, name]: [&str; 2],
         object: &T,
     ) -> ApiResult<Edit<T>> {
-        if T::DELIVERS && !self.host.settings().allows_destinations {
+        if T::NEEDS_WORKER && !self.host.settings().allows_destinations {
             return Err(ApiError::conflict(
                 "this gateway leaves the delivery of events to other consumers\nhint: remove `destinations = false` from [api]",
             ));
         }
-        let before = existing::<T>(call, document, name)?;
-        if before.is_none() && T::all(document).len() >= MAX_OBJECTS {
+        let old_object = find_changeable_object::<T>(call, document, name)?;
+        if old_object.is_none() && T::objects_mut(document).len() >= MAX_OBJECTS {
             return Err(ApiError::conflict(format!(
                 "a tenant can have at most {MAX_OBJECTS} {}s",
                 T::NOUN
             )));
         }
-        if let Some(route) = T::dependent_route(document, tenant, name).filter(|_| before.is_none())
+        if let Some(route) =
+            T::dependent_route(document, tenant, name).filter(|_| old_object.is_none())
         {
             return Err(ApiError::conflict(format!(
                 "the route `{route}` uses this name for a global destination\nhint: choose another name"
@@ -166,11 +167,15 @@ impl Control {
         }
         let audit = self.audit_object::<T>(
             call,
-            if before.is_some() { "update" } else { "create" },
+            if old_object.is_some() {
+                "update"
+            } else {
+                "create"
+            },
             tenant,
             name,
         );
-        replace(call, document, name, (before, object.clone()), audit)
+        replace(call, document, name, (old_object, object.clone()), audit)
     }
 
     pub fn rotate_secret(
@@ -180,14 +185,14 @@ impl Control {
         rotation: &Rotation,
     ) -> ApiResult<Outcome<SourceSettings>> {
         let mut outcome = self.edit(call, tenant, |document| {
-            let before: SourceSettings =
-                existing(call, document, name)?.ok_or_else(|| ApiError::not_found("source"))?;
-            let mut source = before.clone();
+            let old_source: SourceSettings = find_changeable_object(call, document, name)?
+                .ok_or_else(|| ApiError::not_found("source"))?;
+            let mut source = old_source.clone();
             let audit = self.audit_object::<SourceSettings>(call, "rotate", tenant, name);
             rotation.apply(&mut source, secret, &document.secrets, audit.at.0)?;
-            replace(call, document, name, (Some(before), source), audit)
+            replace(call, document, name, (Some(old_source), source), audit)
         })?;
-        let warning = time::warning("overlap", unit_warning(&rotation.overlap));
+        let warning = time::field_warning("overlap", unit_warning(&rotation.overlap));
         outcome.warnings.extend(warning);
         Ok(outcome)
     }
@@ -199,11 +204,11 @@ impl Control {
         name: &str,
     ) -> ApiResult<Outcome<()>> {
         self.edit(call, tenant, |document| {
-            existing::<T>(call, document, name)?.ok_or_else(|| ApiError::not_found(T::NOUN))?;
+            find_changeable_object::<T>(call, document, name)?.ok_or_else(|| ApiError::not_found(T::NOUN))?;
             if let Some(route) = T::dependent_route(document, tenant, name) {
                 return Err(ApiError::conflict(format!("the route `{route}` uses this destination\nhint: change or delete the route first")));
             }
-            T::all(document).remove(name);
+            T::objects_mut(document).remove(name);
             Ok(Edit {
                 outcome: Outcome::new((), ManagedBy::Api),
                 audit: self.audit_object::<T>(call, "delete", tenant, name),
@@ -258,10 +263,10 @@ fn replace<T: TenantObject>(
         check_for_tenant(&object, document)?;
     }
     object.check()?;
-    object.settle_expiry(audit.at.0)?;
-    secrets::store(&mut object, before.as_ref(), &mut document.secrets)?;
+    object.apply_secret_expiry(audit.at.0)?;
+    secrets::store_secrets(&mut object, before.as_ref(), &mut document.secrets)?;
     check_size(&to_json(&object), &KeyPath::default())?;
-    T::all(document).insert(name.to_owned(), object.clone());
+    T::objects_mut(document).insert(name.to_owned(), object.clone());
     Ok(Edit {
         audit: AuditRecord {
             fields: changed_fields(&before, &object),
@@ -269,7 +274,7 @@ fn replace<T: TenantObject>(
         },
         outcome: Outcome {
             is_new: before.is_none(),
-            ..shown(&call.actor, object, ManagedBy::Api)
+            ..visible_outcome(&call.actor, object, ManagedBy::Api)
         },
         checked: Some(T::key_path(document, name)),
     })

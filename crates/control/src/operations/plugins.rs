@@ -61,8 +61,8 @@ fn outcome(name: &str, versions: Vec<PluginVersion>, warnings: Vec<Finding>) -> 
 
 impl Control {
     pub fn list_plugins(&self) -> ApiResult<Vec<Plugin>> {
-        let all = self.with_store(ControlStore::plugin_versions)?.into_iter();
-        Ok(all
+        let all_versions = self.with_store(ControlStore::plugin_versions)?.into_iter();
+        Ok(all_versions
             .map(|(name, versions)| outcome(&name, versions, Vec::new()).value)
             .collect())
     }
@@ -117,11 +117,11 @@ impl Control {
         name: &str,
         content: Option<&[u8]>,
     ) -> ApiResult<Outcome<Plugin>> {
-        let mut others = self.with_store(ControlStore::plugin_versions)?;
-        let mut versions = others.remove(name).unwrap_or_default();
-        let before = versions.first().map(|version| version.digest.clone());
-        call.check(before.as_ref())?;
-        if before.is_none() && others.len() >= MAX_PLUGINS {
+        let mut other_plugins = self.with_store(ControlStore::plugin_versions)?;
+        let mut versions = other_plugins.remove(name).unwrap_or_default();
+        let old_digest = versions.first().map(|version| version.digest.clone());
+        call.check(old_digest.as_ref())?;
+        if old_digest.is_none() && other_plugins.len() >= MAX_PLUGINS {
             return Err(ApiError::conflict(format!(
                 "at most {MAX_PLUGINS} plugins can be uploaded"
             )));
@@ -129,25 +129,25 @@ impl Control {
         let staged = self.host.stage_plugin(name, content);
         let staged = staged.map_err(|message| ApiError::invalid("", message))?;
         // A preset changes with the plugin on which it is based.
-        let presets = others
+        let presets = other_plugins
             .iter()
             .filter(|(_, versions)| versions[0].base.is_some());
-        let affected: Vec<_> = presets
+        let affected_plugins: Vec<_> = presets
             .map(|(name, _)| name.as_str())
             .chain([name])
             .collect();
-        let mut broken = self.broken_sources(&affected, &staged)?;
-        if !broken.is_empty() && !is_forced {
-            broken[0].hint = Some("change these sources first, or add `?force=true`, after which they respond with 503".into());
-            return Err(ApiError::Rejected(StatusCode::CONFLICT, broken));
+        let mut broken_findings = self.broken_sources(&affected_plugins, &staged)?;
+        if !broken_findings.is_empty() && !is_forced {
+            broken_findings[0].hint = Some("change these sources first, or add `?force=true`, after which they respond with 503".into());
+            return Err(ApiError::Rejected(StatusCode::CONFLICT, broken_findings));
         }
         let audit = self.audit(&call.actor, action, None, format!("plugins/{name}"));
         let version = content.map(|content| {
             let digest = digest_of(content);
-            let known = versions
+            let existing_version = versions
                 .extract_if(.., |version| version.digest == digest)
                 .next();
-            known.unwrap_or(PluginVersion {
+            existing_version.unwrap_or(PluginVersion {
                 digest,
                 version: staged.version,
                 base: staged.base,
@@ -156,10 +156,11 @@ impl Control {
             })
         });
         let file = version.as_ref().zip(content);
-        let after = version.as_ref().map(|version| &version.digest);
+        let new_digest = version.as_ref().map(|version| &version.digest);
         if !call.is_dry_run
-            && after != before.as_ref()
-            && !self.with_store(|store| store.put_plugin(name, file, before.as_deref(), &audit))?
+            && new_digest != old_digest.as_ref()
+            && !self
+                .with_store(|store| store.put_plugin(name, file, old_digest.as_deref(), &audit))?
         {
             return Err(ApiError::conflict(
                 "another request has changed this plugin\nhint: try again",
@@ -167,8 +168,8 @@ impl Control {
         }
         versions.splice(..0, version);
         Ok(Outcome {
-            is_new: before.is_none(),
-            ..outcome(name, versions, broken)
+            is_new: old_digest.is_none(),
+            ..outcome(name, versions, broken_findings)
         })
     }
 
@@ -179,7 +180,7 @@ impl Control {
         staged: &StagedPlugin<'_>,
     ) -> ApiResult<Vec<Finding>> {
         let settings = self.host.settings();
-        let mut broken = Vec::new();
+        let mut findings = Vec::new();
         for row in self.with_store(|store| store.changes(0))?.1 {
             let mut document = row.decrypt(&settings.keys).unwrap_or_default();
             document.sources.retain(|_, source| {
@@ -193,20 +194,20 @@ impl Control {
             let mut errors: Vec<Problem> = (staged.validate)(&config);
             errors.retain(|problem| problem.severity == Severity::Error);
             if !errors.is_empty() {
-                let known = self.host.validate(&config).problems;
+                let existing_problems = self.host.validate(&config).problems;
                 // A source that is already unavailable must not prevent a rollback.
                 let source = |problem: &Problem| problem.path.keys().get(..4).map(<[_]>::to_vec);
-                let unavailable = known
+                let unavailable = existing_problems
                     .iter()
                     .filter(|problem| problem.severity == Severity::Error);
                 let unavailable: Vec<_> = unavailable.map(source).collect();
                 errors.retain(|error| !unavailable.contains(&source(error)));
             }
-            broken.extend(errors.into_iter().map(Finding::from));
-            if broken.len() >= MAX_REPORTED {
+            findings.extend(errors.into_iter().map(Finding::from));
+            if findings.len() >= MAX_REPORTED {
                 break;
             }
         }
-        Ok(broken)
+        Ok(findings)
     }
 }

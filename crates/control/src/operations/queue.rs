@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use super::Control;
 use super::call::{Call, ManagedBy, Outcome, etag};
-use super::tenants::{Edit, own_actor};
+use super::tenants::{Edit, system_actor};
 use crate::host::QueueChoices;
 use crate::model::document::TenantDocument;
 use crate::problem::{ApiError, ApiResult, Finding};
@@ -64,7 +64,7 @@ fn describe(
     by: ManagedBy,
 ) -> Outcome<TenantQueue> {
     let current = current_period(document, &choices);
-    let at = || KeyPath::new(&["name"]);
+    let name_path = || KeyPath::new(&["name"]);
     let mut warnings = Vec::new();
     if let Some(name) = current
         .queue
@@ -72,19 +72,21 @@ fn describe(
         .filter(|name| !choices.separate.contains(name))
     {
         let message = format!("the queue `{name}` is not configured, so the shared queue is used");
-        warnings
-            .push(Problem::warning(at(), message).hint("add it again, or choose another queue"));
+        warnings.push(
+            Problem::warning(name_path(), message).hint("add it again, or choose another queue"),
+        );
     }
     if choices.in_file.is_some() && choices.in_file != current.queue {
         let message =
             "the configuration file assigns the tenant to another queue, which has no effect";
-        warnings
-            .push(Problem::warning(at(), message).hint("remove the tenant from `tenants` there"));
+        warnings.push(
+            Problem::warning(name_path(), message).hint("remove the tenant from `tenants` there"),
+        );
     }
     if !choices.has_worker && previous_period(document).is_some() {
         let message = "this configuration has no worker, so events in the new queue can overtake those in the previous one";
         let hint = "let your consumers finish the messages that have a lower `queue_epoch` first";
-        warnings.push(Problem::warning(at(), message).hint(hint));
+        warnings.push(Problem::warning(name_path(), message).hint(hint));
     }
     let queue = TenantQueue {
         moving: previous_period(document).map(|previous| QueueMove {
@@ -103,7 +105,7 @@ fn describe(
     }
 }
 
-fn unknown_queue(choices: &QueueChoices) -> ApiError {
+fn unknown_queue_error(choices: &QueueChoices) -> ApiError {
     let hint = if choices.separate.is_empty() {
         "add [queue.sqs.separate.NAME] to the configuration, and restart the workers and then the gateways".to_owned()
     } else {
@@ -116,7 +118,7 @@ fn unknown_queue(choices: &QueueChoices) -> ApiError {
     )
 }
 
-fn still_moving() -> ApiError {
+fn move_in_progress_error() -> ApiError {
     ApiError::conflict(
         "the tenant is still moving from its previous queue\nhint: try again when its queue no longer has `moving`",
     )
@@ -163,13 +165,13 @@ impl Control {
     ) -> ApiResult<Outcome<TenantQueue>> {
         self.edit_queue(call, (tenant, "update"), |document, mut before, choices| {
             if name.as_ref().is_some_and(|name| !choices.separate.contains(name)) {
-                return Err(unknown_queue(choices));
+                return Err(unknown_queue_error(choices));
             }
             if *name == before.queue {
                 return Ok(());
             }
             if previous_period(document).is_some() {
-                return Err(still_moving());
+                return Err(move_in_progress_error());
             }
             if is_backlog_off && choices.has_worker {
                 return Err(ApiError::conflict(
@@ -195,7 +197,7 @@ impl Control {
     pub fn delete_queue(&self, call: &Call, tenant: &str) -> ApiResult<Outcome<TenantQueue>> {
         self.edit_queue(call, (tenant, "delete"), |document, current, choices| {
             if previous_period(document).is_some() {
-                return Err(still_moving());
+                return Err(move_in_progress_error());
             }
             if current.queue != choices.in_file {
                 return Err(ApiError::conflict(
@@ -211,7 +213,7 @@ impl Control {
     /// Records that the move with this epoch has finished.
     pub fn finish_move(&self, tenant: &str, epoch: u64) -> ApiResult<()> {
         let call = Call {
-            actor: own_actor(),
+            actor: system_actor(),
             if_match: None,
             if_none_match: None,
             is_dry_run: false,

@@ -69,11 +69,11 @@ impl RejectedDelivery {
         let status = stored["status"].as_u64().unwrap_or_default();
         let source = text("/source").unwrap_or_default();
         let fields = ["url", "encoding", "has_headers", "near", "odd_secret"];
-        let shown = fields
+        let visible_fields = fields
             .into_iter()
             .take(if scope.is_restricted() { 3 } else { 5 });
         Self {
-            diagnosis: shown
+            diagnosis: visible_fields
                 .filter_map(|field| {
                     Some((field.to_owned(), text(&format!("/explanation/{field}"))?))
                 })

@@ -10,13 +10,13 @@ use hookgate_schema::api::{NumberOrText, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::events::{Event, EventFilter, Gap, TimelineEntry, omissions};
+use super::events::{Event, EventFilter, Gap, TimelineEntry, gaps_and_warnings};
 use super::scope::TenantScope;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::time::JobRate;
 
 /// The default rate, which is also the maximum for a tenant token.
-pub(super) const RATE: u32 = 100;
+pub(super) const DEFAULT_RATE: u32 = 100;
 
 /// The maximum number of unfinished jobs that a tenant's tokens may have created.
 const MAX_UNFINISHED: usize = 3;
@@ -191,15 +191,17 @@ pub(crate) struct TenantReplays<'a> {
 impl TenantReplays<'_> {
     fn is_visible(&self, job: &history::Replay) -> bool {
         let tenant = job.request.filter.tenant.as_deref();
-        self.scope.only().is_none_or(|only| tenant == Some(only))
+        self.scope
+            .tenant_name()
+            .is_none_or(|only| tenant == Some(only))
             && (job.request.by_tenant || !self.scope.is_restricted())
     }
 
-    fn omissions(&mut self, filter: &Filter) -> ApiResult<(Vec<Gap>, Vec<Finding>)> {
-        let from = filter.since.unwrap_or(0);
-        let to = filter.until.unwrap_or(u64::MAX);
-        Ok(omissions(
-            &self.store.gaps(from, to)?,
+    fn gaps_and_warnings(&mut self, filter: &Filter) -> ApiResult<(Vec<Gap>, Vec<Finding>)> {
+        let start_ms = filter.since.unwrap_or(0);
+        let end_ms = filter.until.unwrap_or(u64::MAX);
+        Ok(gaps_and_warnings(
+            &self.store.gaps(start_ms, end_ms)?,
             self.store.removed_period(filter)?,
             filter,
             self.scope,
@@ -210,7 +212,7 @@ impl TenantReplays<'_> {
     fn parked_warning(&mut self, filter: &Filter) -> ApiResult<Option<Finding>> {
         let parked = Filter {
             state: filter.state.or(Some(State::Parked)),
-            among: self.scope.visible(),
+            among: self.scope.visible_destinations(),
             ..filter.clone()
         };
         let has_parked = parked.state == Some(State::Parked)
@@ -231,10 +233,10 @@ impl TenantReplays<'_> {
     }
 
     /// Validates the settings of a new job.
-    pub fn request(&mut self, settings: ReplaySettings) -> ApiResult<ReplayRequest> {
+    pub fn build_request(&mut self, settings: ReplaySettings) -> ApiResult<ReplayRequest> {
         let scope = self.scope;
-        let rate = settings.rate.map_or(RATE, |rate| rate.per_second);
-        let tenants = scope.only().zip(settings.filter.tenant.as_deref());
+        let rate = settings.rate.map_or(DEFAULT_RATE, |rate| rate.per_second);
+        let tenants = scope.tenant_name().zip(settings.filter.tenant.as_deref());
         if tenants.is_some_and(|(own, named)| own != named) {
             return Err(ApiError::invalid(
                 "filter.tenant",
@@ -242,18 +244,23 @@ impl TenantReplays<'_> {
             ));
         }
         let filter = settings.filter.restrict_to(scope, self.now)?;
-        let to = settings.to.map(|name| scope.named_destination("to", &name));
-        let to = to.transpose()?.or_else(|| filter.destination.clone());
-        if to.as_ref().is_some_and(|name| !scope.can_reach(name)) {
+        let destination = settings.to.map(|name| scope.named_destination("to", &name));
+        let destination = destination
+            .transpose()?
+            .or_else(|| filter.destination.clone());
+        if destination
+            .as_ref()
+            .is_some_and(|name| !scope.can_reach(name))
+        {
             return Err(ApiError::invalid(
                 "to",
                 "this is neither a destination of the tenant nor a global one",
             ));
         }
         if scope.is_restricted() {
-            self.check_for_tenant(to.as_deref(), rate)?;
+            self.check_for_tenant(destination.as_deref(), rate)?;
         }
-        let (actor, reason) = scope.signature(settings.reason)?;
+        let (actor, reason) = scope.author_and_reason(settings.reason)?;
         let newest = self.store.search(&filter, Order::NewestFirst, None, 1)?;
         Ok(ReplayRequest {
             arrived_before: newest
@@ -261,7 +268,7 @@ impl TenantReplays<'_> {
                 .first()
                 .map_or(0, |event| event.received_at + 1),
             filter,
-            to,
+            to: destination,
             rate,
             new_key: settings.new_key == Some(true),
             who: actor,
@@ -277,17 +284,17 @@ impl TenantReplays<'_> {
                 "a tenant token must name one of the tenant's destinations",
             ));
         }
-        if !(1..=RATE).contains(&rate) {
+        if !(1..=DEFAULT_RATE).contains(&rate) {
             return Err(ApiError::forbidden(
                 "rate",
-                format!("a tenant token may set 1 to {RATE}"),
+                format!("a tenant token may set 1 to {DEFAULT_RATE}"),
             ));
         }
         let unfinished = self.store.unfinished_replays()?;
-        let own = unfinished
+        let visible_jobs = unfinished
             .iter()
             .filter(|job| self.is_visible(job) && job.cancelled.is_none());
-        if own.count() >= MAX_UNFINISHED {
+        if visible_jobs.count() >= MAX_UNFINISHED {
             return Err(ApiError::conflict(format!(
                 "a tenant can have at most {MAX_UNFINISHED} unfinished replays\nhint: wait for one, or cancel it"
             )));
@@ -302,29 +309,29 @@ impl TenantReplays<'_> {
     ) -> ApiResult<ReplayPreview> {
         let filter = request.selection();
         let mut events = 0_u64;
-        let mut with_body = 0_u64;
+        let mut events_with_body = 0_u64;
         let mut still_live = 0_u64;
         let mut dropped = 0_u64;
-        let mut after = None;
+        let mut cursor = None;
         let is_complete = count_pages(clock, || {
             let page = self
                 .store
-                .search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+                .search(&filter, Order::OldestFirst, cursor, MAX_PAGE)?;
             let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
             events += keys.len() as u64;
-            with_body += self.store.count_payloads(&keys)? as u64;
+            events_with_body += self.store.count_payloads(&keys)? as u64;
             for event in &page.events {
                 still_live += u64::from(event.is_live());
                 dropped += u64::from(event.is_dropped());
             }
-            after = page.next;
-            Ok(after.is_some())
+            cursor = page.next;
+            Ok(cursor.is_some())
         })?;
-        let (gaps, mut warnings) = self.omissions(&request.filter)?;
+        let (gaps, mut warnings) = self.gaps_and_warnings(&request.filter)?;
         warnings.extend(self.parked_warning(&filter)?);
         Ok(ReplayPreview {
             events,
-            without_body: events - with_body,
+            without_body: events - events_with_body,
             still_live: (!self.scope.is_restricted()).then_some(still_live),
             dropped: (!self.scope.is_restricted()).then_some(dropped),
             is_complete,
@@ -336,7 +343,7 @@ impl TenantReplays<'_> {
     }
 
     pub fn create(&mut self, request: &ReplayRequest) -> ApiResult<Replay> {
-        let id = match self.scope.only() {
+        let id = match self.scope.tenant_name() {
             Some(_) => self.store.create_tenant_replay(request, self.now)?,
             None => self.store.create_replay(request, self.now)?,
         };
@@ -347,7 +354,7 @@ impl TenantReplays<'_> {
     pub fn list(&mut self, mut before: u64, limit: usize) -> ApiResult<Vec<Replay>> {
         let mut found = Vec::new();
         while found.len() < limit {
-            let page = match self.scope.only() {
+            let page = match self.scope.tenant_name() {
                 Some(tenant) => self.store.tenant_replays(tenant, before, MAX_PAGE as u64)?,
                 None => self.store.replays_before(before, MAX_PAGE as u64)?,
             };
@@ -368,7 +375,7 @@ impl TenantReplays<'_> {
 
     pub fn get(&mut self, id: u64, max_failures: u64) -> ApiResult<Replay> {
         let job = self.find(id)?;
-        let visible = self.scope.visible();
+        let visible = self.scope.visible_destinations();
         let failures = self.store.replay_failures(id, max_failures)?.into_iter();
         let failures = failures.map(|failure| ReplayFailure {
             destination: failure.destination,
@@ -377,7 +384,8 @@ impl TenantReplays<'_> {
                 .attempt
                 .map(|entry| TimelineEntry::new(entry, self.scope)),
         });
-        let (gaps, mut warnings) = self.omissions(&job.request.filter.before(job.created_at))?;
+        let (gaps, mut warnings) =
+            self.gaps_and_warnings(&job.request.filter.before(job.created_at))?;
         warnings.extend(self.parked_warning(&job.request.selection())?);
         Ok(Replay {
             failures: Some(failures.collect()),
@@ -392,7 +400,7 @@ impl TenantReplays<'_> {
         let is_changed = !self.find(id)?.state(self.now).has_ended() && !is_dry_run;
         if is_changed {
             self.store
-                .cancel_replay(id, &self.scope.signature(None)?.0, self.now)?;
+                .cancel_replay(id, &self.scope.author_and_reason(None)?.0, self.now)?;
         }
         Ok(is_changed)
     }
@@ -408,14 +416,14 @@ mod tests {
     fn a_preview_stops_counting_at_its_time_limit() {
         for (pages, expected) in [(1, (1, true)), (3, (3, true)), (100, (3, false))] {
             let clock = ManualClock::at(0);
-            let mut counted = 0;
+            let mut pages_counted = 0;
             let is_complete = count_pages(&*clock, || {
                 clock.advance(Duration::from_secs(2));
-                counted += 1;
-                Ok(counted < pages)
+                pages_counted += 1;
+                Ok(pages_counted < pages)
             })
             .unwrap();
-            assert_eq!((counted, is_complete), expected);
+            assert_eq!((pages_counted, is_complete), expected);
         }
     }
 }

@@ -22,13 +22,13 @@ pub(crate) trait TenantObject:
     /// The name of one object. The collection's name has an `s` appended.
     const NOUN: &str;
     /// Whether the object needs a worker.
-    const DELIVERS: bool = true;
+    const NEEDS_WORKER: bool = true;
     /// Whether the object is a route.
     const IS_ROUTE: bool = false;
     /// Whether the object is a destination.
     const IS_DESTINATION: bool = false;
 
-    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self>;
+    fn objects_mut(document: &mut TenantDocument) -> &mut BTreeMap<String, Self>;
 
     /// Returns the object's place under `[tenants.NAME]`.
     fn key_path(_document: &TenantDocument, name: &str) -> KeyPath {
@@ -36,7 +36,7 @@ pub(crate) trait TenantObject:
     }
 
     /// Removes the secrets that have expired. Fails if a secret has an expiry time that it may not have.
-    fn settle_expiry(&mut self, _now: u64) -> ApiResult<()> {
+    fn apply_secret_expiry(&mut self, _now: u64) -> ApiResult<()> {
         match self
             .secret_fields()
             .into_iter()
@@ -108,9 +108,9 @@ pub(crate) trait TenantObject:
 
 impl TenantObject for SourceSettings {
     const NOUN: &str = "source";
-    const DELIVERS: bool = false;
+    const NEEDS_WORKER: bool = false;
 
-    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
+    fn objects_mut(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.sources
     }
 
@@ -145,7 +145,7 @@ impl TenantObject for SourceSettings {
         ))
     }
 
-    fn settle_expiry(&mut self, now: u64) -> ApiResult<()> {
+    fn apply_secret_expiry(&mut self, now: u64) -> ApiResult<()> {
         let will_be_empty = |values: &[Secret]| {
             !values.is_empty() && values.iter().all(|value| value.expires_at().is_some())
         };
@@ -169,7 +169,7 @@ impl TenantObject for DestinationSettings {
     const NOUN: &str = "destination";
     const IS_DESTINATION: bool = true;
 
-    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
+    fn objects_mut(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.destinations
     }
 
@@ -256,7 +256,7 @@ impl TenantObject for RouteSettings {
         document.routes.retain(|other, _| other == name);
     }
 
-    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
+    fn objects_mut(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.routes
     }
 

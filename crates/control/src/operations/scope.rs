@@ -55,14 +55,14 @@ impl Control {
 
 impl TenantScope {
     /// Returns the tenant's name, unless the scope has all tenants.
-    pub fn only(&self) -> Option<&str> {
+    pub fn tenant_name(&self) -> Option<&str> {
         Some(self.tenant.as_str()).filter(|name| !name.is_empty())
     }
 
     /// Returns the tenant of the path, or else the one that a filter names, which need not exist.
     pub fn selected_tenant(&self, named: Option<String>) -> ApiResult<Option<String>> {
         check_terms([("tenant", &named)])?;
-        match (self.only(), named) {
+        match (self.tenant_name(), named) {
             (Some(only), Some(named)) if only != named => Err(ApiError::not_found("tenant")),
             (only, named) => Ok(only.map(str::to_owned).or(named)),
         }
@@ -70,7 +70,7 @@ impl TenantScope {
 
     /// Returns the destinations that are listed even if nothing is stored about them: the tenant's, or else the global ones.
     pub fn listed_destinations(&self) -> Vec<String> {
-        match self.only() {
+        match self.tenant_name() {
             Some(_) => self.destinations.clone(),
             None => self.settings.global_destinations.iter().cloned().collect(),
         }
@@ -106,10 +106,10 @@ impl TenantScope {
 
     /// Returns whether the token could replace the secrets of one of the tenant's sources, or is not a tenant token.
     pub fn may_change_source(&self, name: &str) -> bool {
-        let is_own = |source| check_for_tenant(source, &self.document).is_ok();
+        let tenant_may_set = |source| check_for_tenant(source, &self.document).is_ok();
         !self.is_restricted()
             || (self.managed_by == ManagedBy::Api
-                && self.document.sources.get(name).is_some_and(is_own))
+                && self.document.sources.get(name).is_some_and(tenant_may_set))
     }
 
     /// Returns whether the token sees only the tenant's own destinations.
@@ -119,13 +119,13 @@ impl TenantScope {
 
     /// Returns the destinations that the token sees, unless it sees all of them. They include the backlog in which the events
     /// of a paused tenant wait.
-    pub fn visible(&self) -> Option<Vec<String>> {
-        let all = self
+    pub fn visible_destinations(&self) -> Option<Vec<String>> {
+        let names = self
             .destinations
             .iter()
             .cloned()
             .chain([held_backlog(&self.tenant)]);
-        self.is_restricted().then(|| all.collect())
+        self.is_restricted().then(|| names.collect())
     }
 
     /// Returns the full name of one of the tenant's destinations, which may be given without the tenant.
@@ -176,7 +176,7 @@ impl TenantScope {
     }
 
     /// Returns the author and the reason of an operation, for the records of other stores.
-    pub fn signature(&self, reason: Option<String>) -> ApiResult<(String, String)> {
+    pub fn author_and_reason(&self, reason: Option<String>) -> ApiResult<(String, String)> {
         let reason = reason.unwrap_or_default();
         if reason.len() > MAX_REASON || reason.contains(char::is_control) {
             let message = format!("the value must be one line of at most {MAX_REASON} bytes");

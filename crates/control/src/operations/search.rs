@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::events::{Event, EventFilter, Gap, omissions, whole_scope};
+use super::events::{Event, EventFilter, Gap, gaps_and_warnings, scope_filter};
 use super::scope::{TenantScope, check_terms};
 use crate::problem::{ApiError, ApiResult, Finding};
 
@@ -74,7 +74,7 @@ struct Scanner<'a> {
 }
 
 impl Scanner<'_> {
-    fn is_in(&self, value: &str) -> bool {
+    fn is_found_in(&self, value: &str) -> bool {
         value.to_lowercase().contains(&self.text)
     }
 
@@ -95,9 +95,10 @@ impl Scanner<'_> {
                 key,
             ]
             .into_iter()
-            .any(|value| self.is_in(value))
-                || received
-                    .is_some_and(|received| self.is_in(&String::from_utf8_lossy(&received.body)))
+            .any(|value| self.is_found_in(value))
+                || received.is_some_and(|received| {
+                    self.is_found_in(&String::from_utf8_lossy(&received.body))
+                })
         };
         Ok(events.iter().map(has_text).collect())
     }
@@ -152,35 +153,35 @@ impl Scanner<'_> {
 }
 
 /// Returns `filter`, limited to the events that have `value` as an id or as their ordering key, unless there are none.
-fn by_index(
+fn narrow_filter_by_index(
     store: &mut HistoryStore,
     scope: &TenantScope,
     filter: &Filter,
     value: &str,
 ) -> ApiResult<Option<Filter>> {
-    let with = |id: Option<&str>, key: Option<&str>| Filter {
+    let filter_with = |id: Option<&str>, key: Option<&str>| Filter {
         id: filter.id.clone().or(id.map(str::to_owned)),
         key: filter.key.clone().or(key.map(str::to_owned)),
         ..filter.clone()
     };
     let mut candidates = Vec::new();
     if filter.id.is_none() {
-        candidates.push(with(Some(value), None));
+        candidates.push(filter_with(Some(value), None));
         // The id of a delivery leads to its event, even if that delivery was a duplicate.
         if Uuid::try_parse(value).is_ok() {
-            let timeline = store.timelines(value, &whole_scope(scope), 1)?.0.pop();
+            let timeline = store.timelines(value, &scope_filter(scope), 1)?.0.pop();
             candidates.extend(
                 timeline
                     .and_then(|timeline| timeline.event)
                     .map(|event| Filter {
                         source: filter.source.clone().or(Some(event.source)),
-                        ..with(Some(&event.id), None)
+                        ..filter_with(Some(&event.id), None)
                     }),
             );
         }
     }
     if filter.key.is_none() {
-        candidates.push(with(None, Some(value)));
+        candidates.push(filter_with(None, Some(value)));
     }
     for candidate in candidates {
         if !store
@@ -194,7 +195,7 @@ fn by_index(
     Ok(None)
 }
 
-fn unindexed_field() -> Finding {
+fn unindexed_field_warning() -> Finding {
     Finding {
         field: String::new(),
         message: "a JSON field is found only in events that arrived while their source listed it in `search`".into(),
@@ -215,14 +216,14 @@ pub(crate) fn search(
     check_terms([("q", &filter.q), ("text", &filter.text)])?;
     let trimmed =
         |value: Option<String>| Some(value?.trim().to_owned()).filter(|value| !value.is_empty());
-    let any = trimmed(filter.q.take());
+    let search_term = trimmed(filter.q.take());
     let mut text = trimmed(filter.text.take());
-    if any.is_some() && text.is_some() {
+    if search_term.is_some() && text.is_some() {
         return Err(ApiError::invalid("text", "set either `q` or `text`"));
     }
     let order = match options.order {
         None | Some(EventOrder::Newest) => Order::NewestFirst,
-        Some(EventOrder::Oldest) if any.is_none() && text.is_none() => Order::OldestFirst,
+        Some(EventOrder::Oldest) if search_term.is_none() && text.is_none() => Order::OldestFirst,
         Some(EventOrder::Oldest) => {
             return Err(ApiError::invalid(
                 "order",
@@ -231,8 +232,8 @@ pub(crate) fn search(
         }
     };
     let mut filter = filter.restrict_to(scope, now)?;
-    if let Some(value) = any {
-        match by_index(store, scope, &filter, &value)? {
+    if let Some(value) = search_term {
+        match narrow_filter_by_index(store, scope, &filter, &value)? {
             Some(narrowed) => filter = narrowed,
             None => text = Some(value),
         }
@@ -248,10 +249,12 @@ pub(crate) fn search(
     } else {
         (store.search(&filter, order, after, limit)?, None)
     };
-    let (gaps, removal) = omissions(&page.gaps, page.removed, &filter, scope);
+    let (gaps, removal) = gaps_and_warnings(&page.gaps, page.removed, &filter, scope);
     warnings.extend(removal);
-    warnings.extend((page.events.is_empty() && !filter.fields.is_empty()).then(unindexed_field));
-    let visible = scope.visible();
+    warnings.extend(
+        (page.events.is_empty() && !filter.fields.is_empty()).then(unindexed_field_warning),
+    );
+    let visible = scope.visible_destinations();
     let mut payloads = match options.requests {
         Some(true) => store.payloads(&page.limit_to_batch())?,
         _ => Payloads::default(),

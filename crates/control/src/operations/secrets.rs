@@ -33,15 +33,15 @@ pub(crate) struct Rotation {
 
 /// Replaces each value in `object` by the id under which it is added to `values`. A value that the same field already has
 /// keeps its id, so that repeating a request changes nothing.
-pub(super) fn store<T: TenantObject>(
+pub(super) fn store_secrets<T: TenantObject>(
     object: &mut T,
     before: Option<&T>,
     values: &mut SecretValues,
 ) -> ApiResult<()> {
-    let mut before = before.cloned().unwrap_or_default();
-    let is_moved = before.addresses() != object.addresses();
-    let keeps_origin = object.keeps_origin_of(&before);
-    let known = before.secret_fields();
+    let mut old_object = before.cloned().unwrap_or_default();
+    let is_moved = old_object.addresses() != object.addresses();
+    let keeps_origin = object.keeps_origin_of(&old_object);
+    let old_secret_fields = old_object.secret_fields();
     let mut fields = object.secret_fields();
     if let Some(same) = fields
         .chunk_by(|a, b| a.0 == b.0)
@@ -56,7 +56,7 @@ pub(super) fn store<T: TenantObject>(
         // A source's `secrets` are never sent either.
         let may_move =
             (keeps_origin && field.as_str() == SIGNING_SECRETS) || field.starts_with("secrets.");
-        let mut ids = known
+        let mut ids = old_secret_fields
             .iter()
             .filter(|(other, _)| other == field)
             .filter_map(|(_, secret)| secret.id());
@@ -117,7 +117,7 @@ impl Rotation {
         values: &SecretValues,
         now: u64,
     ) -> ApiResult<()> {
-        let end = time::after(now, &self.overlap, MAX_OVERLAP_DAYS)
+        let end = time::time_after_duration(now, &self.overlap, MAX_OVERLAP_DAYS)
             .map_err(|message| ApiError::invalid("overlap", message))?;
         let list = source
             .secrets

@@ -23,7 +23,7 @@ use crate::store::sessions::SessionRow;
 use crate::time;
 
 /// The lifetime of a session that was started with a token, in milliseconds.
-const TOKEN_SESSION: u64 = 12 * 60 * 60 * 1000;
+const TOKEN_SESSION_MS: u64 = 12 * 60 * 60 * 1000;
 
 /// The maximum lifetime of a link, and of its session.
 const MAX_DAYS: u64 = 1;
@@ -93,8 +93,8 @@ pub(crate) struct PortalLink {
     expires_at: Timestamp,
 }
 
-fn duration(field: &str, text: Option<&str>, default: &str) -> ApiResult<u64> {
-    match time::after(0, text.unwrap_or(default), MAX_DAYS) {
+fn parse_duration_field(field: &str, text: Option<&str>, default: &str) -> ApiResult<u64> {
+    match time::time_after_duration(0, text.unwrap_or(default), MAX_DAYS) {
         Ok(Timestamp(..1000)) => Err(ApiError::invalid(field, "the value must be at least 1s")),
         Ok(Timestamp(millis)) => Ok(millis),
         Err(message) => Err(ApiError::invalid(field, message)),
@@ -104,8 +104,8 @@ fn duration(field: &str, text: Option<&str>, default: &str) -> ApiResult<u64> {
 impl Control {
     /// Decrypts a ticket that has not expired. It does not ask the store, and so does not block.
     pub fn read_ticket(&self, kind: TicketKind, text: &str) -> ApiResult<Ticket> {
-        let plain = self.host.settings().keys.decrypt_text(kind.purpose(), text);
-        plain
+        let plaintext = self.host.settings().keys.decrypt_text(kind.purpose(), text);
+        plaintext
             .and_then(|plain| serde_json::from_str::<Ticket>(&plain).ok())
             .filter(|ticket| self.clock.wall_ms() < ticket.expires_at)
             .ok_or_else(|| kind.rejection())
@@ -194,13 +194,13 @@ impl Control {
         let ticket = Ticket {
             id: random_hex::<16>()?,
             token,
-            expires_at: self.clock.wall_ms() + TOKEN_SESSION,
+            expires_at: self.clock.wall_ms() + TOKEN_SESSION_MS,
             tenant: actor.tenant,
             portal: None,
         };
         Ok(Session {
             value: self.issue(TicketKind::Session, &ticket, None, None)?,
-            seconds: TOKEN_SESSION / 1000,
+            seconds: TOKEN_SESSION_MS / 1000,
         })
     }
 
@@ -260,7 +260,7 @@ impl Control {
             Some(user) => check_name("user", user).map(|()| format!("{user} (portal)"))?,
             None => "Portal".into(),
         };
-        let lifetime = duration(
+        let lifetime = parse_duration_field(
             "session_duration",
             settings.session_duration.as_deref(),
             "1h",
@@ -274,7 +274,8 @@ impl Control {
         let ticket = Ticket {
             id: random_hex::<16>()?,
             token,
-            expires_at: audit.at.0 + duration("expires_in", settings.expires_in.as_deref(), "5m")?,
+            expires_at: audit.at.0
+                + parse_duration_field("expires_in", settings.expires_in.as_deref(), "5m")?,
             tenant: Some(tenant.to_owned()),
             portal: Some((name, lifetime)),
         };

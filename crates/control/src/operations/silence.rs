@@ -15,7 +15,7 @@ const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 
 /// The time that is searched, in milliseconds. It includes two weekends.
-const PERIOD: u64 = 14 * 24 * HOUR;
+const SEARCH_PERIOD_MS: u64 = 14 * 24 * HOUR;
 
 /// The time after which the search ends with the gaps that it has found.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ pub struct EventGaps {
 
 /// Finds the newest event in a period, unless time runs out. No index has a shared source's events in all tenants, so the period
 /// is searched in parts of doubling length.
-fn newest(
+fn find_newest_event(
     find: &mut impl FnMut(Order, u64, u64) -> ApiResult<Option<u64>>,
     start: u64,
     mut until: u64,
@@ -63,8 +63,8 @@ fn longest_gap(
     mut find: impl FnMut(Order, u64, u64) -> ApiResult<Option<u64>>,
     is_late: impl Fn() -> bool,
 ) -> ApiResult<EventGaps> {
-    let start = now.saturating_sub(PERIOD);
-    let Some(latest) = newest(&mut find, start, now + 1, &is_late)? else {
+    let start = now.saturating_sub(SEARCH_PERIOD_MS);
+    let Some(latest) = find_newest_event(&mut find, start, now + 1, &is_late)? else {
         return Ok(EventGaps::default());
     };
     let mut time = latest;
@@ -75,7 +75,7 @@ fn longest_gap(
             .max(start);
         if let Some(earlier) = find(Order::OldestFirst, window, time)? {
             time = earlier;
-        } else if let Some(earlier) = newest(&mut find, start, window, &is_late)? {
+        } else if let Some(earlier) = find_newest_event(&mut find, start, window, &is_late)? {
             longest = time - earlier;
             time = earlier;
         } else {
@@ -147,7 +147,7 @@ mod tests {
                 times.next_back()
             })
         };
-        let found = longest_gap(PERIOD + 100 * MINUTE, find, || false)
+        let found = longest_gap(SEARCH_PERIOD_MS + 100 * MINUTE, find, || false)
             .ok()
             .unwrap();
         let longest = found.longest_gap_seconds.map(|seconds| seconds / 60);

@@ -110,7 +110,7 @@ impl FormerTenant {
 }
 
 /// Returns the author of the changes that Hookgate makes by itself.
-pub(super) fn own_actor() -> Actor {
+pub(super) fn system_actor() -> Actor {
     Actor {
         id: "job".into(),
         name: "Hookgate".into(),
@@ -184,10 +184,10 @@ pub(super) struct Edit<T> {
 impl Control {
     pub fn list_tenants(&self, after: &str, limit: usize) -> Result<Vec<Tenant>> {
         let settings = self.host.settings();
-        let in_file = settings
+        let file_tenants = settings
             .file_tenants
             .range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
-        let mut all: Vec<_> = in_file
+        let mut tenants: Vec<_> = file_tenants
             .take(limit)
             .map(|(name, document)| Tenant::from_file(name, Some(document)))
             .collect();
@@ -195,35 +195,35 @@ impl Control {
         if let Some((first, last)) = rows.first().zip(rows.last()) {
             let mut names =
                 self.with_store(|store| store.display_names(&first.name, &last.name))?;
-            all.extend(
+            tenants.extend(
                 rows.iter()
                     .map(|row| Tenant::from_row(row, names.remove(&row.name))),
             );
         }
-        all.sort_by(|a, b| a.name.cmp(&b.name));
-        all.dedup_by(|a, b| a.name == b.name);
-        all.truncate(limit);
-        Ok(all)
+        tenants.sort_by(|a, b| a.name.cmp(&b.name));
+        tenants.dedup_by(|a, b| a.name == b.name);
+        tenants.truncate(limit);
+        Ok(tenants)
     }
 
     /// Returns whether a tenant exists, or has been deleted and still holds its name.
-    fn holds_name(&self, row: &TenantRow) -> bool {
+    fn is_name_in_use(&self, row: &TenantRow) -> bool {
         row.state != TenantState::Deleted || row.reserved_until > self.clock.wall_ms()
     }
 
     pub fn get_tenant(&self, name: &str) -> ApiResult<Outcome<Tenant>> {
         let settings = self.host.settings();
-        let in_file = settings.file_tenants.get(name);
-        if name == SYSTEM_TENANT || in_file.is_some() {
-            return Ok(Tenant::from_file(name, in_file).into_outcome());
+        let file_document = settings.file_tenants.get(name);
+        if name == SYSTEM_TENANT || file_document.is_some() {
+            return Ok(Tenant::from_file(name, file_document).into_outcome());
         }
-        let row =
-            Some(self.with_store(|store| store.tenant(name))?).filter(|row| self.holds_name(row));
+        let row = Some(self.with_store(|store| store.tenant(name))?)
+            .filter(|row| self.is_name_in_use(row));
         let row = row.ok_or_else(|| ApiError::not_found("tenant"))?;
-        Ok(self.tenant_of(&row)?.into_outcome())
+        Ok(self.tenant_from_row(&row)?.into_outcome())
     }
 
-    fn tenant_of(&self, row: &TenantRow) -> Result<Tenant> {
+    fn tenant_from_row(&self, row: &TenantRow) -> Result<Tenant> {
         let display_name = self.with_store(|store| store.display_name(&row.name))?;
         Ok(Tenant::from_row(row, display_name))
     }
@@ -284,18 +284,18 @@ impl Control {
         change: impl Fn(&mut TenantDocument) -> ApiResult<Edit<T>>,
     ) -> ApiResult<Outcome<T>> {
         self.update(call, name, |row| {
-            let before = self.decrypt(row)?;
-            let mut document = before.clone();
+            let old_document = self.decrypt(row)?;
+            let mut document = old_document.clone();
             let size = row.document.len();
             let Edit { mut outcome, audit, checked } = change(&mut document)?;
             document.prune_secrets(audit.at.0);
             row.updated_at = audit.at.0;
-            row.account_changes = AccountChanges::between(&before, &document);
+            row.account_changes = AccountChanges::between(&old_document, &document);
             row.encrypt(&self.host.settings().keys, &document)?;
             if row.document.len() > MAX_DOCUMENT.max(size) {
                 return Err(ApiError::conflict("the tenant's settings and secrets would exceed 1 MiB\nhint: delete an object first"));
             }
-            let concerns_routes = document.routes != before.routes
+            let concerns_routes = document.routes != old_document.routes
                 || checked.as_ref().and_then(|path| path.keys().first()).is_some_and(|key| key == "routes");
             if let Some(checked) = checked {
                 outcome.warnings = self.validate(name, &document, &checked)?;
@@ -303,8 +303,8 @@ impl Control {
             if concerns_routes {
                 outcome.warnings.extend(self.routing_of(name, &document).warnings);
             }
-            outcome.warnings.extend(self.unshared_sources(name, &before, &document)?);
-            Ok((outcome, (document != before).then_some(audit)))
+            outcome.warnings.extend(self.unshared_sources(name, &old_document, &document)?);
+            Ok((outcome, (document != old_document).then_some(audit)))
         })
     }
 
@@ -352,13 +352,13 @@ impl Control {
             .transpose();
         let requested = requested.map_err(|message| ApiError::invalid("display_name", message))?;
         self.update(call, name, |row| {
-            let before = self.tenant_of(row)?;
+            let old_tenant = self.tenant_from_row(row)?;
             let is_new = row.state.is_deleted();
-            if is_new && self.holds_name(row) {
+            if is_new && self.is_name_in_use(row) {
                 let message = "a deleted tenant had this name, which stays reserved while its events may be remembered";
                 return Err(ApiError::conflict(format!("{message}\nhint: choose another name, or wait until its `reserved_until`")));
             }
-            call.check((!is_new).then_some(&before.tagged_value()))?;
+            call.check((!is_new).then_some(&old_tenant.tagged_value()))?;
             let inherits = is_new && settings.inherit == Some(true);
             if is_new && !inherits {
                 former.check_unused()?;
@@ -366,17 +366,17 @@ impl Control {
             row.state = match settings.state {
                 Some(RequestedState::Paused) => TenantState::Paused,
                 Some(RequestedState::Disabled) => TenantState::Disabled,
-                None if !is_new => before.state,
+                None if !is_new => old_tenant.state,
                 Some(RequestedState::Active) | None => TenantState::Active,
             };
             if is_new {
                 self.validate(name, &TenantDocument::default(), &KeyPath::default())?;
                 row.encrypt(&self.host.settings().keys, &TenantDocument::default())?;
             }
-            let display_name = requested.unwrap_or(before.display_name.as_deref());
-            let is_renamed = display_name != before.display_name.as_deref();
+            let display_name = requested.unwrap_or(old_tenant.display_name.as_deref());
+            let is_renamed = display_name != old_tenant.display_name.as_deref();
             row.new_display_name = is_renamed.then(|| display_name.unwrap_or_default().to_owned());
-            let changes = [("state", row.state != before.state), ("display_name", is_renamed), (INHERIT, inherits)];
+            let changes = [("state", row.state != old_tenant.state), ("display_name", is_renamed), (INHERIT, inherits)];
             let fields: Vec<_> = changes.into_iter().filter(|(_, is_changed)| *is_changed).map(|(field, _)| field.to_owned()).collect();
             let audit = (!fields.is_empty()).then(|| AuditRecord {
                 fields,
@@ -401,11 +401,11 @@ impl Control {
             }
             let is_from_file = matches!(former, FormerTenant::Unused | FormerTenant::WithData)
                 && row.state == TenantState::Deleted;
-            if !self.holds_name(row) && !is_from_file {
+            if !self.is_name_in_use(row) && !is_from_file {
                 former.check_unused()?;
                 return Err(ApiError::not_found("tenant"));
             }
-            call.check(Some(&self.tenant_of(row)?.tagged_value()))?;
+            call.check(Some(&self.tenant_from_row(row)?.tagged_value()))?;
             if row.state.is_deleted() && !is_from_file {
                 return Ok((Tenant::from_row(row, None).into_outcome(), None));
             }
@@ -420,14 +420,14 @@ impl Control {
                 updated_at: audit.at.0,
                 reserved_until: audit.at.0
                     + millis(self.host.validate(&config).claim_ttl.min(MAX_RESERVATION)),
-                ..TenantRow::unused(name)
+                ..TenantRow::for_unused_name(name)
             };
             if !config.accounts.is_empty() {
-                let former = FormerAccounts {
+                let former_accounts = FormerAccounts {
                     deleted_at: audit.at.0,
                     accounts: config.accounts,
                 };
-                row.document = json!(former).to_string().into_bytes();
+                row.document = json!(former_accounts).to_string().into_bytes();
             }
             let tenant = Tenant {
                 warnings,
@@ -439,7 +439,12 @@ impl Control {
 
     /// Records that the data of a deleted tenant has been removed.
     pub fn finish_deletion(&self, name: &str) -> Result<()> {
-        let audit = self.audit(&own_actor(), "purge", Some(name), format!("tenants/{name}"));
+        let audit = self.audit(
+            &system_actor(),
+            "purge",
+            Some(name),
+            format!("tenants/{name}"),
+        );
         self.with_store(|store| {
             let row = store.tenant(name)?;
             let finished = (row.state == TenantState::Deleting).then_some(TenantRow {
@@ -464,11 +469,11 @@ impl Control {
     ) -> ApiResult<Outcome<Limits>> {
         self.edit(call, tenant, |document| {
             call.check(Some(&document.limits))?;
-            let before = std::mem::replace(&mut document.limits, limits.clone());
+            let old_limits = std::mem::replace(&mut document.limits, limits.clone());
             Ok(Edit {
                 outcome: Outcome::new(limits.clone(), ManagedBy::Api),
                 audit: AuditRecord {
-                    fields: changed_fields(&before, limits),
+                    fields: changed_fields(&old_limits, limits),
                     ..self.audit(
                         &call.actor,
                         "update",

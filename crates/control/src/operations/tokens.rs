@@ -59,7 +59,7 @@ pub(crate) fn has_token_format(text: &str) -> bool {
 }
 
 /// Returns the error for a token that the store does not have.
-pub(crate) fn unknown_token() -> ApiError {
+pub(crate) fn unknown_token_error() -> ApiError {
     ApiError::new(
         StatusCode::UNAUTHORIZED,
         "the token is unknown or has been revoked",
@@ -97,14 +97,14 @@ impl Control {
     pub fn authenticate(&self, digest: TokenDigest) -> ApiResult<Actor> {
         let is_in_file = |tenant: &String| self.host.settings().file_tenants.contains_key(tenant);
         let was_recorded = self.has_recorded_file_tenants();
-        let mut found = self.with_store(|store| store.token_with(digest))?;
+        let mut found = self.with_store(|store| store.token_by_digest(digest))?;
         let owner = found.as_ref().and_then(|(token, _)| token.tenant.as_ref());
         // Recording may revoke this token. It may also need a write, on which no other token should depend.
         if !was_recorded && owner.is_some_and(is_in_file) {
             self.ensure_file_tenants_recorded()?;
-            found = self.with_store(|store| store.token_with(digest))?;
+            found = self.with_store(|store| store.token_by_digest(digest))?;
         }
-        let (token, state) = found.ok_or_else(unknown_token)?;
+        let (token, state) = found.ok_or_else(unknown_token_error)?;
         if token
             .expires_at
             .is_some_and(|end| end.0 <= self.clock.wall_ms())
@@ -155,9 +155,9 @@ impl Control {
         let id = random_hex::<8>()?;
         let now = self.clock.wall_ms();
         let warning = expires_in.as_deref().and_then(unit_warning);
-        let warnings = Vec::from_iter(time::warning("expires_in", warning));
+        let warnings = Vec::from_iter(time::field_warning("expires_in", warning));
         let expires_at = expires_in
-            .map(|text| time::after(now, &text, MAX_DAYS))
+            .map(|text| time::time_after_duration(now, &text, MAX_DAYS))
             .transpose();
         let expires_at = expires_at.map_err(|message| ApiError::invalid("expires_in", message))?;
         let audit = self.audit(

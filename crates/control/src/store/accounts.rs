@@ -26,7 +26,7 @@ pub fn account_key(source: &str, account: &str) -> String {
 }
 
 /// Returns the warning about a source that has bound accounts, but is not shared or does not exist.
-pub(crate) fn not_shared(source: &str) -> Problem {
+pub(crate) fn unshared_source_warning(source: &str) -> Problem {
     let message = format!(
         "accounts are bound to `{source}`, which is not a shared source, so their tenants receive none of their events"
     );
@@ -43,15 +43,15 @@ pub(crate) struct AccountChanges {
 
 impl AccountChanges {
     pub fn between(before: &TenantDocument, after: &TenantDocument) -> Self {
-        let only_in = |one: &TenantDocument, other: &TenantDocument| {
+        let difference = |one: &TenantDocument, other: &TenantDocument| {
             one.all_accounts()
                 .filter(|(source, account)| !other.has_account(source, account))
                 .map(|(source, account)| account_key(source, account))
                 .collect()
         };
         Self {
-            bound: only_in(after, before),
-            unbound: only_in(before, after),
+            bound: difference(after, before),
+            unbound: difference(before, after),
         }
     }
 }
@@ -81,30 +81,30 @@ impl ControlStore {
 
     /// Returns a warning for each source that is not shared, although the file or the API binds accounts of it.
     pub fn unshared_sources(&self, control: &ControlSettings) -> Result<Vec<Problem>> {
-        let in_api = self.bound_accounts()?;
-        let in_api = in_api
+        let api_accounts = self.bound_accounts()?;
+        let api_sources = api_accounts
             .keys()
             .filter_map(|key| Some(&key[..key.match_indices('/').nth(1)?.0]));
-        let in_file = control
+        let file_sources = control
             .file_tenants
             .values()
             .flat_map(|document| document.accounts.keys());
         let mut problems = Vec::new();
-        for source in in_api
-            .chain(in_file.map(String::as_str))
+        for source in api_sources
+            .chain(file_sources.map(String::as_str))
             .collect::<BTreeSet<_>>()
         {
             let (owner, name) = source.split_once('/').unwrap_or_default();
             let is_shared = if let Some(document) = control.file_tenants.get(owner) {
-                document.shares(name)
+                document.has_shared_source(name)
             } else {
                 let row = self.tenant(owner)?;
-                !row.state.is_deleted() && row.decrypt(&control.keys)?.shares(name)
+                !row.state.is_deleted() && row.decrypt(&control.keys)?.has_shared_source(name)
             };
             if !is_shared {
                 problems.push(Problem {
                     path: KeyPath::new(&["api"]),
-                    ..not_shared(source)
+                    ..unshared_source_warning(source)
                 });
             }
         }

@@ -34,7 +34,7 @@ pub(crate) struct AuditRecord {
     pub keeps_since: u64,
 }
 
-fn record(row: &Row) -> Result<AuditRecord> {
+fn record_from_row(row: &Row) -> Result<AuditRecord> {
     Ok(AuditRecord {
         id: row.unsigned(0)?,
         at: Timestamp(row.unsigned(1)?),
@@ -99,6 +99,6 @@ impl ControlStore {
         let rows = self
             .database
             .query(&sql, &row![tenant.unwrap_or_default(), before, limit].0)?;
-        rows.iter().map(record).collect()
+        rows.iter().map(record_from_row).collect()
     }
 }

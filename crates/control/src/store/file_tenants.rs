@@ -27,14 +27,14 @@ pub(crate) enum FileTenantState {
 
 impl FileTenantState {
     /// Returns the value of the column `tenant`, which is not a valid name.
-    fn stored(self) -> String {
+    fn to_column_value(self) -> String {
         match self {
             Self::Defined => ":defined".to_owned(),
             Self::Removed { final_at } => format!(":removed:{final_at}"),
         }
     }
 
-    fn from_stored(text: &str) -> Option<Self> {
+    fn from_column_value(text: &str) -> Option<Self> {
         if text == ":defined" {
             return Some(Self::Defined);
         }
@@ -54,23 +54,24 @@ pub(crate) struct FileNames<'a> {
 }
 
 impl FileNames<'_> {
-    fn had(&self, name: &str) -> bool {
+    fn previously_contained(&self, name: &str) -> bool {
         self.before.is_some_and(|before| before.contains(name))
     }
 
     /// Returns the state that replaces an outdated one.
-    fn state_of(&self, name: &str, stored: Option<FileTenantState>) -> FileTenantState {
+    fn next_state(&self, name: &str, stored: Option<FileTenantState>) -> FileTenantState {
         if self.current.contains(name) {
             return FileTenantState::Defined;
         }
-        let final_at = if self.had(name) || (self.before.is_none() && !self.is_shared) {
-            0
-        } else if stored.is_some() {
-            self.now + GRACE_PERIOD_MS
-        } else {
-            // A gateway of an earlier release may have the name, and would never record it.
-            u64::MAX
-        };
+        let final_at =
+            if self.previously_contained(name) || (self.before.is_none() && !self.is_shared) {
+                0
+            } else if stored.is_some() {
+                self.now + GRACE_PERIOD_MS
+            } else {
+                // A gateway of an earlier release may have the name, and would never record it.
+                u64::MAX
+            };
         FileTenantState::Removed { final_at }
     }
 }
@@ -79,7 +80,7 @@ impl ControlStore {
     pub(crate) fn file_tenant(&self, name: &str) -> Result<Option<FileTenantState>> {
         let sql = "SELECT tenant FROM {sessions} WHERE id = ':' || $1";
         match self.database.query(sql, &[name.into()])?.first() {
-            Some(row) => Ok(FileTenantState::from_stored(row.text(0)?)),
+            Some(row) => Ok(FileTenantState::from_column_value(row.text(0)?)),
             None => Ok(None),
         }
     }
@@ -96,15 +97,15 @@ impl ControlStore {
         in_file: &BTreeSet<String>,
     ) -> Result<BTreeMap<String, Option<FileTenantState>>> {
         // A tenant that was removed under an earlier release is known only by its tokens.
-        let with_tokens = "SELECT DISTINCT tenant, '' FROM {tokens} k WHERE tenant <> ''
+        let token_tenants_sql = "SELECT DISTINCT tenant, '' FROM {tokens} k WHERE tenant <> ''
             AND NOT EXISTS (SELECT 1 FROM {tenants} t WHERE t.name = k.tenant AND t.key_id <> '')";
         let recorded = "SELECT substr(id, 2), tenant FROM {sessions} WHERE id > ':' AND id < ';'";
         let mut states: BTreeMap<_, _> = in_file.iter().map(|name| (name.clone(), None)).collect();
-        for sql in [with_tokens, recorded] {
+        for sql in [token_tenants_sql, recorded] {
             for row in self.database.query(sql, &[])? {
                 states.insert(
                     row.text(0)?.to_owned(),
-                    FileTenantState::from_stored(row.text(1)?),
+                    FileTenantState::from_column_value(row.text(1)?),
                 );
             }
         }
@@ -131,7 +132,7 @@ impl ControlStore {
             for (name, stored) in self.outdated_file_tenants(names.current)? {
                 if let Some(FileTenantState::Removed { final_at }) = stored
                     && final_at <= names.now
-                    && !names.had(&name)
+                    && !names.previously_contained(&name)
                     && self.tenant(&name)?.state.is_deleted()
                 {
                     if !self.tokens(Some(&name), "", 1)?.is_empty() {
@@ -139,7 +140,7 @@ impl ControlStore {
                     }
                     self.revoke_credentials(&name)?;
                 }
-                let state = names.state_of(&name, stored).stored();
+                let state = names.next_state(&name, stored).to_column_value();
                 self.database
                     .query(sql, &row![&*name, &*state, i64::MAX].0)?;
             }

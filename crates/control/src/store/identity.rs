@@ -53,8 +53,9 @@ pub(crate) struct StoreHeader {
 impl StoreHeader {
     /// Returns whether an operator has accepted this store in place of another.
     pub fn replaces(&self, lost: &ControlId) -> bool {
-        let mut listed = self.replaces.split_whitespace();
-        lost.created_at() < self.replaces_before || listed.any(|id| lost.is_empty() || id == lost.0)
+        let mut replaced_ids = self.replaces.split_whitespace();
+        lost.created_at() < self.replaces_before
+            || replaced_ids.any(|id| lost.is_empty() || id == lost.0)
     }
 }
 
@@ -135,11 +136,11 @@ impl ControlStore {
             for (_, version) in self.tenant_versions()? {
                 head.replace(0, version);
             }
-            let mut replaces: Vec<_> = header.replaces.split_whitespace().collect();
-            replaces.extend(lost);
+            let mut replaced_ids: Vec<_> = header.replaces.split_whitespace().collect();
+            replaced_ids.extend(lost);
             // Under its old id, a store without tenants would still count as emptied.
             let id = if header.id.is_empty() || head.version == 0 {
-                replaces.push(&header.id.0);
+                replaced_ids.push(&header.id.0);
                 ControlId::new(now, head.version)?
             } else {
                 header.id.clone()
@@ -149,7 +150,7 @@ impl ControlStore {
             }
             self.database.query(
                 "UPDATE {head} SET store_id = $1, replaces = $2, replaces_before = $3",
-                &row![&*id.0, &*replaces.join(" "), header.replaces_before].0,
+                &row![&*id.0, &*replaced_ids.join(" "), header.replaces_before].0,
             )?;
             self.put_head(head)?;
             self.add_audit(audit)

@@ -14,7 +14,7 @@ use super::audit::AuditRecord;
 use crate::error::{ControlError, Result};
 
 /// The size of the parts in which a file is stored, so that no statement takes long.
-const PART: usize = 1 << 20;
+const FILE_PART_SIZE: usize = 1 << 20;
 
 /// The number of versions that are kept of each plugin.
 const KEPT_VERSIONS: usize = 10;
@@ -43,7 +43,7 @@ pub(crate) fn digest_of(content: &[u8]) -> String {
     HEXLOWER.encode(digest(&SHA256, content).as_ref())
 }
 
-fn version(row: &Row) -> Result<PluginVersion> {
+fn version_from_row(row: &Row) -> Result<PluginVersion> {
     Ok(PluginVersion {
         digest: row.text(1)?.to_owned(),
         version: row.text(2)?.to_owned(),
@@ -60,7 +60,7 @@ impl ControlStore {
         let mut plugins = BTreeMap::<_, Vec<_>>::new();
         for row in self.database.query(sql, &[])? {
             let versions = plugins.entry(row.text(0)?.to_owned()).or_default();
-            versions.push(version(&row)?);
+            versions.push(version_from_row(&row)?);
         }
         Ok(plugins)
     }
@@ -70,8 +70,8 @@ impl ControlStore {
         if self.version < SINCE_VERSION {
             return Ok(BTreeMap::new());
         }
-        let all = self.plugin_versions()?.into_iter();
-        Ok(all
+        let all_versions = self.plugin_versions()?.into_iter();
+        Ok(all_versions
             .filter_map(|(name, versions)| Some((name, versions.into_iter().next()?)))
             .collect())
     }
@@ -140,7 +140,7 @@ impl ControlStore {
         if let Some((version, content)) = file {
             let digest = version.digest.as_str();
             run("DELETE FROM {plugin_parts} WHERE digest = $1", row![digest])?;
-            for (part, bytes) in (0_i64..).zip(content.chunks(PART)) {
+            for (part, bytes) in (0_i64..).zip(content.chunks(FILE_PART_SIZE)) {
                 run(
                     "INSERT INTO {plugin_parts} VALUES ($1, $2, $3)",
                     row![digest, part, bytes.to_vec()],

@@ -37,8 +37,8 @@ pub(crate) struct Head {
 impl Head {
     /// Records that a tenant's version has changed. 0 stands for a tenant that does not exist.
     pub fn replace(&mut self, before: u64, after: u64) {
-        let mix = |version: u64| version.wrapping_mul(0x9e37_79b9_7f4a_7c15).cast_signed();
-        self.checksum ^= mix(before) ^ mix(after);
+        let hash_version = |version: u64| version.wrapping_mul(0x9e37_79b9_7f4a_7c15).cast_signed();
+        self.checksum ^= hash_version(before) ^ hash_version(after);
         self.version = self.version.max(after);
     }
 
@@ -78,7 +78,7 @@ impl TenantRow {
     }
 
     /// Returns the row of a name that no tenant has had.
-    pub fn unused(name: &str) -> Self {
+    pub fn for_unused_name(name: &str) -> Self {
         Self {
             name: name.to_owned(),
             version: 0,
@@ -96,7 +96,7 @@ impl TenantRow {
         Ok(Self {
             name: row.text(0)?.to_owned(),
             version: row.unsigned(1)?,
-            state: TenantState::named(row.text(2)?).ok_or(ControlError::Damaged)?,
+            state: TenantState::from_name(row.text(2)?).ok_or(ControlError::Damaged)?,
             updated_at: row.unsigned(3)?,
             reserved_until: row.unsigned(4)?,
             key_id: row.text(5)?.to_owned(),
@@ -110,8 +110,8 @@ impl TenantRow {
         if self.state.is_deleted() {
             return Ok(TenantDocument::default());
         }
-        let plain = keys.decrypt(&self.key_id, &self.name, &self.document)?;
-        serde_json::from_slice(&plain).map_err(|_| ControlError::Damaged)
+        let plaintext = keys.decrypt(&self.key_id, &self.name, &self.document)?;
+        serde_json::from_slice(&plaintext).map_err(|_| ControlError::Damaged)
     }
 
     pub fn encrypt(&mut self, keys: &Keyring, document: &TenantDocument) -> Result<()> {
@@ -123,8 +123,8 @@ impl TenantRow {
 
     /// Encrypts the document with the first key, without parsing it.
     pub fn reencrypt(&mut self, keys: &Keyring) -> Result<()> {
-        let plain = keys.decrypt(&self.key_id, &self.name, &self.document)?;
-        self.encrypt_bytes(keys, &plain)
+        let plaintext = keys.decrypt(&self.key_id, &self.name, &self.document)?;
+        self.encrypt_bytes(keys, &plaintext)
     }
 
     fn encrypt_bytes(&mut self, keys: &Keyring, plain: &[u8]) -> Result<()> {
@@ -174,7 +174,7 @@ impl ControlStore {
         let found = self
             .select_tenants(", t.document FROM {tenants} t WHERE name = $1", &row![name])?
             .pop();
-        Ok(found.unwrap_or_else(|| TenantRow::unused(name)))
+        Ok(found.unwrap_or_else(|| TenantRow::for_unused_name(name)))
     }
 
     /// Returns the settings of a tenant, unless it does not exist or has been deleted.
@@ -225,13 +225,13 @@ impl ControlStore {
     pub fn separate_queues(&self, keys: &Keyring) -> Result<Vec<(String, String)>> {
         const PAGE: u64 = 200;
         let mut assigned = Vec::new();
-        let mut after = String::new();
+        let mut cursor = String::new();
         loop {
-            let rows = self.tenants_with_other_keys("", &after, PAGE)?;
+            let rows = self.tenants_with_other_keys("", &cursor, PAGE)?;
             let Some(last) = rows.last() else {
                 return Ok(assigned);
             };
-            after.clone_from(&last.name);
+            cursor.clone_from(&last.name);
             assigned.extend(rows.into_iter().filter_map(|row| {
                 let queue = row.decrypt(keys).ok()?.queue?.current.queue?;
                 Some((row.name, queue))
@@ -254,18 +254,18 @@ impl ControlStore {
     pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
         self.database.write(|| {
             let mut head = self.head()?.0;
-            let mut written = 0;
+            let mut written_count = 0;
             for row in rows {
-                let before = self
+                let old_row = self
                     .select_tenants(" FROM {tenants} t WHERE name = $1", &row![&*row.name])?
                     .pop();
-                let before = before.unwrap_or_else(|| TenantRow::unused(&row.name));
-                if before.version != row.version
+                let old_row = old_row.unwrap_or_else(|| TenantRow::for_unused_name(&row.name));
+                if old_row.version != row.version
                     || !self.put_accounts(&row.name, &row.account_changes)?
                 {
                     continue;
                 }
-                if before.state.is_deleted() != row.state.is_deleted()
+                if old_row.state.is_deleted() != row.state.is_deleted()
                     || row.state == TenantState::Deleting
                 {
                     self.forget_file_tenant(&row.name)?;
@@ -276,18 +276,18 @@ impl ControlStore {
                 }
                 if let Some(display_name) = &row.new_display_name {
                     self.put_display_name(&row.name, display_name)?;
-                } else if before.state.is_deleted() || row.state.is_deleted() {
+                } else if old_row.state.is_deleted() || row.state.is_deleted() {
                     self.put_display_name(&row.name, "")?;
                 }
-                head.replace(before.version, audit.at.0.max(head.version + 1));
+                head.replace(old_row.version, audit.at.0.max(head.version + 1));
                 self.upsert(row, head.version)?;
-                written += 1;
+                written_count += 1;
             }
-            if written > 0 {
+            if written_count > 0 {
                 self.put_head(head)?;
                 self.add_audit(audit)?;
             }
-            Ok(written)
+            Ok(written_count)
         })
     }
 

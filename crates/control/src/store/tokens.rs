@@ -33,11 +33,11 @@ pub(crate) struct Token {
     pub expires_at: Option<Timestamp>,
 }
 
-fn token(row: &Row) -> Result<Token> {
+fn token_from_row(row: &Row) -> Result<Token> {
     Ok(Token {
         id: row.text(0)?.to_owned(),
         name: row.text(1)?.to_owned(),
-        role: Role::named(row.text(2)?).ok_or(ControlError::Damaged)?,
+        role: Role::from_name(row.text(2)?).ok_or(ControlError::Damaged)?,
         tenant: Some(row.text(3)?.to_owned()).filter(|tenant| !tenant.is_empty()),
         created_at: Timestamp(row.unsigned(4)?),
         expires_at: Timestamp::optional(row.unsigned(5)?),
@@ -46,7 +46,7 @@ fn token(row: &Row) -> Result<Token> {
 
 impl ControlStore {
     /// Returns the token with this digest, and the state of its tenant if the store has that tenant.
-    pub(crate) fn token_with(
+    pub(crate) fn token_by_digest(
         &self,
         digest: TokenDigest,
     ) -> Result<Option<(Token, Option<TenantState>)>> {
@@ -55,7 +55,7 @@ impl ControlStore {
         );
         let rows = self.database.query(&sql, &[digest.0.to_vec().into()])?;
         rows.first()
-            .map(|row| Ok((token(row)?, TenantState::named(row.text(6)?))))
+            .map(|row| Ok((token_from_row(row)?, TenantState::from_name(row.text(6)?))))
             .transpose()
     }
 
@@ -89,7 +89,7 @@ impl ControlStore {
             &format!("SELECT {COLUMNS} FROM {{tokens}} k WHERE id = $1"),
             &[id.into()],
         )?;
-        rows.first().map(token).transpose()
+        rows.first().map(token_from_row).transpose()
     }
 
     /// Returns the digest of the token with this id.
@@ -120,7 +120,7 @@ impl ControlStore {
         let rows = self
             .database
             .query(&sql, &row![tenant.unwrap_or_default(), after, limit].0)?;
-        rows.iter().map(token).collect()
+        rows.iter().map(token_from_row).collect()
     }
 
     pub(crate) fn add_token(

@@ -132,25 +132,25 @@ fn valid_input(route: &str) -> (&'static str, Value) {
 fn every_route_admits_exactly_the_tokens_of_its_rule() {
     let site = Site::sqlite();
     let process = site.start();
-    let owner = process.tenant("acme");
-    let other = process.tenant("other");
-    let viewer = process.token(&json!({ "name": "v", "role": "viewer" }));
-    let admin = process.token(&json!({ "name": "a", "role": "admin" }));
+    let owner = process.create_tenant("acme");
+    let other = process.create_tenant("other");
+    let viewer = process.create_token(&json!({ "name": "v", "role": "viewer" }));
+    let admin = process.create_token(&json!({ "name": "a", "role": "admin" }));
     for kind in ["sources", "destinations", "routes"] {
-        process.admin(&format!("PUT tenants/acme/{kind}/x"), &json!({}), 201);
+        process.request_as_admin(&format!("PUT tenants/acme/{kind}/x"), &json!({}), 201);
     }
-    process.admin(
+    process.request_as_admin(
         "PUT tenants/other/sources/shared",
         &json!({ "account": "auto" }),
         201,
     );
-    process.admin("PUT tenants/acme/accounts/other/shared/1", &json!({}), 201);
+    process.request_as_admin("PUT tenants/acme/accounts/other/shared/1", &json!({}), 201);
     let id = column(&process.get("tokens"), "id")[0].to_owned();
     let delivery = site.create_history();
     let replay = json!({ "filter": {}, "to": "x" });
     let job = process.expect(&owner, "POST tenants/acme/replays", &replay, 201)["id"].to_string();
-    process.admin("PUT plugins/x", &json!(1), 201);
-    process.admin("PUT plugins/x", &json!(2), 200);
+    process.request_as_admin("PUT plugins/x", &json!(1), 201);
+    process.request_as_admin("PUT plugins/x", &json!(2), 200);
     let mut rules: BTreeMap<_, _> = (RULES.trim().lines())
         .map(|line| line.split_whitespace().collect::<Vec<_>>())
         .map(|words| {
@@ -204,8 +204,11 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
 fn another_tenant_looks_like_one_that_does_not_exist() {
     let site = Site::sqlite();
     let process = site.start();
-    let (token, _) = (process.tenant("acme"), process.tenant("other"));
-    let missing = process.admin("GET tenants/nobody/sources", &json!({}), 404);
+    let (token, _) = (
+        process.create_tenant("acme"),
+        process.create_tenant("other"),
+    );
+    let missing = process.request_as_admin("GET tenants/nobody/sources", &json!({}), 404);
     for tenant in ["other", "in-file", "nobody"] {
         assert_eq!(
             process.expect(
@@ -220,7 +223,7 @@ fn another_tenant_looks_like_one_that_does_not_exist() {
 }
 
 /// Returns requests that only an admin may make, each as the kind of object, the restricted field and the body.
-fn only_for_admins() -> Vec<(&'static str, &'static str, Value)> {
+fn admin_only_requests() -> Vec<(&'static str, &'static str, Value)> {
     let reference = json!({ "reference": "env:HOME" });
     let mut cases = vec![
         (
@@ -298,14 +301,14 @@ fn only_for_admins() -> Vec<(&'static str, &'static str, Value)> {
 fn a_tenant_token_sets_no_field_reference_or_address_that_is_for_admins() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
-    for (kind, field, body) in only_for_admins() {
+    let token = process.create_tenant("acme");
+    for (kind, field, body) in admin_only_requests() {
         let line = format!("PUT tenants/acme/{kind}/x?dry_run=true");
         assert_eq!(
             process.expect(&token, &line, &body, 403)["errors"][0]["field"],
             field
         );
-        process.admin(&line, &body, 201);
+        process.request_as_admin(&line, &body, 201);
     }
     for field in ["database", "merge", "function"] {
         let error = process.expect(
@@ -331,10 +334,10 @@ fn a_tenant_token_sets_no_field_reference_or_address_that_is_for_admins() {
 fn a_tenant_token_neither_sees_nor_changes_the_settings_of_an_admin() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     let destination = json!({ "url": "https://example.com/", "allow_private": true, "secrets": [{ "reference": "env:KEY" }] });
-    process.admin("PUT tenants/acme/destinations/app", &destination, 201);
-    process.admin(
+    process.request_as_admin("PUT tenants/acme/destinations/app", &destination, 201);
+    process.request_as_admin(
         "PUT tenants/acme/routes/archive",
         &json!({ "to": ["warehouse"] }),
         201,
@@ -368,10 +371,10 @@ fn a_tenant_token_neither_sees_nor_changes_the_settings_of_an_admin() {
 fn a_tenant_token_sends_no_test_event_with_a_secret_that_it_cannot_replace() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
-    let by_admin = json!({ "secrets": { "secret": [{ "reference": "env:KEY" }] } });
-    process.admin("PUT tenants/acme/sources/admins", &by_admin, 201);
-    process.admin("PUT tenants/acme/sources/own", &source("a secret"), 201);
+    let token = process.create_tenant("acme");
+    let admin_settings = json!({ "secrets": { "secret": [{ "reference": "env:KEY" }] } });
+    process.request_as_admin("PUT tenants/acme/sources/admins", &admin_settings, 201);
+    process.request_as_admin("PUT tenants/acme/sources/own", &source("a secret"), 201);
     for (name, status) in [("admins", 403), ("own", 200), ("missing", 404)] {
         process.expect(
             &token,
@@ -380,15 +383,15 @@ fn a_tenant_token_sends_no_test_event_with_a_secret_that_it_cannot_replace() {
             status,
         );
     }
-    process.admin("POST tenants/acme/sources/admins/test", &json!({}), 200);
+    process.request_as_admin("POST tenants/acme/sources/admins/test", &json!({}), 200);
 }
 
 #[test]
 fn a_tenant_has_a_limited_number_and_size_of_objects_and_requests() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
-    let other = process.tenant("other");
+    let token = process.create_tenant("acme");
+    let other = process.create_tenant("other");
     for n in 0..100 {
         process.expect(
             &token,
@@ -431,8 +434,8 @@ fn a_tenant_has_a_limited_number_and_size_of_objects_and_requests() {
 fn the_cursor_of_the_parked_keys_hides_its_key_and_belongs_to_one_tenant() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
-    let other = process.tenant("other");
+    let token = process.create_tenant("acme");
+    let other = process.create_tenant("other");
     let page = process.expect(
         &token,
         "GET tenants/acme/parked?source=endless",
@@ -461,17 +464,17 @@ fn the_cursor_of_the_parked_keys_hides_its_key_and_belongs_to_one_tenant() {
 fn a_tenant_token_sees_only_its_own_backlogs() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     for name in ["app", "idle"] {
-        process.admin(
+        process.request_as_admin(
             &format!("PUT tenants/acme/destinations/{name}"),
             &json!({}),
             201,
         );
     }
-    let own = process.expect(&token, "GET tenants/acme/backlogs", &json!({}), 200);
+    let own_backlogs = process.expect(&token, "GET tenants/acme/backlogs", &json!({}), 200);
     assert_eq!(
-        column(&own, "name"),
+        column(&own_backlogs, "name"),
         ["acme/app", "acme/idle", "acme/(held)"]
     );
     assert_eq!(
@@ -487,20 +490,20 @@ fn a_tenant_token_sees_only_its_own_backlogs() {
 }
 
 #[test]
-fn requests_share_a_reading_of_the_backlogs_until_it_is_old_or_a_destination_is_paused() {
+fn backlog_reads_are_cached_until_they_expire_or_a_destination_is_paused() {
     let site = Site::sqlite();
     let process = site.start();
-    let reads_after = |path| {
+    let read_count_after = |path| {
         process.get(path);
         process.host.backlog_reads.load(SeqCst)
     };
     assert_eq!(
-        ["backlogs", "tenants/in-file/backlogs"].map(reads_after),
+        ["backlogs", "tenants/in-file/backlogs"].map(read_count_after),
         [1, 1]
     );
     site.clock.advance(Duration::from_secs(2));
-    assert_eq!(reads_after("backlogs"), 2);
-    process.admin("POST destinations/archive/pause", &json!({}), 200);
-    assert_eq!(reads_after("backlogs"), 3);
-    process.admin("POST destinations/in-file%2Fapp/pause", &json!({}), 404);
+    assert_eq!(read_count_after("backlogs"), 2);
+    process.request_as_admin("POST destinations/archive/pause", &json!({}), 200);
+    assert_eq!(read_count_after("backlogs"), 3);
+    process.request_as_admin("POST destinations/in-file%2Fapp/pause", &json!({}), 404);
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn named(display_name: &str) -> Value {
+fn display_name_settings(display_name: &str) -> Value {
     json!({ "display_name": display_name })
 }
 
@@ -10,14 +10,14 @@ contract! {
     fn a_display_name_is_listed_and_kept_until_it_is_removed(site) {
         let process = site.start();
         let text = "Müller & Söhne's <{tenants}> $1";
-        process.admin("PUT tenants/acme", &named(&format!(" {text}\r\n")), 201);
-        process.admin("PUT tenants/acme-2", &named("acme"), 201);
-        process.admin("PUT tenants/acme", &json!({ "state": "paused" }), 200);
-        process.admin("DELETE tenants/acme/sessions", &json!({}), 204);
-        process.admin("PUT tenants/acme?dry_run=true", &named("Other"), 200);
+        process.request_as_admin("PUT tenants/acme", &display_name_settings(&format!(" {text}\r\n")), 201);
+        process.request_as_admin("PUT tenants/acme-2", &display_name_settings("acme"), 201);
+        process.request_as_admin("PUT tenants/acme", &json!({ "state": "paused" }), 200);
+        process.request_as_admin("DELETE tenants/acme/sessions", &json!({}), 204);
+        process.request_as_admin("PUT tenants/acme?dry_run=true", &display_name_settings("Other"), 200);
         assert_eq!(column(&process.get("tenants"), "display_name"), [text, "acme", "In File"]);
 
-        process.admin("PUT tenants/acme", &named(""), 200);
+        process.request_as_admin("PUT tenants/acme", &display_name_settings(""), 200);
         let tenant = process.get("tenants/acme");
         assert_eq!((tenant.get("display_name"), &tenant["state"]), (None, &json!("paused")));
         assert_eq!(process.get("audit")["items"][0]["fields"], json!(["display_name"]));
@@ -25,12 +25,12 @@ contract! {
 
     fn a_new_tenant_does_not_get_the_display_name_of_a_deleted_one(site) {
         let process = site.start();
-        process.admin("PUT tenants/acme", &named("Acme Corp"), 201);
-        process.admin("DELETE tenants/acme", &json!({}), 202);
+        process.request_as_admin("PUT tenants/acme", &display_name_settings("Acme Corp"), 201);
+        process.request_as_admin("DELETE tenants/acme", &json!({}), 202);
         assert_eq!(site.store().display_name("acme").unwrap(), None);
         process.api.finish_deletion("acme").unwrap();
         site.clock.advance(HOUR);
-        process.admin("PUT tenants/acme", &json!({}), 201);
+        process.request_as_admin("PUT tenants/acme", &json!({}), 201);
         assert_eq!(process.get("tenants/acme").get("display_name"), None);
     }
 }
@@ -41,24 +41,34 @@ fn a_display_name_changes_the_entity_tag_but_not_the_document_that_release_0_3_r
     let process = site.start();
     let created = process.send(ADMIN, "PUT tenants/acme", &[], "{}");
     let document = || site.store().tenant("acme").unwrap().document;
-    let before = document();
+    let old_document = document();
     let seen = [("if-match", created.headers["etag"].to_str().unwrap())];
-    let rename =
-        |text: &str| process.send(ADMIN, "PUT tenants/acme", &seen, named(text).to_string());
+    let rename = |text: &str| {
+        process.send(
+            ADMIN,
+            "PUT tenants/acme",
+            &seen,
+            display_name_settings(text).to_string(),
+        )
+    };
     assert_eq!(
         [rename("First").status, rename("Second").status],
         [200, 412]
     );
-    assert_eq!(document(), before);
+    assert_eq!(document(), old_document);
 }
 
 #[test]
 fn a_display_name_is_one_line_of_at_most_100_characters() {
     let site = Site::sqlite();
     let process = site.start();
-    process.admin("PUT tenants/acme", &named(&"😀".repeat(100)), 201);
+    process.request_as_admin(
+        "PUT tenants/acme",
+        &display_name_settings(&"😀".repeat(100)),
+        201,
+    );
     for text in [&*"a".repeat(101), "a\nb", "\u{1b}[31m", "a\u{202e}b"] {
-        let error = process.admin("PUT tenants/acme", &named(text), 422);
+        let error = process.request_as_admin("PUT tenants/acme", &display_name_settings(text), 422);
         assert_eq!(error["errors"][0]["field"], "display_name");
     }
 }

@@ -6,12 +6,12 @@ contract! {
     fn a_change_builds_only_its_tenant(site) {
         let (writer, reader) = (site.start(), site.start_with("reader", &[KEY]));
         for name in ["a", "b", "c"] {
-            writer.tenant(name);
+            writer.create_tenant(name);
         }
         assert!(reader.refresh("c"));
         let builds = reader.metrics.builds.get();
-        writer.admin("PUT tenants/b/sources/gh", &source("secret"), 201);
-        assert_eq!(reader.applied("b").unwrap().secrets, ["secret"]);
+        writer.request_as_admin("PUT tenants/b/sources/gh", &source("secret"), 201);
+        assert_eq!(reader.applied_config("b").unwrap().secrets, ["secret"]);
         assert_eq!((reader.metrics.builds.get(), reader.metrics.tenants.get()), (builds + 1, 3));
     }
 
@@ -27,12 +27,12 @@ contract! {
 
     fn a_restored_store_is_noticed_even_after_further_changes(site) {
         let (writer, store) = (site.start(), site.store());
-        writer.tenant("kept");
+        writer.create_tenant("kept");
         for table in ["tenants", "head"] {
             store.execute(&format!("CREATE TABLE {{old_{table}}} AS SELECT * FROM {{{table}}}"));
         }
-        writer.tenant("lost");
-        writer.admin("PUT tenants/kept/sources/gh", &source("lost"), 201);
+        writer.create_tenant("lost");
+        writer.request_as_admin("PUT tenants/kept/sources/gh", &source("lost"), 201);
         let reader = site.start_with("reader", &[KEY]);
         // The reader stalls in its next build, so that it misses the time between the restore and the next change.
         let stalled = reader.host.tenants.lock().unwrap();
@@ -43,33 +43,33 @@ contract! {
             store.execute(&format!("INSERT INTO {{{table}}} SELECT * FROM {{old_{table}}}"));
         }
         site.clock.advance(HOUR);
-        writer.tenant("new");
+        writer.create_tenant("new");
         drop(stalled);
-        assert!(reader.applied("new").is_some() && reader.applied("lost").is_none());
-        assert!(reader.applied("kept").unwrap().secrets.is_empty());
+        assert!(reader.applied_config("new").is_some() && reader.applied_config("lost").is_none());
+        assert!(reader.applied_config("kept").unwrap().secrets.is_empty());
     }
 
     fn an_empty_store_does_not_remove_the_tenants(site) {
         let process = site.start();
-        process.tenant("acme");
+        process.create_tenant("acme");
         site.store().execute("DELETE FROM {tenants}");
         site.store().execute("UPDATE {head} SET version = 0, checksum = 0");
-        assert!(!process.refresh("acme") && process.applied("acme").is_some());
+        assert!(!process.refresh("acme") && process.applied_config("acme").is_some());
     }
 
     fn a_tenant_with_an_unknown_key_keeps_its_settings_and_is_reported(site) {
         let (writer, reader) = (site.start_with("writer", &[KEY]), site.start());
-        writer.tenant("acme");
-        writer.admin("PUT tenants/acme/sources/gh", &source("old"), 201);
+        writer.create_tenant("acme");
+        writer.request_as_admin("PUT tenants/acme/sources/gh", &source("old"), 201);
         assert!(reader.refresh("acme"));
         writer.reload(site.settings(&[NEW_KEY, KEY]));
-        writer.admin("PUT tenants/acme/sources/gh", &source("new"), 200);
+        writer.request_as_admin("PUT tenants/acme/sources/gh", &source("new"), 200);
 
         assert!(!reader.refresh("acme") && reader.refresh("other"));
-        assert_eq!(reader.applied("acme").unwrap().secrets, ["old"]);
+        assert_eq!(reader.applied_config("acme").unwrap().secrets, ["old"]);
         assert!(reader.follower.problems()[0].contains("not in `api.encryption_keys`"));
         reader.reload(site.settings(&[KEY, NEW_KEY]));
-        assert_eq!(reader.applied("acme").unwrap().secrets, ["new"]);
+        assert_eq!(reader.applied_config("acme").unwrap().secrets, ["new"]);
     }
 }
 
@@ -77,29 +77,32 @@ contract! {
 fn a_process_starts_from_its_snapshot_and_catches_up() {
     let site = Site::postgres();
     let first = site.start();
-    first.tenant("acme");
-    first.admin("PUT tenants/acme/sources/gh", &source("old"), 201);
+    first.create_tenant("acme");
+    first.request_as_admin("PUT tenants/acme/sources/gh", &source("old"), 201);
     // The snapshot is written after a check has been answered, and before the next one.
     first.refresh("acme");
     drop(first);
-    site.start_with("writer", &[KEY])
-        .admin("PUT tenants/acme/sources/gh", &source("new"), 200);
+    site.start_with("writer", &[KEY]).request_as_admin(
+        "PUT tenants/acme/sources/gh",
+        &source("new"),
+        200,
+    );
 
     site.is_down.store(true, SeqCst);
     std::fs::write(site.directory.path().join("damaged"), "not a database").unwrap();
     let restarted = site.start();
-    let without = site.start_with("damaged", &[KEY]);
-    assert_eq!(restarted.applied("acme").unwrap().secrets, ["old"]);
-    assert!(without.applied("acme").is_none() && !without.refresh("acme"));
+    let without_snapshot = site.start_with("damaged", &[KEY]);
+    assert_eq!(restarted.applied_config("acme").unwrap().secrets, ["old"]);
+    assert!(without_snapshot.applied_config("acme").is_none() && !without_snapshot.refresh("acme"));
     assert_eq!(restarted.metrics.unreachable.get(), 1);
     assert_eq!(
-        restarted.admin("GET tenants", &json!({}), 503)["detail"],
+        restarted.request_as_admin("GET tenants", &json!({}), 503)["detail"],
         "the control store cannot be used now"
     );
 
     site.is_down.store(false, SeqCst);
-    for process in [restarted, without] {
-        assert_eq!(process.applied("acme").unwrap().secrets, ["new"]);
+    for process in [restarted, without_snapshot] {
+        assert_eq!(process.applied_config("acme").unwrap().secrets, ["new"]);
         process.refresh("acme");
         assert_eq!(process.follower.problems(), [""; 0]);
     }

@@ -106,7 +106,7 @@ impl PluginHost for TestHost {
         if content == Some(b"invalid") {
             return Err("this is no plugin".into());
         }
-        let breaks = content.is_none_or(|content| content == b"breaking");
+        let breaks_sources = content.is_none_or(|content| content == b"breaking");
         Ok(StagedPlugin {
             version: "1".into(),
             base: None,
@@ -115,7 +115,7 @@ impl PluginHost for TestHost {
                     KeyPath::new(&["tenants", &config.name, "sources", "gh"]),
                     "broken",
                 );
-                Vec::from_iter(breaks.then_some(problem))
+                Vec::from_iter(breaks_sources.then_some(problem))
             }),
         })
     }
@@ -179,7 +179,7 @@ impl DeliveryHost for TestHost {
         })
     }
 
-    async fn waits(&self, _: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError> {
+    async fn wait_reasons(&self, _: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError> {
         Ok(Vec::new())
     }
 
@@ -261,7 +261,10 @@ impl DeliveryHost for TestHost {
     }
 
     /// The search for the source `endless` only ever passes over the keys of other tenants.
-    async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
+    async fn run_parked_request(
+        &self,
+        request: ParkedRequest,
+    ) -> Result<ParkedPage, DeliveryError> {
         if request.source.as_deref() != Some("endless") {
             return Ok(ParkedPage::default());
         }

@@ -56,7 +56,7 @@ impl Process {
         self.follower.record().borrow().clone()
     }
 
-    fn expected(&self) -> ExpectedStore {
+    fn expected_store(&self) -> ExpectedStore {
         let mut expected = ExpectedStore::default();
         expected.add_record(&self.record().unwrap());
         expected
@@ -65,10 +65,10 @@ impl Process {
     #[track_caller]
     fn assert_lost(&self, loss: ControlLoss) {
         assert_eq!(
-            self.admin("PUT tenants/new", &json!({}), 503)["detail"],
+            self.request_as_admin("PUT tenants/new", &json!({}), 503)["detail"],
             loss.to_string()
         );
-        assert!(!self.refresh("unknown") && self.applied("acme").is_some());
+        assert!(!self.refresh("unknown") && self.applied_config("acme").is_some());
         assert_eq!(self.metrics.lost.get(), 1);
     }
 }
@@ -77,8 +77,8 @@ contract! {
     fn a_missing_store_is_created_only_when_its_loss_is_accepted(site) {
         let process = site.start();
         assert_eq!(process.record(), None);
-        process.tenant("acme");
-        let expected = process.expected();
+        process.create_tenant("acme");
+        let expected = process.expected_store();
         assert_eq!(site.accept_loss(&expected), None);
         site.remove_store();
         process.assert_lost(ControlLoss::Missing);
@@ -88,38 +88,38 @@ contract! {
 
         assert_eq!(site.accept_loss(&expected), Some(0));
         assert_eq!(process.record(), new.record());
-        assert!(process.applied("acme").is_none() && new.follower.has_loaded());
+        assert!(process.applied_config("acme").is_none() && new.follower.has_loaded());
         assert_eq!(column(&process.get("audit"), "action"), ["accept-loss"]);
-        process.tenant("acme");
+        process.create_tenant("acme");
         site.remove_store();
         process.assert_lost(ControlLoss::Missing);
     }
 
     fn a_foreign_store_is_used_only_when_the_loss_is_accepted(site) {
         let process = site.start();
-        process.tenant("acme");
+        process.create_tenant("acme");
         site.remove_store();
-        let stranger = site.start_with("stranger", &[KEY]);
+        let foreign_process = site.start_with("stranger", &[KEY]);
         process.assert_lost(ControlLoss::Empty);
         site.clock.advance(HOUR);
-        stranger.tenant("other");
+        foreign_process.create_tenant("other");
         process.assert_lost(ControlLoss::Foreign);
         // The command runs on a machine without records.
         assert_eq!(site.accept_loss(&ExpectedStore::default()), Some(1));
-        assert!(process.applied("acme").is_none() && process.applied("other").is_some());
-        assert_eq!(process.record(), stranger.record());
+        assert!(process.applied_config("acme").is_none() && process.applied_config("other").is_some());
+        assert_eq!(process.record(), foreign_process.record());
     }
 
     fn a_store_that_has_lost_rows_rejects_writes(site) {
         let process = site.start();
-        process.tenant("acme");
+        process.create_tenant("acme");
         for (sql, left) in [("UPDATE {head} SET version = 0", 1), ("DELETE FROM {head}", 1), ("DELETE FROM {tenants}", 0)] {
-            let expected = process.expected();
+            let expected = process.expected_store();
             site.store().execute(sql);
             process.assert_lost(ControlLoss::Incomplete);
             assert_eq!(site.accept_loss(&expected), Some(left));
         }
-        process.tenant("new");
+        process.create_tenant("new");
     }
 
     fn concurrent_starts_give_a_store_one_id(site) {
@@ -135,7 +135,7 @@ contract! {
         site.create_without_id("old");
         let process = site.start();
         let record = process.record();
-        let expected = process.expected();
+        let expected = process.expected_store();
         remove_id(&site.store());
         assert_eq!(process.record(), record);
 
@@ -154,7 +154,7 @@ contract! {
 
     fn a_late_record_of_the_parking_store_is_compared_before_it_is_replaced(site) {
         let process = site.start();
-        process.tenant("acme");
+        process.create_tenant("acme");
         process.runtime.block_on(process.follower.add_parking_record(Some("another".into())));
         process.assert_lost(ControlLoss::Foreign);
         assert_eq!(*process.follower.record().borrow(), None);

@@ -6,7 +6,7 @@ use super::*;
 fn a_malformed_body_gets_a_problem_that_names_the_field() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
+    process.create_tenant("acme");
     let nested = format!(
         r#"{{"secrets":{{"a":[{}{}]}}}}"#,
         "[".repeat(20_000),
@@ -90,8 +90,9 @@ fn a_malformed_body_gets_a_problem_that_names_the_field() {
 fn a_misspelled_field_gets_a_hint_and_a_byte_order_mark_is_ignored() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
-    let error = process.admin("PUT tenants/acme/sources/x", &json!({ "plugn": "a" }), 422);
+    process.create_tenant("acme");
+    let error =
+        process.request_as_admin("PUT tenants/acme/sources/x", &json!({ "plugn": "a" }), 422);
     assert_eq!(error["hint"], "did you mean `plugin`?");
     let saved = "\u{feff}{\r\n  \"plugin\": \"github\"\r\n}\r\n";
     assert_eq!(
@@ -115,11 +116,15 @@ fn a_malformed_target_gets_a_problem() {
         ("GET tenants?limit=many", 400),
         ("GET audit?after=x", 400),
     ] {
-        assert_eq!(process.admin(line, &json!({}), status)["status"], status);
+        assert_eq!(
+            process.request_as_admin(line, &json!({}), status)["status"],
+            status
+        );
     }
     for (query, field) in [("limit=many", "limit"), ("size=1", "size")] {
         assert_eq!(
-            process.admin(&format!("GET tenants?{query}"), &json!({}), 400)["errors"][0]["field"],
+            process.request_as_admin(&format!("GET tenants?{query}"), &json!({}), 400)["errors"][0]
+                ["field"],
             field
         );
     }
@@ -134,14 +139,14 @@ fn a_malformed_target_gets_a_problem() {
 fn text_cannot_add_keys_to_the_tenants_section() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
+    process.create_tenant("acme");
     let text = "\"\x27\x27\x27\0\u{7f}]\n[tenants.other]\nallow_private = true\\";
-    process.admin(
+    process.request_as_admin(
         "PUT tenants/acme/destinations/app",
         &json!({ "headers": { text: text } }),
         201,
     );
-    let section = process.applied("acme").unwrap().section;
+    let section = process.applied_config("acme").unwrap().section;
     assert_eq!(
         json!(section["destinations"]),
         json!({ "app": { "headers": { text: text } } })

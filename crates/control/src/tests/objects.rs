@@ -5,7 +5,7 @@ use super::*;
 contract! {
     fn repeating_a_put_changes_nothing(site) {
         let process = site.start();
-        process.tenant("acme");
+        process.create_tenant("acme");
         let put = || process.send(ADMIN, "PUT tenants/acme/sources/gh", &[], source("a").to_string());
         let first = put();
         let version = site.store().head().unwrap();
@@ -13,15 +13,15 @@ contract! {
         assert_eq!((first.status, second.status), (201, 200));
         assert_eq!((&first.body, &first.headers["etag"]), (&second.body, &second.headers["etag"]));
         assert_eq!(first.body["url"], "https://hooks.example.com/in/acme/gh");
-        process.admin("PUT tenants/acme/sources/gh", &first.body["settings"], 200);
-        process.admin("PUT tenants/acme", &json!({}), 200);
+        process.request_as_admin("PUT tenants/acme/sources/gh", &first.body["settings"], 200);
+        process.request_as_admin("PUT tenants/acme", &json!({}), 200);
         assert_eq!(site.store().head().unwrap(), version);
         assert_eq!(column(&process.get("audit"), "action"), ["create"; 3]);
     }
 
     fn a_stale_etag_and_a_dry_run_change_nothing(site) {
         let process = site.start();
-        process.tenant("acme");
+        process.create_tenant("acme");
         let line = "PUT tenants/acme/sources/gh";
         let put = |header, value: &str, secret| process.send(ADMIN, line, &[(header, value)], source(secret).to_string());
         assert_eq!(put("if-match", "*", "a").status, 412);
@@ -33,20 +33,20 @@ contract! {
         for line in ["DELETE tenants/acme/sources/gh", "DELETE tenants/acme", "PUT tenants/acme", "PUT tenants/acme/limits"] {
             assert_eq!(process.send(ADMIN, line, &[("if-match", &first)], "").status, 412, "{line}");
         }
-        process.admin(&format!("{line}?dry_run=true"), &source("d"), 200);
-        process.admin(&format!("{line}?dryrun=true"), &source("d"), 400);
-        process.admin("DELETE tenants/acme?dry_run=true", &json!({}), 202);
-        assert_eq!(process.applied("acme").unwrap().secrets, ["b"]);
+        process.request_as_admin(&format!("{line}?dry_run=true"), &source("d"), 200);
+        process.request_as_admin(&format!("{line}?dryrun=true"), &source("d"), 400);
+        process.request_as_admin("DELETE tenants/acme?dry_run=true", &json!({}), 202);
+        assert_eq!(process.applied_config("acme").unwrap().secrets, ["b"]);
     }
 
     fn concurrent_changes_to_one_tenant_at_several_gateways_are_all_kept(site) {
-        site.start().tenant("acme");
+        site.start().create_tenant("acme");
         std::thread::scope(|scope| {
             for gateway in 0..3 {
                 scope.spawn(move || {
                     let process = site.start_with(&gateway.to_string(), &[KEY]);
                     for n in 0..8 {
-                        process.admin(&format!("PUT tenants/acme/sources/s{gateway}-{n}"), &source("a"), 201);
+                        process.request_as_admin(&format!("PUT tenants/acme/sources/s{gateway}-{n}"), &source("a"), 201);
                     }
                 });
             }
@@ -56,40 +56,40 @@ contract! {
 
     fn a_destination_cannot_be_deleted_while_a_route_names_it(site) {
         let process = site.start();
-        process.tenant("acme");
-        process.admin("PUT tenants/acme/destinations/app", &json!({ "url": "https://example.com/" }), 201);
+        process.create_tenant("acme");
+        process.request_as_admin("PUT tenants/acme/destinations/app", &json!({ "url": "https://example.com/" }), 201);
         for to in ["app", "acme/app"] {
-            process.admin("PUT tenants/acme/routes/all", &json!({ "to": [to], "type": "a.*" }), 201);
-            assert_eq!(process.applied("acme").unwrap().section["routes"][0]["type"].as_str(), Some("a.*"));
-            process.admin("DELETE tenants/acme/destinations/app", &json!({}), 409);
-            process.admin("DELETE tenants/acme/routes/all", &json!({}), 204);
+            process.request_as_admin("PUT tenants/acme/routes/all", &json!({ "to": [to], "type": "a.*" }), 201);
+            assert_eq!(process.applied_config("acme").unwrap().section["routes"][0]["type"].as_str(), Some("a.*"));
+            process.request_as_admin("DELETE tenants/acme/destinations/app", &json!({}), 409);
+            process.request_as_admin("DELETE tenants/acme/routes/all", &json!({}), 204);
         }
-        process.admin("DELETE tenants/acme/destinations/app", &json!({}), 204);
-        process.admin("DELETE tenants/acme/destinations/app", &json!({}), 404);
+        process.request_as_admin("DELETE tenants/acme/destinations/app", &json!({}), 204);
+        process.request_as_admin("DELETE tenants/acme/destinations/app", &json!({}), 404);
     }
 
     fn a_deleted_tenant_loses_everything_and_its_name_stays_reserved(site) {
         let process = site.start();
-        let token = process.tenant("acme");
-        process.admin("PUT tenants/acme/sources/gh", &source("a"), 201);
+        let token = process.create_tenant("acme");
+        process.request_as_admin("PUT tenants/acme/sources/gh", &source("a"), 201);
         for _ in 0..2 {
-            let deleted = process.admin("DELETE tenants/acme", &json!({}), 202);
+            let deleted = process.request_as_admin("DELETE tenants/acme", &json!({}), 202);
             assert_eq!((&deleted["state"], &deleted["reserved_until"]), (&json!("deleting"), &json!("2027-01-15T09:00:00.000Z")));
         }
-        let applied = process.applied("acme").unwrap();
+        let applied = process.applied_config("acme").unwrap();
         assert_eq!((applied.state, applied.secrets.len()), (TenantState::Deleting, 0));
         assert!(site.store().tenant("acme").unwrap().document.is_empty());
         process.expect(&token, "GET whoami", &json!({}), 401);
-        process.admin("PUT tenants/acme/sources/gh", &source("a"), 404);
+        process.request_as_admin("PUT tenants/acme/sources/gh", &source("a"), 404);
 
         assert_eq!(process.follower.deletions(u64::MAX)[0].tenant, "acme");
         process.api.finish_deletion("acme").unwrap();
         assert_eq!(process.get("tenants/acme")["state"], "deleted");
         assert_eq!(column(&process.get("tenants"), "name"), ["in-file"]);
-        process.admin("PUT tenants/acme", &json!({}), 409);
+        process.request_as_admin("PUT tenants/acme", &json!({}), 409);
         site.clock.advance(HOUR);
-        process.admin("GET tenants/acme", &json!({}), 404);
-        process.admin("PUT tenants/acme", &json!({}), 201);
+        process.request_as_admin("GET tenants/acme", &json!({}), 404);
+        process.request_as_admin("PUT tenants/acme", &json!({}), 201);
         assert!(column(&process.get("tenants/acme/sources"), "name").is_empty());
         assert!(process.follower.deletions(0).is_empty());
     }
@@ -97,7 +97,7 @@ contract! {
     fn pages_list_the_tenants_of_the_file_and_of_the_api_once_each(site) {
         let process = site.start();
         for name in ["z", "a-b", "a0", "m"] {
-            process.admin(&format!("PUT tenants/{name}"), &json!({ "state": "paused" }), 201);
+            process.request_as_admin(&format!("PUT tenants/{name}"), &json!({ "state": "paused" }), 201);
         }
         let (mut names, mut after) = (Vec::new(), Some(String::new()));
         while let Some(name) = after {
@@ -106,13 +106,13 @@ contract! {
             after = page["next"].as_str().map(str::to_owned);
         }
         assert_eq!(names, ["a-b", "a0", "in-file", "m", "z"]);
-        assert_eq!(process.admin("PUT tenants/z", &json!({}), 200)["state"], "paused");
+        assert_eq!(process.request_as_admin("PUT tenants/z", &json!({}), 200)["state"], "paused");
     }
 
     fn the_audit_log_names_each_change_until_it_expires(site) {
         let process = site.start();
-        let token = process.tenant("acme");
-        process.tenant("other");
+        let token = process.create_tenant("acme");
+        process.create_tenant("other");
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("b"), 200);
         let page = process.get("audit?tenant=acme&limit=1");
@@ -125,7 +125,7 @@ contract! {
         assert_eq!(column(&rest, "token_name"), ["acme", "api.admin_token", "api.admin_token"]);
 
         site.clock.advance(25 * HOUR);
-        process.admin("PUT tenants/acme/limits", &json!({ "rate": 5 }), 200);
+        process.request_as_admin("PUT tenants/acme/limits", &json!({ "rate": 5 }), 200);
         assert_eq!(column(&process.get("audit"), "object"), ["tenants/acme/limits"]);
     }
 }
@@ -158,7 +158,7 @@ fn a_tenant_of_the_file_is_shown_and_cannot_be_changed() {
         "PUT tenants/in-file/limits",
         "DELETE tenants/in-file/sources/github",
     ] {
-        process.admin(line, &json!({}), 409);
+        process.request_as_admin(line, &json!({}), 409);
     }
 }
 
@@ -175,7 +175,7 @@ fn a_route_change_warns_of_waiting_events_even_if_they_cannot_be_counted() {
         ),
         ("idle", None),
     ] {
-        let token = process.tenant(tenant);
+        let token = process.create_tenant(tenant);
         let put = |path: &str, body: &Value, status| {
             let line = format!("PUT tenants/{tenant}/{path}");
             process.expect(&token, &line, body, status)["warnings"].take()
@@ -208,12 +208,12 @@ fn a_route_change_warns_of_waiting_events_even_if_they_cannot_be_counted() {
 fn a_tenant_token_cannot_delete_a_destination_that_an_admin_has_paused() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     let settings = json!({ "url": "https://example.com/" });
     for (name, by_tenant, by_admin) in [("app", 204, 404), ("paused-by-admin", 403, 204)] {
         let path = format!("tenants/acme/destinations/{name}");
         process.expect(&token, &format!("PUT {path}"), &settings, 201);
         process.expect(&token, &format!("DELETE {path}"), &json!({}), by_tenant);
-        process.admin(&format!("DELETE {path}"), &json!({}), by_admin);
+        process.request_as_admin(&format!("DELETE {path}"), &json!({}), by_admin);
     }
 }

@@ -19,12 +19,15 @@ impl Process {
     fn plugin_in_use(&self) -> Option<String> {
         self.runtime
             .block_on(self.follower.check(Awaited::AllPlugins));
-        self.applied("acme").unwrap().plugins.remove("github")
+        self.applied_config("acme")
+            .unwrap()
+            .plugins
+            .remove("github")
     }
 
     fn with_source(self) -> Self {
-        self.tenant("acme");
-        self.admin("PUT tenants/acme/sources/gh", &source("a"), 201);
+        self.create_tenant("acme");
+        self.request_as_admin("PUT tenants/acme/sources/gh", &source("a"), 201);
         self
     }
 }
@@ -35,7 +38,7 @@ contract! {
         let large = "x".repeat((2 << 20) + 1);
         let first = writer.upload("github", &large, 201)["versions"][0].clone();
         assert_eq!(first["size"], large.len());
-        writer.admin("POST plugins/github/rollback", &json!({}), 409);
+        writer.request_as_admin("POST plugins/github/rollback", &json!({}), 409);
         writer.upload("github?dry_run=true", "dry", 200);
         assert!(reader.plugin_in_use() == Some(large.clone()));
 
@@ -44,11 +47,11 @@ contract! {
         assert_eq!(writer.upload("github", "abc", 200)["versions"].as_array().unwrap().len(), 2);
         assert_eq!(reader.plugin_in_use().unwrap(), "abc");
 
-        assert_eq!(writer.admin("POST plugins/github/rollback", &json!({}), 200)["versions"][0], first);
+        assert_eq!(writer.request_as_admin("POST plugins/github/rollback", &json!({}), 200)["versions"][0], first);
         assert!(reader.plugin_in_use() == Some(large));
-        writer.admin("POST plugins/github/rollback", &json!({ "digest": second }), 200);
+        writer.request_as_admin("POST plugins/github/rollback", &json!({ "digest": second }), 200);
         assert_eq!(reader.plugin_in_use().unwrap(), "abc");
-        assert_eq!(writer.admin("POST plugins/github/rollback", &json!({ "digest": "0" }), 422)["errors"][0]["field"], "digest");
+        assert_eq!(writer.request_as_admin("POST plugins/github/rollback", &json!({ "digest": "0" }), 422)["errors"][0]["field"], "digest");
         assert_eq!(writer.send(ADMIN, "PUT plugins/github", &[("if-match", "\"stale\"")], "new").status, 412);
         assert_eq!(column(&writer.get("audit"), "action")[..4], ["rollback", "rollback", "upload", "upload"]);
     }
@@ -57,14 +60,14 @@ contract! {
         let process = site.start().with_source();
         process.upload("github", "invalid", 422);
         process.upload("unused", "breaking", 201);
-        process.admin("DELETE plugins/unused", &json!({}), 204);
+        process.request_as_admin("DELETE plugins/unused", &json!({}), 204);
         process.upload("github", "good", 201);
         assert_eq!(process.upload("github", "breaking", 409)["errors"][0]["field"], "tenants.acme.sources.gh");
-        process.admin("DELETE plugins/github", &json!({}), 409);
+        process.request_as_admin("DELETE plugins/github", &json!({}), 409);
         assert_eq!(process.plugin_in_use().unwrap(), "good");
 
         assert_eq!(process.upload("github?force=true", "breaking", 200)["warnings"][0]["message"], "broken");
-        process.admin("DELETE plugins/github?force=true", &json!({}), 204);
+        process.request_as_admin("DELETE plugins/github?force=true", &json!({}), 204);
         assert_eq!(process.plugin_in_use(), None);
         assert!(site.store().execute("SELECT part FROM {plugin_parts}").is_empty());
     }
@@ -83,8 +86,8 @@ contract! {
         let compiling = reader.host.compiler.lock().unwrap();
         writer.upload("github", "slow", 201);
         let writer = writer.with_source();
-        writer.tenant("other");
-        assert!(reader.applied("other").is_some());
+        writer.create_tenant("other");
+        assert!(reader.applied_config("other").is_some());
         assert!(reader.host.tenants.lock().unwrap().get("acme").is_none_or(|acme| acme.secrets.is_empty()));
 
         let follower = reader.follower.clone();
@@ -106,18 +109,18 @@ contract! {
         };
         let compiling = reader.host.compiler.lock().unwrap();
         writer.upload("github", "new", 200);
-        writer.admin("PUT tenants/acme/sources/gh", &source("b"), 200);
+        writer.request_as_admin("PUT tenants/acme/sources/gh", &source("b"), 200);
         assert!(reader.refresh("acme"));
         assert_eq!((&*running().secrets[0], &*running().plugins["github"]), ("b", "old"));
 
         let mut changed = source("c");
         changed["options"] = json!({ "only_in_the_new_version": "1" });
-        writer.admin("PUT tenants/acme/sources/gh", &changed, 200);
-        writer.admin("PUT tenants/acme/sources/added", &source("d"), 201);
+        writer.request_as_admin("PUT tenants/acme/sources/gh", &changed, 200);
+        writer.request_as_admin("PUT tenants/acme/sources/added", &source("d"), 201);
         assert!(running().section["sources"]["gh"].get("options").is_none());
-        writer.admin("PUT tenants/acme/sources/x", &json!({ "plugin": "x" }), 201);
-        writer.admin("PUT tenants/acme/routes/none", &json!({ "to": [] }), 201);
-        writer.admin("PUT tenants/acme", &json!({ "state": "paused" }), 200);
+        writer.request_as_admin("PUT tenants/acme/sources/x", &json!({ "plugin": "x" }), 201);
+        writer.request_as_admin("PUT tenants/acme/routes/none", &json!({ "to": [] }), 201);
+        writer.request_as_admin("PUT tenants/acme", &json!({ "state": "paused" }), 200);
         let Applied { state, section, secrets, .. } = running();
         assert_eq!((state, secrets), (TenantState::Paused, vec!["c".into()]));
         assert_eq!(section["sources"].as_table().unwrap().keys().collect::<Vec<_>>(), ["gh", "x"]);
@@ -125,7 +128,7 @@ contract! {
         assert_eq!(section["routes"].as_array().unwrap().len(), 1);
 
         drop(compiling);
-        let Applied { section, secrets, plugins, .. } = reader.applied("acme").unwrap();
+        let Applied { section, secrets, plugins, .. } = reader.applied_config("acme").unwrap();
         assert!(section["sources"]["gh"].get("options").is_some());
         assert_eq!((secrets, &*plugins["github"]), (vec!["d".into(), "c".into()], "new"));
     }
@@ -138,7 +141,7 @@ contract! {
         assert_eq!(process.follower.problems(), ["loading the uploaded plugin `github` failed: too large for this gateway"]);
         assert_eq!(process.metrics.failed_plugins.get(), 1);
 
-        process.admin("POST plugins/github/rollback", &json!({}), 200);
+        process.request_as_admin("POST plugins/github/rollback", &json!({}), 200);
         process.refresh("acme");
         assert_eq!(process.follower.problems(), [""; 0]);
         site.store().execute("DELETE FROM {plugin_parts}");

@@ -4,27 +4,29 @@ use super::*;
 
 fn put(process: &Process, tenant: &str, name: Option<&str>, status: u16) -> Value {
     let line = format!("PUT tenants/{tenant}/queue");
-    process.admin(&line, &json!({ "name": name }), status)
+    process.request_as_admin(&line, &json!({ "name": name }), status)
 }
 
 /// Returns the stored assignment of a tenant.
-fn stored(site: &Site, tenant: &str) -> Value {
+fn stored_queue_setting(site: &Site, tenant: &str) -> Value {
     let row = site.store().tenant(tenant).unwrap();
     json!(row.decrypt(&site.settings(&[KEY]).keys).unwrap())["queue"].take()
 }
 
-fn finish(site: &Site, process: &Process, tenant: &str) {
-    let epoch = stored(site, tenant)["current"]["since"].as_u64().unwrap();
+fn finish_move(site: &Site, process: &Process, tenant: &str) {
+    let epoch = stored_queue_setting(site, tenant)["current"]["since"]
+        .as_u64()
+        .unwrap();
     assert!(process.api.finish_move(tenant, epoch));
 }
 
 contract! {
     fn a_tenant_moves_to_one_queue_at_a_time(site) {
         let process = site.start();
-        process.tenant("acme");
+        process.create_tenant("acme");
         put(&process, "acme", None, 200);
-        process.admin("PUT tenants/acme/queue?dry_run=true", &json!({ "name": "large" }), 200);
-        assert_eq!(stored(site, "acme"), Value::Null, "release 0.3.0 can still read the tenant");
+        process.request_as_admin("PUT tenants/acme/queue?dry_run=true", &json!({ "name": "large" }), 200);
+        assert_eq!(stored_queue_setting(site, "acme"), Value::Null, "release 0.3.0 can still read the tenant");
 
         let first = site.clock.wall_ms() + 5000;
         let moved = put(&process, "acme", Some("large"), 200);
@@ -33,7 +35,7 @@ contract! {
         put(&process, "acme", Some("small"), 409);
         assert!(process.api.finish_move("acme", first - 1));
         assert_eq!(process.get("tenants/acme/queue"), moved);
-        finish(site, &process, "acme");
+        finish_move(site, &process, "acme");
         assert_eq!(process.get("tenants/acme/queue")["moving"], Value::Null);
 
         // The epochs rise even if the clock does not.
@@ -41,39 +43,39 @@ contract! {
         let expected = json!({
             "current": { "queue": null, "since": first + 1 }, "previous": { "queue": "large", "since": first },
         });
-        assert_eq!(stored(site, "acme"), expected);
+        assert_eq!(stored_queue_setting(site, "acme"), expected);
         let audit = process.get("audit?limit=3");
         assert_eq!(column(&audit, "action"), ["update", "finish", "update"]);
     }
 }
 
 #[test]
-fn mistakes_change_nothing() {
+fn invalid_queue_changes_leave_the_tenant_unchanged() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
+    process.create_tenant("acme");
     let unknown = put(&process, "acme", Some("larg"), 422);
     assert_eq!(unknown["hint"], "the separate queues are: large, small");
-    process.admin("PUT tenants/acme/queue", &json!({ "queue": "large" }), 422);
+    process.request_as_admin("PUT tenants/acme/queue", &json!({ "queue": "large" }), 422);
     let settings = process.get("tenants/acme/queue")["settings"].take();
-    process.admin("PUT tenants/acme/queue", &settings, 200);
+    process.request_as_admin("PUT tenants/acme/queue", &settings, 200);
     put(&process, "in-file", Some("large"), 409);
     put(&process, "nobody", Some("large"), 404);
     process.host.is_backlog_off.store(true, SeqCst);
-    let refusal = put(&process, "acme", Some("large"), 409);
-    assert_eq!(refusal["hint"], "turn it on with `hookgate migrate`");
-    assert_eq!(stored(&site, "acme"), Value::Null);
+    let conflict = put(&process, "acme", Some("large"), 409);
+    assert_eq!(conflict["hint"], "turn it on with `hookgate migrate`");
+    assert_eq!(stored_queue_setting(&site, "acme"), Value::Null);
 }
 
 #[test]
 fn a_move_starts_at_the_queue_that_the_gateways_have_used() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("listed");
+    process.create_tenant("listed");
     let moved = put(&process, "listed", Some("large"), 200);
     assert_eq!(moved["moving"]["from"], "small");
     assert_eq!(moved["warnings"].as_array().unwrap().len(), 1);
-    finish(&site, &process, "listed");
+    finish_move(&site, &process, "listed");
 
     process.host.queues.lock().unwrap().remove(0);
     let warning = &process.get("tenants/listed/queue")["warnings"][0]["message"];
@@ -92,12 +94,12 @@ fn a_move_starts_at_the_queue_that_the_gateways_have_used() {
 fn only_a_tenant_that_has_moved_back_can_forget_its_moves() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
+    process.create_tenant("acme");
     for (name, status) in [(Some("large"), 409), (None, 200)] {
         put(&process, "acme", name, 200);
-        process.admin("DELETE tenants/acme/queue", &json!({}), 409);
-        finish(&site, &process, "acme");
-        process.admin("DELETE tenants/acme/queue", &json!({}), status);
+        process.request_as_admin("DELETE tenants/acme/queue", &json!({}), 409);
+        finish_move(&site, &process, "acme");
+        process.request_as_admin("DELETE tenants/acme/queue", &json!({}), status);
     }
-    assert_eq!(stored(&site, "acme"), Value::Null);
+    assert_eq!(stored_queue_setting(&site, "acme"), Value::Null);
 }

@@ -12,8 +12,8 @@ fn ids(list: &Value) -> Vec<u64> {
 
 /// Creates a tenant with the destination `app`, and returns its token.
 fn with_destination(process: &Process, tenant: &str) -> String {
-    let token = process.tenant(tenant);
-    process.admin(
+    let token = process.create_tenant(tenant);
+    process.request_as_admin(
         &format!("PUT tenants/{tenant}/destinations/app"),
         &json!({}),
         201,
@@ -26,7 +26,7 @@ contract! {
         let (process, _) = (site.start(), site.create_history());
         let (token, _) = (with_destination(&process, "acme"), with_destination(&process, "other"));
         // The file has a global destination named `acme/global`.
-        process.admin("PUT tenants/acme/destinations/global", &json!({}), 201);
+        process.request_as_admin("PUT tenants/acme/destinations/global", &json!({}), 201);
         let create = "POST tenants/acme/replays";
         for (body, status, field) in [
             (json!({ "filter": {} }), 403, "to"),
@@ -42,16 +42,16 @@ contract! {
         ] {
             assert_eq!(process.expect(&token, create, &body, status)["errors"][0]["field"], field, "{body}");
         }
-        process.admin(create, &json!({ "filter": {}, "to": "other/app" }), 422);
-        process.admin(create, &json!({ "filter": {}, "to": "archive", "rate": 0 }), 201);
+        process.request_as_admin(create, &json!({ "filter": {}, "to": "other/app" }), 422);
+        process.request_as_admin(create, &json!({ "filter": {}, "to": "archive", "rate": 0 }), 201);
 
-        let own = json!({ "filter": { "destination": "app" } });
+        let own_settings = json!({ "filter": { "destination": "app" } });
         for _ in 0..3 {
-            assert_eq!(process.expect(&token, create, &own, 201)["to"], "acme/app");
+            assert_eq!(process.expect(&token, create, &own_settings, 201)["to"], "acme/app");
         }
-        process.expect(&token, create, &own, 409);
+        process.expect(&token, create, &own_settings, 409);
         assert_eq!(process.expect(&token, "POST tenants/acme/replays/1800000000001/cancel", &json!({}), 200)["state"], "cancelled");
-        process.expect(&token, create, &own, 201);
+        process.expect(&token, create, &own_settings, 201);
         assert_eq!(column(&process.get("audit"), "object")[..2], ["tenants/acme/replays/1800000000004", "tenants/acme/replays/1800000000001"]);
     }
 
@@ -80,12 +80,12 @@ contract! {
         let process = site.start();
         site.create_history();
         with_destination(&process, "acme");
-        let preview = |filter| process.admin("POST tenants/acme/replays?dry_run=true", &json!({ "filter": filter }), 200);
+        let preview = |filter| process.request_as_admin("POST tenants/acme/replays?dry_run=true", &json!({ "filter": filter }), 200);
         for since in [json!("2 hours ago"), json!("2027-01-15T11:30+05:30"), json!(1_799_992_800)] {
             assert_eq!(preview(json!({ "since": since }))["since"], "2027-01-15T06:00:00.000Z");
         }
         assert_eq!(preview(json!({ "since": "today", "until": "2027-01-15" }))["until"], "2027-01-16T00:00:00.000Z");
-        let job = process.admin("POST tenants/acme/replays", &json!({ "filter": {}, "rate": "600/M" }), 201);
+        let job = process.request_as_admin("POST tenants/acme/replays", &json!({ "filter": {}, "rate": "600/M" }), 201);
         assert_eq!(job["rate"], 10);
         let search = |query| process.get(&format!("tenants/acme/events?{query}"));
         assert_eq!(search("since=2027-01-15T07:00:00+01:00&until=2027-01-15T06:01Z").get("warnings"), None);
@@ -94,7 +94,7 @@ contract! {
             (preview(json!({ "since": "1M" })), "months"),
             (search("until=1M"), "months"),
             (search("since=1h&until=2h"), "nothing can match"),
-            (process.admin("POST tokens", &json!({ "name": "n", "role": "viewer", "expires_in": "30M" }), 201), "months"),
+            (process.request_as_admin("POST tokens", &json!({ "name": "n", "role": "viewer", "expires_in": "30M" }), 201), "months"),
         ] {
             assert!(response["warnings"][0]["message"].to_string().contains(expected), "{response}");
         }
@@ -102,19 +102,19 @@ contract! {
 
     fn a_rejection_is_shown_to_its_tenant_without_internal_causes(site) {
         let (process, delivery) = (site.start(), site.create_history());
-        let (token, other) = (process.tenant("acme"), process.tenant("acm"));
+        let (token, other) = (process.create_tenant("acme"), process.create_tenant("acm"));
         for path in ["rejections".into(), "rejections?source=x".into(), format!("deliveries/{delivery}")] {
-            let own = process.expect(&token, &format!("GET tenants/acme/{path}"), &json!({}), 200).to_string();
-            assert!(own.contains(&delivery) && !own.contains("internal"), "{own}");
+            let own_response = process.expect(&token, &format!("GET tenants/acme/{path}"), &json!({}), 200).to_string();
+            assert!(own_response.contains(&delivery) && !own_response.contains("internal"), "{own_response}");
             assert!(process.get(&format!("tenants/acme/{path}")).to_string().contains("internal"));
-            let foreign = process.send(&other, &format!("GET tenants/acm/{path}"), &[], "").body;
-            assert!(foreign["status"] == 404 || foreign["items"] == json!([]), "{foreign}");
+            let other_tenant_body = process.send(&other, &format!("GET tenants/acm/{path}"), &[], "").body;
+            assert!(other_tenant_body["status"] == 404 || other_tenant_body["items"] == json!([]), "{other_tenant_body}");
         }
         for query in ["source=y".into(), format!("after={delivery}")] {
             assert_eq!(process.get(&format!("tenants/acme/rejections?{query}"))["items"], json!([]));
         }
         for (query, status, field) in [("sorce=x", 400, "sorce"), ("after=1", 400, "after"), ("limit=0", 400, "limit"), ("since=soon", 400, "since"), ("field=a", 422, "field"), ("id=%00", 422, "id")] {
-            assert_eq!(process.admin(&format!("GET tenants/acme/events?{query}"), &json!({}), status)["errors"][0]["field"], field);
+            assert_eq!(process.request_as_admin(&format!("GET tenants/acme/events?{query}"), &json!({}), status)["errors"][0]["field"], field);
         }
     }
 }

@@ -9,7 +9,7 @@ const PUT: &str = "PUT tenants/acme/destinations/app";
 fn nested_secrets_are_write_only_and_must_be_sent_again_for_another_address() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
+    process.create_tenant("acme");
     let settings = json!({
         "template": { "path": "/a", "secret_fields": { "key": "hush" } },
         "refetch": {
@@ -18,19 +18,25 @@ fn nested_secrets_are_write_only_and_must_be_sent_again_for_another_address() {
         },
         "kafka": { "brokers": ["a"], "password": "hush", "certificate_authorities": "hush", "client_certificate": "hush", "client_key": "hush" },
     });
-    let shown = process.admin(PUT, &settings, 201)["settings"].take();
-    assert!(!shown.to_string().contains("hush"), "{shown}");
-    assert_eq!(process.applied("acme").unwrap().secrets, ["hush"; 10]);
-    process.admin(PUT, &shown, 200);
+    let returned_settings = process.request_as_admin(PUT, &settings, 201)["settings"].take();
+    assert!(
+        !returned_settings.to_string().contains("hush"),
+        "{returned_settings}"
+    );
+    assert_eq!(
+        process.applied_config("acme").unwrap().secrets,
+        ["hush"; 10]
+    );
+    process.request_as_admin(PUT, &returned_settings, 200);
     for pointer in [
         "/template/path",
         "/refetch/url",
         "/refetch/oauth2/token_url",
         "/kafka/brokers/0",
     ] {
-        let mut moved = shown.clone();
+        let mut moved = returned_settings.clone();
         *moved.pointer_mut(pointer).unwrap() = "b".into();
-        let error = process.admin(PUT, &moved, 422).to_string();
+        let error = process.request_as_admin(PUT, &moved, 422).to_string();
         assert!(error.contains("must be sent again"), "{error}");
     }
 }
@@ -39,13 +45,13 @@ fn nested_secrets_are_write_only_and_must_be_sent_again_for_another_address() {
 fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     let settings = json!({
         "template": { "body": "'\"\r\n".repeat(4096) }, "transform": "redact", "notify_after": "5m",
         "transform_options": { "a.b": [1, "x", { "c": [0.5, i64::MAX] }], "": {} },
     });
     process.expect(&token, PUT, &settings, 201);
-    let applied = process.applied("acme").unwrap();
+    let applied = process.applied_config("acme").unwrap();
     assert_eq!(to_json(&applied.section["destinations"]["app"]), settings);
 
     let nested = (0..8).fold(json!(1), |inner, _| json!([inner]));
@@ -70,10 +76,10 @@ fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
         json!({ "template": { "headers": { "body": "x".repeat(4097) } } }),
         json!({ "url": " env:URL" }),
     ] {
-        process.admin(PUT, &settings, 422);
+        process.request_as_admin(PUT, &settings, 422);
     }
 
-    process.admin(
+    process.request_as_admin(
         PUT,
         &json!({ "transform": "own.wasm", "transform_options": { "a": 1 } }),
         200,
@@ -88,15 +94,15 @@ fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
 fn keys_that_are_not_set_are_not_stored() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
-    process.admin(PUT, &json!({}), 201);
-    process.admin("PUT tenants/acme/routes/all", &json!({}), 201);
+    process.create_tenant("acme");
+    process.request_as_admin(PUT, &json!({}), 201);
+    process.request_as_admin("PUT tenants/acme/routes/all", &json!({}), 201);
     let row = site.store().tenant("acme").unwrap();
-    let plain = site
+    let plaintext = site
         .settings(&[KEY])
         .keys
         .decrypt(&row.key_id, "acme", &row.document);
-    let stored: Value = serde_json::from_slice(&plain.unwrap()).unwrap();
+    let stored: Value = serde_json::from_slice(&plaintext.unwrap()).unwrap();
     assert_eq!(stored["destinations"]["app"], json!({}));
     assert_eq!(stored["routes"]["all"], json!({}));
 }
@@ -107,11 +113,14 @@ fn the_credentials_in_a_files_template_and_refetch_are_hidden() {
         url = 'file:///hush'
         template = { path = '/hush', headers.a = 'hush' }
         refetch = { url = 'https://u:hush@example.com/hush/{{ body.id }}', headers.a = 'hush', proxy = 'http://u:hush@proxy' }";
-    let shown = to_json(&TenantDocument::from_file(
+    let document_json = to_json(&TenantDocument::from_file(
         &file.parse::<toml::Table>().unwrap().into(),
     ));
-    assert!(!shown.to_string().contains("hush"), "{shown}");
-    let app = &shown["destinations"]["app"];
+    assert!(
+        !document_json.to_string().contains("hush"),
+        "{document_json}"
+    );
+    let app = &document_json["destinations"]["app"];
     assert_eq!(app["url"], "hidden");
     assert_eq!(app["refetch"]["url"], "https://example.com/");
 }
@@ -120,7 +129,7 @@ fn the_credentials_in_a_files_template_and_refetch_are_hidden() {
 fn operators_reach_the_events_of_the_system_tenant() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     site.create_history();
     for rest in [
         "",
@@ -130,16 +139,16 @@ fn operators_reach_the_events_of_the_system_tenant() {
         "/routes",
     ] {
         let line = format!("GET tenants/_hookgate{rest}");
-        process.admin(&line, &json!({}), 200);
+        process.request_as_admin(&line, &json!({}), 200);
         process.expect(&token, &line, &json!({}), 404);
     }
 }
 
 #[test]
-fn settings_are_tried_under_the_rules_for_saving_them_and_are_not_stored() {
+fn trial_settings_are_validated_like_saved_settings_and_are_not_stored() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     site.create_history();
     let audit = process.get("audit");
     for (kind, settings, status) in [
@@ -162,5 +171,5 @@ fn settings_are_tried_under_the_rules_for_saving_them_and_are_not_stored() {
         );
     }
     assert_eq!(process.get("audit"), audit);
-    process.admin("POST tenants/in-file/routes/x/preview", &json!({}), 409);
+    process.request_as_admin("POST tenants/in-file/routes/x/preview", &json!({}), 409);
 }

@@ -7,15 +7,15 @@ use super::*;
 contract! {
     fn no_response_and_no_row_contains_a_secret_or_a_token(site) {
         let process = site.start();
-        let token = process.tenant("acme");
+        let token = process.create_tenant("acme");
         let destination = json!({
             "url": "https://example.com/", "secrets": ["hush-1"], "secret_headers": { "x-key": "hush-2" }, "basic_auth": { "password": "hush-3" },
             "oauth2": { "client_secret": "hush-4" }, "client_key": "hush-5", "proxy": "hush-6",
         });
-        let mut text = process.admin("PUT tenants/acme/destinations/app", &destination, 201).to_string();
-        text += &process.admin("PUT tenants/acme/sources/gh", &source("hush-7"), 201).to_string();
+        let mut text = process.request_as_admin("PUT tenants/acme/destinations/app", &destination, 201).to_string();
+        text += &process.request_as_admin("PUT tenants/acme/sources/gh", &source("hush-7"), 201).to_string();
         for wrong in [json!({ "secrets": "hush" }), json!({ "secrets": { "a": "hush" } }), json!({ "keep_signature": "hush" })] {
-            text += &process.admin("PUT tenants/acme/sources/gh", &wrong, 422).to_string();
+            text += &process.request_as_admin("PUT tenants/acme/sources/gh", &wrong, 422).to_string();
         }
         for path in ["tenants/acme/destinations", "tenants/acme/sources", "tokens", "audit"] {
             text += &process.get(path).to_string();
@@ -29,7 +29,7 @@ contract! {
                 }
             }
         }
-        assert_eq!(process.applied("acme").unwrap().secrets.len(), 7);
+        assert_eq!(process.applied_config("acme").unwrap().secrets.len(), 7);
         for secret in ["hush", &token[4..], ADMIN, KEY] {
             assert!(!text.contains(secret), "{secret} is in {text}");
         }
@@ -37,7 +37,7 @@ contract! {
 
     fn a_rotated_secret_is_kept_for_the_overlap_without_another_change(site) {
         let process = site.start();
-        let token = process.tenant("acme");
+        let token = process.create_tenant("acme");
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("old"), 201);
         let rotate = |value, overlap, status| {
             process.expect(&token, "PUT tenants/acme/sources/gh/secrets/secret", &json!({ "value": value, "overlap": overlap }), status)
@@ -47,13 +47,13 @@ contract! {
         site.clock.advance(HOUR);
         assert_eq!(rotate("new", "2h", 200), rotated);
         assert_eq!(process.expect(&token, "PUT tenants/acme/sources/gh", &rotated["settings"], 200), rotated);
-        assert_eq!(process.applied("acme").unwrap().secrets, ["new", "old"]);
+        assert_eq!(process.applied_config("acme").unwrap().secrets, ["new", "old"]);
 
         site.clock.advance(HOUR);
-        assert_eq!(process.applied("acme").unwrap().secrets, ["new"]);
+        assert_eq!(process.applied_config("acme").unwrap().secrets, ["new"]);
         process.expect(&token, "PUT tenants/acme/sources/gh", &rotated["settings"], 200);
         rotate("newer", "0s", 200);
-        assert_eq!(process.applied("acme").unwrap().secrets, ["newer"]);
+        assert_eq!(process.applied_config("acme").unwrap().secrets, ["newer"]);
         for overlap in ["91days", "soon", "18446744073709551615s 1000ms"] {
             assert_eq!(rotate("other", overlap, 422)["errors"][0]["field"], "overlap");
         }
@@ -62,37 +62,37 @@ contract! {
     fn encryption_keys_rotate_while_two_gateways_keep_running(site) {
         let (first, second) = (site.start(), site.start_with("second", &[KEY]));
         for name in ["a", "b"] {
-            first.tenant(name);
-            first.admin(&format!("PUT tenants/{name}/sources/gh"), &source(name), 201);
+            first.create_tenant(name);
+            first.request_as_admin(&format!("PUT tenants/{name}/sources/gh"), &source(name), 201);
         }
         second.reload(site.settings(&[KEY, NEW_KEY]));
         first.reload(site.settings(&[NEW_KEY, KEY]));
-        first.admin("PUT tenants/a/sources/gh", &source("changed"), 200);
-        assert_eq!(second.applied("a").unwrap().secrets, ["changed"]);
+        first.request_as_admin("PUT tenants/a/sources/gh", &source("changed"), 200);
+        assert_eq!(second.applied_config("a").unwrap().secrets, ["changed"]);
         let counts = |keys: Value| json!([keys["items"][0]["tenants"], keys["items"][1]["tenants"]]);
         assert_eq!(counts(first.get("encryption-keys")), json!([1, 1]));
 
-        assert_eq!(counts(first.admin("POST encryption-keys/reencrypt", &json!({}), 200)), json!([2, 0]));
+        assert_eq!(counts(first.request_as_admin("POST encryption-keys/reencrypt", &json!({}), 200)), json!([2, 0]));
         second.reload(site.settings(&[NEW_KEY]));
         assert!(second.refresh("b"));
-        assert_eq!(site.start_with("third", &[NEW_KEY]).applied("b").unwrap().secrets, ["b"]);
+        assert_eq!(site.start_with("third", &[NEW_KEY]).applied_config("b").unwrap().secrets, ["b"]);
     }
 
     fn a_document_cannot_be_moved_to_another_tenant(site) {
         let process = site.start();
-        process.tenant("acme");
-        process.tenant("other");
+        process.create_tenant("acme");
+        process.create_tenant("other");
         site.store().execute("UPDATE {tenants} SET document = (SELECT document FROM {tenants} WHERE name = 'acme') WHERE name = 'other'");
-        process.admin("GET tenants/other/sources", &json!({}), 503);
-        process.admin("DELETE tenants/other", &json!({}), 202);
+        process.request_as_admin("GET tenants/other/sources", &json!({}), 503);
+        process.request_as_admin("DELETE tenants/other", &json!({}), 202);
     }
 }
 
 #[test]
-fn a_stored_secret_stays_in_its_field_and_with_its_urls() {
+fn a_stored_secret_cannot_be_reused_for_another_field_or_url() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     let put = |name, body: &Value, status| {
         process.expect(
             &token,
@@ -102,15 +102,18 @@ fn a_stored_secret_stays_in_its_field_and_with_its_urls() {
         )
     };
     let original = json!({ "url": "https://example.com/", "secrets": ["a"], "oauth2": { "token_url": "https://example.com/t", "client_secret": "b" } });
-    let kept = put("app", &original, 201)["settings"].clone();
-    put("app", &kept, 200);
-    put("other", &kept, 422);
+    let returned_settings = put("app", &original, 201)["settings"].clone();
+    put("app", &returned_settings, 200);
+    put("other", &returned_settings, 422);
     for (pointer, value) in [
         ("/url", json!("https://example.net/")),
         ("/oauth2/token_url", json!("https://example.net/t")),
-        ("/oauth2/client_secret", kept["secrets"][0].clone()),
+        (
+            "/oauth2/client_secret",
+            returned_settings["secrets"][0].clone(),
+        ),
     ] {
-        let mut changed = kept.clone();
+        let mut changed = returned_settings.clone();
         *changed.pointer_mut(pointer).unwrap() = value;
         put("app", &changed, 422);
     }
@@ -119,15 +122,15 @@ fn a_stored_secret_stays_in_its_field_and_with_its_urls() {
         &json!({ "url": "https://example.net/", "secrets": ["c"] }),
         200,
     );
-    assert_eq!(process.applied("acme").unwrap().secrets, ["c"]);
+    assert_eq!(process.applied_config("acme").unwrap().secrets, ["c"]);
 }
 
 #[test]
-fn only_a_signing_secret_follows_its_url_and_only_to_another_path() {
+fn only_a_signing_secret_is_kept_when_the_url_changes_and_only_within_the_origin() {
     const PUT: &str = "PUT tenants/acme/destinations/app";
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     let original = json!({ "url": "https://example.com/a", "secrets": ["signing"], "secret_headers": { "x-key": "token" } });
     let mut changed = process.expect(&token, PUT, &original, 201)["settings"].take();
     changed["url"] = "https://example.com/b?c".into();
@@ -146,7 +149,7 @@ fn only_a_signing_secret_follows_its_url_and_only_to_another_path() {
         let error = process.expect(&token, PUT, &changed, 422);
         assert_eq!(error["errors"][0]["field"], "secrets", "{url}");
     }
-    let secrets = process.applied("acme").unwrap().secrets;
+    let secrets = process.applied_config("acme").unwrap().secrets;
     assert!(secrets.iter().any(|secret| secret == "signing"));
 }
 
@@ -162,7 +165,7 @@ fn a_tenant_that_schema_version_1_has_encrypted_can_be_read() {
         document: data_encoding::BASE64
             .decode(include_str!("tenant-1.base64").trim().as_bytes())
             .unwrap(),
-        ..store::tenants::TenantRow::unused("acme")
+        ..store::tenants::TenantRow::for_unused_name("acme")
     };
     let config = row.decrypt(&keys).unwrap().to_config("acme");
     assert_eq!(

@@ -12,7 +12,7 @@ impl Process {
     }
 
     /// Returns the code of a new link to the portal of `acme`.
-    fn link(&self, token: &str, settings: &Value) -> String {
+    fn create_link(&self, token: &str, settings: &Value) -> String {
         let link = self.expect(token, "POST tenants/acme/portal-links", settings, 201);
         let code = link["url"]
             .as_str()
@@ -21,7 +21,7 @@ impl Process {
         code.unwrap().into()
     }
 
-    fn open(&self, tenant: &str, code: &str) -> Result<String, u16> {
+    fn open_link(&self, tenant: &str, code: &str) -> Result<String, u16> {
         let session = self
             .runtime
             .block_on(self.api.sign_in().with_link(tenant, code));
@@ -30,8 +30,9 @@ impl Process {
             .map_err(|problem| problem.status)
     }
 
-    fn portal(&self, token: &str) -> String {
-        self.open("acme", &self.link(token, &json!({}))).unwrap()
+    fn portal_session(&self, token: &str) -> String {
+        self.open_link("acme", &self.create_link(token, &json!({})))
+            .unwrap()
     }
 
     fn visitor(&self, session: &str) -> Result<Actor, u16> {
@@ -62,11 +63,11 @@ contract! {
 
     fn of_several_gateways_that_open_a_link_at_once_only_one_succeeds(site) {
         let gateways = ["a", "b", "c", "d"].map(|snapshot| site.start_with(snapshot, &[KEY]));
-        gateways[0].tenant("acme");
+        gateways[0].create_tenant("acme");
         for _ in 0..5 {
-            let code = gateways[0].link(ADMIN, &json!({}));
+            let code = gateways[0].create_link(ADMIN, &json!({}));
             let mut results = std::thread::scope(|scope| {
-                let threads = gateways.each_ref().map(|gateway| scope.spawn(|| gateway.open("acme", &code).err()));
+                let threads = gateways.each_ref().map(|gateway| scope.spawn(|| gateway.open_link("acme", &code).err()));
                 threads.map(|thread| thread.join().unwrap())
             });
             results.sort_unstable();
@@ -76,19 +77,19 @@ contract! {
 
     fn the_sessions_of_a_tenant_end_on_request_and_with_the_tenant(site) {
         let process = site.start();
-        let (token, other) = (process.tenant("acme"), process.sign_in(&process.tenant("other")));
-        let (sessions, code) = ([process.portal(ADMIN), process.sign_in(&token), other], process.link(ADMIN, &json!({})));
+        let (token, other) = (process.create_tenant("acme"), process.sign_in(&process.create_tenant("other")));
+        let (sessions, code) = ([process.portal_session(ADMIN), process.sign_in(&token), other], process.create_link(ADMIN, &json!({})));
         process.expect(&token, "DELETE tenants/acme/sessions", &json!({}), 204);
         assert_eq!(sessions.map(|session| process.status_of(&session)), [401, 401, 200]);
-        assert_eq!(process.open("acme", &code), Err(401));
+        assert_eq!(process.open_link("acme", &code), Err(401));
 
-        let session = process.open("acme", &process.link(ADMIN, &json!({ "session_duration": "24h" }))).unwrap();
-        process.admin("PUT tenants/acme", &json!({ "state": "disabled" }), 200);
+        let session = process.open_link("acme", &process.create_link(ADMIN, &json!({ "session_duration": "24h" }))).unwrap();
+        process.request_as_admin("PUT tenants/acme", &json!({ "state": "disabled" }), 200);
         assert_eq!(process.status_of(&session), 403);
-        process.admin("DELETE tenants/acme", &json!({}), 202);
+        process.request_as_admin("DELETE tenants/acme", &json!({}), 202);
         process.api.finish_deletion("acme").unwrap();
         site.clock.advance(HOUR);
-        process.tenant("acme");
+        process.create_tenant("acme");
         assert_eq!(process.status_of(&session), 401);
     }
 }
@@ -97,14 +98,17 @@ contract! {
 fn a_link_gives_the_role_of_its_tenant_for_a_limited_time() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
-    let [code, late] = [(); 2].map(|()| process.link(ADMIN, &json!({ "user": "u1" })));
+    process.create_tenant("acme");
+    let [code, late] = [(); 2].map(|()| process.create_link(ADMIN, &json!({ "user": "u1" })));
     assert_eq!(
-        (process.status_of(&code), process.open("in-file", &code)),
+        (
+            process.status_of(&code),
+            process.open_link("in-file", &code)
+        ),
         (401, Err(401))
     );
-    let session = process.open("acme", &code).unwrap();
-    assert_eq!(process.open("acme", &session), Err(401));
+    let session = process.open_link("acme", &code).unwrap();
+    assert_eq!(process.open_link("acme", &session), Err(401));
     let actor = process.visitor(&session).unwrap();
     assert_eq!(
         (actor.role, actor.tenant.as_deref(), &*actor.name),
@@ -121,7 +125,10 @@ fn a_link_gives_the_role_of_its_tenant_for_a_limited_time() {
 
     site.clock.advance(Duration::from_mins(5));
     assert_eq!(
-        (process.open("acme", &late), process.status_of(&session)),
+        (
+            process.open_link("acme", &late),
+            process.status_of(&session)
+        ),
         (Err(401), 200)
     );
     site.clock.advance(Duration::from_mins(55));
@@ -131,7 +138,7 @@ fn a_link_gives_the_role_of_its_tenant_for_a_limited_time() {
         ("expires_in", "0s"),
         ("session_duration", "25h"),
     ] {
-        let error = process.admin(
+        let error = process.request_as_admin(
             "POST tenants/acme/portal-links",
             &json!({ field: value }),
             422,
@@ -144,8 +151,8 @@ fn a_link_gives_the_role_of_its_tenant_for_a_limited_time() {
 fn a_link_from_the_console_ends_with_the_token_of_the_admin() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
-    let token = process.token(&json!({ "name": "support", "role": "admin" }));
+    process.create_tenant("acme");
+    let token = process.create_token(&json!({ "name": "support", "role": "admin" }));
     let admin = process.visitor(&process.sign_in(&token)).unwrap();
     let request = Request::post("/api/v1/tenants/acme/portal-links").body(Body::empty());
     let body = process.runtime.block_on(async {
@@ -157,9 +164,9 @@ fn a_link_from_the_console_ends_with_the_token_of_the_admin() {
     });
     let link: Value = serde_json::from_slice(&body).unwrap();
     let (_, code) = link["url"].as_str().unwrap().split_once("#code=").unwrap();
-    let session = process.open("acme", code).unwrap();
+    let session = process.open_link("acme", code).unwrap();
     assert_eq!(process.visitor(&session).unwrap().role, Role::Tenant);
-    process.admin(&format!("DELETE tokens/{}", admin.id), &json!({}), 204);
+    process.request_as_admin(&format!("DELETE tokens/{}", admin.id), &json!({}), 204);
     assert_eq!(process.status_of(&session), 401);
 }
 
@@ -167,11 +174,11 @@ fn a_link_from_the_console_ends_with_the_token_of_the_admin() {
 fn links_and_sessions_end_with_the_token_that_made_them() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
+    let token = process.create_tenant("acme");
     let [of_stored, of_configured] = [&token, ADMIN].map(|token| {
         (
-            [process.sign_in(token), process.portal(token)],
-            process.link(token, &json!({})),
+            [process.sign_in(token), process.portal_session(token)],
+            process.create_link(token, &json!({})),
         )
     });
     let statuses = |sessions: &[String; 2]| {
@@ -179,13 +186,16 @@ fn links_and_sessions_end_with_the_token_that_made_them() {
             .each_ref()
             .map(|session| process.status_of(session))
     };
-    process.admin(
+    process.request_as_admin(
         &format!("DELETE tokens/{}", column(&process.get("tokens"), "id")[0]),
         &json!({}),
         204,
     );
     assert_eq!(
-        (statuses(&of_stored.0), process.open("acme", &of_stored.1)),
+        (
+            statuses(&of_stored.0),
+            process.open_link("acme", &of_stored.1)
+        ),
         ([401; 2], Err(401))
     );
     assert_eq!(statuses(&of_configured.0), [200; 2]);
@@ -196,7 +206,7 @@ fn links_and_sessions_end_with_the_token_that_made_them() {
     assert_eq!(
         (
             statuses(&of_configured.0),
-            process.open("acme", &of_configured.1)
+            process.open_link("acme", &of_configured.1)
         ),
         ([401; 2], Err(401))
     );
@@ -206,34 +216,39 @@ fn links_and_sessions_end_with_the_token_that_made_them() {
 fn only_sessions_of_the_configured_token_work_while_the_store_is_unreachable() {
     let site = Site::postgres();
     let process = site.start();
-    let token = process.tenant("acme");
-    let before = [
+    let token = process.create_tenant("acme");
+    let earlier_sessions = [
         process.sign_in(ADMIN),
         process.sign_in(&token),
-        process.portal(ADMIN),
+        process.portal_session(ADMIN),
     ];
-    let set_down = |is_down| {
+    let set_store_down = |is_down| {
         site.is_down.store(is_down, SeqCst);
         process.reload(site.settings(&[KEY]));
     };
-    set_down(true);
-    let during = process.sign_in(ADMIN);
-    assert_eq!(process.status_of(&during), 200);
+    set_store_down(true);
+    let outage_session = process.sign_in(ADMIN);
+    assert_eq!(process.status_of(&outage_session), 200);
     assert_eq!(
-        before.each_ref().map(|session| process.status_of(session)),
+        earlier_sessions
+            .each_ref()
+            .map(|session| process.status_of(session)),
         [200, 503, 503]
     );
-    set_down(false);
-    assert_eq!(process.status_of(&during), 401);
-    assert_eq!(before.map(|session| process.status_of(&session)), [200; 3]);
+    set_store_down(false);
+    assert_eq!(process.status_of(&outage_session), 401);
+    assert_eq!(
+        earlier_sessions.map(|session| process.status_of(&session)),
+        [200; 3]
+    );
 }
 
 #[test]
 fn neither_open_pages_nor_an_ended_session_use_up_the_requests_of_a_tenants_token() {
     let site = Site::sqlite();
     let process = site.start();
-    let token = process.tenant("acme");
-    let [ended, open] = [(); 2].map(|()| process.portal(ADMIN));
+    let token = process.create_tenant("acme");
+    let [ended, open] = [(); 2].map(|()| process.portal_session(ADMIN));
     process
         .runtime
         .block_on(process.api.sign_in().end(&ended))
@@ -252,22 +267,22 @@ fn neither_open_pages_nor_an_ended_session_use_up_the_requests_of_a_tenants_toke
     for _ in 0..60 {
         process.sign_in(&token);
     }
-    let again = process.runtime.block_on(
+    let second_sign_in = process.runtime.block_on(
         process
             .api
             .sign_in()
             .with_token(&token, Ipv4Addr::LOCALHOST.into()),
     );
-    assert_eq!(again.err().unwrap().status, 429);
+    assert_eq!(second_sign_in.err().unwrap().status, 429);
 }
 
 #[test]
 fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
     let site = Site::postgres();
     let process = Arc::new(site.start());
-    let token = process.tenant("acme");
-    let other = process.tenant("other");
-    let session = process.portal(&token);
+    let token = process.create_tenant("acme");
+    let other = process.create_tenant("other");
+    let session = process.portal_session(&token);
     let other = process.sign_in(&other);
     let other = process.visitor(&other).unwrap();
 
@@ -310,10 +325,10 @@ fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
 fn failed_logins_from_the_same_address_do_not_keep_anyone_from_the_portal() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
+    process.create_tenant("acme");
     for n in 0..30 {
         process.send(&format!("guess-{n}"), "GET whoami", &[], "");
-        assert_eq!(process.open("acme", &format!("guess-{n}")), Err(401));
+        assert_eq!(process.open_link("acme", &format!("guess-{n}")), Err(401));
     }
-    assert_eq!(process.status_of(&process.portal(ADMIN)), 200);
+    assert_eq!(process.status_of(&process.portal_session(ADMIN)), 200);
 }

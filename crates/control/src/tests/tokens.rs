@@ -12,19 +12,19 @@ fn remove_from_file(site: &Site, process: &Process) {
 contract! {
     fn tokens_survive_a_restart_but_not_the_return_of_a_removed_name(site) {
         let settings = json!({ "name": "n", "role": "tenant", "tenant": "in-file" });
-        let old = site.start().token(&settings);
+        let old = site.start().create_token(&settings);
         let process = site.start();
         process.expect(&old, "GET whoami", &json!({}), 200);
         remove_from_file(site, &process);
         process.reload(site.settings(&[KEY]));
-        process.expect(&process.token(&settings), "GET whoami", &json!({}), 200);
+        process.expect(&process.create_token(&settings), "GET whoami", &json!({}), 200);
         process.expect(&old, "GET whoami", &json!({}), 401);
     }
 
     fn a_gateway_with_another_file_revokes_tokens_only_after_a_grace_period(site) {
         let other = site.start();
         remove_from_file(site, &other);
-        let token = site.start().token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
+        let token = site.start().create_token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
         for (absence, status) in [(HOUR / 2, 200), (HOUR, 401)] {
             other.api.record_file_tenants().unwrap();
             site.clock.advance(absence);
@@ -34,33 +34,33 @@ contract! {
 
     fn a_removed_tenant_of_the_file_is_inherited_only_on_request(site) {
         let process = site.start();
-        let token = process.token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
+        let token = process.create_token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
         remove_from_file(site, &process);
         for (name, put, delete) in [("in-file", 409, 202), ("unrecorded", 409, 202), ("forgotten", 201, 404)] {
-            process.admin(&format!("DELETE tenants/{name}?dry_run=true"), &json!({}), delete);
-            process.admin(&format!("PUT tenants/{name}"), &json!({}), put);
+            process.request_as_admin(&format!("DELETE tenants/{name}?dry_run=true"), &json!({}), delete);
+            process.request_as_admin(&format!("PUT tenants/{name}"), &json!({}), put);
         }
-        process.admin("PUT tenants/in-file", &json!({ "inherit": true }), 201);
+        process.request_as_admin("PUT tenants/in-file", &json!({ "inherit": true }), 201);
         process.expect(&token, "GET whoami", &json!({}), 200);
     }
 
     fn a_token_works_at_every_gateway_until_it_is_revoked_or_expires(site) {
         let (first, second) = (site.start(), site.start_with("second", &[KEY]));
-        let lasting = first.admin("POST tokens", &json!({ "name": "ci", "role": "admin" }), 201);
-        let expiring = first.token(&json!({ "name": "short", "role": "viewer", "expires_in": "1h" }));
-        let secret = lasting["secret"].as_str().unwrap();
+        let non_expiring = first.request_as_admin("POST tokens", &json!({ "name": "ci", "role": "admin" }), 201);
+        let expiring = first.create_token(&json!({ "name": "short", "role": "viewer", "expires_in": "1h" }));
+        let secret = non_expiring["secret"].as_str().unwrap();
         assert_eq!(second.expect(secret, "GET whoami", &json!({}), 200)["name"], "ci");
         second.expect(&expiring, "GET whoami", &json!({}), 200);
         assert_eq!(column(&second.get("tokens"), "name").len(), 2);
 
-        first.admin(&format!("DELETE tokens/{}", lasting["token"]["id"].as_str().unwrap()), &json!({}), 204);
+        first.request_as_admin(&format!("DELETE tokens/{}", non_expiring["token"]["id"].as_str().unwrap()), &json!({}), 204);
         second.expect(secret, "GET whoami", &json!({}), 401);
         site.clock.advance(HOUR);
         assert_eq!(second.expect(&expiring, "GET whoami", &json!({}), 401)["detail"], "the token has expired");
     }
 
     fn a_large_batch_of_tokens_yields_only_the_stored_ones(site) {
-        let token = site.start().tenant("acme");
+        let token = site.start().create_tenant("acme");
         let secrets = (0..600).map(|n| format!("wrong-{n}")).chain([token]);
         let digests: Vec<_> = secrets.map(|secret| TokenDigest::new(secret.as_bytes())).collect();
         let owners = site.store().token_owners(&digests).unwrap();
@@ -69,21 +69,21 @@ contract! {
 
     fn the_token_of_a_disabled_tenant_is_rejected(site) {
         let process = site.start();
-        let token = process.tenant("acme");
+        let token = process.create_tenant("acme");
         for (state, status) in [("paused", 200), ("disabled", 403), ("active", 200)] {
-            process.admin("PUT tenants/acme", &json!({ "state": state }), 200);
+            process.request_as_admin("PUT tenants/acme", &json!({ "state": state }), 200);
             process.expect(&token, "GET tenants/acme", &json!({}), status);
         }
     }
 
     fn a_new_tenant_does_not_inherit_the_tokens_of_a_tenant_of_the_file(site) {
         let process = site.start();
-        let token = process.token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
+        let token = process.create_token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
         process.expect(&token, "GET tenants/in-file/sources", &json!({}), 200);
         site.create_history();
         remove_from_file(site, &process);
         process.expect(&token, "GET whoami", &json!({}), 403);
-        process.admin("PUT tenants/in-file", &json!({}), 201);
+        process.request_as_admin("PUT tenants/in-file", &json!({}), 201);
         process.expect(&token, "GET whoami", &json!({}), 401);
     }
 }
@@ -92,24 +92,24 @@ contract! {
 fn a_name_that_the_parking_store_cannot_check_is_used_only_on_request() {
     let site = Site::sqlite();
     let process = site.start();
-    process.admin("PUT tenants/unchecked", &json!({}), 503);
-    process.admin("DELETE tenants/unchecked", &json!({}), 503);
-    process.admin("PUT tenants/unchecked", &json!({ "inherit": true }), 201);
-    process.admin("PUT tenants/unchecked", &json!({ "state": "paused" }), 200);
+    process.request_as_admin("PUT tenants/unchecked", &json!({}), 503);
+    process.request_as_admin("DELETE tenants/unchecked", &json!({}), 503);
+    process.request_as_admin("PUT tenants/unchecked", &json!({ "inherit": true }), 201);
+    process.request_as_admin("PUT tenants/unchecked", &json!({ "state": "paused" }), 200);
 }
 
 #[test]
-fn a_failing_history_stops_new_tenants_only_if_it_was_never_read() {
+fn a_history_outage_blocks_new_tenants_only_if_the_history_was_never_read() {
     let site = Site::sqlite();
     site.create_history();
-    let informed = site.start();
-    informed.api.read_history_tenants();
+    let history_was_read = site.start();
+    history_was_read.api.read_history_tenants();
     let history = site.history();
     let catalog = history.directory().unwrap().join(hookgate_history::CATALOG);
     std::fs::write(catalog, [b'x'; 4096]).unwrap();
-    let uninformed = site.start_with("second", &[KEY]);
-    uninformed.admin("PUT tenants/shop", &json!({}), 503);
-    informed.admin("PUT tenants/shop", &json!({}), 201);
+    let history_never_read = site.start_with("second", &[KEY]);
+    history_never_read.request_as_admin("PUT tenants/shop", &json!({}), 503);
+    history_was_read.request_as_admin("PUT tenants/shop", &json!({}), 201);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn an_invalid_token_request_names_its_field() {
         ),
     ] {
         assert_eq!(
-            process.admin("POST tokens", &body, 422)["errors"][0]["field"],
+            process.request_as_admin("POST tokens", &body, 422)["errors"][0]["field"],
             field,
             "{body}"
         );
@@ -146,8 +146,8 @@ fn an_invalid_token_request_names_its_field() {
 fn failed_logins_are_limited_without_locking_out_a_valid_token() {
     let site = Site::sqlite();
     let process = site.start();
-    let used = process.tenant("acme");
-    let unused = process.tenant("other");
+    let used = process.create_tenant("acme");
+    let unused = process.create_tenant("other");
     let status = |token: &str| process.send(token, "GET whoami", &[], "").status;
     assert_eq!(status(&used), 200);
     for n in 0..20 {
@@ -165,7 +165,7 @@ fn failed_logins_are_limited_without_locking_out_a_valid_token() {
 fn a_throttled_address_causes_no_lookup_of_a_malformed_or_known_invalid_token() {
     let site = Site::sqlite();
     let process = site.start();
-    process.tenant("acme");
+    process.create_tenant("acme");
     let [stale, unseen] = ["0", "1"].map(|digit| format!("hgt_{}", digit.repeat(64)));
     let status = |token: &str| process.send(token, "GET whoami", &[], "").status;
     for _ in 0..20 {
@@ -187,15 +187,18 @@ fn a_viewer_gets_no_credential_of_a_public_url() {
         .unwrap();
     settings.file_tenants = [("in-file".into(), TenantDocument::from_file(&table.into()))].into();
     process.reload(settings.into());
-    process.tenant("acme");
+    process.create_tenant("acme");
     let mut mail = source("a-secret-of-the-source");
     mail["public_url"] = url.into();
-    let created = process.admin("PUT tenants/acme/sources/mail", &mail, 201);
+    let created = process.request_as_admin("PUT tenants/acme/sources/mail", &mail, 201);
     assert_eq!(created["url"], url);
-    let viewer = process.token(&json!({ "name": "n", "role": "viewer" }));
+    let viewer = process.create_token(&json!({ "name": "n", "role": "viewer" }));
     for tenant in ["acme", "in-file"] {
         let line = format!("GET tenants/{tenant}/sources/mail");
-        let shown = process.expect(&viewer, &line, &json!({}), 200).to_string();
-        assert!(shown.contains("***") && !shown.contains("hush"), "{shown}");
+        let viewer_response = process.expect(&viewer, &line, &json!({}), 200).to_string();
+        assert!(
+            viewer_response.contains("***") && !viewer_response.contains("hush"),
+            "{viewer_response}"
+        );
     }
 }

@@ -132,8 +132,8 @@ impl DestinationHold {
     fn exclude(&mut self, key: KeyDigest) {
         let now = Instant::now();
         self.excluded_keys.retain(|_, until| *until > now);
-        let until = self.end_times(key.tenant).max().unwrap_or(now);
-        self.excluded_keys.insert(key.key, until);
+        let hold_end = self.end_times(key.tenant).max().unwrap_or(now);
+        self.excluded_keys.insert(key.key, hold_end);
     }
 }
 
@@ -157,7 +157,7 @@ pub struct ThrottlePermit<'a> {
 
 impl Throttle {
     /// Locks the hold, after removing it if it has expired.
-    fn current(&self) -> MutexGuard<'_, Option<DestinationHold>> {
+    fn lock_hold(&self) -> MutexGuard<'_, Option<DestinationHold>> {
         let mut hold = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
         hold.take_if(|hold| hold.expire(Instant::now()));
         self.may_be_held.store(hold.is_some(), Relaxed);
@@ -165,7 +165,7 @@ impl Throttle {
     }
 
     fn is_held_and(&self, condition: impl FnOnce(&DestinationHold) -> bool) -> bool {
-        self.may_be_held.load(Relaxed) && self.current().as_ref().is_some_and(condition)
+        self.may_be_held.load(Relaxed) && self.lock_hold().as_ref().is_some_and(condition)
     }
 
     /// Returns whether any tenant is held.
@@ -173,7 +173,7 @@ impl Throttle {
         self.is_held_and(|_| true)
     }
 
-    pub(crate) fn holds(&self, tenant: &str) -> bool {
+    pub(crate) fn is_tenant_held(&self, tenant: &str) -> bool {
         self.is_held_and(|hold| hold.applies_to(digest(tenant)))
     }
 
@@ -183,25 +183,25 @@ impl Throttle {
     }
 
     /// Ends the hold for all tenants.
-    pub(super) fn lift(&self) {
-        *self.current() = None;
+    pub(super) fn end_hold(&self) {
+        *self.lock_hold() = None;
         self.changed.notify_waiters();
     }
 
     /// Returns how long a key of a limited tenant should make way for other tenants, if they could send and it cannot. The
     /// time grows with the age of the hold, because each postponement costs a write.
     pub fn postponement(&self, tenant: &str, key: &str) -> Option<Duration> {
-        let current = self.may_be_held.load(Relaxed).then(|| self.current())?;
+        let current = self.may_be_held.load(Relaxed).then(|| self.lock_hold())?;
         let hold = current.as_ref()?;
         let key = KeyDigest::new(tenant, key);
         let tenant_hold = hold.tenants.get(&key.tenant)?;
         let now = Instant::now();
         let age = now - tenant_hold.since;
-        let stays = age < MIN_POSTPONEMENT
+        let keeps_position = age < MIN_POSTPONEMENT
             || hold.limited_probe == Some(ProbeKind::OtherTenant)
             || hold.probe.is_some_and(|probe| probe.key == key.key)
             || (hold.probe_for(key.tenant).is_some() && hold.earliest_probe(key) <= now);
-        (!stays).then(|| age.min(tenant_hold.until - now).min(MAX_POSTPONEMENT))
+        (!keeps_position).then(|| age.min(tenant_hold.until - now).min(MAX_POSTPONEMENT))
     }
 
     /// Returns whether a hold is waiting for a probe of another tenant, and `tenant` is one.
@@ -230,7 +230,7 @@ impl Throttle {
         loop {
             let changed = self.changed.notified();
             let next_check = {
-                let mut current = self.current();
+                let mut current = self.lock_hold();
                 let hold = current.as_mut()?;
                 let end = hold.end_times(key.tenant).min()?;
                 let earliest = ready.max(hold.earliest_probe(key));
@@ -257,10 +257,10 @@ impl Throttle {
     }
 
     /// Starts or extends the hold.
-    fn limit(&self, key: KeyDigest, delay: Duration) {
+    fn start_or_extend_hold(&self, key: KeyDigest, delay: Duration) {
         let now = Instant::now();
-        let until = now + delay.min(MOST_ASKED);
-        let mut current = self.current();
+        let hold_end = now + delay.min(MOST_ASKED);
+        let mut current = self.lock_hold();
         let hold = current.get_or_insert_with(|| DestinationHold {
             until: None,
             limited_probe: None,
@@ -271,14 +271,14 @@ impl Throttle {
         });
         // Once the other tenants have been released, a further 429 of a held tenant says nothing about them.
         if hold.until.is_some() || !hold.tenants.contains_key(&key.tenant) {
-            hold.until = hold.until.max(Some(until));
+            hold.until = hold.until.max(Some(hold_end));
         }
         let tenant_hold = hold.tenants.entry(key.tenant).or_insert(TenantHold {
             since: now,
-            until,
+            until: hold_end,
             is_confirmed: false,
         });
-        tenant_hold.until = tenant_hold.until.max(until);
+        tenant_hold.until = tenant_hold.until.max(hold_end);
         hold.exclude(key);
         self.may_be_held.store(true, Relaxed);
     }
@@ -292,10 +292,10 @@ impl ThrottlePermit<'_> {
 
     /// Returns whether the attempt may send a request. Once a later hold has prevented one, the result stays false.
     pub fn is_valid(&self) -> bool {
-        let is_own = |probe: HoldProbe| Some(probe.id) == self.probe;
-        if (self.throttle)
-            .is_held_and(|hold| hold.applies_to(self.key.tenant) && !hold.probe.is_some_and(is_own))
-        {
+        let is_own_probe = |probe: HoldProbe| Some(probe.id) == self.probe;
+        if (self.throttle).is_held_and(|hold| {
+            hold.applies_to(self.key.tenant) && !hold.probe.is_some_and(is_own_probe)
+        }) {
             self.has_ended.store(true, Relaxed);
         }
         !self.has_ended.load(Relaxed)
@@ -310,7 +310,7 @@ impl ThrottlePermit<'_> {
             return;
         }
         if let Some(delay) = failed.rate_limit_delay() {
-            self.throttle.limit(self.key, delay);
+            self.throttle.start_or_extend_hold(self.key, delay);
         }
         match failed.failure {
             Failure::Permanent(_) => self.succeeded(),
@@ -337,7 +337,7 @@ impl ThrottlePermit<'_> {
 
     fn end_probe(&self, update: impl FnOnce(&mut DestinationHold, ProbeKind)) {
         if let Some(tenant_hold) = self.probe
-            && let Some(hold) = self.throttle.current().as_mut()
+            && let Some(hold) = self.throttle.lock_hold().as_mut()
             && let Some(probe) = hold.probe.take_if(|probe| probe.id == tenant_hold)
         {
             update(hold, probe.kind);
@@ -359,30 +359,33 @@ mod tests {
     use super::*;
     use crate::outcome::ReshapeStep;
 
-    const HOLD: Duration = Duration::from_mins(1);
+    const HOLD_DURATION: Duration = Duration::from_mins(1);
 
-    fn limited() -> Result<(), FailedAttempt> {
-        Err(FailedAttempt::rate_limited(HOLD))
+    fn rate_limited_result() -> Result<(), FailedAttempt> {
+        Err(FailedAttempt::rate_limited(HOLD_DURATION))
     }
 
     /// Returns `None` if the key, whose first letter is its tenant, has to wait.
     async fn admit<'a>(throttle: &'a Throttle, key: &str) -> Option<ThrottlePermit<'a>> {
         let admission = throttle.admit(KeyDigest::new(&key[..1], key), false);
-        timeout(HOLD / 20, admission).await.ok()
+        timeout(HOLD_DURATION / 20, admission).await.ok()
     }
 
     async fn held_throttle() -> Throttle {
         let throttle = Throttle::default();
-        admit(&throttle, "a1").await.unwrap().record(&limited());
+        admit(&throttle, "a1")
+            .await
+            .unwrap()
+            .record(&rate_limited_result());
         throttle
     }
 
     #[tokio::test(start_paused = true)]
-    async fn another_tenant_probes_first_and_its_429_is_final() {
+    async fn another_tenant_probes_a_rate_limit_first_and_its_429_ends_the_probing() {
         let throttle = held_throttle().await;
         let (same, other) = tokio::join!(biased; admit(&throttle, "a2"), admit(&throttle, "b1"));
         assert!(same.is_none());
-        other.unwrap().record(&limited());
+        other.unwrap().record(&rate_limited_result());
         for key in ["a2", "b2", "c1"] {
             assert!(admit(&throttle, key).await.is_none(), "{key}");
         }
@@ -393,19 +396,22 @@ mod tests {
         let throttle = held_throttle().await;
         assert!(admit(&throttle, "a1").await.is_none());
         drop(admit(&throttle, "a2").await.unwrap());
-        let refetch = limited().map_err(|failed| failed.in_step(ReshapeStep::Refetch));
+        let refetch = rate_limited_result().map_err(|failed| failed.in_step(ReshapeStep::Refetch));
         admit(&throttle, "a3").await.unwrap().record(&refetch);
         admit(&throttle, "a4").await.unwrap().record(&Ok(()));
         assert!(!throttle.is_held());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_attempt_from_before_the_hold_neither_ends_it_nor_continues() {
+    async fn an_attempt_admitted_before_a_rate_limit_is_invalid_and_does_not_end_it() {
         let throttle = Throttle::default();
-        let earlier = admit(&throttle, "b1").await.unwrap();
-        admit(&throttle, "a1").await.unwrap().record(&limited());
-        earlier.record(&Ok(()));
-        assert!(throttle.is_held() && !earlier.is_valid());
+        let earlier_permit = admit(&throttle, "b1").await.unwrap();
+        admit(&throttle, "a1")
+            .await
+            .unwrap()
+            .record(&rate_limited_result());
+        earlier_permit.record(&Ok(()));
+        assert!(throttle.is_held() && !earlier_permit.is_valid());
     }
 
     #[tokio::test(start_paused = true)]
@@ -423,15 +429,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_another_tenants_success_the_limited_tenant_depends_on_its_own_probe() {
-        for outcome in [Ok(()), limited()] {
+        for outcome in [Ok(()), rate_limited_result()] {
             let throttle = held_throttle().await;
             admit(&throttle, "b1").await.unwrap().record(&Ok(()));
             let probe = admit(&throttle, "a2").await.unwrap();
             assert!(admit(&throttle, "a3").await.is_none());
             probe.record(&outcome);
             assert_eq!(admit(&throttle, "a3").await.is_some(), outcome.is_ok());
-            assert_eq!(throttle.holds("a"), outcome.is_err());
-            assert!(!throttle.holds("b"));
+            assert_eq!(throttle.is_tenant_held("a"), outcome.is_err());
+            assert!(!throttle.is_tenant_held("b"));
         }
     }
 }

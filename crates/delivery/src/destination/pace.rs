@@ -34,11 +34,11 @@ pub struct Pace {
 }
 
 /// Returns how many of the places replay jobs may use.
-fn spare_share(max_concurrent: usize) -> usize {
+fn max_replay_permits(max_concurrent: usize) -> usize {
     (max_concurrent / 2).clamp(1, Semaphore::MAX_PERMITS)
 }
 
-fn timer(line: &mut Option<Interval>, spacing: Duration) -> &mut Interval {
+fn get_or_init_timer(line: &mut Option<Interval>, spacing: Duration) -> &mut Interval {
     let ticks = line.get_or_insert_with(|| interval(spacing));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
@@ -55,7 +55,7 @@ impl Pace {
             timer: Mutex::default(),
             refunded: Notify::new(),
             departures: Mutex::default(),
-            spare_permits: Semaphore::new(spare_share(max_concurrent)),
+            spare_permits: Semaphore::new(max_replay_permits(max_concurrent)),
             spare_queue: Mutex::default(),
             shared: OnceLock::new(),
         }
@@ -94,25 +94,28 @@ impl Pace {
     /// Returns the maximum number of concurrent attempts of replay jobs.
     #[doc(hidden)]
     pub fn max_spare(&self) -> usize {
-        spare_share(self.max_concurrent)
+        max_replay_permits(self.max_concurrent)
     }
 
     /// Waits for capacity for which no live event is waiting. The semaphore and the lock are fair, so they cannot be
     /// taken without waiting while others wait for them.
     #[doc(hidden)]
     pub async fn spare_turn(&self) -> (SemaphorePermit<'_>, Option<SemaphorePermit<'_>>) {
-        let spare = self.spare_permits.acquire().await.ok();
+        let spare_permit = self.spare_permits.acquire().await.ok();
         let _first = self.spare_queue.lock().await;
         loop {
             if let (Ok(slot), Ok(mut line)) = (self.permits.try_acquire(), self.timer.try_lock()) {
                 let Some(spacing) = self.spacing else {
-                    return (slot, spare);
+                    return (slot, spare_permit);
                 };
-                if timeout(SPARE_CHECK, self.tick(timer(&mut line, spacing)))
-                    .await
-                    .is_ok()
+                if timeout(
+                    SPARE_CHECK,
+                    self.tick(get_or_init_timer(&mut line, spacing)),
+                )
+                .await
+                .is_ok()
                 {
-                    return (slot, spare);
+                    return (slot, spare_permit);
                 }
             }
             sleep(SPARE_CHECK).await;
@@ -154,7 +157,7 @@ impl Pace {
         if let Some(spacing) = self.spacing {
             let mut departures = self.departures.lock().await;
             if is_wanted() {
-                timer(&mut departures, spacing).tick().await;
+                get_or_init_timer(&mut departures, spacing).tick().await;
             }
         }
     }
@@ -163,7 +166,7 @@ impl Pace {
     #[doc(hidden)]
     pub async fn next_request(&self) {
         if let Some(spacing) = self.spacing {
-            self.tick(timer(&mut *self.timer.lock().await, spacing))
+            self.tick(get_or_init_timer(&mut *self.timer.lock().await, spacing))
                 .await;
         }
     }
@@ -184,7 +187,7 @@ impl Pace {
                 if !permit.is_valid() {
                     continue;
                 }
-                self.tick(timer(&mut line, spacing)).await;
+                self.tick(get_or_init_timer(&mut line, spacing)).await;
             }
             if permit.is_valid() {
                 return (permit, slot);
@@ -204,7 +207,7 @@ mod tests {
     use crate::breaker::Limits;
     use crate::retries::Retries;
 
-    fn live(breaker: &Breaker) -> ProbeOrder {
+    fn live_probe_order(breaker: &Breaker) -> ProbeOrder {
         Retries::new(breaker, false).probe_order("acme", "a")
     }
 
@@ -218,16 +221,20 @@ mod tests {
                 .await
                 .is_err()
         );
-        assert!(pace.turn(&breaker, live(&breaker)).now_or_never().is_some());
+        assert!(
+            pace.turn(&breaker, live_probe_order(&breaker))
+                .now_or_never()
+                .is_some()
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_free_permit_goes_to_a_live_event_even_if_a_replay_job_has_waited_longer() {
         let pace = Pace::new(1, 0);
         let breaker = Breaker::new(Limits::default());
-        let first = pace.turn(&breaker, live(&breaker)).await;
+        let first = pace.turn(&breaker, live_probe_order(&breaker)).await;
         let mut replay = pin!(pace.spare_turn());
-        let mut second = pin!(pace.turn(&breaker, live(&breaker)));
+        let mut second = pin!(pace.turn(&breaker, live_probe_order(&breaker)));
         assert!((&mut replay).now_or_never().is_none() && (&mut second).now_or_never().is_none());
         drop(first);
         assert!(timeout(Duration::from_secs(9), &mut replay).await.is_err());
@@ -236,12 +243,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn replay_jobs_get_only_the_part_of_the_rate_that_live_events_leave() {
+    async fn replay_jobs_use_only_the_rate_that_live_events_do_not_use() {
         let pace = Pace::new(8, 1);
         let breaker = Breaker::new(Limits::default());
         let started_at = Instant::now();
         let event = async || {
-            pace.turn(&breaker, live(&breaker)).await;
+            pace.turn(&breaker, live_probe_order(&breaker)).await;
             started_at.elapsed().as_secs()
         };
         let replay = async {

@@ -7,13 +7,13 @@ use serde::Serialize;
 
 use super::{ParkedEvent, ParkingError};
 
-const START: &str = "{\"checksum\":\"";
+const FIELD_PREFIX: &str = "{\"checksum\":\"";
 
 /// The length of the field, with its eight digits, closing quote and comma.
-const FIELD_LENGTH: usize = START.len() + 10;
+const FIELD_LENGTH: usize = FIELD_PREFIX.len() + 10;
 
-fn field(checksum: u32) -> String {
-    format!("{START}{checksum:08x}\",")
+fn checksum_field(checksum: u32) -> String {
+    format!("{FIELD_PREFIX}{checksum:08x}\",")
 }
 
 /// Serializes a struct with a checksum. A `body` follows it after a newline.
@@ -29,12 +29,12 @@ pub fn encode(head: &impl Serialize, body: Option<&str>) -> Result<String, Parki
         checksum.update(part.as_bytes());
     }
     let [fields, newline, body] = parts;
-    Ok([&field(checksum.finalize()), fields, newline, body].concat())
+    Ok([&checksum_field(checksum.finalize()), fields, newline, body].concat())
 }
 
 /// Returns whether a stored event begins with a checksum.
 pub fn has_checksum(stored: &[u8]) -> bool {
-    stored.starts_with(START.as_bytes())
+    stored.starts_with(FIELD_PREFIX.as_bytes())
 }
 
 /// Returns false if a stored event does not match its checksum. Releases up to 0.3.0 store none.
@@ -42,7 +42,7 @@ pub fn is_intact(stored: &[u8]) -> bool {
     !has_checksum(stored)
         || stored
             .split_at_checked(FIELD_LENGTH)
-            .is_some_and(|(found, rest)| found == field(crc32fast::hash(rest)).as_bytes())
+            .is_some_and(|(found, rest)| found == checksum_field(crc32fast::hash(rest)).as_bytes())
 }
 
 /// Returns the stored bytes, or an error if they do not match their checksum.
@@ -73,14 +73,14 @@ mod tests {
 
     fn with_each_bit_changed(stored: &[u8]) -> impl Iterator<Item = Vec<u8>> {
         (0..stored.len() * 8).map(|bit| {
-            let mut changed = stored.to_vec();
-            changed[bit / 8] ^= 1 << (bit % 8);
-            changed
+            let mut corrupted = stored.to_vec();
+            corrupted[bit / 8] ^= 1 << (bit % 8);
+            corrupted
         })
     }
 
     #[test]
-    fn any_changed_bit_gives_the_original_event_or_one_that_cannot_be_sent() {
+    fn a_flipped_bit_decodes_to_the_original_event_or_a_damaged_placeholder() {
         let event = sample("key", "e0", 1);
         let mut entry = BacklogEntry {
             event: event.clone(),

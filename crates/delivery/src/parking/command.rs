@@ -143,7 +143,7 @@ impl Command {
             vec![(group.clone(), parking.key(group).await?)]
         } else {
             let parts = parking
-                .parts(self.after.as_deref(), PAGE_SIZE + 1)
+                .parked_parts(self.after.as_deref(), PAGE_SIZE + 1)
                 .await?
                 .into_iter();
             parts
@@ -160,7 +160,7 @@ impl Command {
             .filter_map(|(group, key)| Some((group, key?)))
             .collect();
         let mut rows = stream::iter(keys)
-            .map(|(group, key)| self.row(parking, group, key))
+            .map(|(group, key)| self.report_row(parking, group, key))
             .buffered(CONCURRENT_READS);
         while let Some(row) = rows.try_next().await? {
             let Some(row) = row else { continue };
@@ -178,10 +178,10 @@ impl Command {
         drop(rows);
         let mut plans = Vec::new();
         if self.what == CommandKind::Skip && unit == SkipUnit::Item {
-            plans = Box::pin(skip::plan(parking, &mut report)).await?;
+            plans = Box::pin(skip::plan_skips(parking, &mut report)).await?;
         }
         if self.changes() && !report.keys.is_empty() {
-            self.change(parking, &report.keys, &plans, related, now)
+            self.apply_changes(parking, &report.keys, &plans, related, now)
                 .await?;
             report.changed = true;
         }
@@ -190,7 +190,7 @@ impl Command {
     }
 
     /// Returns a key's report row, or `None` if the command does not select the key.
-    async fn row(
+    async fn report_row(
         &self,
         parking: &ParkedView<'_, impl Parking>,
         group: String,
@@ -255,7 +255,7 @@ impl Command {
                 })
     }
 
-    async fn change(
+    async fn apply_changes(
         &self,
         parking: &ParkedView<'_, impl Parking>,
         rows: &[Row],
@@ -270,7 +270,10 @@ impl Command {
                 continue;
             }
             if self.what == CommandKind::Skip {
-                let copies = parking.located_events(&row.key, None, 1).await?.into_iter();
+                let copies = parking
+                    .events_with_destination(&row.key, None, 1)
+                    .await?
+                    .into_iter();
                 removals.add(copies.filter(|(_, parked)| parked.event.sequence == row.sequence));
             }
             match self.what {
@@ -313,7 +316,7 @@ impl Command {
         let mut remaining = usize::try_from(row.events).unwrap_or(usize::MAX);
         while remaining > 0 {
             let page = parking
-                .located_events(&row.key, None, remaining.min(EVENTS_PAGE))
+                .events_with_destination(&row.key, None, remaining.min(EVENTS_PAGE))
                 .await?;
             remaining = if page.len() < EVENTS_PAGE {
                 0

@@ -11,7 +11,7 @@ use super::{FailureRecord, ParkedEvent, checksum};
 use crate::event::Event;
 
 /// The attribute that marks a placeholder, and holds the event's unverified context.
-const MARKER: &str = "hookgate-damaged";
+const MARKER_ATTRIBUTE: &str = "hookgate-damaged";
 
 /// The error with which a damaged event is parked.
 pub const DAMAGED: &str = "this event is damaged in the queue or the parking store, and cannot be sent: `parked skip` continues its key, \
@@ -35,8 +35,8 @@ pub fn placeholder(salvaged: Option<Event>, key: &str, position: &str) -> Event 
         .iter_mut()
         .find(|(name, _)| name == attribute::HOOKGATE)
     {
-        Some((name, _)) => *name = MARKER.into(),
-        None => attributes.push((MARKER.into(), "{}".into())),
+        Some((name, _)) => *name = MARKER_ATTRIBUTE.into(),
+        None => attributes.push((MARKER_ATTRIBUTE.into(), "{}".into())),
     }
     Event {
         message: Message {
@@ -79,7 +79,7 @@ impl Event {
     /// Returns whether this is the placeholder of a damaged event.
     #[doc(hidden)]
     pub fn is_damaged(&self) -> bool {
-        self.attribute(MARKER).is_some()
+        self.attribute(MARKER_ATTRIBUTE).is_some()
     }
 
     /// Returns the message with its context, even if it is damaged. The result serves only to identify the event.
@@ -88,7 +88,7 @@ impl Event {
         if let Some(index) = message
             .attributes
             .iter()
-            .position(|(name, _)| name == MARKER)
+            .position(|(name, _)| name == MARKER_ATTRIBUTE)
         {
             message.to_mut().attributes[index].0 = attribute::HOOKGATE.into();
         }

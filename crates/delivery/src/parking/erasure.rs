@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use super::change::Audit;
 use super::command::{Command, CommandKind, KeyFilter};
 
-const AUTHOR: &str = "hookgate";
-const REASON: &str = "the tenant was deleted";
+const AUDIT_AUTHOR: &str = "hookgate";
+const AUDIT_REASON: &str = "the tenant was deleted";
 
 /// Returns the command that drops a deleted tenant's parked events.
 pub fn drop_command(tenant: &str) -> Command {
@@ -16,8 +16,8 @@ pub fn drop_command(tenant: &str) -> Command {
             source: Some(format!("{tenant}/*")),
             ..KeyFilter::default()
         },
-        who: AUTHOR.into(),
-        reason: REASON.into(),
+        who: AUDIT_AUTHOR.into(),
+        reason: AUDIT_REASON.into(),
         ..Command::default()
     }
 }
@@ -41,7 +41,7 @@ impl AuditEraser {
     /// Returns the replacement of a record's JSON, or `None` if it does not concern the tenant or cannot be read.
     pub fn erase(&mut self, stored: &[u8]) -> Option<String> {
         let mut audit: Audit = serde_json::from_slice(stored).ok()?;
-        if audit.who == AUTHOR && audit.reason == REASON {
+        if audit.who == AUDIT_AUTHOR && audit.reason == AUDIT_REASON {
             self.digests.extend(
                 audit
                     .keys
@@ -62,7 +62,7 @@ impl AuditEraser {
             .retain(|_| has_one_id_per_key && !keys.next().is_some_and(is_erased));
         audit.keys.retain(|key| !is_erased(key));
         if audit.keys.is_empty() {
-            REASON.clone_into(&mut audit.reason);
+            AUDIT_REASON.clone_into(&mut audit.reason);
         }
         serde_json::to_string(&audit).ok()
     }

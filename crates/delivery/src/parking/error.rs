@@ -74,10 +74,11 @@ fn table_hint(reason: &str) -> &'static str {
 }
 
 /// The reason in a [`ParkingError::Unusable`] for a lost file.
-const LOST: &str = "the parking store is missing or empty, although it was used before";
+const LOST_STORE_REASON: &str =
+    "the parking store is missing or empty, although it was used before";
 
 fn path_hint(reason: &std::io::Error) -> &'static str {
-    if reason.to_string() != LOST {
+    if reason.to_string() != LOST_STORE_REASON {
         "check `parking.path`, and that this user may write there"
     } else if program::name() == "hookgate" {
         "restore a backup with `hookgate restore DIR`, or give up its events with `hookgate stores accept-loss parking`"
@@ -90,7 +91,7 @@ impl ParkingError {
     /// Creates the error for a parking file that is missing although it was used before.
     #[doc(hidden)]
     pub fn lost(path: PathBuf) -> Self {
-        let reason = std::io::Error::new(std::io::ErrorKind::NotFound, LOST);
+        let reason = std::io::Error::new(std::io::ErrorKind::NotFound, LOST_STORE_REASON);
         Self::Unusable { path, reason }
     }
 

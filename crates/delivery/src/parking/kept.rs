@@ -26,7 +26,7 @@ const ID_SETTING: &str = "payloads:";
 const NO_ID: &str = "unmigrated";
 
 /// The age up to which a copy's record may still be written. A worker holds a message for at most 12 hours.
-const GRACE: Duration = Duration::from_hours(24);
+const ORPHAN_GRACE_PERIOD: Duration = Duration::from_hours(24);
 
 /// The interval between searches for orphans.
 const SEARCH_INTERVAL: Duration = Duration::from_hours(1);
@@ -73,7 +73,7 @@ impl KeptBodies {
     }
 
     /// Returns `None` if the store cannot hold settings.
-    async fn ids(&self) -> Result<Option<Vec<String>>, ParkingError> {
+    async fn store_ids(&self) -> Result<Option<Vec<String>>, ParkingError> {
         let id = |name: String| Some(name.strip_prefix(ID_SETTING)?.to_owned());
         Ok(self
             .parking
@@ -85,7 +85,7 @@ impl KeptBodies {
 
     async fn read_or_add_id(&self) -> Result<String, ParkingError> {
         if let Some(id) = self
-            .ids()
+            .store_ids()
             .await?
             .map_or(Some(NO_ID.into()), |mut ids| ids.pop())
         {
@@ -129,11 +129,11 @@ impl KeptBodies {
             return;
         };
         if let Some((destination, position)) = location {
-            let found = self
+            let found_entries = self
                 .parking
                 .entries(&BacklogId::new(event.group(), destination), position, 1)
                 .await;
-            if !found.is_ok_and(|found| {
+            if !found_entries.is_ok_and(|found| {
                 found
                     .iter()
                     .all(|entry| entry.entry.event.attribute(KEPT_ATTRIBUTE) != name)
@@ -157,8 +157,8 @@ impl KeptBodies {
 
     async fn delete_orphans(&self) -> Result<(), KeepError> {
         let mut by_group = BTreeMap::<_, BTreeSet<_>>::new();
-        let cutoff = wall_ms().saturating_sub(milliseconds(GRACE));
-        for id in self.ids().await?.unwrap_or_default() {
+        let cutoff = wall_ms().saturating_sub(milliseconds(ORPHAN_GRACE_PERIOD));
+        for id in self.store_ids().await?.unwrap_or_default() {
             for object in self.payloads.list(&format!("{KEPT_PREFIX}{id}/")).await? {
                 let name = object.key.trim_start_matches(KEPT_PREFIX);
                 if let Some((group, _)) = parse(name).filter(|(_, at)| *at < cutoff) {
@@ -167,7 +167,7 @@ impl KeptBodies {
             }
         }
         for (group, names) in by_group {
-            for name in self.unused(&group, names).await? {
+            for name in self.unreferenced_names(&group, names).await? {
                 self.payloads
                     .delete(&format!("{KEPT_PREFIX}{name}"))
                     .await?;
@@ -177,19 +177,19 @@ impl KeptBodies {
     }
 
     /// Returns those of `names` that no record of an ordering key has.
-    async fn unused(
+    async fn unreferenced_names(
         &self,
         group: &str,
         mut names: BTreeSet<String>,
     ) -> Result<BTreeSet<String>, ParkingError> {
-        let mut after = None;
+        let mut cursor = None;
         while !names.is_empty() {
             let page = self
                 .parking
-                .events_for_all(group, after.as_deref(), EVENTS_PAGE)
+                .events_for_all(group, cursor.as_deref(), EVENTS_PAGE)
                 .await?;
             let Some(last) = page.last() else { break };
-            after = Some(last.event.sequence.clone());
+            cursor = Some(last.event.sequence.clone());
             for name in page
                 .iter()
                 .filter_map(|parked| parked.event.attribute(KEPT_ATTRIBUTE))
@@ -198,11 +198,14 @@ impl KeptBodies {
             }
         }
         for record in self.parking.records(group).await? {
-            let mut from = String::new();
+            let mut start_position = String::new();
             while !names.is_empty() {
-                let page = self.parking.entries(&record.id, &from, EVENTS_PAGE).await?;
+                let page = self
+                    .parking
+                    .entries(&record.id, &start_position, EVENTS_PAGE)
+                    .await?;
                 let Some(last) = page.last() else { break };
-                from = after_position(&last.position);
+                start_position = after_position(&last.position);
                 for name in page
                     .iter()
                     .filter_map(|entry| entry.entry.event.attribute(KEPT_ATTRIBUTE))

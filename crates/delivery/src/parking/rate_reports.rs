@@ -16,10 +16,10 @@ use crate::clock::{milliseconds, wall_ms};
 const LOG_TARGET: &str = "hookgate::rates";
 
 /// The age at which an unchanged report is written again.
-const HEARTBEAT: Duration = Duration::from_secs(2);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The age from which a report no longer counts. It allows for a missed heartbeat and for clocks that differ by 5 seconds.
-const EXPIRY: Duration = Duration::from_secs(10);
+const REPORT_TTL: Duration = Duration::from_secs(10);
 
 /// The age from which the record of a process that has ended is deleted.
 const RETENTION: Duration = Duration::from_mins(1);
@@ -133,37 +133,41 @@ impl ReportExchange {
     async fn try_exchange(&mut self, store: &dyn BacklogStore) -> Result<(), ParkingError> {
         let group = self.group.name();
         let now = wall_ms();
-        let own = StoredReport {
+        let own_report = StoredReport {
             at: now,
             limits: self.rates.report(),
         };
-        let is_idle = own.limits.is_empty();
-        if !is_idle || self.idle_since.is_none_or(|at| at.elapsed() >= HEARTBEAT) {
+        let is_idle = own_report.limits.is_empty();
+        if !is_idle
+            || self
+                .idle_since
+                .is_none_or(|at| at.elapsed() >= HEARTBEAT_INTERVAL)
+        {
             self.idle_since = None;
-            let text = serde_json::to_string(&own)?;
+            let text = serde_json::to_string(&own_report)?;
             store
                 .set_rate_report(group, &self.process, Some(&text))
                 .await?;
             self.idle_since = is_idle.then(Instant::now);
         }
-        let mut others = Vec::new();
-        let mut ended = None;
+        let mut other_reports = Vec::new();
+        let mut ended_process = None;
         for (process, text) in store.rate_reports(group).await? {
             // A record that cannot be parsed may be that of a later release, so it is not deleted.
             let Ok(StoredReport { at, limits }) = serde_json::from_str(&text) else {
                 continue;
             };
             if now.abs_diff(at) >= milliseconds(RETENTION) {
-                ended = Some(process);
-            } else if now.abs_diff(at) < milliseconds(EXPIRY) && process != self.process {
-                others.push(limits);
+                ended_process = Some(process);
+            } else if now.abs_diff(at) < milliseconds(REPORT_TTL) && process != self.process {
+                other_reports.push(limits);
             }
         }
         // After an outage of the store, the others need a moment to write again.
-        if self.failing_since.is_none() || others.len() + 1 >= self.rates.processes() {
-            self.rates.divide(&own.limits, others);
+        if self.failing_since.is_none() || other_reports.len() + 1 >= self.rates.processes() {
+            self.rates.divide(&own_report.limits, other_reports);
         }
-        match ended {
+        match ended_process {
             Some(process) => store.set_rate_report(group, &process, None).await,
             None => Ok(()),
         }

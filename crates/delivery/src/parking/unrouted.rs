@@ -76,10 +76,11 @@ impl ParkedEvent {
     /// The event must have never been routed, or its error must concern only those destinations.
     #[doc(hidden)]
     pub fn concerns_only(&self, destinations: &[String]) -> bool {
-        let is_own = |name: &str| destinations.iter().any(|destinations| destinations == name);
+        let is_listed = |name: &str| destinations.iter().any(|destinations| destinations == name);
         self.failed.as_ref().is_some_and(|failed| {
             if failed.was_routed() {
-                is_own(&failed.destination) && failed.owed_destinations().into_iter().all(is_own)
+                is_listed(&failed.destination)
+                    && failed.owed_destinations().into_iter().all(is_listed)
             } else {
                 failed.has_no_route() && self.done.is_empty()
             }

@@ -128,16 +128,16 @@ impl UsageMeter {
     ) -> Result<UsageByTenant, ParkingError> {
         let counted_since = self.counted_since(store).await?;
         self.measurements += 1;
-        let mut after = None::<String>;
+        let mut cursor = None::<String>;
         loop {
-            let page = store.keys_for_all(after.as_deref(), KEYS_PAGE).await?;
-            after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+            let page = store.keys_for_all(cursor.as_deref(), KEYS_PAGE).await?;
+            cursor = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
             for (group, key) in page {
-                let measured = self.keys.entry(group.clone()).or_default();
-                measured.update(store, &group, &key, counted_since).await?;
-                measured.seen_in = self.measurements;
+                let key_usage = self.keys.entry(group.clone()).or_default();
+                key_usage.update(store, &group, &key, counted_since).await?;
+                key_usage.seen_in = self.measurements;
             }
-            if after.is_none() {
+            if cursor.is_none() {
                 break;
             }
         }

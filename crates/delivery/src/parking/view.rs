@@ -33,7 +33,7 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         Self::new(parking, ParkedScope::ForAll)
     }
 
-    fn scoped(&self) -> Option<ParkedKeys<'_>> {
+    fn scoped_keys(&self) -> Option<ParkedKeys<'_>> {
         let store = &*self.backlog.as_ref()?.0;
         let scope = self.scope;
         Some(ParkedKeys { store, scope })
@@ -41,24 +41,30 @@ impl<'a, P: Parking> ParkedView<'a, P> {
 
     /// Returns a key's state, or `None` if it is not parked within the scope.
     pub async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        match self.scoped() {
+        match self.scoped_keys() {
             Some(keys) => keys.key(group).await,
             None => self.parking.key(group).await,
         }
     }
 
-    pub(crate) async fn parts(
+    pub(crate) async fn parked_parts(
         &self,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
-        if let Some(keys) = self.scoped() {
-            return keys.parts(after, limit).await;
+        if let Some(keys) = self.scoped_keys() {
+            return keys.parked_parts(after, limit).await;
         }
         let parts = |(group, key)| {
-            let for_all = Some(key);
+            let key_for_all = Some(key);
             let records = Vec::new();
-            (group, ParkedParts { for_all, records })
+            (
+                group,
+                ParkedParts {
+                    for_all: key_for_all,
+                    records,
+                },
+            )
         };
         Ok(self
             .parking
@@ -76,21 +82,21 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        match self.scoped() {
+        match self.scoped_keys() {
             Some(keys) => keys.events(group, after, limit).await,
             None => self.parking.events(group, after, limit).await,
         }
     }
 
     /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
-    pub(crate) async fn located_events(
+    pub(crate) async fn events_with_destination(
         &self,
         group: &str,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
-        match self.scoped() {
-            Some(keys) => keys.located_events(group, after, limit).await,
+        match self.scoped_keys() {
+            Some(keys) => keys.events_with_destination(group, after, limit).await,
             None => Ok(self
                 .parking
                 .events(group, after, limit)
@@ -115,15 +121,15 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         see: impl Fn(String, ParkedParts) -> F,
     ) -> Result<ParkedTotals, ParkingError> {
         let mut totals = ParkedTotals::default();
-        let mut after = None::<String>;
+        let mut cursor = None::<String>;
         loop {
-            let page = self.parts(after.as_deref(), KEYS_PAGE).await?;
-            after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+            let page = self.parked_parts(cursor.as_deref(), KEYS_PAGE).await?;
+            cursor = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
             for (group, parts) in page {
                 totals = parts.combined().iter().fold(totals, ParkedTotals::with);
                 see(group, parts).await;
             }
-            if after.is_none() {
+            if cursor.is_none() {
                 return Ok(totals);
             }
             tokio::time::sleep(PAGE_DELAY).await;

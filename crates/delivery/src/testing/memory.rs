@@ -109,7 +109,7 @@ impl ParkedKey {
 }
 
 impl Contents {
-    fn done(&self, idempotency_key: &str) -> Vec<String> {
+    fn done_destinations(&self, idempotency_key: &str) -> Vec<String> {
         self.progress
             .get(idempotency_key)
             .cloned()
@@ -164,9 +164,9 @@ impl MemoryParking {
     /// Returns access to the same store for a process with the next number.
     #[must_use]
     pub fn for_another_worker(&self) -> Self {
-        let mut other = self.clone();
-        other.process += 1;
-        other
+        let mut other_worker = self.clone();
+        other_worker.process += 1;
+        other_worker
     }
 
     /// Locks the data, without delays or faults.
@@ -186,7 +186,7 @@ impl MemoryParking {
 #[async_trait]
 impl ParkedStore for MemoryParking {
     async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
-        let new = ParkedKey {
+        let new_key = ParkedKey {
             key: Key {
                 state: KeyState::Parked,
                 since: now,
@@ -199,7 +199,7 @@ impl ParkedStore for MemoryParking {
         };
         self.call(|contents| {
             let group = parked.event.group().to_owned();
-            contents.parked.entry(group).or_insert(new);
+            contents.parked.entry(group).or_insert(new_key);
             if let Some(key) = contents.add(parked.clone(), &*self.link) {
                 key.state = KeyState::Parked;
             }
@@ -209,7 +209,7 @@ impl ParkedStore for MemoryParking {
 
     async fn append_if_parked(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         self.call(|contents| {
-            let done = contents.done(&event.effect);
+            let done = contents.done_destinations(&event.effect);
             let parked = ParkedEvent::waiting(event.clone(), done, now);
             contents.add(parked, &*self.link);
             contents.parked.contains_key(event.group())
@@ -221,10 +221,10 @@ impl ParkedStore for MemoryParking {
         let length = milliseconds(LEASE_DURATION);
         self.call(|contents| {
             let stored = contents.parked.get_mut(group)?;
-            let is_taken = stored.lease.is_some_and(|(process, until)| {
+            let is_leased_elsewhere = stored.lease.is_some_and(|(process, until)| {
                 process != self.process && (now..=now + 2 * length).contains(&until)
             });
-            if stored.key.state != KeyState::Retry || (is_taken && !self.is_local) {
+            if stored.key.state != KeyState::Retry || (is_leased_elsewhere && !self.is_local) {
                 return None;
             }
             stored.lease = Some((self.process, now + length));
@@ -268,7 +268,8 @@ impl ParkedStore for MemoryParking {
     }
 
     async fn read_progress(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
-        self.call(|contents| contents.done(idempotency_key)).await
+        self.call(|contents| contents.done_destinations(idempotency_key))
+            .await
     }
 
     async fn write_progress(

@@ -46,7 +46,7 @@ impl LazyClient {
             return current.client.request(request);
         }
         let slot = Arc::downgrade(&self.slot);
-        let created = Arc::new(ExpiringClient {
+        let new_client = Arc::new(ExpiringClient {
             client: (self.create)(),
             _expiry: AbortOnDropHandle::new(tokio::spawn(async move {
                 sleep(MAX_AGE).await;
@@ -56,10 +56,14 @@ impl LazyClient {
             })),
         });
         let empty: Option<Arc<ExpiringClient>> = None;
-        let earlier = self
+        let previous_client = self
             .slot
-            .compare_and_swap(&empty, Some(Arc::clone(&created)));
-        earlier.as_ref().unwrap_or(&created).client.request(request)
+            .compare_and_swap(&empty, Some(Arc::clone(&new_client)));
+        previous_client
+            .as_ref()
+            .unwrap_or(&new_client)
+            .client
+            .request(request)
     }
 
     /// Makes later requests use new connections.

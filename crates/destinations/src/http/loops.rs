@@ -39,7 +39,7 @@ pub struct LoopGuard {
 }
 
 /// Returns the marks with which an event has arrived. Any sender can set the header, so other text is ignored.
-fn marks<'a>(event: &'a Received<'_>) -> Vec<&'a str> {
+fn via_marks<'a>(event: &'a Received<'_>) -> Vec<&'a str> {
     let list = event.context.header(header::VIA).unwrap_or_default();
     list.split('.')
         .filter(|mark| {
@@ -67,13 +67,13 @@ impl LoopGuard {
 
     /// Returns the value of the header for a request to this destination.
     pub fn via(&self, event: &Received<'_>) -> String {
-        let earlier = marks(event).into_iter().flat_map(|mark| [mark, "."]);
-        earlier.chain([self.mark.as_str()]).collect()
+        let earlier_marks = via_marks(event).into_iter().flat_map(|mark| [mark, "."]);
+        earlier_marks.chain([self.mark.as_str()]).collect()
     }
 
     /// Fails permanently if the event must not be sent, which parks it.
     pub fn check(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
-        let marks = marks(event);
+        let marks = via_marks(event);
         let hops = marks.len();
         if hops < MAX_HOPS_IN_LOOP {
             return Ok(());
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn chains_pass_and_loops_end() {
+    fn forwarding_chains_are_allowed_and_loops_are_stopped() {
         for (path, passed) in [
             (&[0, 0, 0, 0][..], 2),
             (&[0, 1, 0, 1, 0], 3),

@@ -25,7 +25,7 @@ use super::lazy_client::LazyClient;
 use super::transport;
 
 /// All but the unreserved characters of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+const RESERVED_CHARS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
     .remove(b'.')
@@ -35,7 +35,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum size of a token response, in bytes.
-const MAX_RESPONSE: usize = 64 << 10;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 /// The lifetime of a token whose response states none.
 const DEFAULT_LIFETIME: Duration = Duration::from_hours(1);
@@ -77,7 +77,7 @@ pub struct OAuth2Settings {
 
 impl OAuth2Settings {
     fn request(&self) -> http::Result<Request<Full<Bytes>>> {
-        let encoded = |text: &[u8]| percent_encode(text, RESERVED).to_string();
+        let encoded = |text: &[u8]| percent_encode(text, RESERVED_CHARS).to_string();
         let mut request = Request::post(transport::without_credentials(self.token_url.clone()))
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json")
@@ -183,8 +183,8 @@ impl TokenSource {
 
     /// Returns a valid token. When its renewal is due, one attempt renews it while the others keep using it.
     pub async fn current(&self, deadline: Instant) -> Result<Arc<Token>, FailedAttempt> {
-        let Some(token) = self.valid() else {
-            return self.obtain(deadline).await;
+        let Some(token) = self.valid_token() else {
+            return self.obtain_token(deadline).await;
         };
         if token.renew_at <= Instant::now()
             && let Ok(mut failure) = self.fetching.try_lock()
@@ -193,7 +193,10 @@ impl TokenSource {
                 .is_none_or(|(at, _)| at.elapsed() >= RENEWAL_DELAY)
         {
             let renewed = self.fetch(&mut failure).await;
-            return renewed.or_else(|reason| self.valid().ok_or_else(|| unavailable(&reason)));
+            return renewed.or_else(|reason| {
+                self.valid_token()
+                    .ok_or_else(|| unavailable_failure(&reason))
+            });
         }
         Ok(token)
     }
@@ -204,31 +207,32 @@ impl TokenSource {
         rejected: &Arc<Token>,
         deadline: Instant,
     ) -> Result<Arc<Token>, FailedAttempt> {
-        self.cached().take_if(|token| Arc::ptr_eq(token, rejected));
-        self.obtain(deadline).await
+        self.lock_cached_token()
+            .take_if(|token| Arc::ptr_eq(token, rejected));
+        self.obtain_token(deadline).await
     }
 
     /// Waits for the token request in progress, or else makes one.
-    async fn obtain(&self, deadline: Instant) -> Result<Arc<Token>, FailedAttempt> {
+    async fn obtain_token(&self, deadline: Instant) -> Result<Arc<Token>, FailedAttempt> {
         let requested_at = Instant::now();
-        let obtained = timeout_at(deadline, async {
+        let token_result = timeout_at(deadline, async {
             let mut failure = self.fetching.lock().await;
-            match (self.valid(), &*failure) {
+            match (self.valid_token(), &*failure) {
                 (Some(token), _) => Ok(token),
                 (None, Some((at, reason))) if *at > requested_at => Err(reason.clone()),
                 (None, _) => self.fetch(&mut failure).await,
             }
         });
-        let obtained = obtained
+        let token_result = token_result
             .await
             .unwrap_or_else(|_| Err("the attempt timed out".into()));
-        obtained.map_err(|reason| unavailable(&reason))
+        token_result.map_err(|reason| unavailable_failure(&reason))
     }
 
     /// Requests a token, and stores either the token or the failure.
     async fn fetch(&self, failure: &mut Option<(Instant, String)>) -> Result<Arc<Token>, String> {
-        let sent = Instant::now();
-        let fetched = timeout_at(sent + self.timeout, self.exchange(sent)).await;
+        let sent_at = Instant::now();
+        let fetched = timeout_at(sent_at + self.timeout, self.request_token(sent_at)).await;
         let fetched =
             fetched.unwrap_or_else(|_| Err(format!("no response within {:?}", self.timeout)));
         *failure = fetched
@@ -236,17 +240,17 @@ impl TokenSource {
             .err()
             .map(|reason| (Instant::now(), reason.clone()));
         let token = Arc::new(fetched?);
-        *self.cached() = Some(Arc::clone(&token));
+        *self.lock_cached_token() = Some(Arc::clone(&token));
         Ok(token)
     }
 
-    async fn exchange(&self, sent: Instant) -> Result<Token, String> {
+    async fn request_token(&self, sent: Instant) -> Result<Token, String> {
         let request = self.settings.request().map_err(|error| error.to_string())?;
         let response = self.client.request(request).await;
         let response =
             response.map_err(|error| transport::describe(&error, &self.settings.token_url).1)?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_RESPONSE)
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
             .collect()
             .await;
         let body = body
@@ -254,19 +258,19 @@ impl TokenSource {
         Token::parse(status, &body.to_bytes(), sent)
     }
 
-    fn valid(&self) -> Option<Arc<Token>> {
-        self.cached()
+    fn valid_token(&self) -> Option<Arc<Token>> {
+        self.lock_cached_token()
             .clone()
             .filter(|token| Instant::now() < token.expires_at)
     }
 
-    fn cached(&self) -> MutexGuard<'_, Option<Arc<Token>>> {
+    fn lock_cached_token(&self) -> MutexGuard<'_, Option<Arc<Token>>> {
         self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// No event is to blame for a missing token, so the destination counts as unavailable.
-fn unavailable(reason: &str) -> FailedAttempt {
+fn unavailable_failure(reason: &str) -> FailedAttempt {
     FailedAttempt::http(
         Failure::unavailable(format!("no access token from `oauth2.token_url`: {reason}")),
         Counting::Never,

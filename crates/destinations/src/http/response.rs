@@ -20,10 +20,10 @@ const MAX_BODY_BYTES: usize = 4 << 10;
 
 /// The maximum number of bytes of the body that are read. A connection can be reused only if the body was read
 /// completely.
-const READ: usize = 64 << 10;
+const MAX_READ_BYTES: usize = 64 << 10;
 
 /// The timeout for reading the body after the headers have arrived.
-const BODY: Duration = Duration::from_millis(500);
+const BODY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Converts a response to the result of the attempt. `masker` knows the credentials of the request.
 pub(super) async fn classify_response<'a>(
@@ -44,14 +44,14 @@ pub(super) async fn classify_response<'a>(
     if status.is_success() {
         return Ok(status);
     }
-    let shown = |bytes: &[u8]| printable(&mask(bytes));
+    let masked_text = |bytes: &[u8]| printable_excerpt(&mask(bytes));
     let reason = if status.is_redirection() {
         // Omit the query string, which may contain a token.
-        let to = text(&head.headers, LOCATION).and_then(|to| to.split('?').next());
-        let to = shown(to.unwrap_or("an unspecified location").as_bytes());
-        format!("{status} to {to}: redirects are not followed; configure the final URL")
+        let location = header_text(&head.headers, LOCATION).and_then(|to| to.split('?').next());
+        let location = masked_text(location.unwrap_or("an unspecified location").as_bytes());
+        format!("{status} to {location}: redirects are not followed; configure the final URL")
     } else {
-        match shown(&bytes) {
+        match masked_text(&bytes) {
             bytes if bytes.is_empty() => status.to_string(),
             bytes => format!("{status}: {bytes}"),
         }
@@ -84,35 +84,35 @@ pub(super) async fn read_whole(
 /// Reads a body until it ends or reaches the size or time limit.
 async fn read(mut body: Incoming) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let reading = async {
-        while bytes.len() < READ
+    let read_body = async {
+        while bytes.len() < MAX_READ_BYTES
             && let Some(Ok(frame)) = body.frame().await
         {
             bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
         }
     };
-    let _ = timeout(BODY, reading).await;
+    let _ = timeout(BODY_TIMEOUT, read_body).await;
     bytes
 }
 
-fn printable(text: &str) -> String {
+fn printable_excerpt(text: &str) -> String {
     text[..text.floor_char_boundary(MAX_BODY_BYTES)]
         .trim()
         .replace(char::is_control, " ")
 }
 
-fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+fn header_text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
 }
 
 /// Parses `Retry-After`, which is a number of seconds, possibly with a fraction, or a date. A date is compared with the
 /// response's `Date` header if there is one, and otherwise with `now`.
 fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
-    if let Ok(seconds) = text(headers, RETRY_AFTER)?.parse::<f64>() {
+    if let Ok(seconds) = header_text(headers, RETRY_AFTER)?.parse::<f64>() {
         return (seconds.is_finite() && seconds >= 0.0)
             .then(|| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX));
     }
-    let date = |name| httpdate::parse_http_date(text(headers, name)?).ok();
+    let date = |name| httpdate::parse_http_date(header_text(headers, name)?).ok();
     date(RETRY_AFTER)?
         .duration_since(date(DATE).unwrap_or(now))
         .ok()

@@ -49,10 +49,10 @@ impl Secret {
 
 /// Decodes base64 as Python's library does, which needs no padding and ignores the unused bits of the last character.
 fn decode_leniently(text: &[u8]) -> Option<Vec<u8>> {
-    let mut lenient = BASE64_NOPAD.specification();
-    lenient.check_trailing_bits = false;
+    let mut lenient_base64 = BASE64_NOPAD.specification();
+    lenient_base64.check_trailing_bits = false;
     let unpadded = text.strip_suffix(b"==").or(text.strip_suffix(b"="));
-    lenient
+    lenient_base64
         .encoding()
         .ok()?
         .decode(unpadded.unwrap_or(text))
@@ -71,8 +71,8 @@ pub(super) fn sign(
         return Ok(());
     }
     let id = event.idempotency_key();
-    let at = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let prefix = format!("{id}.{at}.");
+    let timestamp = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let prefix = format!("{id}.{timestamp}.");
     let mut signatures = String::new();
     for key in secrets.iter().flat_map(|secret| &secret.0) {
         let mut context = hmac::Context::with_key(key);
@@ -82,7 +82,7 @@ pub(super) fn sign(
         BASE64.encode_append(context.sign().as_ref(), &mut signatures);
     }
     headers.insert("webhook-id", id.try_into()?);
-    headers.insert("webhook-timestamp", at.into());
+    headers.insert("webhook-timestamp", timestamp.into());
     headers.insert("webhook-signature", signatures.try_into()?);
     Ok(())
 }

@@ -8,7 +8,7 @@ use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause}
 use http::StatusCode;
 
 /// The client errors that a deployment or a wrong setting causes for all events, and not only for a faulty one.
-const AMBIGUOUS: [u16; 6] = [401, 403, 404, 405, 408, 425];
+const AMBIGUOUS_STATUSES: [u16; 6] = [401, 403, 404, 405, 408, 425];
 
 /// A status code, or all codes of a class such as `4xx`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,14 +58,14 @@ impl StatusRules {
         // A listed code takes precedence over a listed class.
         let mut patterns =
             [StatusPattern::Code(code), StatusPattern::Class(code / 100)].into_iter();
-        let listed =
+        let listed_pattern =
             patterns.find(|pattern| self.retry.contains(pattern) || self.park.contains(pattern));
         let is_limited = self.limits_server_errors && status.is_server_error();
         let (failure, counting) = match code {
-            _ if listed.is_some_and(|pattern| self.park.contains(&pattern)) => {
+            _ if listed_pattern.is_some_and(|pattern| self.park.contains(&pattern)) => {
                 (Failure::Permanent(reason), Counting::Always)
             }
-            410 if listed != Some(StatusPattern::Code(410)) => {
+            410 if listed_pattern != Some(StatusPattern::Code(410)) => {
                 (Failure::Gone(reason), Counting::Never)
             }
             503 if is_limited => (
@@ -75,7 +75,10 @@ impl StatusRules {
             _ if is_limited => (Failure::Transient { reason, after }, Counting::Always),
             // Only a proxy responds with 407, so the request has not reached the destination.
             407 | 429 | 502 | 503 => (Failure::Unavailable { reason, after }, Counting::Never),
-            _ if status.is_client_error() && !AMBIGUOUS.contains(&code) && listed.is_none() => {
+            _ if status.is_client_error()
+                && !AMBIGUOUS_STATUSES.contains(&code)
+                && listed_pattern.is_none() =>
+            {
                 (Failure::Permanent(reason), Counting::Always)
             }
             _ => (

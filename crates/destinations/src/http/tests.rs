@@ -26,11 +26,11 @@ use crate::ConfiguredDestination;
 type Seen = Arc<Mutex<Vec<(HeaderMap, Bytes)>>>;
 
 /// Starts a server that responds to every request with 200. Returns its URL and the recorded requests.
-async fn server() -> (Uri, Seen) {
+async fn start_server() -> (Uri, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook?token=t", listener.local_addr().unwrap());
-    let seen = Seen::default();
-    let log = Arc::clone(&seen);
+    let seen_requests = Seen::default();
+    let log = Arc::clone(&seen_requests);
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let log = Arc::clone(&log);
@@ -46,7 +46,7 @@ async fn server() -> (Uri, Seen) {
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     });
-    (url.parse().unwrap(), seen)
+    (url.parse().unwrap(), seen_requests)
 }
 
 fn settings(url: Uri) -> HttpSettings {
@@ -62,7 +62,7 @@ fn settings(url: Uri) -> HttpSettings {
 
 /// Returns a destination whose server accepts one connection. The server responds to each request with `head`, followed
 /// by `piece` repeated `times` times at intervals of one millisecond.
-async fn scripted(head: &str, piece: &str, times: usize) -> Http {
+async fn scripted_destination(head: &str, piece: &str, times: usize) -> Http {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let head = format!("HTTP/1.1 {head}\r\n\r\n");
@@ -91,12 +91,12 @@ async fn deliver(http: &Http) -> Result<(), Failure> {
 }
 
 async fn result_for_response(head: &str) -> Result<(), Failure> {
-    deliver(&scripted(&format!("{head}\r\ncontent-length: 0"), "", 0).await).await
+    deliver(&scripted_destination(&format!("{head}\r\ncontent-length: 0"), "", 0).await).await
 }
 
 #[tokio::test]
 async fn a_request_has_the_body_the_event_headers_and_a_signature_for_each_secret() {
-    let (url, seen) = server().await;
+    let (url, seen) = start_server().await;
     let secrets = [
         &b"whsec_MDEyMzQ1Njc4OWFiY2RlZg=="[..],
         b"another-secret-of-some-length",
@@ -124,8 +124,8 @@ async fn a_request_has_the_body_the_event_headers_and_a_signature_for_each_secre
     ] {
         assert_eq!(headers[name], expected, "{name}");
     }
-    let at = headers["webhook-timestamp"].to_str().unwrap();
-    let signed = format!("effect%20of%20%C3%A9%201.{at}.body of é 1");
+    let timestamp = headers["webhook-timestamp"].to_str().unwrap();
+    let signed = format!("effect%20of%20%C3%A9%201.{timestamp}.body of é 1");
     let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
     let expected = [
         key(b"0123456789abcdef"),
@@ -165,7 +165,7 @@ async fn retry_after_is_seconds_or_a_date() {
 
 #[tokio::test]
 async fn a_redirect_is_recorded_and_not_followed() {
-    let (url, seen) = server().await;
+    let (url, seen) = start_server().await;
     let message = result_for_response(&format!("307 X\r\nlocation: {url}"))
         .await
         .unwrap_err()
@@ -181,7 +181,7 @@ async fn a_redirect_is_recorded_and_not_followed() {
 async fn an_endless_body_is_truncated_and_the_status_decides_the_result() {
     for piece in ["x".to_owned(), "x\u{1b}".repeat(9_000)] {
         let result_for = async |head| {
-            let http = scripted(head, &piece, usize::MAX).await;
+            let http = scripted_destination(head, &piece, usize::MAX).await;
             timeout(Duration::from_secs(4), deliver(&http))
                 .await
                 .unwrap()
@@ -197,7 +197,7 @@ async fn an_endless_body_is_truncated_and_the_status_decides_the_result() {
 
 #[tokio::test]
 async fn a_connection_is_reused_after_a_delayed_body() {
-    let http = scripted("200 X\r\ncontent-length: 5", "x", 5).await;
+    let http = scripted_destination("200 X\r\ncontent-length: 5", "x", 5).await;
     for _ in 0..3 {
         assert_eq!(deliver(&http).await, Ok(()));
         tokio::task::yield_now().await;
@@ -206,7 +206,7 @@ async fn a_connection_is_reused_after_a_delayed_body() {
 
 #[tokio::test]
 async fn a_request_without_a_response_times_out() {
-    let mut http = scripted("102 Processing", "", 0).await;
+    let mut http = scripted_destination("102 Processing", "", 0).await;
     http.settings.timeout = Duration::from_millis(50);
     assert_eq!(
         deliver(&http).await,
@@ -225,11 +225,11 @@ async fn a_private_address_is_rejected_as_an_ip_literal_and_as_a_host_name() {
         Http::new(private.clone(), vec![]),
         Err(HttpError::Private(_))
     ));
-    let named = HttpSettings {
+    let host_name_settings = HttpSettings {
         url: "http://localhost:1/".parse().unwrap(),
         ..private
     };
-    let http = Http::new(named, vec![]).unwrap();
+    let http = Http::new(host_name_settings, vec![]).unwrap();
     let message = sample("a", "e1", 1).whole();
     let failure = http
         .deliver(&Event::read(&message).unwrap())
@@ -249,7 +249,7 @@ fn a_weak_secret_is_rejected_and_secrets_are_never_printed() {
     assert_eq!(format!("{secret:?}"), "Secret(withheld)");
 }
 
-/// Asserts that an attempt tried to connect again, which the server of [`scripted`] refuses.
+/// Asserts that an attempt tried to connect again, which the server of [`scripted_destination`] refuses.
 fn assert_reconnected(result: Result<(), Failure>) {
     let error = result.unwrap_err().to_string();
     assert!(error.starts_with("no connection to"), "{error}");
@@ -257,7 +257,7 @@ fn assert_reconnected(result: Result<(), Failure>) {
 
 #[tokio::test]
 async fn a_busy_connection_is_replaced_after_a_minute() {
-    let http = scripted("204 X", "", 0).await;
+    let http = scripted_destination("204 X", "", 0).await;
     for _ in 0..3 {
         deliver(&http).await.unwrap();
         tokio::time::pause();
@@ -269,7 +269,7 @@ async fn a_busy_connection_is_replaced_after_a_minute() {
 
 #[tokio::test]
 async fn a_probe_uses_a_new_connection() {
-    let http = scripted("503 X\r\ncontent-length: 0", "", 0).await;
+    let http = scripted_destination("503 X\r\ncontent-length: 0", "", 0).await;
     let destination = Destination {
         call: ConfiguredDestination::Http(Box::new(http)),
         breaker: Breaker::new(Limits {
@@ -294,7 +294,7 @@ async fn a_probe_uses_a_new_connection() {
 }
 
 #[tokio::test]
-async fn only_a_429_with_a_delay_holds_a_refetched_api() {
+async fn only_a_429_with_retry_after_throttles_a_refetch_api() {
     for (head, is_held) in [
         ("429 X\r\nretry-after: 500.5", true),
         ("429 X\r\nretry-after: 0", false),
@@ -303,7 +303,9 @@ async fn only_a_429_with_a_delay_holds_a_refetched_api() {
     ] {
         let refetch = Refetch {
             api: Destination {
-                call: Box::new(scripted(&format!("{head}\r\ncontent-length: 0"), "", 0).await),
+                call: Box::new(
+                    scripted_destination(&format!("{head}\r\ncontent-length: 0"), "", 0).await,
+                ),
                 breaker: Breaker::new(Limits::default()),
             },
             path: Script {
@@ -322,8 +324,8 @@ async fn only_a_429_with_a_delay_holds_a_refetched_api() {
 }
 
 #[tokio::test]
-async fn a_request_shares_the_buffer_only_if_that_is_its_body() {
-    let http = Http::new(settings(server().await.0), Vec::new()).unwrap();
+async fn a_request_reuses_the_shared_buffer_only_if_the_body_is_the_same() {
+    let http = Http::new(settings(start_server().await.0), Vec::new()).unwrap();
     let messages = ["e1", "e2"].map(|id| sample("a", id, 1).whole());
     let head = TemplatedHead {
         shared_body: messages[0].body.clone(),
@@ -343,7 +345,7 @@ async fn a_request_shares_the_buffer_only_if_that_is_its_body() {
 async fn a_token_in_the_events_query_is_masked_in_the_error() {
     let body = "ce-hookgatequery: token=of-the-provider&page=2";
     let head = format!("400 Bad Request\r\ncontent-length: {}", body.len());
-    let http = scripted(&head, body, 1).await;
+    let http = scripted_destination(&head, body, 1).await;
     let message = sample("a", "e1", 1).whole();
     let mut event = Received::read(&message).unwrap();
     event.context.query = Some("token=of-the-provider&page=2".into());

@@ -34,7 +34,7 @@ pub struct Transport {
 impl Transport {
     /// Returns a client for the destination.
     pub fn client(&self, connect_timeout: Duration, allow_private: bool) -> LazyClient {
-        self.lazy(self.roots(), connect_timeout, allow_private)
+        self.build_lazy_client(self.roots(), connect_timeout, allow_private)
     }
 
     /// Returns a client for the token endpoint. It always trusts the system's certificate authorities, because
@@ -44,12 +44,12 @@ impl Transport {
         connect_timeout: Duration,
         allow_private: bool,
     ) -> LazyClient {
-        self.lazy(tls::shared_system_roots(), connect_timeout, allow_private)
+        self.build_lazy_client(tls::shared_system_roots(), connect_timeout, allow_private)
     }
 
     /// Returns the TLS settings for a protocol other than HTTP.
     pub fn tls_config(&self) -> ClientConfig {
-        self.tls(&self.roots())
+        self.tls_config_with_roots(&self.roots())
     }
 
     fn roots(&self) -> Arc<RootCertStore> {
@@ -60,7 +60,7 @@ impl Transport {
         }
     }
 
-    fn lazy(
+    fn build_lazy_client(
         &self,
         roots: Arc<RootCertStore>,
         connect_timeout: Duration,
@@ -69,7 +69,7 @@ impl Transport {
         let transport = self.clone();
         LazyClient::new(move || {
             let options = ClientOptions {
-                tls: transport.tls(&roots),
+                tls: transport.tls_config_with_roots(&roots),
                 https_only: false,
                 connect_timeout: Some(connect_timeout),
                 idle_timeout: IDLE_TIMEOUT,
@@ -80,7 +80,7 @@ impl Transport {
         })
     }
 
-    fn tls(&self, roots: &Arc<RootCertStore>) -> ClientConfig {
+    fn tls_config_with_roots(&self, roots: &Arc<RootCertStore>) -> ClientConfig {
         let verifier = self.trusted.clone().and_then(|trusted| {
             CertificateVerifier::new(
                 trusted,

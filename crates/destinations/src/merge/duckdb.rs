@@ -57,7 +57,7 @@ impl DuckDb {
     }
 
     async fn run(&self, file: &Path, sql: &str, lines: &[String]) -> Result<(), Failure> {
-        let broken = |error: std::io::Error| {
+        let spawn_failure = |error: std::io::Error| {
             let hint = "install DuckDB's command line program, or set `merge.program` to its path";
             Failure::unavailable(format!(
                 "cannot run {}: {error}\nhint: {hint}",
@@ -81,7 +81,7 @@ impl DuckDb {
             .stderr(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
-            .map_err(broken)?;
+            .map_err(spawn_failure)?;
         let input = child.stdin.take();
         let feed = async {
             input
@@ -90,9 +90,9 @@ impl DuckDb {
                 .await
         };
         let (fed, result) = tokio::join!(feed, child.wait_with_output());
-        match result.map_err(broken)? {
-            result if result.status.success() => fed.map_err(broken),
-            result => Err(failure(
+        match result.map_err(spawn_failure)? {
+            result if result.status.success() => fed.map_err(spawn_failure),
+            result => Err(failure_from_stderr(
                 &String::from_utf8_lossy(&result.stderr),
                 result.status,
             )),
@@ -100,7 +100,7 @@ impl DuckDb {
     }
 }
 
-fn failure(stderr: &str, status: std::process::ExitStatus) -> Failure {
+fn failure_from_stderr(stderr: &str, status: std::process::ExitStatus) -> Failure {
     let first = stderr
         .lines()
         .find(|line| line.contains("Error"))

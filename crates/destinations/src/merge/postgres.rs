@@ -11,7 +11,7 @@ use super::Statements;
 /// Serializes merges into one table, because two workers that merge the same new event concurrently would both insert
 /// it. Takes two advisory locks: one on the schema-qualified table name, and one on the name as configured, which is
 /// the lock that earlier releases use.
-const LOCK: &str = "SELECT current_setting('server_version_num')::int >= 150000,
+const LOCK_TABLE_SQL: &str = "SELECT current_setting('server_version_num')::int >= 150000,
     pg_advisory_xact_lock(hashtextextended(coalesce(
         (SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass($1)),
         substring(lower($1) FROM '([^.]+)[.][^.]+$'),
@@ -28,7 +28,7 @@ async fn merge<'a>(
 ) -> Result<Session<'a>, Failure> {
     let session = Session::begin(database).await?;
     let table = &statements.table;
-    for row in session.rows_within(limit, LOCK, &[table]).await? {
+    for row in session.rows_within(limit, LOCK_TABLE_SQL, &[table]).await? {
         if !row.try_get::<_, bool>(0)? {
             return Err(Failure::unavailable(
                 "MERGE needs PostgreSQL 15\nhint: upgrade PostgreSQL, or deliver to the inbox table instead",

@@ -52,14 +52,14 @@ impl Location {
             .trim_end_matches('/')
             .split_once("://")
             .ok_or(message)?;
-        let is_plain = |part: &str| {
+        let is_valid_segment = |part: &str| {
             !matches!(part, "" | "." | "..")
                 && part
                     .chars()
                     .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
         };
         match &*scheme.to_ascii_lowercase() {
-            scheme @ ("s3" | "gs") if path.split('/').all(is_plain) => Ok(Self {
+            scheme @ ("s3" | "gs") if path.split('/').all(is_valid_segment) => Ok(Self {
                 is_google: scheme == "gs",
                 path: format!("{path}/"),
             }),
@@ -126,13 +126,15 @@ impl Stage {
     /// Returns the URL of the stage's directory, with a trailing slash.
     fn directory_url(&self, environment: &SdkConfig, region: &str) -> Result<String, NoEndpoint> {
         let path = &self.settings.location.path;
-        let written = self.settings.endpoint.clone();
+        let configured_endpoint = self.settings.endpoint.clone();
         // `AWS_ENDPOINT_URL` is ignored, because it may name an emulator for the queue while the bucket is in AWS.
         let custom_url = Service::S3.custom_url(environment);
-        let shared = environment
+        let shared_endpoint = environment
             .endpoint_url()
             .map(|url| url.trim_end_matches('/'));
-        if let Some(endpoint) = written.or(custom_url.filter(|url| Some(url.as_str()) != shared)) {
+        if let Some(endpoint) =
+            configured_endpoint.or(custom_url.filter(|url| Some(url.as_str()) != shared_endpoint))
+        {
             return Ok(format!("{}/{path}", endpoint.trim_end_matches('/')));
         }
         let host = Service::S3.host(environment, region)?;
@@ -147,7 +149,7 @@ impl Stage {
     }
 
     /// Returns access to the stage's directory. Renews the credentials if they expire soon.
-    async fn access(&self) -> Result<Bucket, Failure> {
+    async fn bucket_access(&self) -> Result<Bucket, Failure> {
         let calls = ClientSettings {
             region: self.settings.region.as_deref(),
             endpoint: None,
@@ -167,7 +169,7 @@ impl Stage {
             .directory_url(environment, region)
             .map_err(|error| Failure::unavailable(error.to_string()))?;
         let mut cached = self.credentials.lock().await;
-        let lasting = cached.take().filter(|cached| {
+        let valid_credentials = cached.take().filter(|cached| {
             cached
                 .expiry()
                 .is_none_or(|end| end > now() + RENEWAL_MARGIN)
@@ -178,7 +180,7 @@ impl Stage {
                 "there are no credentials for the bucket: {cause}\nhint: {hint}"
             ))
         };
-        let credentials = match (lasting, environment.credentials_provider()) {
+        let credentials = match (valid_credentials, environment.credentials_provider()) {
             (Some(lasting), _) => lasting,
             (None, Some(provider)) => provider
                 .provide_credentials()
@@ -201,13 +203,13 @@ impl Stage {
     /// Checks that a region, an endpoint and credentials are available. Does not contact the bucket, because the worker may have
     /// only write permission.
     pub(super) async fn check(&self) -> Result<(), Failure> {
-        self.access().await.map(drop)
+        self.bucket_access().await.map(drop)
     }
 
     /// Tries to write an empty file, which adds no rows.
     pub(super) async fn probe(&self, timeout: Duration) -> Probes {
         let put = async {
-            let bucket = self.access().await?;
+            let bucket = self.bucket_access().await?;
             let result = bucket
                 .put("hookgate-check", Vec::new().into(), HeaderMap::new())
                 .await;
@@ -220,7 +222,7 @@ impl Stage {
 
     /// Uploads a file. Its name contains the time and a hash of the content, so that no other file is overwritten.
     pub(super) async fn write(&self, lines: &[String]) -> Result<(), Failure> {
-        let bucket = self.access().await?;
+        let bucket = self.bucket_access().await?;
         let body = lines.concat().into_bytes();
         let hash = HEXLOWER.encode(digest(&SHA256, &body).as_ref());
         let time = humantime::format_rfc3339_seconds(bucket.time)

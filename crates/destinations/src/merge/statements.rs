@@ -48,7 +48,7 @@ const FIELDS: [(&str, ColumnType); 12] = [
     ("seen_at", ColumnType::Time),
 ];
 
-const MARKERS: [(&str, ColumnType); 2] = [
+const MARKER_COLUMNS: [(&str, ColumnType); 2] = [
     ("first_seen_at", ColumnType::Time),
     ("last_seen_at", ColumnType::Time),
 ];
@@ -65,7 +65,7 @@ impl Dialect<'_> {
     }
 
     /// Returns the SQL expression that reads a field from the source row `r`.
-    fn value(self, (name, kind): (&str, ColumnType)) -> String {
+    fn field_expression(self, (name, kind): (&str, ColumnType)) -> String {
         let text = match self {
             Self::Snowflake(_) => format!("r.$1:{name}::STRING"),
             _ => format!("r.{name}"),
@@ -85,7 +85,7 @@ impl Dialect<'_> {
     }
 
     /// Returns the rest of the WHEN MATCHED clause, which handles an event that is already in the table.
-    fn repeat(self) -> &'static str {
+    fn when_matched_clause(self) -> &'static str {
         match self {
             // Always update. A commit without writes would not wait for a synchronous standby, which may not have the
             // row yet.
@@ -99,7 +99,7 @@ impl Dialect<'_> {
     }
 
     /// Returns the FROM item that reads the JSON lines and, for staged files, the statement that creates the stage.
-    fn lines(self, table: &str) -> (String, Option<String>) {
+    fn lines_source(self, table: &str) -> (String, Option<String>) {
         let text = self.type_of(ColumnType::Text);
         let fields = FIELDS.map(|(name, _)| format!("{name} {text}")).join(", ");
         match self {
@@ -154,8 +154,8 @@ impl Statements {
     /// Generates the statements for a table.
     pub fn new(dialect: Dialect<'_>, table: &str) -> Self {
         let [fields @ .., seen_at] = FIELDS;
-        let (lines, stage) = dialect.lines(table);
-        let columns: Vec<_> = fields.into_iter().chain(MARKERS).collect();
+        let (lines, stage) = dialect.lines_source(table);
+        let columns: Vec<_> = fields.into_iter().chain(MARKER_COLUMNS).collect();
         let join_fields = |write: &dyn Fn((&str, ColumnType)) -> String, between: &str| {
             columns
                 .iter()
@@ -164,27 +164,27 @@ impl Statements {
                 .collect::<Vec<_>>()
                 .join(between)
         };
-        let declared = join_fields(
+        let column_definitions = join_fields(
             &|(name, kind)| format!("{name} {}", dialect.type_of(kind)),
             ",\n    ",
         );
-        let enforced = if matches!(dialect, Dialect::BigQuery(_)) {
+        let enforcement_clause = if matches!(dialect, Dialect::BigQuery(_)) {
             " NOT ENFORCED"
         } else {
             ""
         };
         let create = format!(
-            "CREATE TABLE IF NOT EXISTS {table} (\n    {declared},\n    PRIMARY KEY (effect){enforced}\n)"
+            "CREATE TABLE IF NOT EXISTS {table} (\n    {column_definitions},\n    PRIMARY KEY (effect){enforcement_clause}\n)"
         );
 
         let values = fields
-            .map(|field| format!("{} AS {}", dialect.value(field), field.0))
+            .map(|field| format!("{} AS {}", dialect.field_expression(field), field.0))
             .join(",\n            ");
-        let key_column = dialect.value(fields[0]);
-        let seen_at = dialect.value(seen_at);
+        let key_column = dialect.field_expression(fields[0]);
+        let seen_at = dialect.field_expression(seen_at);
         let names = join_fields(&|(name, _)| name.into(), ", ");
-        let from = join_fields(&|(name, _)| format!("s.{name}"), ", ");
-        let repeat = dialect.repeat();
+        let source_columns = join_fields(&|(name, _)| format!("s.{name}"), ", ");
+        let repeat = dialect.when_matched_clause();
         let merge = format!(
             "MERGE INTO {table} AS t
 USING (
@@ -199,7 +199,7 @@ USING (
 ) AS s ON t.effect = s.effect
 WHEN MATCHED {repeat}
 WHEN NOT MATCHED THEN INSERT ({names})
-    VALUES ({from})"
+    VALUES ({source_columns})"
         );
         Self {
             table: table.to_owned(),

@@ -19,7 +19,7 @@ enum Warehouse {
 }
 
 impl Warehouse {
-    async fn both() -> [Self; 2] {
+    async fn all_warehouses() -> [Self; 2] {
         let (sql, settings) = migrated().await;
         [
             Self::Postgres(sql, Database::new(settings)),
@@ -61,8 +61,8 @@ impl Warehouse {
     }
 }
 
-fn seen(event: &Event, at: u64) -> String {
-    line(&Event::read(&event.whole()).unwrap(), at * 1_000).unwrap()
+fn line_seen_at(event: &Event, at: u64) -> String {
+    json_line(&Event::read(&event.whole()).unwrap(), at * 1_000).unwrap()
 }
 
 async fn deliver_all(to: &Merge, events: impl Iterator<Item = Event>) -> Vec<Result<(), Failure>> {
@@ -84,10 +84,14 @@ async fn an_event_is_stored_unchanged_in_one_row_and_a_duplicate_updates_only_it
         body: "x".repeat(1 << 20),
         ..sample("bob", "e2", 3)
     };
-    for warehouse in Warehouse::both().await {
+    for warehouse in Warehouse::all_warehouses().await {
         let settings = warehouse.settings();
-        let batch = [seen(&other_body, 20), seen(&first, 10), seen(&large, 15)];
-        for batch in [&batch[..], &[seen(&other_body, 30)], &batch] {
+        let batch = [
+            line_seen_at(&other_body, 20),
+            line_seen_at(&first, 10),
+            line_seen_at(&large, 15),
+        ];
+        for batch in [&batch[..], &[line_seen_at(&other_body, 30)], &batch] {
             settings.write(batch).await.unwrap();
         }
         let rows = "SELECT effect, key, tenant, source, id, type, extract(epoch FROM time)::int, coalesce(subject, 'none'),
@@ -103,10 +107,10 @@ async fn an_event_is_stored_unchanged_in_one_row_and_a_duplicate_updates_only_it
 
 #[tokio::test]
 async fn a_duplicate_from_a_slow_clock_still_writes_so_that_its_commit_waits_for_a_standby() {
-    let [warehouse, _] = Warehouse::both().await;
+    let [warehouse, _] = Warehouse::all_warehouses().await;
     let mut rows = Vec::new();
     for at in [20, 20, 10] {
-        let line = seen(&sample("ann", "e1", 1), at);
+        let line = line_seen_at(&sample("ann", "e1", 1), at);
         warehouse.settings().write(&[line]).await.unwrap();
         let row = "SELECT xmin, extract(epoch FROM last_seen_at)::int FROM events";
         rows.push(warehouse.query(row).await);
@@ -117,7 +121,7 @@ async fn a_duplicate_from_a_slow_clock_still_writes_so_that_its_commit_waits_for
 
 #[tokio::test]
 async fn the_table_lock_ignores_spelling_but_distinguishes_schemas() {
-    let [warehouse, _] = Warehouse::both().await;
+    let [warehouse, _] = Warehouse::all_warehouses().await;
     let Warehouse::Postgres(sql, _) = &warehouse else {
         unreachable!()
     };
@@ -127,7 +131,7 @@ async fn the_table_lock_ignores_spelling_but_distinguishes_schemas() {
             ..warehouse.settings()
         };
         settings
-            .write(&[seen(&sample("ann", "e1", 1), 10)])
+            .write(&[line_seen_at(&sample("ann", "e1", 1), 10)])
             .await
             .unwrap();
     };
@@ -154,11 +158,12 @@ async fn the_table_lock_ignores_spelling_but_distinguishes_schemas() {
 
 #[tokio::test]
 async fn a_rejected_event_does_not_fail_other_events() {
-    for warehouse in Warehouse::both().await {
-        let to = Merge::new(warehouse.settings());
+    for warehouse in Warehouse::all_warehouses().await {
+        let destination = Merge::new(warehouse.settings());
         warehouse
             .query(
-                &to.statements()
+                &destination
+                    .statements()
                     .create
                     .replace("PRIMARY", "CHECK (id <> 'e6'), PRIMARY"),
             )
@@ -168,7 +173,7 @@ async fn a_rejected_event_does_not_fail_other_events() {
             "e1" => event.with("2023-11-14T22:13:20Z", "noon"),
             _ => event,
         });
-        let results = deliver_all(&to, events).await;
+        let results = deliver_all(&destination, events).await;
         let rejected = results
             .iter()
             .map(|result| u8::from(matches!(result, Err(Failure::Permanent(_)))));
@@ -188,12 +193,12 @@ async fn a_rejected_event_does_not_fail_other_events() {
 
 #[tokio::test]
 async fn a_check_writes_nothing_and_a_schema_mismatch_is_an_outage() {
-    for warehouse in Warehouse::both().await {
-        let to = Merge::new(warehouse.settings());
-        to.check().await.unwrap();
+    for warehouse in Warehouse::all_warehouses().await {
+        let destination = Merge::new(warehouse.settings());
+        destination.check().await.unwrap();
         warehouse.query("CREATE TABLE events (effect text)").await;
-        let results = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
-        for result in [to.check().await, results[0].clone()] {
+        let results = deliver_all(&destination, [sample("a", "e1", 1)].into_iter()).await;
+        for result in [destination.check().await, results[0].clone()] {
             assert!(
                 matches!(&result, Err(Failure::Unavailable { reason, .. }) if reason.contains("column")),
                 "{result:?}"
@@ -204,7 +209,7 @@ async fn a_check_writes_nothing_and_a_schema_mismatch_is_an_outage() {
 
 #[tokio::test]
 async fn events_share_transactions_of_at_most_the_limit_and_two_workers_take_turns() {
-    let [warehouse, _] = Warehouse::both().await;
+    let [warehouse, _] = Warehouse::all_warehouses().await;
     let [one, other] = [(); 2].map(|()| {
         Merge::new(MergeSettings {
             max_events: 50,
@@ -232,14 +237,14 @@ async fn events_share_transactions_of_at_most_the_limit_and_two_workers_take_tur
 
 #[tokio::test]
 async fn a_batch_timeout_is_an_outage_and_rolls_back() {
-    let [warehouse, _] = Warehouse::both().await;
-    let to = Merge::new(MergeSettings {
+    let [warehouse, _] = Warehouse::all_warehouses().await;
+    let destination = Merge::new(MergeSettings {
         timeout: Duration::from_secs(1),
         ..warehouse.settings()
     });
-    warehouse.query(&to.statements().create).await;
+    warehouse.query(&destination.statements().create).await;
     warehouse.query("BEGIN; LOCK events").await;
-    let results = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
+    let results = deliver_all(&destination, [sample("a", "e1", 1)].into_iter()).await;
     assert!(
         matches!(&results[0], Err(Failure::Unavailable { reason, .. }) if reason.contains("raise `timeout`")),
         "{results:?}"
@@ -252,14 +257,14 @@ async fn a_batch_timeout_is_an_outage_and_rolls_back() {
 
 #[tokio::test]
 async fn a_batch_that_the_server_cancels_is_an_outage() {
-    let [warehouse, _] = Warehouse::both().await;
-    let to = Merge::new(warehouse.settings());
+    let [warehouse, _] = Warehouse::all_warehouses().await;
+    let destination = Merge::new(warehouse.settings());
     let cancel = "CREATE FUNCTION cancel() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE query_canceled; END $$;
         CREATE TRIGGER cancel BEFORE INSERT ON events EXECUTE FUNCTION cancel()";
     warehouse
-        .query(&format!("{}; {cancel}", to.statements().create))
+        .query(&format!("{}; {cancel}", destination.statements().create))
         .await;
-    let results = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
+    let results = deliver_all(&destination, [sample("a", "e1", 1)].into_iter()).await;
     assert!(
         matches!(&results[0], Err(Failure::Unavailable { reason, .. }) if reason.contains("57014")),
         "{results:?}"
@@ -281,7 +286,7 @@ fn snowflake_and_bigquery_statements_and_a_staged_line_match_their_snapshots() {
         ),
         (
             "staged.ndjson",
-            seen(&sample("ann", "e1", 1), 1_700_000_001),
+            line_seen_at(&sample("ann", "e1", 1), 1_700_000_001),
         ),
     ] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -14,13 +14,13 @@ use hookgate_postgres::{Database, with_timeout};
 use tokio_postgres::types::{ToSql, Type};
 
 /// The maximum size of a body in a batch. A larger one would gain little, and would delay the other events.
-const MAX_BODY: usize = 64 << 10;
+const MAX_BATCHED_BODY_BYTES: usize = 64 << 10;
 
-/// The number of text arrays in [`INSERT`].
-const TEXTS: usize = 11;
+/// The number of text arrays in [`INSERT_SQL`].
+const TEXT_ARRAY_COUNT: usize = 11;
 
 /// Returns for each event whether it is a repeat. If the inbox has triggers, inserts nothing and returns no rows.
-const INSERT: &str = "
+const INSERT_SQL: &str = "
     SELECT (
         SELECT count(*) = 0 FROM {schema}.take_event(
             true, $13, e.effect, e.key, e.tenant, e.source, e.id, e.type, e.time::timestamptz, e.subject,
@@ -33,7 +33,7 @@ const INSERT: &str = "
     ORDER BY number";
 
 struct InboxRow {
-    texts: [Option<String>; TEXTS],
+    texts: [Option<String>; TEXT_ARRAY_COUNT],
     body: Vec<u8>,
 }
 
@@ -61,7 +61,7 @@ impl BatchedInbox {
 
     /// Returns `None` if the event needs a statement of its own.
     pub async fn insert(&self, event: &Received<'_>, context: &str) -> Option<InsertResult> {
-        if event.body.len() > MAX_BODY || self.has_triggers.load(Relaxed) {
+        if event.body.len() > MAX_BATCHED_BODY_BYTES || self.has_triggers.load(Relaxed) {
             return None;
         }
         let row = Box::new(InboxRow {
@@ -92,7 +92,7 @@ impl BatchedInbox {
 
     /// Returns no results if the events must be inserted separately.
     async fn insert_all(&self, rows: &[Box<InboxRow>]) -> Result<Vec<bool>, FailedAttempt> {
-        let texts: [Vec<_>; TEXTS] =
+        let texts: [Vec<_>; TEXT_ARRAY_COUNT] =
             std::array::from_fn(|n| rows.iter().map(|row| row.texts[n].as_deref()).collect());
         let bodies: Vec<_> = rows.iter().map(|row| &*row.body).collect();
         let mut parameters = Vec::<(&(dyn ToSql + Sync), Type)>::new();
@@ -101,7 +101,7 @@ impl BatchedInbox {
         parameters.push((&self.destination, Type::TEXT));
 
         let database = &self.database;
-        let statement = database.sql(INSERT);
+        let statement = database.sql(INSERT_SQL);
         let connection = database.connection().await;
         let connection = connection.map_err(FailedAttempt::unreachable)?;
         let inserted = with_timeout(

@@ -12,10 +12,10 @@ use hookgate_postgres::testing::{migrated, migrated_at, until};
 
 use super::*;
 
-const ROWS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), count(*) FROM hookgate.webhook_events";
+const ROW_COUNTS_SQL: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), count(*) FROM hookgate.webhook_events";
 
 /// Returns the settings of a destination that inserts into the inbox table.
-fn inbox(database: DatabaseSettings) -> PostgresSettings {
+fn inbox_settings(database: DatabaseSettings) -> PostgresSettings {
     PostgresSettings {
         name: "shop".into(),
         database,
@@ -41,7 +41,7 @@ async fn settings_with_function(
     .await;
     PostgresSettings {
         function: function_name("effect").ok(),
-        ..inbox(database)
+        ..inbox_settings(database)
     }
 }
 
@@ -59,11 +59,11 @@ async fn the_inbox_stores_an_event_unchanged_and_once_per_destination() {
     event.body = "AP8n".into();
     for name in ["shop", "shop", "audit"] {
         let name = name.into();
-        let to = Postgres::new(PostgresSettings {
+        let destination = Postgres::new(PostgresSettings {
             name,
-            ..inbox(database.clone())
+            ..inbox_settings(database.clone())
         });
-        deliver(&to, event.clone()).await.unwrap();
+        deliver(&destination, event.clone()).await.unwrap();
     }
     let rows = "SELECT position, destination, effect, key, tenant, source, id, type, extract(epoch FROM time)::int,
         subject IS NULL, context->>'id', body FROM hookgate.webhook_events ORDER BY 1";
@@ -81,13 +81,13 @@ async fn concurrent_attempts_apply_an_event_once_without_errors_or_exceeding_the
     database.max_connections = 3;
     sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     let slow = "PERFORM pg_sleep(0.2); UPDATE wallet SET balance = balance + 100";
-    let to = Postgres::new(settings_with_function(&sql, database, slow).await);
-    let result = join_all((0..20).map(|_| deliver(&to, sample("a", "e1", 1)))).await;
+    let destination = Postgres::new(settings_with_function(&sql, database, slow).await);
+    let result = join_all((0..20).map(|_| deliver(&destination, sample("a", "e1", 1)))).await;
     assert_eq!(result, vec![Ok(()); 20]);
-    let seen = "SELECT balance, repeats, (
+    let state_query = "SELECT balance, repeats, (
             SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'hookgate-worker'
         ) FROM wallet, hookgate.processed_events";
-    until(&sql, seen, "100|19|3").await;
+    until(&sql, state_query, "100|19|3").await;
 }
 
 #[tokio::test]
@@ -120,16 +120,19 @@ async fn each_error_is_classified_and_rolls_back() {
             "57P01",
         ),
     ] {
-        let to = Postgres::new(settings_with_function(&sql, database.clone(), statements).await);
+        let destination =
+            Postgres::new(settings_with_function(&sql, database.clone(), statements).await);
         let message = format!(
             "{:?}",
-            deliver(&to, sample("a", "e1", 1)).await.unwrap_err()
+            deliver(&destination, sample("a", "e1", 1))
+                .await
+                .unwrap_err()
         );
         assert!(
             message.starts_with(kind) && message.contains(code),
             "{statements}: {message}"
         );
-        assert_eq!(sql.query(ROWS).await, "0|0", "{statements}");
+        assert_eq!(sql.query(ROW_COUNTS_SQL).await, "0|0", "{statements}");
     }
 }
 
@@ -144,20 +147,23 @@ async fn a_slow_statement_is_cancelled_directly_or_by_the_role_timeout_behind_a_
             sql.name
         ))
         .await;
-        let to = Postgres::new(PostgresSettings {
+        let destination = Postgres::new(PostgresSettings {
             timeout: Duration::from_secs(1),
             ..settings_with_function(&sql, database, "PERFORM pg_sleep(600)").await
         });
-        let late = Failure::transient("the transaction did not finish within 1s");
-        assert_eq!(deliver(&to, sample("a", "e1", 1)).await, Err(late));
-        let asleep = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
-        until(&sql, asleep, "0").await;
-        assert_eq!(sql.query(ROWS).await, "0|0");
+        let timeout_error = Failure::transient("the transaction did not finish within 1s");
+        assert_eq!(
+            deliver(&destination, sample("a", "e1", 1)).await,
+            Err(timeout_error)
+        );
+        let sleeping_query = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+        until(&sql, sleeping_query, "0").await;
+        assert_eq!(sql.query(ROW_COUNTS_SQL).await, "0|0");
     }
 }
 
 #[tokio::test]
-async fn an_event_is_not_done_before_its_commit_is_as_durable_as_the_server_can_make_it() {
+async fn a_delivery_succeeds_only_after_its_commit_is_fully_durable() {
     let server = Server::start(
         "synchronous_commit = off\nsynchronous_standby_names = '*'",
         &[],
@@ -166,49 +172,69 @@ async fn an_event_is_not_done_before_its_commit_is_as_durable_as_the_server_can_
     let (sql, database) = migrated_at(&server).await;
     let short_timeout = Postgres::new(PostgresSettings {
         timeout: Duration::from_secs(1),
-        ..inbox(database.clone())
+        ..inbox_settings(database.clone())
     });
     assert!(deliver(&short_timeout, sample("a", "e1", 1)).await.is_err());
     // The wait for the standby was cancelled, so the row is committed only on the primary.
-    until(&sql, ROWS, "1|1").await;
+    until(&sql, ROW_COUNTS_SQL, "1|1").await;
     assert!(deliver(&short_timeout, sample("a", "e1", 1)).await.is_err());
     let _standby = server.standby().unwrap();
-    deliver(&Postgres::new(inbox(database)), sample("a", "e1", 1))
-        .await
-        .unwrap();
-    assert_eq!(sql.query(ROWS).await, "1|1");
+    deliver(
+        &Postgres::new(inbox_settings(database)),
+        sample("a", "e1", 1),
+    )
+    .await
+    .unwrap();
+    assert_eq!(sql.query(ROW_COUNTS_SQL).await, "1|1");
 }
 
 #[tokio::test]
 async fn the_documented_query_returns_the_events_of_each_key_in_order() {
     let page = include_str!("../../../../docs/guides/postgres.md");
-    let take = page
+    let delete_query = page
         .split("```")
         .find_map(|block| block.strip_prefix("sql\nDELETE"));
-    let take = format!("BEGIN; DELETE{}", take.unwrap().replace('*', "id"));
+    let delete_query = format!("BEGIN; DELETE{}", delete_query.unwrap().replace('*', "id"));
     let (one, database) = migrated().await;
-    let to = Postgres::new(inbox(database));
+    let destination = Postgres::new(inbox_settings(database));
     for id in ["a1", "a2", "b1"] {
-        deliver(&to, sample(&id[..1], id, 1)).await.unwrap();
+        deliver(&destination, sample(&id[..1], id, 1))
+            .await
+            .unwrap();
     }
-    let other = Server::shared().connect(&one.name).await.unwrap();
-    assert_eq!(one.query(&take).await, "a1");
-    assert_eq!(other.query(&format!("{take} COMMIT")).await, "b1");
-    assert_eq!(other.query(&format!("{take} COMMIT")).await, "");
+    let other_connection = Server::shared().connect(&one.name).await.unwrap();
+    assert_eq!(one.query(&delete_query).await, "a1");
+    assert_eq!(
+        other_connection
+            .query(&format!("{delete_query} COMMIT"))
+            .await,
+        "b1"
+    );
+    assert_eq!(
+        other_connection
+            .query(&format!("{delete_query} COMMIT"))
+            .await,
+        ""
+    );
     one.query("ROLLBACK").await;
     for id in ["a1", "a2", ""] {
-        assert_eq!(other.query(&format!("{take} COMMIT")).await, id);
+        assert_eq!(
+            other_connection
+                .query(&format!("{delete_query} COMMIT"))
+                .await,
+            id
+        );
     }
 }
 
 /// During a failover, late successes of other events can keep the circuit closed while one event cannot connect.
 #[tokio::test]
 async fn a_failure_to_connect_uses_up_no_attempts_while_the_circuit_is_closed() {
-    let closed = tokio::net::TcpSocket::new_v4().unwrap();
-    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let url = format!("postgres://{}/shop", closed.local_addr().unwrap());
+    let closed_socket = tokio::net::TcpSocket::new_v4().unwrap();
+    closed_socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("postgres://{}/shop", closed_socket.local_addr().unwrap());
     let destination = Destination {
-        call: Postgres::new(inbox(DatabaseSettings::from_url(&url).unwrap())),
+        call: Postgres::new(inbox_settings(DatabaseSettings::from_url(&url).unwrap())),
         breaker: Breaker::new(breaker::Limits::default()),
     };
     let message = sample("ann", "e1", 1).whole();
@@ -222,12 +248,12 @@ async fn a_failure_to_connect_uses_up_no_attempts_while_the_circuit_is_closed() 
     }
 }
 
-const TRANSACTIONS: &str =
+const TRANSACTION_COUNT_SQL: &str =
     "SELECT count(*), count(DISTINCT xmin::text) FROM hookgate.webhook_events";
 
 /// Delivers the events concurrently, and returns for each whether it was a repeat.
 async fn deliver_all(to: &Postgres, events: &[Event]) -> Vec<Result<bool, Failure>> {
-    let one = async |event: &Event| {
+    let deliver_one = async |event: &Event| {
         let message = event.whole();
         let mut response = ResponseCapture::default();
         let event = Event::read(&message).unwrap();
@@ -236,7 +262,7 @@ async fn deliver_all(to: &Postgres, events: &[Event]) -> Vec<Result<bool, Failur
             .map(|()| response.is_repeat)
             .map_err(|failed| failed.failure)
     };
-    join_all(events.iter().map(one)).await
+    join_all(events.iter().map(deliver_one)).await
 }
 
 fn events(ids: &str) -> Vec<Event> {
@@ -244,9 +270,9 @@ fn events(ids: &str) -> Vec<Event> {
 }
 
 #[tokio::test]
-async fn concurrent_events_share_a_transaction_and_get_the_same_rows_as_alone() {
+async fn batched_events_share_a_transaction_and_get_the_same_rows_as_unbatched_ones() {
     let (sql, database) = migrated().await;
-    let to = Postgres::new(inbox(database));
+    let destination = Postgres::new(inbox_settings(database));
     let mut events = events("a b NULL b");
     events[2].message.group_id = "{'\",\\}".into();
     for name in ["ce-subject", "content-type", "traceparent"] {
@@ -255,19 +281,19 @@ async fn concurrent_events_share_a_transaction_and_get_the_same_rows_as_alone() 
             .attributes
             .push((name.into(), name.into()));
     }
-    deliver(&to, events[0].clone()).await.unwrap();
+    deliver(&destination, events[0].clone()).await.unwrap();
     assert_eq!(
-        deliver_all(&to, &events).await,
+        deliver_all(&destination, &events).await,
         [true, false, false, true].map(Ok)
     );
-    assert_eq!(sql.query(TRANSACTIONS).await, "3|2");
+    assert_eq!(sql.query(TRANSACTION_COUNT_SQL).await, "3|2");
 
     let rows = "SELECT to_jsonb(e) - 'position' FROM hookgate.webhook_events e ORDER BY position";
     let batched = sql.query(rows).await;
     sql.query("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
         .await;
     for event in events {
-        deliver(&to, event).await.unwrap();
+        deliver(&destination, event).await.unwrap();
     }
     assert_eq!(sql.query(rows).await, batched);
 }
@@ -277,7 +303,7 @@ async fn a_rejected_event_fails_no_other_event_of_its_batch() {
     let (sql, database) = migrated().await;
     sql.query("ALTER TABLE hookgate.webhook_events ADD CHECK (id <> 'b')")
         .await;
-    let results = deliver_all(&Postgres::new(inbox(database)), &events("a b c")).await;
+    let results = deliver_all(&Postgres::new(inbox_settings(database)), &events("a b c")).await;
     assert!(
         matches!(
             results[..],
@@ -285,15 +311,15 @@ async fn a_rejected_event_fails_no_other_event_of_its_batch() {
         ),
         "{results:?}"
     );
-    assert_eq!(sql.query(ROWS).await, "2|2");
+    assert_eq!(sql.query(ROW_COUNTS_SQL).await, "2|2");
 }
 
 #[tokio::test]
 async fn a_function_or_a_trigger_has_a_transaction_for_each_event() {
     let (sql, database) = migrated().await;
-    let to = Postgres::new(settings_with_function(&sql, database.clone(), "NULL").await);
+    let destination = Postgres::new(settings_with_function(&sql, database.clone(), "NULL").await);
     assert_eq!(
-        deliver_all(&to, &events("a b")).await,
+        deliver_all(&destination, &events("a b")).await,
         [Ok(false), Ok(false)]
     );
     sql.query(
@@ -301,12 +327,12 @@ async fn a_function_or_a_trigger_has_a_transaction_for_each_event() {
          CREATE TRIGGER wake AFTER INSERT ON hookgate.webhook_events EXECUTE FUNCTION wake()",
     )
     .await;
-    let to = Postgres::new(inbox(database));
+    let destination = Postgres::new(inbox_settings(database));
     assert_eq!(
-        deliver_all(&to, &events("c d")).await,
+        deliver_all(&destination, &events("c d")).await,
         [Ok(false), Ok(false)]
     );
-    assert_eq!(sql.query(TRANSACTIONS).await, "4|4");
+    assert_eq!(sql.query(TRANSACTION_COUNT_SQL).await, "4|4");
 }
 
 #[tokio::test]
@@ -317,13 +343,16 @@ async fn no_event_of_a_batch_is_done_before_the_commit_is_durable() {
     )
     .unwrap();
     let (sql, database) = migrated_at(&server).await;
-    let to = Postgres::new(PostgresSettings {
+    let destination = Postgres::new(PostgresSettings {
         timeout: Duration::from_secs(1),
-        ..inbox(database)
+        ..inbox_settings(database)
     });
-    let late = Err(Failure::transient(
+    let timeout_error = Err(Failure::transient(
         "the transaction did not finish within 1s",
     ));
-    assert_eq!(deliver_all(&to, &events("a b")).await, [late.clone(), late]);
-    until(&sql, TRANSACTIONS, "2|1").await;
+    assert_eq!(
+        deliver_all(&destination, &events("a b")).await,
+        [timeout_error.clone(), timeout_error]
+    );
+    until(&sql, TRANSACTION_COUNT_SQL, "2|1").await;
 }

@@ -6,7 +6,8 @@ use hookgate_postgres::testing::{migrated, until};
 
 use super::*;
 
-const STATE: &str = "SELECT balance, (SELECT count(*) FROM hookgate.processed_events) FROM wallet";
+const STATE_SQL: &str =
+    "SELECT balance, (SELECT count(*) FROM hookgate.processed_events) FROM wallet";
 
 /// Credits 100, then succeeds or fails in the way that the event's id selects.
 async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Failure> {
@@ -26,7 +27,7 @@ async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Fai
     Ok(())
 }
 
-fn wallet(database: DatabaseSettings, seconds: u64) -> Destination<impl Deliver> {
+fn wallet_destination(database: DatabaseSettings, seconds: u64) -> Destination<impl Deliver> {
     let time_limit = Duration::from_secs(seconds);
     Destination {
         call: InTransaction::new(
@@ -60,16 +61,20 @@ async fn only_one_of_two_concurrent_handlers_applies_an_event() {
     let (sql, database) = migrated().await;
     sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     sql.query("BEGIN; LOCK wallet").await;
-    let to = wallet(database, 30);
-    let both_wait = async {
+    let destination = wallet_destination(database, 30);
+    let wait_until_both_block = async {
         let waiting = "SELECT pg_stat_clear_snapshot();
             SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
         until(&sql, waiting, "\n2").await;
         sql.query("COMMIT").await;
     };
-    let result = tokio::join!(attempt(&to, "e1"), attempt(&to, "e1"), both_wait);
+    let result = tokio::join!(
+        attempt(&destination, "e1"),
+        attempt(&destination, "e1"),
+        wait_until_both_block
+    );
     assert_eq!(result, (Ok(()), Ok(()), ()));
-    assert_eq!(sql.query(STATE).await, "100|1");
+    assert_eq!(sql.query(STATE_SQL).await, "100|1");
 }
 
 #[tokio::test]
@@ -77,8 +82,8 @@ async fn a_failed_handler_rolls_back_and_leaves_connections_usable() {
     let (sql, mut database) = migrated().await;
     sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     database.max_connections = 1;
-    let to = wallet(database, 3);
-    let ways = [
+    let destination = wallet_destination(database, 3);
+    let cases = [
         ("refuses", "Permanent(\"no"),
         ("panics", "Permanent(\"the handler panicked"),
         (
@@ -96,11 +101,17 @@ async fn a_failed_handler_rolls_back_and_leaves_connections_usable() {
             "Permanent(\"the handler rolled the transaction back",
         ),
     ];
-    for (good, (id, expected)) in (1..).zip(ways) {
-        let message = format!("{:?}", attempt(&to, id).await.unwrap_err());
+    for (good, (id, expected)) in (1..).zip(cases) {
+        let message = format!("{:?}", attempt(&destination, id).await.unwrap_err());
         assert!(message.starts_with(expected), "{id}: {message}");
-        attempt(&to, &format!("after it {id}")).await.unwrap();
-        assert_eq!(sql.query(STATE).await, format!("{good}00|{good}"), "{id}");
+        attempt(&destination, &format!("after it {id}"))
+            .await
+            .unwrap();
+        assert_eq!(
+            sql.query(STATE_SQL).await,
+            format!("{good}00|{good}"),
+            "{id}"
+        );
     }
 }
 
@@ -108,51 +119,51 @@ async fn a_failed_handler_rolls_back_and_leaves_connections_usable() {
 async fn a_worker_that_is_frozen_in_its_transaction_loses_its_locks() {
     let (sql, database) = migrated().await;
     sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
-    let frozen = wallet(database.clone(), 3);
-    let other = wallet(database, 30);
-    let mut hanging = Box::pin(attempt(&frozen, "hangs"));
+    let frozen_worker = wallet_destination(database.clone(), 3);
+    let other_worker = wallet_destination(database, 30);
+    let mut hanging_attempt = Box::pin(attempt(&frozen_worker, "hangs"));
     let has_written = "SELECT count(*) FROM pg_stat_activity
         WHERE datname = current_database() AND state = 'idle in transaction' AND backend_xid IS NOT NULL
             AND query LIKE 'UPDATE%' AND pid IN (SELECT pid FROM pg_locks WHERE relation = 'wallet'::regclass)";
     tokio::select! {
-        ended = &mut hanging => panic!("{ended:?}"),
+        ended = &mut hanging_attempt => panic!("{ended:?}"),
         () = until(&sql, has_written, "1") => {}
     }
     // The frozen attempt is no longer polled, so its client-side timeout cannot release the lock.
-    attempt(&other, "e1").await.unwrap();
-    assert_eq!(sql.query(STATE).await, "100|1");
+    attempt(&other_worker, "e1").await.unwrap();
+    assert_eq!(sql.query(STATE_SQL).await, "100|1");
 }
 
 #[tokio::test]
 async fn a_handlers_own_transient_failure_closes_no_connection() {
     let (sql, database) = migrated().await;
     sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
-    let others = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
+    let other_pids_query = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
         AND pid <> pg_backend_pid()";
-    let to = wallet(database, 30);
-    attempt(&to, "e1").await.unwrap();
-    let before = sql.query(others).await;
+    let destination = wallet_destination(database, 30);
+    attempt(&destination, "e1").await.unwrap();
+    let pids_before = sql.query(other_pids_query).await;
     assert_eq!(
-        attempt(&to, "defers").await,
+        attempt(&destination, "defers").await,
         Err(Failure::transient("later"))
     );
-    attempt(&to, "e2").await.unwrap();
-    assert_eq!(sql.query(others).await, before);
-    assert_eq!(sql.query(STATE).await, "200|2");
+    attempt(&destination, "e2").await.unwrap();
+    assert_eq!(sql.query(other_pids_query).await, pids_before);
+    assert_eq!(sql.query(STATE_SQL).await, "200|2");
 }
 
 #[tokio::test]
 async fn a_guarded_handler_is_called_only_for_the_next_sequence_number() {
     let (sql, database) = migrated().await;
     sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
-    let to = InTransaction::new(
+    let destination = InTransaction::new(
         "wallet",
         database,
         Duration::from_secs(30),
         Some(0),
         |event, transaction| Box::pin(credit(event, transaction)),
     );
-    assert!(to.guards_sequence());
+    assert!(destination.guards_sequence());
     for (id, sequence, expected, state) in [
         ("e1", "1", "Err(OutOfOrder", "0|0"),
         ("refuses", "0", "Err(Permanent", "0|0"),
@@ -162,8 +173,11 @@ async fn a_guarded_handler_is_called_only_for_the_next_sequence_number() {
         ("e1", "1", "Ok", "200|2"),
     ] {
         let message = hookgate_delivery::testing::numbered(id, sequence, 1).whole();
-        let result = format!("{:?}", to.deliver(&Event::read(&message).unwrap()).await);
+        let result = format!(
+            "{:?}",
+            destination.deliver(&Event::read(&message).unwrap()).await
+        );
         assert!(result.starts_with(expected), "{id}: {result}");
-        assert_eq!(sql.query(STATE).await, state, "{id}");
+        assert_eq!(sql.query(STATE_SQL).await, state, "{id}");
     }
 }

@@ -61,8 +61,8 @@ fn keys(received: &[ReceivedMessage]) -> Vec<&str> {
 
 async fn delete(embedded: &Embedded, received: &ReceivedMessage) -> Result<(), HandleError> {
     let handles = vec![received.handle];
-    let done = embedded.delete(received.handle.queue, handles).await;
-    done.unwrap()[0]
+    let results = embedded.delete(received.handle.queue, handles).await;
+    results.unwrap()[0]
 }
 
 #[tokio::test]
@@ -93,16 +93,18 @@ async fn an_in_flight_message_and_its_handle_survive_a_restart() {
 
     let embedded = open(directory.path(), &clock);
     assert_eq!(embedded.state(QueueId::Events), QueueState::default());
-    let never = ReceiptHandle {
+    let unissued_handle = ReceiptHandle {
         sequence: 99,
         ..received[0].handle
     };
-    let done = embedded.delete(QueueId::Events, vec![never]).await;
-    assert_eq!(done.unwrap(), [Err(HandleError::Unknown)]);
+    let results = embedded
+        .delete(QueueId::Events, vec![unissued_handle])
+        .await;
+    assert_eq!(results.unwrap(), [Err(HandleError::Unknown)]);
 }
 
 #[tokio::test]
-async fn a_receive_waits_for_a_message_and_for_one_that_comes_back() {
+async fn a_long_poll_returns_new_messages_and_messages_that_become_visible_again() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
@@ -121,8 +123,8 @@ async fn a_receive_waits_for_a_message_and_for_one_that_comes_back() {
     assert_eq!(hidden.unwrap(), [Ok(())]);
     assert_eq!(repeated.unwrap()[0].stored.receives, 2);
     request.stop.cancel();
-    let nothing = embedded.receive(QueueId::Events, &request).await.unwrap();
-    assert_eq!(nothing, [], "it does not wait any more");
+    let empty_result = embedded.receive(QueueId::Events, &request).await.unwrap();
+    assert_eq!(empty_result, [], "it does not wait any more");
 }
 
 #[tokio::test]
@@ -143,21 +145,30 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
     assert!(receive(&embedded, QueueId::Events).await.is_empty());
     drop(embedded);
     let embedded = open(directory.path(), &clock);
-    let dead = receive(&embedded, QueueId::Dead).await;
-    assert_eq!(keys(&dead), ["a1", "a2"]);
-    assert_eq!((dead[0].since, dead[0].stored.receives), (NOON + 60_000, 3));
-    assert_eq!(dead[0].stored.sent_at, NOON);
-    for received in &dead {
-        let back = vec![(received.handle, Duration::ZERO)];
-        assert_eq!(embedded.hide(QueueId::Dead, back).await.unwrap(), [Ok(())]);
+    let dead_letters = receive(&embedded, QueueId::Dead).await;
+    assert_eq!(keys(&dead_letters), ["a1", "a2"]);
+    assert_eq!(
+        (dead_letters[0].since, dead_letters[0].stored.receives),
+        (NOON + 60_000, 3)
+    );
+    assert_eq!(dead_letters[0].stored.sent_at, NOON);
+    for received in &dead_letters {
+        let visibility_reset = vec![(received.handle, Duration::ZERO)];
+        assert_eq!(
+            embedded
+                .hide(QueueId::Dead, visibility_reset)
+                .await
+                .unwrap(),
+            [Ok(())]
+        );
     }
 
     let task = embedded.start_move(None).unwrap();
     assert_eq!(embedded.start_move(None), None, "one at a time");
-    let back = receive_request(Duration::from_secs(20));
+    let long_poll = receive_request(Duration::from_secs(20));
     let mut deliveries = Vec::new();
     while deliveries.len() < 2 {
-        let received = embedded.receive(QueueId::Events, &back).await.unwrap();
+        let received = embedded.receive(QueueId::Events, &long_poll).await.unwrap();
         for received in &received {
             assert_eq!(delete(&embedded, received).await, Ok(()));
             assert_eq!(received.stored.receives, 1);
@@ -169,7 +180,7 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
         );
     }
     assert_eq!(deliveries, ["body of a1", "body of a2"]);
-    let moves = embedded.moves();
+    let moves = embedded.move_tasks();
     assert_eq!((&moves[0].handle, moves[0].moved), (&task, 2));
     assert_ne!(moves[0].state, MoveStatus::Failed);
     assert_eq!(embedded.state(QueueId::Dead), QueueState::default());
@@ -185,7 +196,7 @@ async fn unreceived_messages_expire_and_are_no_longer_counted() {
     clock.advance(QueuePolicy::default().retention / 2);
     send(&embedded, "new", "b").await;
     clock.advance(QueuePolicy::default().retention / 2);
-    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    let state = embedded.state_after_sweep(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 1);
     assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["new"]);
 }
@@ -196,7 +207,7 @@ async fn unreceived_messages_expire_and_are_no_longer_counted() {
 async fn messages_that_could_not_be_received_do_not_expire() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    let kept = QueuePolicy::default().retention;
+    let retention = QueuePolicy::default().retention;
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
     let policy = QueuePolicy {
         is_consumed: false,
@@ -205,15 +216,18 @@ async fn messages_that_could_not_be_received_do_not_expire() {
     let window = Duration::from_secs(300);
     let embedded = Embedded::open_with(directory.path(), shared, window, policy).unwrap();
     send(&embedded, "old", "a").await;
-    clock.advance(2 * kept);
-    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    clock.advance(2 * retention);
+    let state = embedded.state_after_sweep(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 1, "nobody was listened for");
-    assert!(embedded.pressing().await.is_none(), "nor does it press");
+    assert!(
+        embedded.backpressure_depth().await.is_none(),
+        "nor does it press"
+    );
     drop(embedded);
 
     let embedded = open(directory.path(), &clock);
-    clock.advance(2 * kept);
-    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    clock.advance(2 * retention);
+    let state = embedded.state_after_sweep(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 1, "nobody has come yet");
 
     // The first consumer arrives after the gateway has been running for longer than the retention period.
@@ -230,22 +244,22 @@ async fn messages_that_could_not_be_received_do_not_expire() {
         1
     );
     send(&embedded, "new", "b").await;
-    let pressing = embedded.pressing().await.unwrap().unwrap();
-    assert_eq!((pressing.total(), pressing.exempt), (2, 1));
-    clock.advance(kept / 2);
-    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    let depth = embedded.backpressure_depth().await.unwrap().unwrap();
+    assert_eq!((depth.total(), depth.exempt), (2, 1));
+    clock.advance(retention / 2);
+    let state = embedded.state_after_sweep(QueueId::Events).await.unwrap();
     assert_eq!(
         state.depth.total(),
         2,
         "their time begins with the consumers'"
     );
-    clock.advance(kept / 2);
-    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    clock.advance(retention / 2);
+    let state = embedded.state_after_sweep(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 0);
 }
 
 #[tokio::test]
-async fn limits_from_the_start_need_no_consumer_and_spare_existing_messages() {
+async fn limits_applied_from_startup_need_no_consumer_and_keep_existing_messages() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     send(&open(directory.path(), &clock), "old", "a").await;
@@ -254,18 +268,18 @@ async fn limits_from_the_start_need_no_consumer_and_spare_existing_messages() {
         limits_from: LimitsFrom::Start,
         ..QueuePolicy::default()
     };
-    let limited = || {
+    let open_with_limits = || {
         let clock = Arc::<ManualClock>::clone(&clock);
         Embedded::open_with(directory.path(), clock, Duration::ZERO, policy.clone()).unwrap()
     };
     clock.advance(2 * policy.retention);
-    send(&limited(), "new", "a").await;
-    let embedded = limited();
-    let depth = embedded.pressing().await.unwrap().unwrap();
+    send(&open_with_limits(), "new", "a").await;
+    let embedded = open_with_limits();
+    let depth = embedded.backpressure_depth().await.unwrap().unwrap();
     assert_eq!((depth.total(), depth.exempt), (2, 1));
     clock.advance(policy.retention);
     assert_eq!(
-        embedded.pressing().await.unwrap().unwrap(),
+        embedded.backpressure_depth().await.unwrap().unwrap(),
         QueueDepth::default()
     );
 }
@@ -307,11 +321,11 @@ async fn a_cancelled_move_moves_nothing_more() {
         embedded.receive(QueueId::Events, &request).await.unwrap(),
         []
     );
-    assert_eq!(embedded.moves()[0].state, MoveStatus::Cancelled);
+    assert_eq!(embedded.move_tasks()[0].state, MoveStatus::Cancelled);
 }
 
 #[tokio::test]
-async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
+async fn receipts_of_deleted_and_purged_messages_expire_with_their_visibility_timeout() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let mut embedded = open(directory.path(), &clock);
@@ -337,33 +351,38 @@ async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
 const HOUR: Duration = Duration::from_hours(1);
 
 /// Opens a queue whose limits are in effect, and sends one message.
-async fn limited_with_one_message(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
+async fn open_limited_with_message(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
     let embedded = open(directory, clock);
     assert!(receive(&embedded, QueueId::Events).await.is_empty());
     send(&embedded, "old", "a").await;
     embedded
 }
 
-async fn retained(embedded: &Embedded, queue: QueueId) -> u64 {
-    embedded.swept_state(queue).await.unwrap().depth.total()
+async fn retained_count(embedded: &Embedded, queue: QueueId) -> u64 {
+    embedded
+        .state_after_sweep(queue)
+        .await
+        .unwrap()
+        .depth
+        .total()
 }
 
 #[tokio::test]
 async fn retention_sums_the_running_time_across_restarts_and_ignores_downtime() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    let kept = QueuePolicy::default().retention;
-    let mut embedded = limited_with_one_message(directory.path(), &clock).await;
+    let retention = QueuePolicy::default().retention;
+    let mut embedded = open_limited_with_message(directory.path(), &clock).await;
     for (quarter, expected) in [1, 2, 2, 1, 0].into_iter().enumerate() {
         if quarter == 1 {
             send(&embedded, "new", "b").await;
         }
-        clock.advance(kept / 4);
+        clock.advance(retention / 4);
         drop(embedded);
-        clock.advance(2 * kept);
+        clock.advance(2 * retention);
         embedded = open(directory.path(), &clock);
         assert_eq!(
-            retained(&embedded, QueueId::Events).await,
+            retained_count(&embedded, QueueId::Events).await,
             expected,
             "{quarter}"
         );
@@ -374,7 +393,7 @@ async fn retention_sums_the_running_time_across_restarts_and_ignores_downtime() 
 async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    let embedded = limited_with_one_message(directory.path(), &clock).await;
+    let embedded = open_limited_with_message(directory.path(), &clock).await;
     clock.advance(QueuePolicy::default().retention.saturating_sub(HOUR));
     let operation = WriteOperation::Maintain;
     let (result, done) = tokio::sync::oneshot::channel();
@@ -393,31 +412,31 @@ async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
     }
     clock.advance(2 * HOUR);
     let restarted = open(killed.path(), &clock);
-    assert_eq!(retained(&restarted, QueueId::Events).await, 1);
+    assert_eq!(retained_count(&restarted, QueueId::Events).await, 1);
     clock.advance(HOUR);
-    assert_eq!(retained(&restarted, QueueId::Events).await, 0);
+    assert_eq!(retained_count(&restarted, QueueId::Events).await, 0);
 }
 
 #[tokio::test]
 async fn retention_must_pass_on_the_wall_clock_and_in_running_time() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    let kept = QueuePolicy::default().retention;
-    let embedded = limited_with_one_message(directory.path(), &clock).await;
-    clock.set_wall(NOON + millis(2 * kept));
-    assert_eq!(retained(&embedded, QueueId::Events).await, 1);
-    clock.advance(kept);
-    clock.set_wall(NOON + millis(kept) - 1);
-    assert_eq!(retained(&embedded, QueueId::Events).await, 1);
-    clock.set_wall(NOON + millis(kept));
-    assert_eq!(retained(&embedded, QueueId::Events).await, 0);
+    let retention = QueuePolicy::default().retention;
+    let embedded = open_limited_with_message(directory.path(), &clock).await;
+    clock.set_wall(NOON + millis(2 * retention));
+    assert_eq!(retained_count(&embedded, QueueId::Events).await, 1);
+    clock.advance(retention);
+    clock.set_wall(NOON + millis(retention) - 1);
+    assert_eq!(retained_count(&embedded, QueueId::Events).await, 1);
+    clock.set_wall(NOON + millis(retention));
+    assert_eq!(retained_count(&embedded, QueueId::Events).await, 0);
 }
 
 #[tokio::test]
 async fn a_run_without_limits_does_not_count_toward_retention() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    drop(limited_with_one_message(directory.path(), &clock).await);
+    drop(open_limited_with_message(directory.path(), &clock).await);
     let policy = QueuePolicy {
         is_consumed: false,
         ..QueuePolicy::default()
@@ -428,7 +447,7 @@ async fn a_run_without_limits_does_not_count_toward_retention() {
     send(&unlimited, "new", "b").await;
     drop(unlimited);
     assert_eq!(
-        retained(&open(directory.path(), &clock), QueueId::Events).await,
+        retained_count(&open(directory.path(), &clock), QueueId::Events).await,
         2
     );
 }
@@ -437,18 +456,18 @@ async fn a_run_without_limits_does_not_count_toward_retention() {
 async fn the_running_time_of_a_dead_letter_counts_from_its_move() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    let kept = QueuePolicy::default().retention_for(QueueId::Dead);
-    let embedded = limited_with_one_message(directory.path(), &clock).await;
+    let retention = QueuePolicy::default().retention_for(QueueId::Dead);
+    let embedded = open_limited_with_message(directory.path(), &clock).await;
     while !receive(&embedded, QueueId::Events).await.is_empty() {
         clock.advance(HOUR);
     }
-    clock.advance(kept.saturating_sub(HOUR));
+    clock.advance(retention.saturating_sub(HOUR));
     drop(embedded);
-    clock.advance(kept);
+    clock.advance(retention);
     let embedded = open(directory.path(), &clock);
-    assert_eq!(retained(&embedded, QueueId::Dead).await, 1);
+    assert_eq!(retained_count(&embedded, QueueId::Dead).await, 1);
     clock.advance(HOUR);
-    assert_eq!(retained(&embedded, QueueId::Dead).await, 0);
+    assert_eq!(retained_count(&embedded, QueueId::Dead).await, 0);
 }
 
 #[tokio::test]

@@ -63,21 +63,21 @@ impl WaitingReceives {
         batch: &mut WriteBatch<'_, '_>,
     ) -> Result<Vec<(WriteResultSender, WriteResult)>, RecordError> {
         let mut served = Vec::new();
-        let mut at = 0;
-        while let Some(waiting) = self.receives.get(at) {
+        let mut position = 0;
+        while let Some(waiting) = self.receives.get(position) {
             let (is_ready, next_expiry) = waiting.operation.is_ready(batch.index, batch.now);
             let expires_sooner =
                 next_expiry.unwrap_or(u64::MAX) < waiting.next_expiry.unwrap_or(u64::MAX);
             if !is_ready && !expires_sooner {
-                at += 1;
+                position += 1;
                 continue;
             }
-            let waiting = self.receives.remove(at);
+            let waiting = self.receives.remove(position);
             if is_ready && !waiting.result.is_closed() {
                 let received = ConsumeResult::Received(batch.receive(&waiting.operation)?);
                 served.push((waiting.result, WriteResult::Consumed(received)));
                 // The earlier receives do not know the new visibility timeouts yet.
-                at = 0;
+                position = 0;
             }
         }
         Ok(served)
@@ -98,12 +98,15 @@ impl Embedded {
             let now = self.clock.wall_ms();
             let (is_ready, next_expiry) = operation.is_ready(&mut index, now);
             // The first receive puts the limits into effect.
-            if is_ready || index.limits() == LimitsStatus::Pending {
+            if is_ready || index.limits_status() == LimitsStatus::Pending {
                 Err(operation)
             } else if Instant::now() >= ends {
                 return Ok(None);
             } else {
-                let id = self.queues.waiting().add(operation, next_expiry, sender);
+                let id = self
+                    .queues
+                    .lock_waiting()
+                    .add(operation, next_expiry, sender);
                 let delay = next_expiry.map(|at| at.saturating_sub(now).max(1));
                 Ok((id, delay.map(Duration::from_millis)))
             }
@@ -122,7 +125,7 @@ impl Embedded {
         let waited = timeout_at(wakes, request.stop.run_until_cancelled(&mut result)).await;
         let received = match waited {
             Ok(Some(received)) => received,
-            _ if self.queues.waiting().remove(id) => return Ok(None),
+            _ if self.queues.lock_waiting().remove(id) => return Ok(None),
             _ => result.await,
         };
         received.ok().map(consume_result).transpose()

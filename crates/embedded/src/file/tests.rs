@@ -17,7 +17,7 @@ use super::*;
 use crate::Embedded;
 use crate::snapshot::stored_files;
 use crate::tests::NOON;
-use crate::tests::{acceptance, bodies};
+use crate::tests::{accept_request, bodies};
 
 const FIXTURE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -35,7 +35,7 @@ fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
 }
 
 fn event(key: &str) -> AcceptRequest {
-    let mut request = acceptance(key, key, NOON);
+    let mut request = accept_request(key, key, NOON);
     let response = request.claim.response.as_mut().unwrap();
     (response.status, response.headers) = (Some(204), vec![("x-key".into(), key.into())]);
     request
@@ -77,13 +77,17 @@ async fn record_the_fixture_of_a_new_format() {
     drop(embedded);
 
     // The changes so far go into a checkpoint and a record file, and the rest stays in the log.
-    let mut opened = DataDirectory::lock(directory).unwrap().reopen().unwrap();
-    let index =
-        crate::index::MessageIndex::from_entries(QueuePolicy::default(), opened.queues, None, NOON);
-    let pending = opened
+    let mut open_database = DataDirectory::lock(directory).unwrap().reopen().unwrap();
+    let index = crate::index::MessageIndex::from_entries(
+        QueuePolicy::default(),
+        open_database.queues,
+        None,
+        NOON,
+    );
+    let pending = open_database
         .log
         .prepare_checkpoint(index.queued_messages(), |_| true);
-    opened.log.database.checkpoint(pending).unwrap();
+    open_database.log.database.checkpoint(pending).unwrap();
 
     let embedded = open(directory, &clock);
     embedded
@@ -130,9 +134,13 @@ async fn the_fixture_has_its_claims_messages_and_receive_states() {
         ),
         (4, NOON + 30_000, 1, NOON + 60_000)
     );
-    let dead = receive(&embedded, QueueId::Dead).await;
+    let dead_letter = receive(&embedded, QueueId::Dead).await;
     assert_eq!(
-        (dead.stored.message, dead.stored.receives, dead.since),
+        (
+            dead_letter.stored.message,
+            dead_letter.stored.receives,
+            dead_letter.since
+        ),
         (event("dead").message, 2, NOON + 30_000)
     );
     assert_eq!(send(&embedded).await, SendResult::Deduplicated);

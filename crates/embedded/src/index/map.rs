@@ -8,7 +8,7 @@ pub fn split(sequence: u64) -> (u64, u64) {
 }
 
 /// Returns the lowest sequence number in a bitmap that is not empty.
-pub fn lowest(number: u64, bits: u64) -> u64 {
+pub fn lowest_sequence(number: u64, bits: u64) -> u64 {
     number * 64 + u64::from(bits.trailing_zeros())
 }
 
@@ -22,11 +22,11 @@ struct Chunk<T> {
 impl<T> Chunk<T> {
     /// Returns the index of a key's value, or else the index at which it would be inserted.
     fn find(&self, bit: u64) -> Result<usize, usize> {
-        let at = (self.bits & (bit - 1)).count_ones() as usize;
+        let position = (self.bits & (bit - 1)).count_ones() as usize;
         if self.bits & bit == 0 {
-            Err(at)
+            Err(position)
         } else {
-            Ok(at)
+            Ok(position)
         }
     }
 }
@@ -85,7 +85,7 @@ impl<T: Default> SequenceMap<T> {
             .flat_map(|(number, chunk)| {
                 let mut bits = chunk.bits;
                 chunk.values.iter().map(move |value| {
-                    let sequence = lowest(*number, bits);
+                    let sequence = lowest_sequence(*number, bits);
                     bits &= bits - 1;
                     (sequence, value)
                 })
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_behaves_like_a_btree_map() {
+    fn sequence_map_behaves_like_a_btree_map() {
         let mut random = fastrand::Rng::with_seed(1);
         let mut map = SequenceMap::default();
         let mut model = BTreeMap::new();

@@ -14,7 +14,7 @@ use crate::storage::entry::{Location, MessageHeader, ReceiveState};
 pub struct GroupId(u64);
 
 impl GroupId {
-    pub fn named(name: &str) -> Self {
+    pub fn from_name(name: &str) -> Self {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         Self(HASHER.hash_one(name))
     }
@@ -36,8 +36,8 @@ impl IndexEntry {
     pub(crate) fn new(header: MessageHeader, owner: &MessageOwner<'_>, location: Location) -> Self {
         Self {
             location,
-            group: GroupId::named(owner.group),
-            tenant: TenantId::named(owner.tenant),
+            group: GroupId::from_name(owner.group),
+            tenant: TenantId::from_name(owner.tenant),
             sent_at: header.sent_at,
             retained_from: header.retained_from,
         }

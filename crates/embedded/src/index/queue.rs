@@ -25,12 +25,13 @@ impl ReceiveAttempt {
     /// Returns whether the attempt can be repeated: it has not expired, and all of its messages are still in flight
     /// with the same handles.
     fn is_repeatable(&self, received: &BTreeMap<u64, ReceiveState>, now: u64) -> bool {
-        let is_held = |(sequence, nonce): &(u64, u64)| {
+        let is_in_flight = |(sequence, nonce): &(u64, u64)| {
             received
                 .get(sequence)
                 .is_some_and(|state| state.hidden_until > 0 && state.nonce == *nonce)
         };
-        now < self.at.saturating_add(millis(ATTEMPT_RETENTION)) && self.messages.iter().all(is_held)
+        now < self.at.saturating_add(millis(ATTEMPT_RETENTION))
+            && self.messages.iter().all(is_in_flight)
     }
 }
 
@@ -77,25 +78,25 @@ impl QueueIndex {
                 .map(|(sequence, entry)| (entry.group, sequence)),
         );
         by_group.sort_unstable();
-        let mut firsts: Vec<u64> = by_group
+        let mut first_sequences: Vec<u64> = by_group
             .chunk_by(|a, b| a.0 == b.0)
             .map(|group| group[0].1)
             .collect();
-        firsts.sort_unstable();
-        line.group_count = firsts.len();
-        let mut firsts = firsts.into_iter().peekable();
+        first_sequences.sort_unstable();
+        line.group_count = first_sequences.len();
+        let mut first_sequences = first_sequences.into_iter().peekable();
         for (sequence, entry) in entries.starting_at(0) {
-            line.count(sequence, entry);
-            if firsts.next_if_eq(&sequence).is_some() {
+            line.add_to_totals(sequence, entry);
+            if first_sequences.next_if_eq(&sequence).is_some() {
                 line.ready.insert(entry.tenant, sequence);
             }
         }
-        drop(firsts);
+        drop(first_sequences);
         (line.entries, line.by_group) = (entries, by_group.into_iter().collect());
         line
     }
 
-    fn count(&mut self, sequence: u64, entry: &IndexEntry) {
+    fn add_to_totals(&mut self, sequence: u64, entry: &IndexEntry) {
         *self
             .segment_bytes
             .entry(entry.location.segment)
@@ -108,7 +109,7 @@ impl QueueIndex {
         }
     }
 
-    fn discount(&mut self, sequence: u64, entry: &IndexEntry) {
+    fn subtract_from_totals(&mut self, sequence: u64, entry: &IndexEntry) {
         let Location {
             segment, length, ..
         } = entry.location;
@@ -128,8 +129,8 @@ impl QueueIndex {
     }
 
     fn group(&self, group: GroupId) -> impl Iterator<Item = u64> {
-        let later = self.by_group.range((group, 0)..);
-        later.map_while(move |(found, sequence)| (*found == group).then_some(*sequence))
+        let group_entries = self.by_group.range((group, 0)..);
+        group_entries.map_while(move |(found, sequence)| (*found == group).then_some(*sequence))
     }
 
     pub(super) fn receive_state(&self, sequence: u64) -> ReceiveState {
@@ -163,14 +164,14 @@ impl QueueIndex {
             self.ready.insert(entry.tenant, sequence);
         }
         self.by_group.insert((entry.group, sequence));
-        self.count(sequence, &entry);
+        self.add_to_totals(sequence, &entry);
         self.entries.insert(sequence, entry);
     }
 
     pub(super) fn remove(&mut self, sequence: u64) -> Option<MessageState> {
         let entry = self.entries.remove(sequence)?;
         let receive = self.received.remove(&sequence).unwrap_or_default();
-        self.discount(sequence, &entry);
+        self.subtract_from_totals(sequence, &entry);
         self.deadlines.remove(&(receive.hidden_until, sequence));
         self.ready.remove(entry.tenant, sequence);
         self.by_group.remove(&(entry.group, sequence));
@@ -186,9 +187,9 @@ impl QueueIndex {
     /// Records that a message has been copied to `location`.
     pub(super) fn relocate(&mut self, sequence: u64, location: Location) {
         if let Some(mut entry) = self.entries.get(sequence).copied() {
-            self.discount(sequence, &entry);
+            self.subtract_from_totals(sequence, &entry);
             entry.location = location;
-            self.count(sequence, &entry);
+            self.add_to_totals(sequence, &entry);
             self.entries.insert(sequence, entry);
         }
     }
@@ -275,7 +276,12 @@ impl QueueIndex {
     }
 
     /// Records the messages that were returned for an attempt id, unless there were none.
-    pub(super) fn remember(&mut self, attempt: &str, selected: &[(u64, MessageState)], now: u64) {
+    pub(super) fn record_attempt(
+        &mut self,
+        attempt: &str,
+        selected: &[(u64, MessageState)],
+        now: u64,
+    ) {
         if selected.is_empty() {
             return;
         }
@@ -303,12 +309,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempts_whose_messages_are_gone_do_not_pile_up() {
+    fn receive_attempts_of_deleted_messages_do_not_accumulate() {
         let mut line = QueueIndex::default();
         for sequence in 0..1_000 {
             line.add(sequence, IndexEntry::default());
             let state = line.update(sequence, 0, |state| state.hidden_until = 1);
-            line.remember(&sequence.to_string(), &[(sequence, state.unwrap())], 0);
+            line.record_attempt(&sequence.to_string(), &[(sequence, state.unwrap())], 0);
             if sequence > 0 {
                 line.remove(sequence);
             }

@@ -12,11 +12,11 @@ fn index() -> MessageIndex {
 }
 
 /// Returns an index with one message for each element of `groups`, numbered from 1.
-fn filled(groups: &[&str]) -> MessageIndex {
+fn index_with_groups(groups: &[&str]) -> MessageIndex {
     let mut index = index();
     for (n, group) in groups.iter().enumerate() {
         let entry = IndexEntry {
-            group: GroupId::named(group),
+            group: GroupId::from_name(group),
             sent_at: NOON,
             ..IndexEntry::default()
         };
@@ -25,8 +25,8 @@ fn filled(groups: &[&str]) -> MessageIndex {
     index
 }
 
-fn pick(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHandle)> {
-    let picked = index.pick(QueueId::Events, (max, None, &[]), 1_000, None, now);
+fn select_messages(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHandle)> {
+    let selection = index.select_messages(QueueId::Events, (max, None, &[]), 1_000, None, now);
     let handle = |(sequence, entry): (u64, MessageState)| {
         let handle = ReceiptHandle {
             queue: QueueId::Events,
@@ -35,7 +35,7 @@ fn pick(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHand
         };
         (sequence, handle)
     };
-    picked.messages.into_iter().map(handle).collect()
+    selection.messages.into_iter().map(handle).collect()
 }
 
 /// Returns whether the message was still in the queue.
@@ -49,79 +49,100 @@ fn sequences(picked: &[(u64, ReceiptHandle)]) -> Vec<u64> {
 
 #[test]
 fn a_group_with_a_message_in_flight_delivers_nothing_and_the_others_do() {
-    let mut index = filled(&["a", "b", "a", "b", "a"]);
-    let first = pick(&mut index, 2, NOON);
+    let mut index = index_with_groups(&["a", "b", "a", "b", "a"]);
+    let first = select_messages(&mut index, 2, NOON);
     assert_eq!(sequences(&first), [1, 3], "as many of one group as fit");
-    assert_eq!(sequences(&pick(&mut index, 10, NOON)), [2, 4]);
-    assert!(pick(&mut index, 10, NOON).is_empty());
+    assert_eq!(sequences(&select_messages(&mut index, 10, NOON)), [2, 4]);
+    assert!(select_messages(&mut index, 10, NOON).is_empty());
     assert_eq!(delete(&mut index, first[0].1, NOON), Ok(true));
-    assert!(pick(&mut index, 10, NOON).is_empty(), "3 is in flight");
+    assert!(
+        select_messages(&mut index, 10, NOON).is_empty(),
+        "3 is in flight"
+    );
     assert_eq!(delete(&mut index, first[1].1, NOON), Ok(true));
-    assert_eq!(sequences(&pick(&mut index, 10, NOON)), [5]);
+    assert_eq!(sequences(&select_messages(&mut index, 10, NOON)), [5]);
 }
 
 #[test]
 fn redelivered_messages_keep_their_order() {
-    let mut index = filled(&["a", "a", "a"]);
-    let received = pick(&mut index, 2, NOON);
+    let mut index = index_with_groups(&["a", "a", "a"]);
+    let received = select_messages(&mut index, 2, NOON);
     assert!(index.hide(received[1].1, 0, NOON).is_ok());
-    assert!(pick(&mut index, 10, NOON).is_empty(), "1 is in flight");
-    assert_eq!(sequences(&pick(&mut index, 10, NOON + 1_000)), [1, 2, 3]);
+    assert!(
+        select_messages(&mut index, 10, NOON).is_empty(),
+        "1 is in flight"
+    );
+    assert_eq!(
+        sequences(&select_messages(&mut index, 10, NOON + 1_000)),
+        [1, 2, 3]
+    );
 }
 
 #[test]
-fn a_handle_ends_with_its_visibility_and_with_the_next_receive() {
-    let mut index = filled(&["a"]);
-    let first = pick(&mut index, 1, NOON)[0].1;
-    let late = NOON + 1_000;
-    assert_eq!(delete(&mut index, first, late), Err(HandleError::Expired));
-    let second = pick(&mut index, 1, late)[0].1;
-    assert_eq!(delete(&mut index, first, late), Err(HandleError::Expired));
+fn a_receipt_handle_is_invalid_after_its_visibility_timeout_or_the_next_receive() {
+    let mut index = index_with_groups(&["a"]);
+    let first = select_messages(&mut index, 1, NOON)[0].1;
+    let expiry_time = NOON + 1_000;
     assert_eq!(
-        index.hide(first, 10, late).map(drop),
+        delete(&mut index, first, expiry_time),
         Err(HandleError::Expired)
     );
-    assert_eq!(delete(&mut index, second, late), Ok(true));
+    let second = select_messages(&mut index, 1, expiry_time)[0].1;
     assert_eq!(
-        delete(&mut index, second, late),
+        delete(&mut index, first, expiry_time),
+        Err(HandleError::Expired)
+    );
+    assert_eq!(
+        index.hide(first, 10, expiry_time).map(drop),
+        Err(HandleError::Expired)
+    );
+    assert_eq!(delete(&mut index, second, expiry_time), Ok(true));
+    assert_eq!(
+        delete(&mut index, second, expiry_time),
         Ok(false),
         "it is gone already"
     );
 }
 
 #[test]
-fn nothing_is_hidden_for_more_than_twelve_hours_in_all() {
-    let mut index = filled(&["a"]);
-    let handle = pick(&mut index, 1, NOON)[0].1;
+fn a_message_is_hidden_for_at_most_twelve_hours_in_total() {
+    let mut index = index_with_groups(&["a"]);
+    let handle = select_messages(&mut index, 1, NOON)[0].1;
     let max = millis(MAX_VISIBILITY_TIMEOUT);
     assert!(index.hide(handle, max, NOON).is_ok());
-    let refused = index.hide(handle, max, NOON + 1).map(drop);
-    assert_eq!(refused, Err(HandleError::TooLong));
+    let hide_result = index.hide(handle, max, NOON + 1).map(drop);
+    assert_eq!(hide_result, Err(HandleError::TooLong));
 }
 
 #[test]
 fn a_message_received_too_often_is_dead_lettered_and_unblocks_its_group() {
-    let mut index = filled(&["a", "a"]);
+    let mut index = index_with_groups(&["a", "a"]);
     for n in 0..2 {
         let now = NOON + n * 1_000;
-        assert_eq!(sequences(&pick(&mut index, 1, now)), [1]);
+        assert_eq!(sequences(&select_messages(&mut index, 1, now)), [1]);
     }
-    let picked = index.pick(QueueId::Events, (1, None, &[]), 1_000, None, NOON + 2_000);
-    let dead: Vec<u64> = picked.dead.iter().map(|(sequence, _)| *sequence).collect();
-    let selected: Vec<u64> = picked
+    let selection =
+        index.select_messages(QueueId::Events, (1, None, &[]), 1_000, None, NOON + 2_000);
+    let dead_sequences: Vec<u64> = selection
+        .dead
+        .iter()
+        .map(|(sequence, _)| *sequence)
+        .collect();
+    let selected: Vec<u64> = selection
         .messages
         .iter()
         .map(|(sequence, _)| *sequence)
         .collect();
-    assert_eq!((dead, selected), (vec![1], vec![2]));
+    assert_eq!((dead_sequences, selected), (vec![1], vec![2]));
 }
 
 #[test]
 fn a_repeated_receive_attempt_returns_the_same_messages_if_nothing_changed() {
-    let mut index = filled(&["a", "b"]);
+    let mut index = index_with_groups(&["a", "b"]);
     let receive = |index: &mut MessageIndex, now| {
-        let picked = index.pick(QueueId::Events, (1, None, &[]), 1_000, Some("try"), now);
-        let selected = picked.messages.into_iter();
+        let selection =
+            index.select_messages(QueueId::Events, (1, None, &[]), 1_000, Some("try"), now);
+        let selected = selection.messages.into_iter();
         selected
             .map(|(sequence, entry)| {
                 (
@@ -148,25 +169,28 @@ fn a_repeated_receive_attempt_returns_the_same_messages_if_nothing_changed() {
 
 #[test]
 fn retention_deletes_the_oldest_messages_that_are_not_in_flight() {
-    let mut index = filled(&["a", "b"]);
-    let kept = millis(QueuePolicy::default().retention);
-    let early = index.expire(QueueId::Events, 10, NOON + 2 * kept);
-    assert!(early.is_empty(), "nobody consumes yet: {early:?}");
+    let mut index = index_with_groups(&["a", "b"]);
+    let retention_ms = millis(QueuePolicy::default().retention);
+    let expired_too_early = index.expire(QueueId::Events, 10, NOON + 2 * retention_ms);
+    assert!(
+        expired_too_early.is_empty(),
+        "nobody consumes yet: {expired_too_early:?}"
+    );
     index.begin_limits(1);
-    index.tick(Duration::from_millis(kept));
-    let handle = pick(&mut index, 1, NOON + kept - 1)[0].1;
-    let early = index.expire(QueueId::Events, 10, NOON + kept - 1);
-    assert!(early.is_empty(), "{early:?}");
-    assert_eq!(index.expire(QueueId::Events, 10, NOON + kept), [2]);
-    assert_eq!(delete(&mut index, handle, NOON + kept), Ok(true));
-    let state = index.state(QueueId::Events, NOON + kept);
+    index.tick(Duration::from_millis(retention_ms));
+    let handle = select_messages(&mut index, 1, NOON + retention_ms - 1)[0].1;
+    let expired_too_early = index.expire(QueueId::Events, 10, NOON + retention_ms - 1);
+    assert!(expired_too_early.is_empty(), "{expired_too_early:?}");
+    assert_eq!(index.expire(QueueId::Events, 10, NOON + retention_ms), [2]);
+    assert_eq!(delete(&mut index, handle, NOON + retention_ms), Ok(true));
+    let state = index.state(QueueId::Events, NOON + retention_ms);
     assert_eq!(state, QueueState::default());
 }
 
 #[test]
 fn a_queue_is_purged_once_a_minute() {
-    let mut index = filled(&["a", "a"]);
-    pick(&mut index, 1, NOON);
+    let mut index = index_with_groups(&["a", "a"]);
+    select_messages(&mut index, 1, NOON);
     assert!(index.may_purge(QueueId::Events, NOON));
     assert!(!index.may_purge(QueueId::Events, NOON + 59_999));
     assert!(index.may_purge(QueueId::Events, NOON + 60_000));
@@ -177,14 +201,18 @@ fn a_queue_is_purged_once_a_minute() {
 
 #[test]
 fn on_a_full_disk_a_message_is_delivered_again_instead_of_being_moved() {
-    let mut index = filled(&["a", "a"]);
+    let mut index = index_with_groups(&["a", "a"]);
     index.is_disk_full = true;
     for n in 0..3 {
-        assert_eq!(sequences(&pick(&mut index, 1, NOON + n * 1_000)), [1]);
+        assert_eq!(
+            sequences(&select_messages(&mut index, 1, NOON + n * 1_000)),
+            [1]
+        );
     }
     index.is_disk_full = false;
-    let picked = index.pick(QueueId::Events, (1, None, &[]), 1_000, None, NOON + 3_000);
-    assert_eq!((picked.dead[0].0, picked.messages[0].0), (1, 2));
+    let selection =
+        index.select_messages(QueueId::Events, (1, None, &[]), 1_000, None, NOON + 3_000);
+    assert_eq!((selection.dead[0].0, selection.messages[0].0), (1, 2));
 }
 
 #[test]
@@ -194,22 +222,22 @@ fn a_consumers_capacity_is_shared_equally_between_the_groups() {
         (4, &[1, 3, 2, 4]),
         (100, &[1, 3, 5, 2, 4, 6]),
     ] {
-        let mut index = filled(&["a", "b", "a", "b", "a", "b"]);
-        let picked = index.pick(
+        let mut index = index_with_groups(&["a", "b", "a", "b", "a", "b"]);
+        let selection = index.select_messages(
             QueueId::Events,
             (10, Some(capacity), &[]),
             1_000,
             None,
             NOON,
         );
-        let selected: Vec<_> = picked
+        let selected: Vec<_> = selection
             .messages
             .iter()
             .map(|(sequence, _)| *sequence)
             .collect();
         assert_eq!(selected, expected, "{capacity}");
         assert!(
-            pick(&mut index, 10, NOON).is_empty(),
+            select_messages(&mut index, 10, NOON).is_empty(),
             "both groups have a message in flight"
         );
     }
@@ -218,20 +246,22 @@ fn a_consumers_capacity_is_shared_equally_between_the_groups() {
 #[test]
 fn tenants_take_turns_however_many_messages_each_has() {
     let mut index = index();
-    let [big, small, tiny] = ["big", "small", "tiny"].map(TenantId::named);
+    let [big, small, tiny] = ["big", "small", "tiny"].map(TenantId::from_name);
     let tenants = [[big; 100].as_slice(), &[small, small, tiny]].concat();
     for (sequence, tenant) in (0..).zip(&tenants) {
         let entry = IndexEntry {
-            group: GroupId::named(&sequence.to_string()),
+            group: GroupId::from_name(&sequence.to_string()),
             tenant: *tenant,
             ..IndexEntry::default()
         };
         index.add(QueueId::Events, sequence, entry);
     }
-    let mut picked: Vec<_> = (0..6).flat_map(|_| pick(&mut index, 1, NOON)).collect();
-    picked.sort_by_key(|(sequence, _)| *sequence);
-    assert_eq!(sequences(&picked), [0, 1, 2, 100, 101, 102]);
-    assert_eq!(delete(&mut index, picked[5].1, NOON), Ok(true));
+    let mut selected: Vec<_> = (0..6)
+        .flat_map(|_| select_messages(&mut index, 1, NOON))
+        .collect();
+    selected.sort_by_key(|(sequence, _)| *sequence);
+    assert_eq!(sequences(&selected), [0, 1, 2, 100, 101, 102]);
+    assert_eq!(delete(&mut index, selected[5].1, NOON), Ok(true));
     let depths: BTreeSet<_> = index.depth_by_tenant().into_iter().collect();
     assert_eq!(depths, [(big, 100), (small, 2)].into());
     // Messages from before the limits began do not count.
@@ -240,19 +270,19 @@ fn tenants_take_turns_however_many_messages_each_has() {
 }
 
 #[test]
-fn checking_for_messages_uses_up_no_turn() {
+fn checking_for_messages_does_not_advance_the_tenant_round_robin() {
     let mut index = index();
     for (sequence, tenant) in (0..).zip([["big"; 50].as_slice(), &["small"; 20]].concat()) {
         let entry = IndexEntry {
-            group: GroupId::named(&sequence.to_string()),
-            tenant: TenantId::named(tenant),
+            group: GroupId::from_name(&sequence.to_string()),
+            tenant: TenantId::from_name(tenant),
             ..IndexEntry::default()
         };
         index.add(QueueId::Events, sequence, entry);
     }
-    let picked = (0..8).flat_map(|_| {
+    let selected = (0..8).flat_map(|_| {
         assert!(index.is_ready(QueueId::Events, None, &[], NOON).0);
-        pick(&mut index, 1, NOON)
+        select_messages(&mut index, 1, NOON)
     });
-    assert_eq!(picked.filter(|(sequence, _)| *sequence < 50).count(), 2);
+    assert_eq!(selected.filter(|(sequence, _)| *sequence < 50).count(), 2);
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hookgate_backend::queue::TenantId;
 
-use super::map::{lowest, split};
+use super::map::{lowest_sequence, split};
 
 /// The groups that have a receivable message. Each is identified by the sequence number of the first such message.
 #[derive(Default)]
@@ -29,7 +29,7 @@ impl ReadyGroups {
         let bits = self.groups.entry((tenant, number)).or_default();
         if *bits & bit == 0 {
             *bits |= bit;
-            self.recount(tenant, 1);
+            self.adjust_group_count(tenant, 1);
         }
     }
 
@@ -41,10 +41,10 @@ impl ReadyGroups {
             Some(bits) if *bits & bit != 0 => *bits &= !bit,
             _ => return,
         }
-        self.recount(tenant, -1);
+        self.adjust_group_count(tenant, -1);
     }
 
-    fn recount(&mut self, tenant: TenantId, change: isize) {
+    fn adjust_group_count(&mut self, tenant: TenantId, change: isize) {
         let count = self.counts.entry(tenant).or_default();
         self.by_count.remove(&(*count, tenant));
         *count = count.saturating_add_signed(change);
@@ -61,7 +61,7 @@ impl ReadyGroups {
             .iter()
             .find(|(_, tenant)| !skipped.contains(tenant))?;
         let ((_, number), bits) = self.groups.range((*tenant, 0)..).next()?;
-        Some(lowest(*number, *bits))
+        Some(lowest_sequence(*number, *bits))
     }
 
     /// Returns the oldest group of the tenant whose turn it is, and ends that turn.
@@ -71,10 +71,10 @@ impl ReadyGroups {
         if !self.was_round_robin {
             return Some(shortest);
         }
-        let mut later = self.groups.range((self.served, u64::MAX)..);
-        let ((tenant, number), bits) = later.next().or(self.groups.first_key_value())?;
+        let mut later_groups = self.groups.range((self.served, u64::MAX)..);
+        let ((tenant, number), bits) = later_groups.next().or(self.groups.first_key_value())?;
         self.served = *tenant;
-        Some(lowest(*number, *bits))
+        Some(lowest_sequence(*number, *bits))
     }
 }
 
@@ -83,8 +83,8 @@ mod tests {
     use super::*;
 
     /// Gives each tenant its number of groups, and returns the indexes of the tenants that the first turns serve.
-    fn served(groups: &[u64], turns: usize) -> Vec<usize> {
-        let tenant = |index: usize| TenantId::named(&index.to_string());
+    fn served_tenants(groups: &[u64], turns: usize) -> Vec<usize> {
+        let tenant = |index: usize| TenantId::from_name(&index.to_string());
         let mut ready = ReadyGroups::default();
         let mut owners = Vec::new();
         for (index, count) in groups.iter().enumerate() {
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn skipped_tenants_are_not_served() {
-        let tenants = ["a", "b"].map(TenantId::named);
+        let tenants = ["a", "b"].map(TenantId::from_name);
         let mut ready = ReadyGroups::default();
         for (tenant, first) in [(0, 1), (1, 2), (1, 3)] {
             ready.insert(tenants[tenant], first);
@@ -116,14 +116,14 @@ mod tests {
     #[test]
     fn a_tenant_with_few_groups_gets_every_second_turn_among_many_bursts() {
         let groups = [[10].as_slice(), &[100; 100]].concat();
-        let turns = served(&groups, 20);
+        let turns = served_tenants(&groups, 20);
         assert_eq!(turns.iter().filter(|tenant| **tenant == 0).count(), 10);
     }
 
     #[test]
     fn the_largest_tenant_is_served_while_smaller_ones_have_groups() {
-        let turns = served(&[1000, 50, 50, 50, 50], 100);
+        let turns = served_tenants(&[1000, 50, 50, 50, 50], 100);
         assert_eq!(turns.iter().filter(|tenant| **tenant == 0).count(), 10);
-        assert_eq!(served(&[3, 1, 2], 100).len(), 6);
+        assert_eq!(served_tenants(&[3, 1, 2], 100).len(), 6);
     }
 }

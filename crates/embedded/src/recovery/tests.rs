@@ -58,18 +58,18 @@ fn checkpoint(log: &mut Log) {
 
 /// Returns the segment before and after a commit of `b1` to `b3` that follows one of `a`, and the start of that commit.
 fn two_commits(log: &mut Log) -> (Vec<u8>, Vec<u8>, usize) {
-    let read = |log: &Log| {
+    let read_segment = |log: &Log| {
         let mut bytes = fs::read(log.database.layout.path(DataFile::Segment(0))).unwrap();
         bytes.truncate(log.end().offset.try_into().unwrap());
         bytes
     };
     commit(log, &["a"]);
-    let mut before = read(log);
+    let mut bytes_before = read_segment(log);
     commit(log, &["b1", "b2", "b3"]);
-    let after = read(log);
-    let start = before.len();
-    before.resize(after.len(), 0);
-    (before, after, start)
+    let bytes_after = read_segment(log);
+    let start = bytes_before.len();
+    bytes_before.resize(bytes_after.len(), 0);
+    (bytes_before, bytes_after, start)
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_commit_that_ends_early_or_in_garbage_is_discarded() {
 }
 
 #[test]
-fn valid_frames_from_another_place_or_database_are_not_replayed() {
+fn valid_frames_from_another_offset_or_database_are_not_replayed() {
     let (directory, mut log) = new_log();
     let (_other, mut other) = new_log();
     let (_, own, start) = two_commits(&mut log);
@@ -147,11 +147,11 @@ fn a_segment_that_is_missing_or_shortened_before_a_later_one_is_an_error() {
         commit(&mut log, &[key]);
     }
     let path = log.database.layout.path(DataFile::Segment(1));
-    let whole = fs::read(&path).unwrap();
+    let intact_bytes = fs::read(&path).unwrap();
     assert_eq!(log.end().segment, 2);
     // Half of the segment is exactly its first commit.
-    for length in [0, 100, whole.len() / 2, whole.len() - 1] {
-        fs::write(&path, &whole[..length]).unwrap();
+    for length in [0, 100, intact_bytes.len() / 2, intact_bytes.len() - 1] {
+        fs::write(&path, &intact_bytes[..length]).unwrap();
         assert!(
             RecoveredDatabase::read(directory.path()).is_err(),
             "{length}"
@@ -170,16 +170,16 @@ fn damage_to_a_record_file_or_the_checkpoint_is_an_error() {
         log.database.layout.path(DataFile::Records(0)),
         directory.path().join(CHECKPOINT),
     ] {
-        let whole = fs::read(&path).unwrap();
-        for at in 0..whole.len() {
-            let mut damaged = whole.clone();
+        let intact_bytes = fs::read(&path).unwrap();
+        for at in 0..intact_bytes.len() {
+            let mut damaged = intact_bytes.clone();
             damaged[at] ^= 1;
-            for damaged in [&damaged, &whole[..at]] {
+            for damaged in [&damaged, &intact_bytes[..at]] {
                 fs::write(&path, damaged).unwrap();
                 assert!(RecoveredDatabase::read(directory.path()).is_err(), "{at}");
             }
         }
-        fs::write(&path, whole).unwrap();
+        fs::write(&path, intact_bytes).unwrap();
     }
 }
 
@@ -206,7 +206,9 @@ fn records_behave_like_a_map_across_checkpoints_merges_and_restarts() {
             1..=4 => checkpoint(&mut log),
             _ => {}
         }
-        while let Some(range) = merge::choose(&log.database.records.files(), now, u64::MAX) {
+        while let Some(range) =
+            merge::choose_files_to_merge(&log.database.records.files(), now, u64::MAX)
+        {
             log.database
                 .merge(range, now, &AtomicBool::new(false))
                 .unwrap();
@@ -217,10 +219,10 @@ fn records_behave_like_a_map_across_checkpoints_merges_and_restarts() {
                 .get(&claim_key(&key))
                 .unwrap()
                 .map(|value| (value.keep_until, value.bytes));
-            let is_kept = |(until, _): &(u64, Vec<u8>)| *until > now;
+            let is_unexpired = |(until, _): &(u64, Vec<u8>)| *until > now;
             assert_eq!(
-                found.filter(is_kept),
-                model.get(&key).cloned().filter(is_kept),
+                found.filter(is_unexpired),
+                model.get(&key).cloned().filter(is_unexpired),
                 "{key} at {now}"
             );
         }
@@ -228,14 +230,16 @@ fn records_behave_like_a_map_across_checkpoints_merges_and_restarts() {
     assert!(merges > 10, "{merges}");
 
     checkpoint(&mut log);
-    while let Some(range) = merge::choose(&log.database.records.files(), 1000, u64::MAX) {
+    while let Some(range) =
+        merge::choose_files_to_merge(&log.database.records.files(), 1000, u64::MAX)
+    {
         log.database
             .merge(range, 1000, &AtomicBool::new(false))
             .unwrap();
     }
-    let left = DataFile::list(directory.path()).unwrap();
+    let remaining_files = DataFile::list(directory.path()).unwrap();
     assert_eq!(
-        left,
+        remaining_files,
         [DataFile::Segment(log.end().segment)],
         "all records have expired"
     );
@@ -263,7 +267,7 @@ fn the_size_of_the_claims_is_divided_between_their_tenants() {
 
     use crate::claim_usage::bytes_by_tenant;
     use crate::record::encode_claim;
-    use crate::tests::{NOON, acceptance};
+    use crate::tests::{NOON, accept_request};
 
     let (_directory, mut log) = new_log();
     log.begin().unwrap();
@@ -274,7 +278,7 @@ fn the_size_of_the_claims_is_divided_between_their_tenants() {
             1 => format!("acme.gh.{n}"),
             _ => format!("~digest{n}"),
         };
-        let mut claim = acceptance(&key, "", NOON).claim;
+        let mut claim = accept_request(&key, "", NOON).claim;
         if n % 4 == 3 {
             claim.group = "~digest".into();
         }
@@ -284,7 +288,7 @@ fn the_size_of_the_claims_is_divided_between_their_tenants() {
     checkpoint(&mut log);
     let size = log.database.records.files()[0].size();
     let bytes = bytes_by_tenant(&log.database.records);
-    let percent = |tenant: &str| bytes[&Some(TenantId::named(tenant))] * 100 / size;
+    let percent = |tenant: &str| bytes[&Some(TenantId::from_name(tenant))] * 100 / size;
     assert!((43..57).contains(&percent("acme")), "{bytes:?}");
     assert!((18..32).contains(&(bytes[&None] * 100 / size)), "{bytes:?}");
     assert!((20..30).contains(&percent("beta")), "{bytes:?}");

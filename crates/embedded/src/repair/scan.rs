@@ -49,12 +49,12 @@ pub(super) fn scan(
     let mut start = 0;
     let mut follows_frame = true;
     while start < size {
-        let left = usize::try_from(size - start).unwrap_or(usize::MAX);
-        let window = read_or_zero(&file, start, left.min(4 * MAX_FRAME));
-        let mut at = 0;
-        while at < window.len().min(3 * MAX_FRAME) {
-            let bytes = &window[at..window.len().min(at + MAX_FRAME)];
-            let offset = start + at as u64;
+        let remaining_bytes = usize::try_from(size - start).unwrap_or(usize::MAX);
+        let window = read_or_zero(&file, start, remaining_bytes.min(4 * MAX_FRAME));
+        let mut position = 0;
+        while position < window.len().min(3 * MAX_FRAME) {
+            let bytes = &window[position..window.len().min(position + MAX_FRAME)];
+            let offset = start + position as u64;
             let payload = seed.parse(bytes, offset);
             if let Some(payload) = payload {
                 visit(offset, FilePart::Frame(payload))?;
@@ -65,9 +65,9 @@ pub(super) fn scan(
                 )?;
             }
             follows_frame = payload.is_some();
-            at += payload.map_or(1, |payload| HEADER + payload.len());
+            position += payload.map_or(1, |payload| HEADER + payload.len());
         }
-        start += at as u64;
+        start += position as u64;
     }
     Ok(())
 }

@@ -84,7 +84,7 @@ impl LogSurvey {
         self.may_hide_move |= follows_damage && is_recent && matches!(entry, LogEntry::Removed(_));
         match entry {
             LogEntry::Message(header) => {
-                self.reach(header.sequence);
+                self.advance_to(header.sequence);
                 self.counters.next = self.counters.next.max(header.sequence + 1);
                 if is_recent || self.queued.contains_key(&header.sequence) {
                     let location = Location::new(segment, offset, HEADER + payload.len());
@@ -92,7 +92,7 @@ impl LogSurvey {
                 }
             }
             LogEntry::Commit(counters) => {
-                self.reach(counters.next);
+                self.advance_to(counters.next);
                 if std::mem::take(&mut self.is_commit_damaged)
                     || counters.commit != self.counters.commit + 1
                 {
@@ -132,7 +132,7 @@ impl LogSurvey {
     }
 
     /// Notes that all messages before `next` have been added.
-    fn reach(&mut self, next: u64) {
+    fn advance_to(&mut self, next: u64) {
         self.claims
             .extend(self.pending_claim.take().map(|name| (next - 1, name)));
         // Without a checkpoint, a missing segment may be one that was deleted because it was empty.
@@ -203,11 +203,11 @@ impl LogSurvey {
             ));
         }
         unnamed.sort_unstable();
-        let runs = unnamed
+        let consecutive_ranges = unnamed
             .chunk_by(|before, after| before.1 + 1 == after.0)
             .map(|run| (run[0].0, run[run.len() - 1].1));
-        for (first, last) in
-            runs.chain((next > self.counters.next).then(|| (self.counters.next, next - 1)))
+        for (first, last) in consecutive_ranges
+            .chain((next > self.counters.next).then(|| (self.counters.next, next - 1)))
         {
             report.push(if first == last {
                 format!("lost message {first}, whose id cannot be read")
@@ -222,8 +222,8 @@ impl LogSurvey {
 
 /// Splits the gap that contains `sequence`, and returns whether there is one.
 fn remove_from_gaps(gaps: &mut BTreeMap<u64, u64>, sequence: u64) -> bool {
-    let nearest = gaps.range(..=sequence).next_back();
-    let Some((&start, &end)) = nearest.filter(|(_, end)| sequence < **end) else {
+    let preceding_gap = gaps.range(..=sequence).next_back();
+    let Some((&start, &end)) = preceding_gap.filter(|(_, end)| sequence < **end) else {
         return false;
     };
     gaps.remove(&start);

@@ -17,11 +17,11 @@ const SEGMENT: &str = "segments/0000000000.segment";
 /// Creates messages 1 to 5 with claims. Message 1 is removed before a checkpoint, and 3 after it. Returns their frames.
 fn database() -> (TempDir, Vec<Range<usize>>) {
     let directory = tempfile::tempdir().unwrap();
-    let mut open = DataDirectory::lock(directory.path())
+    let mut open_database = DataDirectory::lock(directory.path())
         .unwrap()
         .open(0)
         .unwrap();
-    let log = &mut open.log;
+    let log = &mut open_database.log;
     log.preallocates = false;
     let mut frames = Vec::new();
     for sequence in 1..=5 {
@@ -37,8 +37,8 @@ fn database() -> (TempDir, Vec<Range<usize>>) {
             attributes: Vec::new(),
             body: "body".into(),
         };
-        let at = append_message(log, header, &message);
-        frames.push(at.offset as usize..(at.offset + at.length) as usize);
+        let location = append_message(log, header, &message);
+        frames.push(location.offset as usize..(location.offset + location.length) as usize);
         log.put(
             claim_key(&name(sequence)),
             RecordValue {
@@ -60,7 +60,7 @@ fn database() -> (TempDir, Vec<Range<usize>>) {
             log.database.checkpoint(pending).unwrap();
         }
     }
-    open.mark.set(log.counters).unwrap();
+    open_database.mark.set(log.counters).unwrap();
     (directory, frames)
 }
 
@@ -74,19 +74,24 @@ fn repair(directory: &Path) -> ([u64; 2], Vec<u64>, String) {
     let copy = tempfile::tempdir().unwrap();
     let mut report = Vec::new();
     assert!(salvage(directory, copy.path(), &mut report).unwrap());
-    let read = RecoveredDatabase::read(&copy.path().join(LOG)).unwrap();
-    assert_eq!(read.end.counters.next, 6);
+    let recovered = RecoveredDatabase::read(&copy.path().join(LOG)).unwrap();
+    assert_eq!(recovered.end.counters.next, 6);
     let claims = (1..=5).filter(|sequence| {
-        read.records
+        recovered
+            .records
             .get(&claim_key(&name(*sequence)))
             .unwrap()
             .is_some()
     });
-    (read.queues.counts(), claims.collect(), report.join("\n"))
+    (
+        recovered.queues.counts(),
+        claims.collect(),
+        report.join("\n"),
+    )
 }
 
 #[test]
-fn a_changed_bit_costs_only_the_message_that_contains_it() {
+fn repair_of_a_flipped_bit_loses_only_the_message_that_contains_it() {
     let (directory, frames) = database();
     verify(directory.path()).unwrap();
     let path = directory.path().join(SEGMENT);
@@ -135,9 +140,9 @@ fn the_messages_after_the_end_of_a_truncated_log_are_reported() {
 }
 
 #[test]
-fn a_damaged_sequence_file_costs_nothing() {
+fn repair_of_a_damaged_sequence_file_loses_no_data() {
     let (directory, _) = database();
-    let path = directory.path().join(MARK);
+    let path = directory.path().join(SEQUENCE_FILE);
     let mut bytes = fs::read(&path).unwrap();
     bytes[0] ^= 1;
     fs::write(&path, bytes).unwrap();

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::entry::{Counters, ReceiveState};
 use super::error::FileError;
-use super::frame::{Seed, decode, encode, invalid};
+use super::frame::{Seed, decode, encode, invalid_frame_error};
 
 /// The name of the checkpoint file.
 pub const CHECKPOINT: &str = "CHECKPOINT";
@@ -55,9 +55,11 @@ pub struct Checkpoint {
 impl Checkpoint {
     pub fn read(directory: &Path) -> Result<Self, FileError> {
         let path = directory.join(CHECKPOINT);
-        let read = || {
+        let read_checkpoint = || {
             let bytes = fs::read(&path)?;
-            let payload = Seed::default().parse(&bytes, 0).ok_or_else(|| invalid(0))?;
+            let payload = Seed::default()
+                .parse(&bytes, 0)
+                .ok_or_else(|| invalid_frame_error(0))?;
             let ((salt, next_file, files, log), _) = decode(payload)?;
             Ok(Self {
                 salt,
@@ -66,7 +68,7 @@ impl Checkpoint {
                 log: Arc::new(log),
             })
         };
-        read().map_err(FileError::at(&path))
+        read_checkpoint().map_err(FileError::at(&path))
     }
 
     /// Returns the contents of the file.

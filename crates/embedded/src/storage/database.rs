@@ -96,21 +96,21 @@ impl Database {
     /// Returns the payload of a committed frame. Fails with `NotFound` if its segment has been deleted.
     pub fn read(&self, at: Location) -> Result<Bytes, FileError> {
         let name = DataFile::Segment(at.segment);
-        let read = |file: Arc<File>| {
+        let read_frame = |file: Arc<File>| {
             self.layout
                 .seed(name)
                 .read(&file, at.offset.into(), at.length)
         };
         let frame = self
             .segment(at.segment)
-            .and_then(read)
+            .and_then(read_frame)
             .map_err(self.layout.error(name))?;
         Ok(Bytes::from(frame).slice(HEADER..))
     }
 
     fn segment(&self, number: u32) -> io::Result<Arc<File>> {
-        let mut open = lock(&self.open_segments);
-        if let Some((_, file)) = open.iter().find(|(open, _)| *open == number) {
+        let mut open_segments = lock(&self.open_segments);
+        if let Some((_, file)) = open_segments.iter().find(|(open, _)| *open == number) {
             return Ok(Arc::clone(file));
         }
         let path = self.layout.path(DataFile::Segment(number));
@@ -119,11 +119,11 @@ impl Database {
                 return Err(error);
             }
             // The process may have run out of file descriptors.
-            open.clear();
+            open_segments.clear();
             File::open(&path)
         })?);
-        open.truncate(OPEN_SEGMENTS - 1);
-        open.push_front((number, Arc::clone(&file)));
+        open_segments.truncate(OPEN_SEGMENTS - 1);
+        open_segments.push_front((number, Arc::clone(&file)));
         Ok(file)
     }
 
@@ -144,8 +144,8 @@ impl Database {
     /// most one merge may run. It fails with `Interrupted` once `stop` is set.
     pub fn merge(&self, range: Range<usize>, now: u64, stop: &AtomicBool) -> Result<(), FileError> {
         // These handles outlive the deletion, so that this thread, and not a reader, waits for the space to be freed.
-        let all = self.records.files();
-        let mut inputs = all[range.clone()].to_vec();
+        let record_files = self.records.files();
+        let mut inputs = record_files[range.clone()].to_vec();
         inputs.retain(|file| file.expired_at > now);
         let mut records = MergedRecords::new(&inputs, Vec::new());
         let file = self.write_records(|file| {
@@ -170,16 +170,16 @@ impl Database {
         fill: impl FnOnce(&mut RecordFileWriter) -> Result<(), FileError>,
     ) -> Result<Option<Arc<RecordFile>>, FileError> {
         let number = self.next_file.fetch_add(1, Relaxed);
-        let written = RecordFileWriter::create(&self.layout, number).and_then(|mut writer| {
+        let write_result = RecordFileWriter::create(&self.layout, number).and_then(|mut writer| {
             fill(&mut writer)?;
             let file = writer.finish()?;
             sync_directory(&self.layout.directory)?;
             Ok(file.map(Arc::new))
         });
-        if !matches!(written, Ok(Some(_))) {
+        if !matches!(write_result, Ok(Some(_))) {
             let _ = remove_file(&self.layout.path(DataFile::Records(number)));
         }
-        written
+        write_result
     }
 
     /// Replaces the checkpoint file. `added` takes the place of the `replaced` record files, or else becomes the newest.
@@ -236,13 +236,13 @@ impl Database {
             failpoint::here(failpoint::BEFORE_RECLAIM);
             remove_file(&self.layout.path(file))?;
             obsolete.pop();
-            let mut open = lock(&self.open_segments);
-            let at = open
+            let mut open_segments = lock(&self.open_segments);
+            let position = open_segments
                 .iter()
                 .position(|(number, _)| DataFile::Segment(*number) == file);
             // Closing the last handle frees the space, which readers must not wait for.
-            let _closed = at.and_then(|at| open.remove(at));
-            drop(open);
+            let _closed = position.and_then(|at| open_segments.remove(at));
+            drop(open_segments);
         }
         Ok(())
     }
@@ -266,8 +266,11 @@ impl Database {
             .segments
             .iter()
             .map(|(number, size)| (*number, *size));
-        let later = (checkpoint.log.end.segment..end.segment).map(|number| (number, u64::MAX));
-        let segments = segments.chain(later).chain([(end.segment, end.offset)]);
+        let later_segments =
+            (checkpoint.log.end.segment..end.segment).map(|number| (number, u64::MAX));
+        let segments = segments
+            .chain(later_segments)
+            .chain([(end.segment, end.offset)]);
         let records = checkpoint
             .files
             .iter()

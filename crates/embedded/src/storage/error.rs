@@ -30,11 +30,11 @@ impl FileError {
     }
 
     pub fn damaged(path: &Path, reason: impl Into<String>) -> Self {
-        Self::at(path)(damage(reason))
+        Self::at(path)(damage_error(reason))
     }
 }
 
 /// Returns the error for contents that cannot be what was written.
-pub fn damage(reason: impl Into<String>) -> io::Error {
+pub fn damage_error(reason: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.into())
 }

@@ -8,13 +8,15 @@ static FAILING: Mutex<Vec<(PathBuf, io::ErrorKind)>> = Mutex::new(Vec::new());
 
 /// Makes the syncs below `directory` fail with `error`, or succeed again.
 pub fn fail_syncs(directory: &Path, error: Option<io::ErrorKind>) {
-    let mut failing = FAILING.lock().unwrap();
-    failing.retain(|(path, _)| path != directory);
-    failing.extend(error.map(|error| (directory.to_owned(), error)));
+    let mut failing_directories = FAILING.lock().unwrap();
+    failing_directories.retain(|(path, _)| path != directory);
+    failing_directories.extend(error.map(|error| (directory.to_owned(), error)));
 }
 
 pub(super) fn before_sync(directory: &Path) -> io::Result<()> {
-    let failing = FAILING.lock().unwrap();
-    let found = failing.iter().find(|(path, _)| directory.starts_with(path));
+    let failing_directories = FAILING.lock().unwrap();
+    let found = failing_directories
+        .iter()
+        .find(|(path, _)| directory.starts_with(path));
     found.map_or(Ok(()), |(_, error)| Err((*error).into()))
 }

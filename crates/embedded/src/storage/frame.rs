@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 
 use serde::{Deserialize, Serialize};
 
-use super::error::damage;
+use super::error::damage_error;
 
 pub const HEADER: usize = 8;
 
@@ -36,13 +36,17 @@ impl Seed {
 
     /// Appends a frame whose payload `write` appends. `buffer` will be written to the file at `start`.
     pub fn append(self, buffer: &mut Vec<u8>, start: u64, write: impl FnOnce(&mut Vec<u8>)) {
-        let at = buffer.len();
+        let frame_start = buffer.len();
         buffer.extend([0; HEADER]);
         write(buffer);
-        let (header, payload) = buffer[at..].split_at_mut(HEADER);
+        let (header, payload) = buffer[frame_start..].split_at_mut(HEADER);
         let length = u32::try_from(payload.len()).expect("a frame is smaller than 4 GiB");
         header[..4].copy_from_slice(&length.to_le_bytes());
-        header[4..].copy_from_slice(&self.checksum(start + at as u64, payload).to_le_bytes());
+        header[4..].copy_from_slice(
+            &self
+                .checksum(start + frame_start as u64, payload)
+                .to_le_bytes(),
+        );
     }
 
     /// Returns the payload if `bytes`, which were read at `offset`, begin with a valid frame.
@@ -55,7 +59,8 @@ impl Seed {
     pub fn read(self, file: &File, offset: u64, length: u32) -> io::Result<Vec<u8>> {
         let mut frame = vec![0; length as usize];
         file.read_exact_at(&mut frame, offset)?;
-        self.parse(&frame, offset).ok_or_else(|| invalid(offset))?;
+        self.parse(&frame, offset)
+            .ok_or_else(|| invalid_frame_error(offset))?;
         Ok(frame)
     }
 }
@@ -66,8 +71,8 @@ fn frame_length(bytes: &[u8]) -> Option<usize> {
 }
 
 /// Returns the error for a place at which a valid frame must be.
-pub fn invalid(offset: u64) -> io::Error {
-    damage(format!(
+pub fn invalid_frame_error(offset: u64) -> io::Error {
+    damage_error(format!(
         "the data at byte {offset} is incomplete or has a wrong checksum"
     ))
 }
@@ -81,7 +86,7 @@ pub fn encode(value: &impl Serialize, to: &mut Vec<u8>) {
 /// Decodes a value in the postcard format, and returns it with the bytes after it.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<(T, &'a [u8])> {
     postcard::take_from_bytes(bytes)
-        .map_err(|error| damage(format!("an entry cannot be decoded: {error}")))
+        .map_err(|error| damage_error(format!("an entry cannot be decoded: {error}")))
 }
 
 /// Reads the frames of a file in order.
@@ -130,11 +135,11 @@ impl FrameReader {
     /// Returns the next payload, which must exist.
     pub fn read(&mut self) -> io::Result<&[u8]> {
         let offset = self.offset;
-        self.try_read()?.ok_or_else(|| invalid(offset))
+        self.try_read()?.ok_or_else(|| invalid_frame_error(offset))
     }
 
     /// Returns the bytes from the next frame's offset to the end of the file.
-    pub fn rest(&mut self) -> io::Result<&[u8]> {
+    pub fn read_to_end(&mut self) -> io::Result<&[u8]> {
         self.fill(self.remaining())?;
         Ok(&self.buffer[self.position..])
     }

@@ -102,7 +102,7 @@ impl Log {
     }
 
     /// Returns the size of the entries that are not committed yet.
-    pub fn uncommitted(&self) -> usize {
+    pub fn uncommitted_bytes(&self) -> usize {
         self.buffer.len()
     }
 
@@ -121,7 +121,7 @@ impl Log {
 
     /// Appends an entry, followed in the same frame by the bytes that `rest` appends.
     pub fn append_with(&mut self, entry: LogEntry, rest: impl FnOnce(&mut Vec<u8>)) -> Location {
-        let at = self.buffer.len();
+        let entry_start = self.buffer.len();
         let seed = self.database.layout.seed(self.name());
         seed.append(&mut self.buffer, self.end.offset, |payload| {
             encode(&entry, payload);
@@ -129,8 +129,8 @@ impl Log {
         });
         Location::new(
             self.end.segment,
-            self.end.offset + at as u64,
-            self.buffer.len() - at,
+            self.end.offset + entry_start as u64,
+            self.buffer.len() - entry_start,
         )
     }
 
@@ -219,13 +219,14 @@ impl Log {
         u32::try_from(end).map_err(|_| io::ErrorKind::FileTooLarge)?;
         self.file.write_all_at(&self.buffer, self.end.offset)?;
         if end > self.file_size && self.preallocates && self.buffer.len() <= ZEROS.len() / 4 {
-            let left = usize::try_from(self.segment_size.saturating_sub(end)).unwrap_or(usize::MAX);
+            let remaining_bytes =
+                usize::try_from(self.segment_size.saturating_sub(end)).unwrap_or(usize::MAX);
             // The commit does not depend on the zeros.
-            let written = self
+            let written_bytes = self
                 .file
-                .write_at(&ZEROS[..left.min(ZEROS.len())], end)
+                .write_at(&ZEROS[..remaining_bytes.min(ZEROS.len())], end)
                 .unwrap_or(0);
-            self.file_size = end + written as u64;
+            self.file_size = end + written_bytes as u64;
         }
         self.sync()
     }

@@ -10,7 +10,7 @@ use crate::storage::layout::DataFile;
 use crate::storage::log::Log;
 
 /// How many bytes of the segment one step reads. Requests wait for at most one step.
-const STEP: u64 = 1 << 20;
+const STEP_BYTES: u64 = 1 << 20;
 
 pub(super) struct Relocation {
     pub(super) segment: u32,
@@ -31,7 +31,7 @@ impl Relocation {
     pub(super) fn step(&mut self, log: &mut Log, queues: &SharedQueues) -> Result<bool, FileError> {
         log.begin()?;
         let mut remaining = queues.index().bytes_in(self.segment);
-        let end = self.frames.offset() + STEP;
+        let end = self.frames.offset() + STEP_BYTES;
         let mut copies = Vec::new();
         let mut copy = || {
             while remaining > 0 && self.frames.offset() < end {
@@ -51,7 +51,7 @@ impl Relocation {
             Ok(())
         };
         // The copies that precede a read error are committed too, so that no entry is left for another commit.
-        let read = copy();
+        let copy_result = copy();
         log.commit()?;
         failpoint::here(failpoint::AFTER_RELOCATION);
         // Readers follow the index, so it changes only after the commit.
@@ -59,7 +59,7 @@ impl Relocation {
         for (sequence, location) in copies {
             index.relocate(sequence, location);
         }
-        read.map_err(log.database.layout.error(DataFile::Segment(self.segment)))?;
+        copy_result.map_err(log.database.layout.error(DataFile::Segment(self.segment)))?;
         Ok(remaining > 0)
     }
 }

@@ -33,7 +33,7 @@ const CHECKPOINT_SEGMENTS: u32 = 8;
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// How long merges stay smaller than one that has failed.
-const SMALLER_MERGES: Duration = Duration::from_mins(10);
+const MERGE_BACKOFF_PERIOD: Duration = Duration::from_mins(10);
 
 /// The pause of one kind of work after its failure, which does not delay the other kinds.
 #[derive(Default)]
@@ -164,7 +164,10 @@ impl Maintenance {
             && let Err(error) = self.merge(log, clock.wall_ms() / 1000, is_full)
         {
             // Choosing the same files again could fail for ever, while the number of files grows.
-            self.merge_limit = Some((self.merge_size / 2, Deadline::start(clock, SMALLER_MERGES)));
+            self.merge_limit = Some((
+                self.merge_size / 2,
+                Deadline::start(clock, MERGE_BACKOFF_PERIOD),
+            ));
             self.merge_cooldown.start(error, log, queues, clock)?;
         }
         Ok(())
@@ -275,7 +278,7 @@ impl Maintenance {
             .filter(|(_, until)| until.is_running());
         let files = log.database.records.files();
         let available = limit.map_or(available, |(size, _)| available.min(*size));
-        if let Some(range) = merge::choose(&files, now, available) {
+        if let Some(range) = merge::choose_files_to_merge(&files, now, available) {
             self.merge_size = files[range.clone()].iter().map(|file| file.size()).sum();
             let stop = Arc::clone(&self.stop);
             self.merge.start("store-merge", log, move |database| {
@@ -319,7 +322,8 @@ fn sparse_segments(
         .free
         .saturating_sub(log.segment_size / 4);
     let index = queues.index();
-    let is_worth = |used, size: u64| is_sparse(used, size) || (is_full && used <= size - size / 16);
+    let is_worth_relocating =
+        |used, size: u64| is_sparse(used, size) || (is_full && used <= size - size / 16);
     let segments = log
         .sealed
         .iter()
@@ -335,7 +339,8 @@ fn sparse_segments(
     };
     let mut sparse: Vec<_> = segments
         .filter(|(segment, used, size)| {
-            (1..=available).contains(used) && (is_worth(*used, *size) || is_erased(*segment, *used))
+            (1..=available).contains(used)
+                && (is_worth_relocating(*used, *size) || is_erased(*segment, *used))
         })
         .collect();
     sparse.sort_unstable_by_key(|(_, used, _)| Reverse(*used));

@@ -41,11 +41,11 @@ async fn remove_incident(
     loop {
         let mut incident = Incident::read(store, key).await?;
         // The name of a global destination may start like those of the tenant's.
-        let is_own = incident
+        let belongs_to_tenant = incident
             .state
             .take()
             .is_some_and(|(_, notification)| notification.tenant == tenant);
-        if !is_own || incident.replace(None).await? {
+        if !belongs_to_tenant || incident.replace(None).await? {
             return Ok(());
         }
     }
@@ -68,11 +68,14 @@ async fn operator_keys(store: &dyn BacklogStore) -> Result<BTreeSet<BacklogId>, 
 
 async fn remove_entries(mut key: KeyBacklog, tenant: &str) -> Result<(), ParkingError> {
     let first = key.record().map(|record| record.first.clone());
-    let mut from = String::new();
+    let mut start_position = String::new();
     loop {
-        let page = key.store().entries(key.id(), &from, EVENTS_PAGE).await?;
+        let page = key
+            .store()
+            .entries(key.id(), &start_position, EVENTS_PAGE)
+            .await?;
         let Some(last) = page.last() else { break };
-        from = after_position(&last.position);
+        start_position = after_position(&last.position);
         for placed in &page {
             if serde_json::from_str::<Value>(&placed.entry.event.body)
                 .is_ok_and(|body| body["tenant"] == tenant)

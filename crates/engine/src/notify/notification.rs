@@ -112,8 +112,8 @@ impl Notification {
                 format!("The tenant {tenant} has used {percent}% of its limit {limit}.")
             }
             NotificationKind::Silent => {
-                let since = rfc3339(self.since);
-                format!("The source {tenant}/{source} has accepted no event since {since}.")
+                let since_text = rfc3339(self.since);
+                format!("The source {tenant}/{source} has accepted no event since {since_text}.")
             }
             NotificationKind::Resumed if self.is_unwatched => {
                 format!("The silent source {tenant}/{source} is no longer watched.")

@@ -11,7 +11,7 @@ use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_interfaces::reserved::ReservedKey;
 use serde::{Deserialize, Serialize};
 
-use super::MAX_SKEW;
+use super::MAX_CLOCK_SKEW_MS;
 use super::notification::{Notification, NotificationKind};
 use super::source_records::SourceRecords;
 use super::store::{Incident, IncidentStage};
@@ -49,7 +49,7 @@ impl SourceActivity {
         let (mut since, was_silent) = before.map_or((now, false), |before| {
             (before.last_event_at, before.is_silent)
         });
-        if since > now + MAX_SKEW {
+        if since > now + MAX_CLOCK_SKEW_MS {
             // The clock has been set back.
             since = now;
         }
@@ -129,7 +129,7 @@ async fn report_change(
 }
 
 /// Returns whether a notification ends a silence whose start has yet to be sent, perhaps by another worker.
-pub(super) async fn awaits_its_start(
+pub(super) async fn is_start_unsent(
     store: &dyn BacklogStore,
     end: &Notification,
 ) -> Result<bool, ParkingError> {
@@ -150,15 +150,15 @@ pub async fn record_activity(
     let name = format!("{tenant}/{source}");
     for _ in 0..MAX_TRIES {
         let record = SourceRecords::of_activity(store).read(&name).await?;
-        let before = record.value;
-        if !report_change(store, (tenant, source), before).await? {
+        let old_activity = record.value;
+        if !report_change(store, (tenant, source), old_activity).await? {
             continue;
         }
-        let after = SourceActivity::after(before, observed);
-        if before == Some(after)
-            || (record.replace(Some(&after)).await? && after.unreported.is_none())
+        let new_activity = SourceActivity::after(old_activity, observed);
+        if old_activity == Some(new_activity)
+            || (record.replace(Some(&new_activity)).await? && new_activity.unreported.is_none())
         {
-            return Ok(Some(after));
+            return Ok(Some(new_activity));
         }
     }
     Ok(None)
@@ -222,22 +222,22 @@ mod tests {
 
     /// Returns the kind, the start and the time in hours of each incident, and removes it.
     async fn take_incidents(store: &dyn BacklogStore) -> Vec<(NotificationKind, u64, u64)> {
-        let mut found = Vec::new();
+        let mut incidents = Vec::new();
         for (_, key) in due_incidents(store).await.unwrap() {
             let mut incident = Incident::read(store, &key).await.unwrap();
             let (_, notification) = incident.state.take().unwrap();
-            found.push((
+            incidents.push((
                 notification.kind,
                 notification.since / HOUR,
                 notification.at / HOUR,
             ));
             incident.replace(None).await.unwrap();
         }
-        found
+        incidents
     }
 
     #[tokio::test]
-    async fn gateways_report_each_silence_and_its_end_once() {
+    async fn gateways_report_the_start_and_end_of_a_sources_silence_once() {
         let (work, _directory) = processor(Declaration::default());
         let worker = work.backlog_worker().unwrap();
         let store = &*worker.runtime.backlog.store;
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_gateway_reports_the_change_of_one_that_has_died() {
+    async fn a_silence_recorded_by_a_crashed_gateway_is_reported_by_another() {
         let (work, _directory) = processor(Declaration::default());
         let worker = work.backlog_worker().unwrap();
         let store = &*worker.runtime.backlog.store;
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_change_is_lost_or_overtakes_another_while_the_workers_are_down() {
+    async fn silence_notifications_are_kept_in_order_while_the_workers_are_down() {
         let (work, _directory) = processor(Declaration::default());
         let worker = work.backlog_worker().unwrap();
         let store = &*worker.runtime.backlog.store;
@@ -297,11 +297,11 @@ mod tests {
             is_silent(store, last_event_at, now).await;
         }
         let end = notification(SOURCE, false, (HOUR, 12 * HOUR));
-        assert!(awaits_its_start(store, &end).await.unwrap());
+        assert!(is_start_unsent(store, &end).await.unwrap());
         let incidents = take_incidents(store).await;
         let starts: Vec<_> = incidents.iter().map(|(_, since, _)| *since).collect();
         assert_eq!(starts, [1, 1, 12, 12]);
-        assert!(!awaits_its_start(store, &end).await.unwrap());
+        assert!(!is_start_unsent(store, &end).await.unwrap());
     }
 
     #[test]

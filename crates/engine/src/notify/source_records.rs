@@ -29,7 +29,7 @@ pub struct SourceRecord<'a, T> {
 impl<T: Serialize> SourceRecord<'_, T> {
     /// Replaces or removes the record. Returns `false` if another process has changed it since it was read.
     pub async fn replace(self, value: Option<&T>) -> Result<bool, ParkingError> {
-        let after = value
+        let new_record = value
             .map(serde_json::to_string)
             .transpose()?
             .map(|json| KeyRecord {
@@ -38,10 +38,10 @@ impl<T: Serialize> SourceRecord<'_, T> {
                 incident: Some(json.into()),
                 ..KeyRecord::default()
             });
-        if after.is_none() && self.stored.is_none() {
+        if new_record.is_none() && self.stored.is_none() {
             return Ok(true);
         }
-        replace_record(self.store, &self.id, self.stored, after).await
+        replace_record(self.store, &self.id, self.stored, new_record).await
     }
 }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MAX_INCIDENTS;
 use super::notification::{Notification, NotificationKind, ReportedUsage};
-use crate::routing::health::MAX_GAP;
+use crate::routing::health::MAX_FAILURE_GAP;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -51,7 +51,7 @@ impl<'a> Incident<'a> {
         })
     }
 
-    pub fn due(&self) -> u64 {
+    pub fn due_at(&self) -> u64 {
         self.record.as_ref().map_or(0, |record| record.due)
     }
 
@@ -74,8 +74,8 @@ impl<'a> Incident<'a> {
     }
 
     pub async fn replace(&mut self, after: Option<KeyRecord>) -> Result<bool, ParkingError> {
-        let before = std::mem::replace(&mut self.record, after.clone());
-        replace_record(self.store, &self.id, before, after).await
+        let old_record = std::mem::replace(&mut self.record, after.clone());
+        replace_record(self.store, &self.id, old_record, after).await
     }
 }
 
@@ -104,16 +104,16 @@ pub(super) async fn replace_record(
 pub(super) async fn due_incidents(
     store: &dyn BacklogStore,
 ) -> Result<Vec<(u64, String)>, ParkingError> {
-    let mut all = Vec::new();
+    let mut incidents = Vec::new();
     for destination in [
         ReservedKey::Incidents,
         ReservedKey::LimitIncidents,
         ReservedKey::SilenceIncidents,
     ] {
-        all.extend(store.due(&destination.encode(), MAX_INCIDENTS).await?);
+        incidents.extend(store.due(&destination.encode(), MAX_INCIDENTS).await?);
     }
-    all.sort_by_key(|(due, _)| *due);
-    Ok(all)
+    incidents.sort_by_key(|(due, _)| *due);
+    Ok(incidents)
 }
 
 /// Records that a source has begun or ceased to reject deliveries. Returns `false` if the call is to be repeated later.
@@ -165,19 +165,19 @@ async fn report(
     let now = wall_ms();
     match (incident.state.take(), is_ongoing) {
         (None, false) => Ok(true),
-        (Some((IncidentStage::Pending, _)), false) if incident.due() > now => Ok(false),
+        (Some((IncidentStage::Pending, _)), false) if incident.due_at() > now => Ok(false),
         (Some((_, reported)), false) => {
             incident
                 .write(
                     IncidentStage::Reported,
                     &reported,
-                    incident.due().min(now + MAX_GAP),
+                    incident.due_at().min(now + MAX_FAILURE_GAP),
                 )
                 .await
         }
         // The previous incident may have ended only recently.
-        (Some((stage, _)), true) if incident.due() > now => {
-            Ok(stage == IncidentStage::Pending || incident.due() > now + MAX_GAP)
+        (Some((stage, _)), true) if incident.due_at() > now => {
+            Ok(stage == IncidentStage::Pending || incident.due_at() > now + MAX_FAILURE_GAP)
         }
         (_, true) if !BacklogSettings::read(store).await?.is_enabled => Ok(true),
         (_, true) => {

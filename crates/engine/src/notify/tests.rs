@@ -16,7 +16,7 @@ async fn stage(store: &dyn BacklogStore, key: &str) -> IncidentStage {
 }
 
 #[tokio::test]
-async fn a_paused_destination_does_not_recover() {
+async fn a_paused_destination_is_not_reported_as_recovered() {
     let (work, _directory) = processor(Declaration::default());
     let worker = work.backlog_worker().unwrap();
     let routing = work.routing.load_full();
@@ -67,7 +67,7 @@ async fn a_rejecting_source_is_reported_again_only_after_its_incident_has_ended(
 
     assert!(report(false).await.unwrap());
     assert!(!report(true).await.unwrap());
-    tokio::time::advance(Duration::from_millis(2 * MAX_GAP)).await;
+    tokio::time::advance(Duration::from_millis(2 * MAX_FAILURE_GAP)).await;
     assert!(report(true).await.unwrap());
     assert_eq!(stage(store, KEY).await, IncidentStage::Pending);
 }
@@ -92,9 +92,11 @@ async fn incidents_continue_after_the_clock_was_set_back() {
         incident.write(initial, &failure, failure.at).await.unwrap();
 
         let mut notifier = Notifier::new(&worker);
-        Box::pin(notifier.follow_clock(&routing)).await.unwrap();
+        Box::pin(notifier.adjust_to_clock_change(&routing))
+            .await
+            .unwrap();
         for expected in [IncidentStage::Open, IncidentStage::Reported] {
-            tokio::time::advance(Duration::from_millis(2 * LEASE)).await;
+            tokio::time::advance(Duration::from_millis(2 * LEASE_MS)).await;
             if expected == IncidentStage::Reported {
                 health.delivered(wall_ms());
             }
@@ -173,13 +175,13 @@ async fn only_the_notifications_about_a_deleted_tenant_are_erased() {
         [(0, "(source)beta/orders".to_owned())]
     );
     for name in ["down", "rejecting"] {
-        let left = backlog
+        let remaining_entries = backlog
             .store
             .entries(&BacklogId::new(&group, name), "", 9)
             .await
             .unwrap();
-        assert_eq!(left.len(), 1);
-        assert!(left[0].entry.event.body.contains("beta"));
+        assert_eq!(remaining_entries.len(), 1);
+        assert!(remaining_entries[0].entry.event.body.contains("beta"));
     }
 }
 

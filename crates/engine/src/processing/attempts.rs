@@ -18,7 +18,7 @@ use hookgate_delivery::{clock, program};
 use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
 
-use super::report::unattempted_at;
+use super::report::unattempted_failure_at;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::{Script, digest_of};
@@ -28,7 +28,7 @@ use crate::routing::tenant::{TenantMode, held_backlog};
 
 /// The maximum length of a stored error message in bytes. A handler's error could otherwise exceed DynamoDB's item size
 /// limit.
-const MAX_ERROR: usize = 16 << 10;
+const MAX_ERROR_BYTES: usize = 16 << 10;
 
 /// The interval at which a waiting event checks whether the queue will soon delete it, until the retention is known.
 const RETENTION_CHECK: Duration = Duration::from_secs(1);
@@ -127,10 +127,10 @@ impl Selection<'_> {
         let name = self.name;
         loop {
             let Some(active) = work.routing.load().get(name).cloned() else {
-                let failed = unattempted_at(name, removal_message(name, ""));
+                let failed = unattempted_failure_at(name, removal_message(name, ""));
                 return Err(Undelivered::Failed(failed));
             };
-            match self.series(work, &active, event, origin, lease).await {
+            match self.run_series(work, &active, event, origin, lease).await {
                 Ok(()) => return Ok(()),
                 Err(SeriesEnd::Undelivered(reason)) => return Err(reason),
                 // As after a restart, the count of attempts starts again and the stored age continues.
@@ -140,7 +140,7 @@ impl Selection<'_> {
         }
     }
 
-    async fn series<D: Deliver, P: Parking>(
+    async fn run_series<D: Deliver, P: Parking>(
         self,
         work: &Processor<D, P>,
         active: &ActiveDestination<D>,
@@ -208,7 +208,7 @@ impl Selection<'_> {
         let result = tokio::select! {
             biased;
             result = series.run(lease) => result,
-            never = cache.expire() => never,
+            never = cache.expire_parsed_body() => never,
         };
         match (&result, &series.record) {
             (Err(SeriesEnd::Undelivered(Undelivered::Cancelled) | SeriesEnd::Replaced), _) => {
@@ -244,16 +244,16 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         lease: &impl WorkLease,
     ) -> Result<T, SeriesEnd> {
         let destination = self.destination;
-        let since = Instant::now();
+        let started_at = Instant::now();
         tokio::select! {
             biased;
             () = lease.over().cancelled() => Err(CANCELLED),
-            () = lease.deferred(waiting) => Err(self.defer(waiting.delay.saturating_sub(since.elapsed()), error.to_owned())),
+            () = lease.deferred(waiting) => Err(self.defer(waiting.delay.saturating_sub(started_at.elapsed()), error.to_owned())),
             result = work => Ok(result),
-            end = self.reloaded(error) => Err(end),
+            end = self.wait_for_reload(error) => Err(end),
             // Time in a backlog alone parks nothing: the destination must still be failing.
             () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => Err(self.expire(error)),
-            () = self.nearly_deleted(lease) => Err(self.rescue(error)),
+            () = self.wait_for_retention_end(lease) => Err(self.expire_before_deletion(error)),
         }
     }
 
@@ -307,7 +307,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 && destination.call.guards_sequence();
             match next {
                 NextStep::Retry(wait) if !is_stuck => delay = wait,
-                NextStep::Retry(_) | NextStep::Park => return Err(self.failure(error)),
+                NextStep::Retry(_) | NextStep::Park => return Err(self.end_with_failure(error)),
                 NextStep::Expire => return Err(self.expire(&error)),
             }
             if self.is_save_due() {
@@ -339,7 +339,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     /// Completes when the event is still waiting for a failing HTTP destination in the last tenth of the queue's
     /// retention period. The queue would soon delete the event, whereas a parked event is kept.
-    async fn nearly_deleted(&self, lease: &impl WorkLease) {
+    async fn wait_for_retention_end(&self, lease: &impl WorkLease) {
         let breaker = &self.destination.breaker;
         let mut interval = RETENTION_CHECK;
         while self.destination.call.max_age().is_some() {
@@ -377,7 +377,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
         }
         let Some(current) = routing.get(self.name) else {
-            return Some(self.failure(removal_message(self.name, error)));
+            return Some(self.end_with_failure(removal_message(self.name, error)));
         };
         if routing.has_changed(self.version, tenant, self.name) {
             return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
@@ -390,7 +390,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     }
 
     /// Completes when a reload ends the series.
-    async fn reloaded(&self, error: &str) -> SeriesEnd {
+    async fn wait_for_reload(&self, error: &str) -> SeriesEnd {
         loop {
             let reloaded = self.work.routing.reloaded.notified();
             if let Some(end) = self.end_after_reloads(error) {
@@ -400,14 +400,14 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         }
     }
 
-    fn rescue(&self, error: &str) -> SeriesEnd {
+    fn expire_before_deletion(&self, error: &str) -> SeriesEnd {
         self.work.telemetry.expired(self.name);
         let error = if error.is_empty() {
             "the destination is failing or paused"
         } else {
             error
         };
-        self.failure(format!(
+        self.end_with_failure(format!(
             "not delivered before the end of the queue's retention period: {error}"
         ))
     }
@@ -432,7 +432,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     fn expire(&self, error: &str) -> SeriesEnd {
         self.work.telemetry.expired(self.name);
-        self.failure(expiry_message(self.destination, error))
+        self.end_with_failure(expiry_message(self.destination, error))
     }
 
     fn defer(&self, delay: Duration, error: String) -> SeriesEnd {
@@ -446,12 +446,12 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         SeriesEnd::Undelivered(Undelivered::Deferred(delay, history))
     }
 
-    fn failure(&self, error: String) -> SeriesEnd {
+    fn end_with_failure(&self, error: String) -> SeriesEnd {
         SeriesEnd::Undelivered(Undelivered::Failed(self.record_of(error)))
     }
 
     fn record_of(&self, mut error: String) -> FailureRecord {
-        error.truncate(error.floor_char_boundary(MAX_ERROR));
+        error.truncate(error.floor_char_boundary(MAX_ERROR_BYTES));
         FailureRecord {
             error,
             destination: self.name.to_owned(),

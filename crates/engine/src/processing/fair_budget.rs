@@ -208,10 +208,10 @@ impl FairBudget {
             tenant: self.names.hash_one(tenant),
             destination: self.names.hash_one(destination),
         };
-        let granted = {
+        let grant_receiver = {
             let mut ledger = self.ledger();
             let queue = ledger.waiting.iter().position(|(other, _)| *other == user);
-            if queue.is_none() && self.admits(&ledger, user, demand) {
+            if queue.is_none() && self.can_grant(&ledger, user, demand) {
                 return self.grant(&mut ledger, user, demand);
             }
             let (reply, granted) = oneshot::channel();
@@ -222,7 +222,9 @@ impl FairBudget {
             self.serve(ledger);
             granted
         };
-        granted.await.expect("only cancelled waiters are removed")
+        grant_receiver
+            .await
+            .expect("only cancelled waiters are removed")
     }
 
     fn grant(self: &Arc<Self>, ledger: &mut Ledger, user: User, demand: Demand) -> Grant {
@@ -234,7 +236,7 @@ impl FairBudget {
         }
     }
 
-    fn admits(&self, ledger: &Ledger, user: User, demand: Demand) -> bool {
+    fn can_grant(&self, ledger: &Ledger, user: User, demand: Demand) -> bool {
         let limit = self.limit;
         let total = ledger.total;
         if total.slots < limit.slots && total.bytes + demand.bytes() <= limit.bytes {
@@ -266,36 +268,36 @@ impl FairBudget {
     }
 
     /// Returns the larger of the fractions of the bytes and of the slots, multiplied by both limits.
-    fn weight(&self, usage: Usage) -> u128 {
+    fn dominant_share(&self, usage: Usage) -> u128 {
         let bytes = usage.bytes as u128 * self.limit.slots as u128;
         bytes.max(usage.slots as u128 * self.limit.bytes as u128)
     }
 
     /// Grants all demands that are admitted, those of the smallest users first.
     fn serve(self: &Arc<Self>, mut ledger: MutexGuard<'_, Ledger>) {
-        let mut granted = Vec::new();
+        let mut grants = Vec::new();
         loop {
             ledger.prune();
             let next = (ledger.waiting.iter().enumerate())
-                .filter(|(_, (user, waiters))| self.admits(&ledger, *user, waiters[0].0))
+                .filter(|(_, (user, waiters))| self.can_grant(&ledger, *user, waiters[0].0))
                 .min_by_key(|(_, (user, _))| {
                     [
                         ledger.tenants.get(user.tenant),
                         ledger.destinations.get(*user),
                     ]
-                    .map(|usage| self.weight(usage))
+                    .map(|usage| self.dominant_share(usage))
                 });
             let Some((queue, _)) = next else { break };
             // The queue moves to the back, so that equal users take turns.
             let (user, mut waiters) = ledger.waiting.remove(queue);
             if let Some((demand, reply)) = waiters.pop_front() {
-                granted.push((reply, self.grant(&mut ledger, user, demand)));
+                grants.push((reply, self.grant(&mut ledger, user, demand)));
             }
             ledger.waiting.push((user, waiters));
         }
         // The grant of a waiter that was just cancelled is dropped here, which takes the lock.
         drop(ledger);
-        for (reply, grant) in granted {
+        for (reply, grant) in grants {
             drop(reply.send(grant));
         }
     }
@@ -314,25 +316,28 @@ impl Drop for Grant {
 pub(crate) struct EqualShares(HashMap<String, usize>);
 
 /// Returns `TENANT/` for a tenant's destination, and otherwise the name itself.
-fn owner(destination: &str) -> &str {
+fn owner_prefix(destination: &str) -> &str {
     destination.split_inclusive('/').next().unwrap_or_default()
 }
 
 impl EqualShares {
     pub fn add(&mut self, destination: &str) {
-        *self.0.entry(owner(destination).to_owned()).or_default() += 1;
+        *self
+            .0
+            .entry(owner_prefix(destination).to_owned())
+            .or_default() += 1;
     }
 
     pub fn remove(&mut self, destination: &str) {
-        match self.0.get_mut(owner(destination)) {
+        match self.0.get_mut(owner_prefix(destination)) {
             Some(count @ 2..) => *count -= 1,
-            _ => drop(self.0.remove(owner(destination))),
+            _ => drop(self.0.remove(owner_prefix(destination))),
         }
     }
 
     /// Returns a destination's part of `limit`, which is at least 1.
     pub fn share(&self, destination: &str, limit: usize) -> usize {
-        let siblings = self.0.get(owner(destination)).copied().unwrap_or(1);
+        let siblings = self.0.get(owner_prefix(destination)).copied().unwrap_or(1);
         (limit / self.0.len().max(1) / siblings).max(1)
     }
 }
@@ -352,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lone_tenant_gets_everything_and_a_second_one_still_gets_half() {
+    fn a_single_tenant_gets_the_whole_budget_and_a_second_one_still_gets_half() {
         for (bytes, slots) in [(64 * MIB, 1000), (1000 * MIB, 64)] {
             let budget = FairBudget::new(bytes, slots, Excess::Bounded);
             let mut first = fill(&budget, "first", "app");
@@ -369,12 +374,12 @@ mod tests {
     }
 
     #[test]
-    fn more_destinations_take_nothing_from_another_tenant() {
+    fn a_tenant_with_more_destinations_does_not_reduce_another_tenants_budget() {
         let budget = FairBudget::new(64 * MIB, 400, Excess::Bounded);
-        let held: Vec<_> = (0..100)
+        let held_grants: Vec<_> = (0..100)
             .flat_map(|n| fill(&budget, "wide", &n.to_string()))
             .collect();
-        assert!(held.len() < 80, "{}", held.len());
+        assert!(held_grants.len() < 80, "{}", held_grants.len());
         assert_eq!(fill(&budget, "other", "app").len(), 32);
 
         let mut shares = EqualShares::default();
@@ -400,9 +405,9 @@ mod tests {
                 .acquire("acme", &n.to_string(), demand)
                 .now_or_never()
         };
-        let mut held: Vec<_> = (0..100).map(|n| acquire(n).unwrap()).collect();
+        let mut held_grants: Vec<_> = (0..100).map(|n| acquire(n).unwrap()).collect();
         for (grants, free) in [(100, 3), (1, 3), (0, 4)] {
-            held.drain(..held.len() - grants);
+            held_grants.drain(..held_grants.len() - grants);
             assert_eq!(fill(&budget, "acme", "app").len(), free);
         }
     }

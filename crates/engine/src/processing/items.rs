@@ -60,11 +60,14 @@ impl SentBatches {
             return Vec::new();
         }
         let idempotency_key = event.idempotency_key();
-        let own = [
+        let progress_keys = [
             ReservedKey::SkippedItems(destination, idempotency_key).encode(),
             ReservedKey::SentItems(None, destination, idempotency_key).encode(),
         ];
-        own.into_iter().filter(|key| keys.remove(key)).collect()
+        progress_keys
+            .into_iter()
+            .filter(|key| keys.remove(key))
+            .collect()
     }
 }
 
@@ -106,7 +109,7 @@ struct BatchState {
 
 impl BatchState {
     /// Returns the index at which the attempt starts. The last item never counts as finished.
-    fn first(&self) -> usize {
+    fn start_index(&self) -> usize {
         self.digests
             .iter()
             .position(|digest| self.progress.contains(digest))
@@ -121,17 +124,21 @@ impl BatchState {
         if position.mark_in(&self.skipped).is_none() {
             return false;
         }
-        let before = self.digest_before(position).map_or("", String::as_str);
+        let previous_digest = self.digest_before(position).map_or("", String::as_str);
         let marks = [
             mark(position, item),
-            position.mark(before),
+            position.mark(previous_digest),
             position.mark(""),
         ];
         marks.iter().any(|mark| self.skipped.contains(mark))
     }
 
     /// Returns the progress record after an item has failed, unless it is unchanged.
-    fn after_failure(&self, position: ItemPosition, item: &Received<'_>) -> Option<Vec<String>> {
+    fn progress_after_failure(
+        &self,
+        position: ItemPosition,
+        item: &Received<'_>,
+    ) -> Option<Vec<String>> {
         let finished = self
             .digest_before(position)
             .or_else(|| finished_digest(&self.progress));
@@ -193,7 +200,7 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
         let destination = &active.destination;
         let reshaper = active.declaration.reshaper.as_ref()?;
         let state = self.batch_state(&batch, event, lease).await.ok()?;
-        let first = state.first();
+        let first = state.start_index();
         let is_restarted = first == 0 && finished_digest(&state.progress).is_some();
         let mut has_sent = false;
         for index in first..items.len() {
@@ -212,7 +219,7 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
                 }
                 reshaper.render(items, &item, cache).await
             });
-            let sent = match rendered.await? {
+            let send_result = match rendered.await? {
                 Ok(_) if destination.breaker.is_paused() || !lease.lasts().await => return None,
                 Ok(_) if has_sent && !self.routing.is_current(name, active) => return None,
                 Ok(_) if !permit.is_valid() => return None,
@@ -223,13 +230,13 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
                 }
                 Err(failed) => Err(failed),
             };
-            permit.record(&sent);
-            if let Err(mut failed) = sent {
+            permit.record(&send_result);
+            if let Err(mut failed) = send_result {
                 if has_sent && !is_restarted {
                     (failed.has_advanced, failed.counting) = (true, Counting::Never);
                 }
                 if let Some(key) = state.key.as_ref().filter(|_| replay.is_none())
-                    && let Some(progress) = state.after_failure(position, &item)
+                    && let Some(progress) = state.progress_after_failure(position, &item)
                     && lease.lasts().await
                 {
                     self.save(key, &progress, event, lease).await?;

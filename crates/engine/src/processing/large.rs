@@ -47,8 +47,8 @@ pub(super) struct FetchedMessage<'a> {
 
 impl FetchedMessage<'_> {
     pub fn read(&self) -> Result<(&Received<'_>, &InputCache), &ReadError> {
-        let shared = &self.body.shared;
-        Ok((shared.read()?, &shared.cache))
+        let shared_message = &self.body.shared;
+        Ok((shared_message.read()?, &shared_message.cache))
     }
 }
 
@@ -90,18 +90,18 @@ impl LargeBodies {
 
     /// Waits until a large body fits into half of the memory beside the destination's others, so that one slow destination
     /// cannot take all of it. Returns `None` for any other message.
-    pub(super) async fn memory_share<'a, D>(
+    pub(super) async fn acquire_memory_share<'a, D>(
         &self,
         active: &'a ActiveDestination<D>,
         message: &Message,
     ) -> Option<SemaphorePermit<'a>> {
-        let half = self.store.is_some().then_some(self.max_bytes / 2)?;
+        let half_budget = self.store.is_some().then_some(self.max_bytes / 2)?;
         let bytes = u32::try_from(message.object()?.size)
-            .unwrap_or(half)
-            .min(half);
+            .unwrap_or(half_budget)
+            .min(half_budget);
         let share = active
             .large_memory
-            .get_or_init(|| Semaphore::new(half as usize));
+            .get_or_init(|| Semaphore::new(half_budget as usize));
         share.acquire_many(bytes).await.ok()
     }
 
@@ -134,10 +134,10 @@ impl LargeBodies {
         let body = if let Some(body) = fetched.upgrade() {
             body
         } else {
-            let shared = SharedMessage::new(store.resolve(message).await?);
-            telemetry.add_bytes(1, shared.message().body.len());
+            let shared_message = SharedMessage::new(store.resolve(message).await?);
+            telemetry.add_bytes(1, shared_message.message().body.len());
             Arc::new(FetchedBody {
-                shared,
+                shared: shared_message,
                 telemetry: Arc::clone(telemetry),
             })
         };

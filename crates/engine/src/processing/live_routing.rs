@@ -115,7 +115,7 @@ impl<D: Deliver> LiveRouting<D> {
         };
         let (tenant, source) = source_of(event);
         let version = tenant_version(&event.message);
-        let is_doubtful = version.is_some_and(|version| {
+        let routes_may_be_stale = version.is_some_and(|version| {
             let routing = self.load();
             let is_unknown = |name| routing.get(name).is_none() && name != held_backlog(tenant);
             let would_park = || {
@@ -127,9 +127,10 @@ impl<D: Deliver> LiveRouting<D> {
             })
         });
         // An outage of the control store must not block keys. The routes with which the event was accepted then suffice to skip it.
-        if is_doubtful
+        if routes_may_be_stale
             && !refresh(tenant.to_owned()).await
-            && !(backlog.is_none_or(|name| name == held_backlog(tenant)) && self.skips(event, &[]))
+            && !(backlog.is_none_or(|name| name == held_backlog(tenant))
+                && self.should_skip(event, &[]))
         {
             return None;
         }
@@ -196,7 +197,7 @@ impl<D: Deliver> LiveRouting<D> {
         let awaits_move = |(tenant, _)| {
             is_held_backlog(destination, tenant) && self.moves.waiting_epoch(tenant).is_some()
         };
-        is_held(self.load().owner(destination))
+        is_held(self.load().owning_tenant(destination))
             || destination.split_once('/').is_some_and(awaits_move)
     }
 
@@ -215,7 +216,7 @@ impl<D: Deliver> LiveRouting<D> {
 
     /// Returns whether to skip an event. The caller has refreshed the routes through [`Self::tenant_mode`]. If the event has
     /// reached any destination in `done`, earlier routes may have selected others too.
-    pub(crate) fn skips(&self, event: &Event, done: &[String]) -> bool {
+    pub(crate) fn should_skip(&self, event: &Event, done: &[String]) -> bool {
         let (tenant, source) = source_of(event);
         let routing = self.load();
         // A worker that lacks the settings with which the event was accepted may lack its route.
@@ -226,7 +227,7 @@ impl<D: Deliver> LiveRouting<D> {
             None => routing.file_tenants.contains(tenant),
         };
         done.is_empty()
-            && routing.skips(tenant, source, event.kind())
+            && routing.should_skip(tenant, source, event.kind())
             && tenant_version(&event.message).is_none_or(has_settings)
     }
 
@@ -252,7 +253,7 @@ impl<D: Deliver> LiveRouting<D> {
     }
 
     /// Returns the event with its position among the events that are parked for all destinations.
-    pub(super) fn positioned<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
+    pub(super) fn with_position<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
         match self.guarded_position(event) {
             Some(sequence) => Cow::Owned(Event {
                 sequence,
@@ -269,7 +270,7 @@ impl<D: Deliver> LiveRouting<D> {
             .get(name)
             .is_some_and(|current| std::ptr::eq(active, &raw const **current))
             && routing
-                .owner(name)
+                .owning_tenant(name)
                 .is_none_or(|tenant| tenant.mode == TenantMode::Deliver)
     }
 }

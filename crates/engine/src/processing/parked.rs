@@ -45,11 +45,11 @@ pub(super) struct KeyParker<'a, D, P, H> {
 
 impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
     /// Stores an event and returns `true` if its key is parked for all destinations.
-    pub async fn follow(&self, event: &Event) -> Result<bool, WorkError> {
+    pub async fn append_if_parked(&self, event: &Event) -> Result<bool, WorkError> {
         let Self { work, lease } = *self;
         let kept_event = work.store().keep_body(event, lease).await?;
         let key = event.group();
-        let event = &*work.routing.positioned(&kept_event);
+        let event = &*work.routing.with_position(&kept_event);
         if !work
             .store()
             .retry(key, lease, || work.parking.follow(event, wall_ms()))
@@ -59,7 +59,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
             return Ok(false);
         }
         failpoint::here(failpoint::AFTER_PARK);
-        let is_itself = |first: &Event| first.idempotency_key() == event.idempotency_key();
+        let is_same_event = |first: &Event| first.idempotency_key() == event.idempotency_key();
         // After a redelivery, the event may be the one that parked the key.
         let history = &work.telemetry.history;
         let parked = ParkedView::for_all(&*work.parking);
@@ -69,14 +69,14 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
             None
         };
         match first
-            .filter(|first| is_itself(&first.event))
+            .filter(|first| is_same_event(&first.event))
             .and_then(|first| first.failed)
         {
             Some(failed) => history.parked(event, &failed.destination, &failed.error),
             None => history.waiting(event, "", true),
         }
         work.store()
-            .retry(key, lease, || self.resume(event, is_itself))
+            .retry(key, lease, || self.resume(event, is_same_event))
             .await?;
         self.correct_history(event).await;
         work.telemetry.event("followed");
@@ -92,7 +92,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
     ) -> Result<WorkOutcome, WorkError> {
         let Self { work, lease } = *self;
         let kept_event = work.store().keep_body(event, lease).await?;
-        let event = &*work.routing.positioned(&kept_event);
+        let event = &*work.routing.with_position(&kept_event);
         let store = || {
             park(
                 &*work.parking,

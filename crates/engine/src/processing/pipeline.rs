@@ -22,7 +22,7 @@ use super::backlog::patience::PendingMessages;
 use super::live_routing::{has_been_held, source_of};
 use super::parked::KeyParker;
 use super::report::{done_label, skip_unmatched};
-use super::without_backlog::owed_record::lost_routes;
+use super::without_backlog::owed_record::lost_route_failure;
 use super::without_backlog::{DeliveryResult, SerialDelivery};
 use super::{LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome};
 use crate::routing::tenant::{TenantMode, held_backlog};
@@ -46,7 +46,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
         let Self { work, event, lease } = *self;
 
         // 1. Read the key's records and the event's progress. If the key is parked for all destinations, store the event there.
-        let Some(mut lookup) = self.look_up_or_follow().await? else {
+        let Some(mut lookup) = self.look_up_or_append_parked().await? else {
             return Ok(WorkOutcome::Parked);
         };
         let mut has_progress = !lookup.done.is_empty();
@@ -94,7 +94,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
 
     /// Reads what the store has about an event and its key. If the key is parked for all destinations, stores the event
     /// behind the key's other events and returns `None`.
-    async fn look_up_or_follow(&self) -> Result<Option<KeyLookup>, WorkError> {
+    async fn look_up_or_append_parked(&self) -> Result<Option<KeyLookup>, WorkError> {
         let Self { work, event, lease } = *self;
         let store = work.store();
         let key = event.group();
@@ -109,7 +109,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
                 return Ok(Some(lookup));
             }
         }
-        if Box::pin(self.parker().follow(event)).await? {
+        if Box::pin(self.parker().append_if_parked(event)).await? {
             return Ok(None);
         }
         // The retry of the key has just ended, and may have added its events to backlogs.
@@ -129,7 +129,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
     async fn set_aside(&self, lookup: &KeyLookup) -> Result<Option<WorkOutcome>, WorkError> {
         let Self { work, event, lease } = *self;
         let done = &lookup.done;
-        let read = || lost_routes(work, event, done);
+        let read = || lost_route_failure(work, event, done);
         if event.receives > 1
             && let Some(failed) = work.store().retry(event.group(), &**lease, read).await?
         {
@@ -138,7 +138,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
         let Some(at) = self.hold_or_discard(lookup).await? else {
             return Ok(work
                 .routing
-                .skips(event, done)
+                .should_skip(event, done)
                 .then(|| skip_unmatched(&work.telemetry, event)));
         };
         let is_held = !at.is_empty();
@@ -247,7 +247,9 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
     let key = event.idempotency_key();
     let result = match &outcome {
         WorkOutcome::Parked if is_deleted => {
-            let mut result = parking.acknowledged(&work.routing.positioned(event)).await;
+            let mut result = parking
+                .acknowledged(&work.routing.with_position(event))
+                .await;
             // An event that is parked without an attempt may have records from an earlier receive.
             if event.receives > 1 {
                 for record in [
@@ -271,7 +273,7 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
         }
     }
     if let Err(error) = result
-        && let Some(line) = work.telemetry.parking_line("progress")
+        && let Some(line) = work.telemetry.parking_error_permit("progress")
     {
         tracing::warn!(
             target: LOG_TARGET, %error, left_out = line.suppressed, "an event's delivery progress could not be recorded"

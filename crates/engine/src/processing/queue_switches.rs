@@ -13,10 +13,10 @@ use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_message::queue_epoch;
 
 /// The prefix of the setting with a tenant's times, which are separated by commas.
-const SETTING: &str = "switches:";
+const SETTING_PREFIX: &str = "switches:";
 
 /// The number of times that are kept for each tenant. Only events in a queue need any but the latest.
-const KEPT: usize = 8;
+const MAX_SWITCH_TIMES: usize = 8;
 
 /// Each tenant's times in ascending order, in milliseconds since the Unix epoch.
 #[derive(Default)]
@@ -27,7 +27,10 @@ impl QueueSwitches {
     pub fn load(&self, settings: Option<&BTreeMap<String, String>>) {
         let parse = |(name, value): (&String, &String)| {
             let times = value.split(',').filter_map(|time| time.parse().ok());
-            Some((name.strip_prefix(SETTING)?.to_owned(), times.collect()))
+            Some((
+                name.strip_prefix(SETTING_PREFIX)?.to_owned(),
+                times.collect(),
+            ))
         };
         self.0.store(Arc::new(
             settings.into_iter().flatten().filter_map(parse).collect(),
@@ -46,28 +49,28 @@ impl QueueSwitches {
             return Ok(());
         }
         times.push(at);
-        let kept: Vec<_> = times[times.len().saturating_sub(KEPT)..]
+        let kept_times: Vec<_> = times[times.len().saturating_sub(MAX_SWITCH_TIMES)..]
             .iter()
             .map(u64::to_string)
             .collect();
         store
-            .put_setting(&format!("{SETTING}{tenant}"), &kept.join(","))
+            .put_setting(&format!("{SETTING_PREFIX}{tenant}"), &kept_times.join(","))
             .await
     }
 
     /// Places an event after those of a switch if it was accepted after that switch, but does not have its epoch.
     pub fn reposition(&self, event: &mut Event) {
-        let all = self.0.load();
-        if all.is_empty() {
+        let switch_times = self.0.load();
+        if switch_times.is_empty() {
             return;
         }
         let tenant = event.source().trim_start_matches('/').split('/').next();
-        let Some(times) = tenant.and_then(|tenant| all.get(tenant)) else {
+        let Some(times) = tenant.and_then(|tenant| switch_times.get(tenant)) else {
             return;
         };
         let epoch = queue_epoch(&event.message).unwrap_or(0);
-        let mut missed = times.iter().rev().take_while(|at| **at > epoch);
-        if let Some(at) = missed.find(|at| event.received_at() > Some(**at)) {
+        let mut missed_switches = times.iter().rev().take_while(|at| **at > epoch);
+        if let Some(at) = missed_switches.find(|at| event.received_at() > Some(**at)) {
             event.set_epoch(at + 1);
         }
     }

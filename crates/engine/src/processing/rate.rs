@@ -6,22 +6,22 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 /// The maximum timer delay that the rate limiter compensates for by sending later events sooner.
-const SLACK: Duration = Duration::from_millis(5);
+const MAX_TIMER_DELAY: Duration = Duration::from_millis(5);
 
 /// A rate limiter for retries. It stores the time at which the next event may be sent.
 #[derive(Default)]
 pub(crate) struct RateSchedule(Mutex<Option<Instant>>);
 
 impl RateSchedule {
-    pub async fn turn(&self, rate: u32) {
+    pub async fn wait_for_turn(&self, rate: u32) {
         let Some(spacing) = Duration::from_secs(1).checked_div(rate) else {
             return;
         };
         let mut next = self.0.lock().await;
-        let due = next
-            .filter(|next| next.elapsed() <= SLACK)
+        let due_at = next
+            .filter(|next| next.elapsed() <= MAX_TIMER_DELAY)
             .unwrap_or_else(Instant::now);
-        sleep_until(due).await;
-        *next = Some(due + spacing);
+        sleep_until(due_at).await;
+        *next = Some(due_at + spacing);
     }
 }

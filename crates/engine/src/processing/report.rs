@@ -20,7 +20,7 @@ pub(super) fn done_label(at: &[String], is_filtered: bool) -> &'static str {
 }
 
 /// Returns the failure of an event for which no destination was called.
-pub(crate) fn unattempted(error: String) -> FailureRecord {
+pub(crate) fn unattempted_failure(error: String) -> FailureRecord {
     let now = clock::wall_ms();
     FailureRecord {
         error,
@@ -30,20 +30,20 @@ pub(crate) fn unattempted(error: String) -> FailureRecord {
     }
 }
 
-/// Like [`unattempted`], at one destination.
-pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord {
+/// Like [`unattempted_failure`], at one destination.
+pub(super) fn unattempted_failure_at(destination: &str, error: String) -> FailureRecord {
     FailureRecord {
         destination: destination.to_owned(),
-        ..unattempted(error)
+        ..unattempted_failure(error)
     }
 }
 
 /// Returns the failure of an event whose message cannot be read.
-pub(crate) fn unreadable(event: &Event, error: &ReadError) -> FailureRecord {
+pub(crate) fn unreadable_failure(event: &Event, error: &ReadError) -> FailureRecord {
     if event.is_damaged() {
         return damaged::failure();
     }
-    unattempted(error.to_string())
+    unattempted_failure(error.to_string())
 }
 
 fn logged_error<'a>(event: &Event, failed: &'a FailureRecord) -> &'a str {
@@ -55,7 +55,7 @@ fn logged_error<'a>(event: &Event, failed: &'a FailureRecord) -> &'a str {
 
 /// Records and logs that an event's key has been parked. Alarms match the log message.
 pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
-    telemetry.notifications.key_parked(event, failed);
+    telemetry.notifications.record_parked_key(event, failed);
     telemetry
         .history
         .parked(event, &failed.destination, &failed.error);

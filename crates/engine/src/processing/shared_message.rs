@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hookgate_delivery::event::Event;
 use hookgate_message::{Message, ReadError, Received};
 
-use crate::reshape::input::{InputCache, MIN_SHARED};
+use crate::reshape::input::{InputCache, MIN_SHARED_BYTES};
 
 /// The bytes from which a parsed event borrows.
 struct MessageParts {
@@ -38,7 +38,7 @@ impl SharedMessage {
         let mut cache = InputCache::default();
         cache.body = message.body.clone();
         let mut decoded = None;
-        if message.body.len() >= MIN_SHARED
+        if message.body.len() >= MIN_SHARED_BYTES
             && let Ok(Cow::Owned(body)) = Received::read(&message).map(|received| received.body)
         {
             cache.body = body.into();
@@ -91,15 +91,15 @@ impl<T> WeakMap<T> {
         if let Some(found) = lock().get(name).and_then(Weak::upgrade) {
             return found;
         }
-        let created = Arc::new(create());
+        let new_value = Arc::new(create());
         let mut values = lock();
         if values.len() == values.capacity() {
             values.retain(|_, value| value.strong_count() > 0);
         }
         let value = values.entry(name.to_owned()).or_default();
         value.upgrade().unwrap_or_else(|| {
-            *value = Arc::downgrade(&created);
-            created
+            *value = Arc::downgrade(&new_value);
+            new_value
         })
     }
 }
@@ -108,15 +108,15 @@ impl WeakMap<SharedMessage> {
     /// Returns an event's message with its body.
     pub fn share(&self, event: &Event) -> Arc<SharedMessage> {
         let create = || SharedMessage::new(event.whole());
-        if event.body.len() >= MIN_SHARED {
-            let shared = self.get_or_insert(event.idempotency_key(), create);
+        if event.body.len() >= MIN_SHARED_BYTES {
+            let shared_message = self.get_or_insert(event.idempotency_key(), create);
             // A duplicate has the same idempotency key, but can differ in its flags, headers and body.
-            let message = shared.message();
+            let message = shared_message.message();
             if message.attributes == event.message.attributes
                 && message.group_id == event.group()
                 && message.body == event.body
             {
-                return shared;
+                return shared_message;
             }
         }
         Arc::new(create())

@@ -72,7 +72,7 @@ impl<P: Parking> StoreAccess<'_, P> {
     }
 
     pub fn record_success(&self) {
-        if let Some(failures) = self.telemetry.parking_succeeded() {
+        if let Some(failures) = self.telemetry.record_parking_success() {
             tracing::info!(target: LOG_TARGET, failures, "the parking store works again");
         }
     }
@@ -84,7 +84,7 @@ impl<P: Parking> StoreAccess<'_, P> {
         lease: &impl WorkLease,
         error: ParkingError,
     ) -> Result<(), ParkingError> {
-        if let Some(line) = self.telemetry.parking_line("event") {
+        if let Some(line) = self.telemetry.parking_error_permit("event") {
             tracing::error!(
                 target: LOG_TARGET,
                 %error, key, left_out = line.suppressed,

@@ -20,8 +20,8 @@ use super::backlog::dispatch::DispatchMode;
 use super::live_routing::{has_been_held, source_of};
 use super::parked::KeyParker;
 use super::pipeline::Delivery;
-use super::report::{report_failed_again, skip_unmatched, unattempted};
-use super::without_backlog::unrouted::still_owed;
+use super::report::{report_failed_again, skip_unmatched, unattempted_failure};
+use super::without_backlog::unrouted::required_destinations;
 use super::without_backlog::{DeliveryResult, SerialDelivery};
 use super::{Processor, WorkError, WorkLease};
 use crate::routing::changes::without;
@@ -51,8 +51,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         lookup.done.sort_unstable();
         lookup.done.dedup();
         if work.large.cannot_copy(event) {
-            let failed = unattempted(PayloadError::NotConfigured.to_string());
-            return self.fail_again(parked, failed, lookup.done).await;
+            let failed = unattempted_failure(PayloadError::NotConfigured.to_string());
+            return self.record_failure(parked, failed, lookup.done).await;
         }
         let was_routed = parked
             .failed
@@ -73,12 +73,12 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         {
             return self.unpark(&parked, &at, false).await;
         }
-        if !was_routed && work.routing.skips(event, &lookup.done) {
+        if !was_routed && work.routing.should_skip(event, &lookup.done) {
             skip_unmatched(&work.telemetry, event);
             return self.unpark(&parked, &[], true).await;
         }
-        let owed = still_owed(work, &parked, &lookup.done, rate);
-        let is_enabled = work.is_backlog_enabled() && owed.is_empty();
+        let owed_destinations = required_destinations(work, &parked, &lookup.done, rate);
+        let is_enabled = work.is_backlog_enabled() && owed_destinations.is_empty();
         if let Some(worker) = work.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
             // The key stays marked for retry, so the next scan finds it again.
             let Some(_space) = self.reserve_copies(event, &lookup.done, is_enabled) else {
@@ -96,8 +96,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
                         .await;
                 }
                 Ok(progress) => lookup.done = progress.done,
-                Err(_) if !owed.is_empty() => {}
-                Err(failed) => return self.fail_again(parked, failed, lookup.done).await,
+                Err(_) if !owed_destinations.is_empty() => {}
+                Err(failed) => {
+                    return self.record_failure(parked, failed, lookup.done).await;
+                }
             }
         }
         let serial = SerialDelivery {
@@ -105,17 +107,17 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             lease: &**lease,
         };
         match serial
-            .deliver(event, lookup.done, owed, Origin::Replay)
+            .deliver(event, lookup.done, owed_destinations, Origin::Replay)
             .await?
         {
             DeliveryResult::Done {
                 at, is_filtered, ..
             } => {
-                let continues = self.unpark(&parked, &at, is_filtered).await?;
+                let has_more_events = self.unpark(&parked, &at, is_filtered).await?;
                 work.telemetry.event("retried");
-                Ok(continues)
+                Ok(has_more_events)
             }
-            DeliveryResult::Dead(failed, done) => self.fail_again(parked, failed, done).await,
+            DeliveryResult::Dead(failed, done) => self.record_failure(parked, failed, done).await,
         }
     }
 
@@ -145,7 +147,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             return self.unpark(&parked, &[], false).await;
         }
         let done = parked.done.clone();
-        self.fail_again(parked, unattempted(DAMAGED.into()), done)
+        self.record_failure(parked, unattempted_failure(DAMAGED.into()), done)
             .await
     }
 
@@ -160,16 +162,16 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         let event = &parked.event;
         let history = &work.telemetry.history;
         let failed_at = parked.failed.as_ref().map(|failed| &failed.destination);
-        let owed = parked.owed_destinations();
-        if owed.is_empty()
+        let owed_destinations = parked.owed_destinations();
+        if owed_destinations.is_empty()
             && let Some(name) = failed_at.filter(|name| !name.is_empty() && !at.contains(name))
         {
             history.rerouted(event, name);
         }
-        for name in without(&owed, at) {
+        for name in without(&owed_destinations, at) {
             if at
                 .iter()
-                .any(|new| !parked.done.contains(new) && !owed.contains(&new.as_str()))
+                .any(|new| !parked.done.contains(new) && !owed_destinations.contains(&new.as_str()))
             {
                 history.rerouted(event, name);
             } else {
@@ -193,7 +195,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         Ok(!is_unparked)
     }
 
-    async fn fail_again(
+    async fn record_failure(
         &self,
         parked: ParkedEvent,
         mut failed: FailureRecord,
@@ -227,9 +229,11 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             work,
             lease: &**lease,
         };
-        let is_before = |first: &Event| first.sequence < event.sequence;
+        let precedes_event = |first: &Event| first.sequence < event.sequence;
         work.store()
-            .retry(event.group(), &**lease, || parker.resume(event, is_before))
+            .retry(event.group(), &**lease, || {
+                parker.resume(event, precedes_event)
+            })
             .await?;
         Ok(false)
     }

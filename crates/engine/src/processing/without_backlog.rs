@@ -17,7 +17,7 @@ use hookgate_message::Received;
 use tokio::time::Instant;
 
 use super::attempts::{Origin, Selection, Undelivered};
-use super::report::{unattempted, unattempted_at, unreadable};
+use super::report::{unattempted_failure, unattempted_failure_at, unreadable_failure};
 use super::{Processor, WorkError, WorkLease};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::Script;
@@ -73,14 +73,19 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
         let message = event.whole();
         let received = match Received::read_unresolved(&message) {
             Ok(received) => received,
-            Err(error) => return Ok(DeliveryResult::Dead(unreadable(event, &error), done)),
+            Err(error) => {
+                return Ok(DeliveryResult::Dead(
+                    unreadable_failure(event, &error),
+                    done,
+                ));
+            }
         };
-        let mut is_noted = false;
+        let mut is_progress_saved = false;
         let cache = InputCache::default();
         let mut is_filtered = false;
         let filters = self.filters_by_destination(&received);
         'routing: loop {
-            let version = match self.route(event, &received, &done, &mut pending) {
+            let version = match self.update_pending(event, &received, &done, &mut pending) {
                 Ok(version) => version,
                 Err(failed) => return Ok(DeliveryResult::Dead(failed, done)),
             };
@@ -103,7 +108,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
                         continue 'routing;
                     }
                     Err(Undelivered::Filtered) => {
-                        self.work.telemetry.filtered(&received, &[&name]);
+                        self.work.telemetry.record_filtered(&received, &[&name]);
                         is_filtered = true;
                         continue;
                     }
@@ -129,13 +134,13 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
                 // Skip the progress record for the last destination, because the message is acknowledged next.
                 if let Some(next) = pending.last() {
                     self.record_progress(event, &done, next).await?;
-                    is_noted = true;
+                    is_progress_saved = true;
                     self.work.items().finish(event, &name).await;
                 }
             }
             return Ok(DeliveryResult::Done {
                 at: done,
-                is_recorded: is_noted,
+                is_recorded: is_progress_saved,
                 is_filtered,
             });
         }
@@ -182,7 +187,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
     /// of the routing, or the reason for parking the event.
     ///
     /// A destination in `pending` stays there unless others have replaced it. If it has been removed, its attempt fails.
-    fn route(
+    fn update_pending(
         &self,
         event: &Event,
         received: &Received<'_>,
@@ -190,12 +195,12 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
         pending: &mut Vec<String>,
     ) -> Result<u64, FailureRecord> {
         let routing = self.work.routing.load();
-        let matched = match routing.route(received) {
-            None if pending.is_empty() => return Err(unattempted(NO_ROUTE.into())),
+        let matched_names = match routing.route(received) {
+            None if pending.is_empty() => return Err(unattempted_failure(NO_ROUTE.into())),
             matched => matched.unwrap_or_default(),
         };
         let mut unrouted = Vec::new();
-        pending.retain(|name| !matched.contains(&name.as_str()));
+        pending.retain(|name| !matched_names.contains(&name.as_str()));
         for name in std::mem::take(pending) {
             let exists = routing.get(&name).is_some();
             let replacement = routing.replacement(&EntryRoute::of(received), &[], 0, &name);
@@ -211,14 +216,14 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
                 pending.push(name);
             }
         }
-        let names = matched.into_iter().rev();
+        let names = matched_names.into_iter().rev();
         pending.extend(
             names
                 .filter(|name| !done.iter().any(|done| done == name))
                 .map(str::to_owned),
         );
         match unrouted.split_first() {
-            Some((name, rest)) => Err(unattempted_at(
+            Some((name, rest)) => Err(unattempted_failure_at(
                 name,
                 unrouted_error(name, &[rest, pending].concat()),
             )),

@@ -36,7 +36,7 @@ struct BudgetUsage {
 
 impl BudgetUsage {
     /// Returns how many more messages fit within these limits.
-    fn room(self, events: usize, bytes: usize) -> usize {
+    fn remaining_capacity(self, events: usize, bytes: usize) -> usize {
         let by_bytes = bytes.saturating_sub(self.bytes).div_ceil(MAX_MESSAGE_BYTES);
         events.saturating_sub(self.events).min(by_bytes)
     }
@@ -72,14 +72,14 @@ impl InFlightBudget {
 
     /// Waits for free capacity and returns how many messages to request, up to `max`. `requested` is the number of messages that pending
     /// pulls have already requested. An additional concurrent pull is started only for a full batch.
-    pub async fn for_pull(&self, requested: usize, max: usize) -> usize {
+    pub async fn wait_for_pull_capacity(&self, requested: usize, max: usize) -> usize {
         let min = if requested == 0 { 1 } else { BATCH_SIZE };
         loop {
-            let room = self
+            let free_capacity = self
                 .usage()
                 .total
-                .room(self.limits.max_in_flight, self.limits.max_bytes);
-            let capacity = room.saturating_sub(requested);
+                .remaining_capacity(self.limits.max_in_flight, self.limits.max_bytes);
+            let capacity = free_capacity.saturating_sub(requested);
             if capacity >= min {
                 return capacity.min(max);
             }
@@ -88,7 +88,7 @@ impl InFlightBudget {
     }
 
     /// Returns how many messages the reserve has room for, if any, and the tenants that may not use it.
-    pub fn for_reserve(&self) -> Option<(usize, Vec<String>)> {
+    pub fn reserve_capacity_left(&self) -> Option<(usize, Vec<String>)> {
         let Limits {
             max_in_flight,
             max_bytes,
@@ -96,29 +96,29 @@ impl InFlightBudget {
         } = self.limits;
         let extended = |limit: usize| limit.saturating_add(limit / RESERVE_DIVISOR);
         let usage = self.usage();
-        let room = usage
+        let free_capacity = usage
             .total
-            .room(extended(max_in_flight), extended(max_bytes));
+            .remaining_capacity(extended(max_in_flight), extended(max_bytes));
         let large = usage.tenants.iter().filter(|(_, held)| {
             held.events > max_in_flight / SMALL_TENANT_DIVISOR
                 || held.bytes > max_bytes / SMALL_TENANT_DIVISOR
         });
         // Half of the room, so that one tenant's batch cannot fill it.
-        let max = room.div_ceil(2).min(BATCH_SIZE);
+        let max = free_capacity.div_ceil(2).min(BATCH_SIZE);
         (max > 0).then(|| (max, large.map(|(name, _)| name.clone()).collect()))
     }
 
     /// Returns whether no further message can be requested now.
     pub fn is_full(&self) -> bool {
         let total = self.usage().total;
-        total.room(self.limits.max_in_flight, self.limits.max_bytes) == 0
+        total.remaining_capacity(self.limits.max_in_flight, self.limits.max_bytes) == 0
     }
 
     pub fn holds_events_of(&self, tenant: &str) -> bool {
         self.usage().tenants.contains_key(tenant)
     }
 
-    pub fn hold(self: &Arc<Self>, event: Event) -> InFlightEvent {
+    pub fn track_in_flight(self: &Arc<Self>, event: Event) -> InFlightEvent {
         let Holdings { total, tenants } = &mut *self.usage();
         let name = source_of(&event).0;
         let tenant = match tenants.get_mut(name) {

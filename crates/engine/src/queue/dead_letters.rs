@@ -25,8 +25,8 @@ use crate::processing::backlog::entry::RoutedEvent;
 use crate::processing::live_routing::has_been_held;
 use crate::processing::parked::park;
 use crate::processing::pipeline::record_acknowledgement;
-use crate::processing::report::{report_parked, skip_unmatched, unattempted};
-use crate::processing::without_backlog::owed_record::lost_routes;
+use crate::processing::report::{report_parked, skip_unmatched, unattempted_failure};
+use crate::processing::without_backlog::owed_record::lost_route_failure;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 
@@ -39,18 +39,18 @@ const MIN_RECEIVES_TO_PARK: u32 = 5;
 /// The maximum number of keys for which the position of the latest dead letter is cached.
 const MAX_CACHED_POSITIONS: usize = 1_000;
 
-fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
+fn unacknowledged_failure(event: &Event, then: &str) -> FailureRecord {
     let attempts = event.receives;
     let error = format!("received {attempts} times and never acknowledged: {then}");
     FailureRecord {
         attempts,
-        ..unattempted(error)
+        ..unattempted_failure(error)
     }
 }
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Returns a failure record if this is the message's last receive before it would move to the dead-letter queue.
-    pub(super) async fn last_receive(&self, event: &Event) -> Option<FailureRecord> {
+    pub(super) async fn last_receive_failure(&self, event: &Event) -> Option<FailureRecord> {
         if event.receives < MIN_RECEIVES_TO_PARK
             || (self.dead.is_none() && !self.work.is_backlog_enabled())
         {
@@ -58,12 +58,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         }
         let is_last = u64::from(event.receives) >= self.broker.max_receives().await?;
         is_last.then(|| {
-            never_acknowledged(event, "it was parked before later events could overtake it")
+            unacknowledged_failure(event, "it was parked before later events could overtake it")
         })
     }
 
     /// Moves messages from the dead-letter queue to the parking store until the worker stops.
-    pub(super) async fn dead_letters(&self) {
+    pub(super) async fn park_dead_letters(&self) {
         let Some(dead) = &self.dead else {
             return;
         };
@@ -72,7 +72,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let telemetry = &self.work.telemetry;
         self.work
             .stop
-            .run_until_cancelled(self.settings_loaded())
+            .run_until_cancelled(self.wait_for_settings())
             .await;
         while let Some(pulled) = self.work.stop.run_until_cancelled(dead.pull(1)).await {
             if let Err(error) = &pulled {
@@ -87,12 +87,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             }
             for Pulled { mut event, receipt } in pulled {
                 self.work.routing.switches.reposition(&mut event);
-                let after = positions.remove(event.group());
+                let previous_position = positions.remove(event.group());
                 telemetry.history.event(&event);
-                let outcome = match Box::pin(self.park_letter(&mut event, after)).await {
+                let outcome = match Box::pin(self.park_letter(&mut event, previous_position)).await
+                {
                     Ok(outcome) => outcome,
                     Err(error) => {
-                        if let Some(line) = telemetry.parking_line("dead letter") {
+                        if let Some(line) = telemetry.parking_error_permit("dead letter") {
                             tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "a dead letter is not parked yet");
                         }
                         continue;
@@ -121,9 +122,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         after: Option<String>,
     ) -> Result<WorkOutcome, KeepError> {
         let parking = &*self.work.parking;
-        let for_all = ParkedView::for_all(&*self.work.parking);
+        let parked_for_all = ParkedView::for_all(&*self.work.parking);
         let done = parking.done(event.idempotency_key()).await?;
-        let is_parked = for_all.key(event.group()).await?.is_some();
+        let is_parked = parked_for_all.key(event.group()).await?.is_some();
         let mode = self.work.routing.event_mode(event, None).await;
         if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
             return Ok(WorkOutcome::Done {
@@ -131,12 +132,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 at: done,
             });
         }
-        let lost_routes = lost_routes(&self.work, event, &done).await?;
-        if lost_routes.is_none() && mode.is_some() && self.work.routing.skips(event, &done) {
+        let lost_routes = lost_route_failure(&self.work, event, &done).await?;
+        if lost_routes.is_none() && mode.is_some() && self.work.routing.should_skip(event, &done) {
             return Ok(skip_unmatched(&self.work.telemetry, event));
         }
         let failed = lost_routes
-            .unwrap_or_else(|| never_acknowledged(event, "it came by the dead-letter queue"));
+            .unwrap_or_else(|| unacknowledged_failure(event, "it came by the dead-letter queue"));
         if let Some(backlog) = self
             .work
             .backlog_worker()
@@ -150,7 +151,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         }
         event.sequence = match self.work.routing.guarded_position(event) {
             Some(position) => position,
-            None => find_position(&for_all, event, after).await?,
+            None => find_position(&parked_for_all, event, after).await?,
         };
         if !is_finished(&done) {
             let kept_event = self.work.large.keep(event).await?;
@@ -180,7 +181,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
     };
     let mut positions = Vec::new();
     work.telemetry
-        .filtered(received, &without(&routed.excluded, &done));
+        .record_filtered(received, &without(&routed.excluded, &done));
     let letter = RoutedEvent {
         routing: &routing,
         received,
@@ -191,22 +192,26 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             destination: name.to_owned(),
             ..failed.clone()
         };
-        let mut new = letter.entry(
+        let mut new_entry = letter.entry(
             &*work.large.keep(event).await?,
             name,
             AddReason::Failed(failed.clone()),
         );
-        if !new.is_guarded {
+        if !new_entry.is_guarded {
             let entries = ParkedView::new(&*work.parking, ParkedScope::Destination(name));
-            new.position = find_position(&entries, event, after.clone()).await?;
-            new.entry.event.sequence.clone_from(&new.position);
+            new_entry.position = find_position(&entries, event, after.clone()).await?;
+            new_entry
+                .entry
+                .event
+                .sequence
+                .clone_from(&new_entry.position);
         }
         let mut key = backlog.runtime.backlog.open(event.group(), name).await?;
         done.push(name.to_owned());
-        key.add(&mut new, Some(&done)).await?;
+        key.add(&mut new_entry, Some(&done)).await?;
         report_parked(&work.telemetry, event, &failed);
         backlog.notify_of(&key);
-        positions.push(new.position);
+        positions.push(new_entry.position);
     }
     if let Some(lowest) = positions.into_iter().min() {
         event.sequence = lowest;
@@ -225,20 +230,20 @@ async fn find_position(
     letter: &Event,
     after: Option<String>,
 ) -> Result<String, ParkingError> {
-    let mut before = after.clone();
+    let mut preceding_position = after.clone();
     let received_at = letter.received_at();
-    let is_itself = |event: &Event| event.idempotency_key() == letter.idempotency_key();
+    let is_same_event = |event: &Event| event.idempotency_key() == letter.idempotency_key();
     let found = parked.find(letter.group(), after, |event| {
         let is_later = (event.received_at(), &event.sequence) > (received_at, &letter.sequence);
         if !is_later {
-            before = Some(event.sequence.clone());
+            preceding_position = Some(event.sequence.clone());
         }
-        is_later || is_itself(event)
+        is_later || is_same_event(event)
     });
-    if let Some(parked) = found.await?.filter(|parked| is_itself(&parked.event)) {
+    if let Some(parked) = found.await?.filter(|parked| is_same_event(&parked.event)) {
         return Ok(parked.event.sequence);
     }
-    let anchor = before
+    let anchor = preceding_position
         .as_deref()
         .and_then(|position| position.split('.').next());
     Ok(format!("{}.{}", anchor.unwrap_or("0"), letter.sequence))

@@ -26,7 +26,7 @@ impl DeletionDelay {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, usize> {
+    fn lock_waiting_count(&self) -> MutexGuard<'_, usize> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -45,7 +45,7 @@ impl DeletionDelay {
             return;
         }
         let (released, is_first) = {
-            let mut waiting = self.waiting();
+            let mut waiting = self.lock_waiting_count();
             *waiting += 1;
             if is_urgent || *waiting >= self.batch_size {
                 return self.release(waiting);
@@ -55,7 +55,7 @@ impl DeletionDelay {
         if !is_first {
             released.await;
         } else if timeout(self.max_delay, released).await.is_err() {
-            self.release(self.waiting());
+            self.release(self.lock_waiting_count());
         }
     }
 }
@@ -80,13 +80,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn events_continue_together_when_the_first_has_waited_long_enough() {
+    async fn delayed_deletions_are_released_together_when_the_first_delay_ends() {
         let events = [(0, false), (3, false), (6, false)];
         assert_eq!(release_times(100, &events).await, [5, 5, 11]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_urgent_event_or_half_of_the_capacity_ends_the_wait() {
+    async fn an_urgent_event_or_half_of_the_capacity_ends_the_deletion_delay() {
         let events = [(0, false), (2, true), (3, false)];
         assert_eq!(release_times(100, &events).await, [2, 2, 8]);
         assert_eq!(release_times(4, &[(0, false), (1, false)]).await, [1, 1]);

@@ -54,14 +54,14 @@ impl<B: Broker> Heartbeats<B> {
     }
 
     /// Renews a lease for as long as the guard exists.
-    pub fn keep(&self, lease: Arc<Lease<B>>) -> HeartbeatGuard<'_, B> {
-        let due = lease.next_heartbeat();
+    pub fn register(&self, lease: Arc<Lease<B>>) -> HeartbeatGuard<'_, B> {
+        let due_at = lease.next_heartbeat();
         let mut schedule = self.schedule();
         schedule.serial += 1;
-        let id = (due, schedule.serial);
+        let id = (due_at, schedule.serial);
         schedule.waiting.insert(id, lease);
-        if schedule.wakes_at.is_none_or(|at| due < at) {
-            schedule.wakes_at = Some(due);
+        if schedule.wakes_at.is_none_or(|at| due_at < at) {
+            schedule.wakes_at = Some(due_at);
             self.changed.notify_one();
         }
         HeartbeatGuard {
@@ -88,7 +88,7 @@ impl<B: Broker> Heartbeats<B> {
             && first.key().0 <= now
         {
             let (id, lease) = first.remove_entry();
-            let task = AbortOnDropHandle::new(tokio::spawn(lease.keep()));
+            let task = AbortOnDropHandle::new(tokio::spawn(lease.keep_renewing()));
             schedule.running.insert(id, task);
         }
         // The time is kept although its lease may have ended, so that the next leases need not wake this task.

@@ -22,7 +22,7 @@ use crate::telemetry::Telemetry;
 const LOG_TARGET: &str = "hookgate_consumer::engine::lease";
 
 /// A safety margin before [`MAX_VISIBILITY_TIMEOUT`] is reached, because the queue measures that limit with its own clock.
-const MARGIN: Duration = Duration::from_secs(10);
+const VISIBILITY_MARGIN: Duration = Duration::from_secs(10);
 
 /// The timeout after which a heartbeat without a response is sent again.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,7 +79,7 @@ impl<B: Broker> Lease<B> {
         Instant::now() < self.state().until
     }
 
-    fn lose(&self) {
+    fn mark_lost(&self) {
         self.state().until = Instant::now();
         self.cancellation.cancel();
     }
@@ -102,7 +102,7 @@ impl<B: Broker> Lease<B> {
                     return;
                 }
                 Err(BrokerError::Unavailable(_)) if Instant::now() < deadline => {}
-                Err(_) => return self.lose(),
+                Err(_) => return self.mark_lost(),
             }
         }
     }
@@ -113,26 +113,26 @@ impl<B: Broker> Lease<B> {
     }
 
     /// Renews the visibility timeout each time a third of it has passed, until the lease is lost.
-    pub async fn keep(self: Arc<Self>) {
-        let mut until = self.state().until;
-        let last = until - self.visibility + MAX_VISIBILITY_TIMEOUT - MARGIN;
-        while until < last {
-            sleep_until(until - self.visibility * 2 / 3).await;
+    pub async fn keep_renewing(self: Arc<Self>) {
+        let mut expires_at = self.state().until;
+        let last = expires_at - self.visibility + MAX_VISIBILITY_TIMEOUT - VISIBILITY_MARGIN;
+        while expires_at < last {
+            sleep_until(expires_at - self.visibility * 2 / 3).await;
             if !self.is_held() {
-                return self.lose();
+                return self.mark_lost();
             }
-            let hidden = self.visibility.min(last - Instant::now());
-            match self.heartbeat(hidden, until).await {
+            let visibility_timeout = self.visibility.min(last - Instant::now());
+            match self.heartbeat(visibility_timeout, expires_at).await {
                 Ok(extended) if self.is_held() => {
-                    until = extended;
-                    self.state().until = until;
+                    expires_at = extended;
+                    self.state().until = expires_at;
                 }
-                Ok(_) | Err(BrokerError::Lost(_)) => return self.lose(),
+                Ok(_) | Err(BrokerError::Lost(_)) => return self.mark_lost(),
                 Err(BrokerError::Unavailable(_)) => {}
             }
         }
-        sleep_until(until).await;
-        self.lose();
+        sleep_until(expires_at).await;
+        self.mark_lost();
     }
 
     /// Makes one attempt to extend the visibility timeout and returns the new expiry time. Sleeps briefly before
@@ -181,7 +181,7 @@ impl<B: Broker> Lease<B> {
                     self.state().deleted += 1;
                     return true;
                 }
-                Err(BrokerError::Lost(_)) => self.lose(),
+                Err(BrokerError::Lost(_)) => self.mark_lost(),
                 Err(error) => {
                     if let Some(line) = self.telemetry.queue_outage.failed("delete") {
                         tracing::warn!(

@@ -26,7 +26,8 @@ use crate::routing::moves::{QueueMove, QueueMoves};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time by which the quiet period exceeds the visibility timeout. It lets another worker record what it has received.
-const MARGIN: Duration = Duration::from_millis(MAX_CLOCK_SKEW).saturating_add(CHECK_INTERVAL);
+const QUIET_PERIOD_MARGIN: Duration =
+    Duration::from_millis(MAX_CLOCK_SKEW).saturating_add(CHECK_INTERVAL);
 
 /// The results of a queue's receives since the last check.
 #[derive(Default)]
@@ -55,13 +56,13 @@ impl ReceiveLog {
         }
     }
 
-    fn recent(&self) -> MutexGuard<'_, Receives> {
+    fn lock_recent_receives(&self) -> MutexGuard<'_, Receives> {
         self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records the messages of a receive, or `None` if it has failed.
     pub fn record(&self, pulled: Option<&[Pulled]>) {
-        let mut recent = self.recent();
+        let mut recent = self.lock_recent_receives();
         recent.has_succeeded |= pulled.is_some();
         recent.has_failed |= pulled.is_none();
         for Pulled { event, .. } in pulled.unwrap_or_default() {
@@ -70,7 +71,7 @@ impl ReceiveLog {
         }
     }
 
-    fn evidence(&self, receives: &Receives, moving: &QueueMove) -> Evidence {
+    fn drain_evidence(&self, receives: &Receives, moving: &QueueMove) -> Evidence {
         let tenant = &moving.tenant;
         if receives
             .oldest
@@ -101,7 +102,7 @@ enum Evidence {
 }
 
 /// Returns the name of the setting with the latest time at which any worker had earlier events.
-fn setting(tenant: &str) -> String {
+fn setting_name(tenant: &str) -> String {
     format!("move:{tenant}")
 }
 
@@ -126,7 +127,7 @@ impl<'a> MoveWatcher<'a> {
             switches: &routing.switches,
             store,
             // A worker that is shutting down records nothing, but may still finish its events.
-            quiet_period: limits.visibility.max(limits.drain) + MARGIN,
+            quiet_period: limits.visibility.max(limits.drain) + QUIET_PERIOD_MARGIN,
             quiet: BTreeMap::new(),
         }
     }
@@ -135,14 +136,15 @@ impl<'a> MoveWatcher<'a> {
     pub async fn run(mut self, queues: &[&ReceiveLog]) {
         loop {
             sleep(CHECK_INTERVAL).await;
-            let take = |log: &&ReceiveLog| std::mem::take(&mut *log.recent());
-            let receives: Vec<_> = queues.iter().map(take).collect();
-            let unfinished = self.moves.unfinished();
+            let take_receives =
+                |log: &&ReceiveLog| std::mem::take(&mut *log.lock_recent_receives());
+            let receives: Vec<_> = queues.iter().map(take_receives).collect();
+            let unfinished = self.moves.unfinished_moves();
             for moving in unfinished.iter().filter(|moving| !moving.is_drained()) {
                 let mut logs = queues.iter().zip(&receives);
                 let evidence = match logs.find(|(log, _)| log.queue == moving.from) {
                     _ if wall_ms() < moving.switch_time() => Evidence::Restart,
-                    Some((log, receives)) => log.evidence(receives, moving),
+                    Some((log, receives)) => log.drain_evidence(receives, moving),
                     // Only workers that read the queue can know better.
                     None => Evidence::Quiet,
                 };
@@ -151,7 +153,11 @@ impl<'a> MoveWatcher<'a> {
             }
             let has_ended = |tenant: &String| unfinished.iter().all(|it| it.tenant != *tenant);
             if let Some(tenant) = self.quiet.keys().find(|tenant| has_ended(tenant)).cloned()
-                && self.store.remove_setting(&setting(&tenant)).await.is_ok()
+                && self
+                    .store
+                    .remove_setting(&setting_name(&tenant))
+                    .await
+                    .is_ok()
             {
                 self.quiet.remove(&tenant);
             }
@@ -170,7 +176,7 @@ impl<'a> MoveWatcher<'a> {
             Evidence::EarlierEvents => {
                 *quiet = Duration::ZERO;
                 let now = wall_ms().to_string();
-                return self.store.put_setting(&setting(tenant), &now).await;
+                return self.store.put_setting(&setting_name(tenant), &now).await;
             }
             Evidence::Restart => *quiet = Duration::ZERO,
             Evidence::Nothing => return Ok(()),
@@ -188,7 +194,7 @@ impl<'a> MoveWatcher<'a> {
         let latest = settings
             .settings
             .unwrap_or_default()
-            .remove(&setting(tenant));
+            .remove(&setting_name(tenant));
         let latest = latest.and_then(|at| at.parse::<u64>().ok()).unwrap_or(0);
         // A time far in the future is from before the clock was set back.
         if wall_ms().abs_diff(latest) > milliseconds(self.quiet_period) {

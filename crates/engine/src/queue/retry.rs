@@ -46,7 +46,7 @@ const RECHECK_AFTER: Duration = Duration::from_millis(100);
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Retries parked keys until the worker stops.
-    pub(super) async fn retries(self: &Arc<Self>) {
+    pub(super) async fn retry_parked_keys(self: &Arc<Self>) {
         // Each key that is being retried holds one event in memory.
         let concurrency = self
             .limits
@@ -54,16 +54,16 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .min(self.limits.max_bytes / MAX_MESSAGE);
         let (found, mut receiver) = mpsc::channel(KEYS_PAGE);
         let mut queues = RetryQueues::default();
-        let mut running = HashMap::new();
+        let mut running_retries = HashMap::new();
         let mut tasks = JoinSet::new();
-        let shared = Arc::new(RateSchedule::default());
+        let shared_schedule = Arc::new(RateSchedule::default());
         let start = async {
             loop {
                 tokio::select! {
                     biased;
                     Some(ended) = tasks.join_next_with_id() => {
                         let task = ended.map_or_else(|error| error.id(), |(id, ())| id);
-                        if let Some(id) = running.remove(&task) {
+                        if let Some(id) = running_retries.remove(&task) {
                             queues.finish(&id);
                         }
                     }
@@ -72,7 +72,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 }
                 while let Some(id) = queues.pop(concurrency) {
                     let engine = Arc::clone(self);
-                    let shared = Arc::clone(&shared);
+                    let shared_schedule = Arc::clone(&shared_schedule);
                     let key = id.clone();
                     let task = tasks.spawn(async move {
                         match engine
@@ -81,20 +81,23 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                             .filter(|_| !key.destination.is_empty())
                         {
                             Some(backlog) => {
-                                Box::pin(backlog.drain_key(key, DrainReason::Retry(&shared))).await;
+                                Box::pin(
+                                    backlog.drain_key(key, DrainReason::Retry(&shared_schedule)),
+                                )
+                                .await;
                             }
-                            None => Box::pin(engine.retry(key.key, shared)).await,
+                            None => Box::pin(engine.retry(key.key, shared_schedule)).await,
                         }
                     });
-                    running.insert(task.id(), id);
+                    running_retries.insert(task.id(), id);
                 }
             }
         };
-        let both = async {
-            self.settings_loaded().await;
+        let scan_and_retry = async {
+            self.wait_for_settings().await;
             tokio::join!(start, self.scan_forever(&found))
         };
-        self.work.stop.run_until_cancelled(both).await;
+        self.work.stop.run_until_cancelled(scan_and_retry).await;
         while tasks.join_next().await.is_some() {}
     }
 
@@ -111,7 +114,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Waits until it is known whether the backlog is on, and which destinations are paused.
-    pub(super) async fn settings_loaded(&self) {
+    pub(super) async fn wait_for_settings(&self) {
         if let Some(runtime) = &self.work.backlog {
             runtime.loaded.cancelled().await;
         }
@@ -124,7 +127,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         loop {
             let result = self.scan_parked_keys(found, &mut causes).await;
             if let Err(error) = &result {
-                if let Some(line) = self.work.telemetry.parking_line("keys") {
+                if let Some(line) = self.work.telemetry.parking_error_permit("keys") {
                     tracing::error!(target: LOG_TARGET, %error, left_out = line.suppressed, "parked keys cannot be read");
                 }
                 sleep(RETRY_DELAY).await;
@@ -149,8 +152,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
         let backlog = self.work.backlog_worker();
         let backlog = backlog.as_ref();
-        let stopped = &Mutex::new(Vec::new());
-        let of_operator = &Mutex::new(OperatorKeys::default());
+        let stopped_keys = &Mutex::new(Vec::new());
+        let operator_keys = &Mutex::new(OperatorKeys::default());
         let has_found = &AtomicBool::new(false);
         let send = &|id| {
             has_found.store(true, Relaxed);
@@ -161,7 +164,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 Some(key) if key.state == KeyState::Retry => {
                     let _ = send(BacklogId::new(&group, "")).await;
                 }
-                Some(key) => stopped.lock().await.push((group.clone(), key.since)),
+                Some(key) => stopped_keys.lock().await.push((group.clone(), key.since)),
                 None => {}
             }
             for record in &parts.records {
@@ -171,16 +174,18 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     let _ = send(record.id.clone()).await;
                 }
             }
-            let mut of_operator = of_operator.lock().await;
-            of_operator.add(group, parts, &self.work.routing.load());
+            let mut operator_keys = operator_keys.lock().await;
+            operator_keys.add(group, parts, &self.work.routing.load());
         });
         let totals = totals.await?;
         self.work.telemetry.parked(totals, wall_ms());
-        let stopped = std::mem::take(&mut *stopped.lock().await);
-        let has_more = Box::pin(resume_unrouted(&self.work, stopped, causes)).await;
-        let of_operator = std::mem::take(&mut *of_operator.lock().await);
-        let of_operator = of_operator.totals(causes, has_more.is_err());
-        self.work.telemetry.operator_parked(of_operator, wall_ms());
+        let stopped_keys = std::mem::take(&mut *stopped_keys.lock().await);
+        let has_more = Box::pin(resume_unrouted(&self.work, stopped_keys, causes)).await;
+        let operator_keys = std::mem::take(&mut *operator_keys.lock().await);
+        let operator_totals = operator_keys.totals(causes, has_more.is_err());
+        self.work
+            .telemetry
+            .set_operator_parked(operator_totals, wall_ms());
         Ok(ScanResult {
             totals,
             has_work: has_more? || has_found.load(Relaxed),
@@ -198,7 +203,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     return tracing::warn!(target: LOG_TARGET, %error, key = group, "the retry of a key stopped");
                 }
                 Err(WorkError::Parking(error)) => {
-                    if let Some(line) = self.work.telemetry.parking_line("retry") {
+                    if let Some(line) = self.work.telemetry.parking_error_permit("retry") {
                         tracing::warn!(target: LOG_TARGET, %error, key = group, left_out = line.suppressed, "the retry of a key stopped");
                     }
                     return;
@@ -215,7 +220,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         shared: &RateSchedule,
     ) -> Result<bool, WorkError> {
         let parking = &*self.work.parking;
-        let since = Instant::now();
+        let started_at = Instant::now();
         let Some(key) = parking.take(group, wall_ms()).await? else {
             return Ok(false);
         };
@@ -227,7 +232,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             telemetry: Arc::clone(&self.work.telemetry),
             group: group.to_owned(),
             sequence: first.event.sequence.clone(),
-            since,
+            since: started_at,
             cancellation: self.work.stop.child_token(),
         });
         let rate = RetryRate {
@@ -241,14 +246,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 key_schedule
             };
             // A backlog applies the rate itself.
-            let paced = if self.work.is_backlog_enabled() {
+            let paced_rate = if self.work.is_backlog_enabled() {
                 0
             } else {
                 key.rate
             };
             lease
                 .cancellation
-                .run_until_cancelled(line.turn(paced))
+                .run_until_cancelled(line.wait_for_turn(paced_rate))
                 .await
                 .ok_or(WorkError::Stopping)?;
             let retry = ParkedRetry {
@@ -260,7 +265,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         tokio::select! {
             biased;
             goes_on = attempt => goes_on,
-            never = lease.keep() => never,
+            never = lease.keep_renewing() => never,
         }
     }
 }
@@ -287,7 +292,7 @@ impl<P: Parking> RetryLease<P> {
             Ok(Some(first)) if first.event.sequence == self.sequence => {}
             Ok(_) => self.cancellation.cancel(),
             Err(error) => {
-                if let Some(line) = self.telemetry.parking_line("lease") {
+                if let Some(line) = self.telemetry.parking_error_permit("lease") {
                     tracing::warn!(
                         target: LOG_TARGET,
                         %error, key = self.group, left_out = line.suppressed,
@@ -300,7 +305,7 @@ impl<P: Parking> RetryLease<P> {
     }
 
     /// Renews the lease periodically, so that no other worker takes over the key during a long attempt.
-    async fn keep(&self) -> ! {
+    async fn keep_renewing(&self) -> ! {
         loop {
             sleep(lease_duration() / 3).await;
             self.renew().await;

@@ -55,7 +55,7 @@ struct QueueState {
 }
 
 impl QueueState {
-    fn accept(&mut self, receipt: &str) -> Result<(), BrokerError> {
+    fn check_receipt(&mut self, receipt: &str) -> Result<(), BrokerError> {
         if self.loses_receipts {
             return Err(BrokerError::Lost("over".into()));
         }
@@ -83,16 +83,16 @@ impl FakeBroker {
     fn take(&self, max: usize, skipped: &[String]) -> Vec<Pulled> {
         let mut pulled = Vec::new();
         let mut state = self.state();
-        let busy: Vec<String> = state
+        let busy_groups: Vec<String> = state
             .in_flight
             .values()
             .map(|e| e.group().to_owned())
             .collect();
-        let all = std::mem::take(&mut state.waiting);
-        for event in all {
+        let waiting_events = std::mem::take(&mut state.waiting);
+        for event in waiting_events {
             if pulled.len() == max.min(10)
                 || skipped.iter().any(|tenant| tenant == source_of(&event).0)
-                || busy.iter().any(|group| group == event.group())
+                || busy_groups.iter().any(|group| group == event.group())
             {
                 state.waiting.push(event);
                 continue;
@@ -142,7 +142,7 @@ impl Broker for FakeBroker {
         sleep(latency).await;
         let mut state = self.state();
         state.hidden.push(hidden);
-        state.accept(receipt)?;
+        state.check_receipt(receipt)?;
         if hidden.is_zero()
             && let Some(event) = state.in_flight.remove(receipt)
         {
@@ -160,7 +160,7 @@ impl Broker for FakeBroker {
 
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
         let mut state = self.state();
-        state.accept(receipt)?;
+        state.check_receipt(receipt)?;
         let deleted = state.in_flight.remove(receipt);
         drop(state);
         self.0.changed.notify_waiters();
@@ -183,7 +183,7 @@ struct Effects {
 }
 
 impl Effects {
-    fn seen(&self) -> Vec<String> {
+    fn delivered_ids(&self) -> Vec<String> {
         self.seen.lock().unwrap().clone()
     }
 
@@ -192,7 +192,7 @@ impl Effects {
         failures.insert(id.to_owned(), (failure, times));
     }
 
-    fn heal(&self) {
+    fn clear_failures(&self) {
         self.failures.lock().unwrap().clear();
     }
 }
@@ -298,7 +298,7 @@ impl TestEngine {
     /// Runs the engine until `condition` returns true, then stops the engine.
     async fn run_until(&self, condition: impl AsyncFn() -> bool) {
         let engine = self.engine();
-        let running = tokio::spawn(async move { engine.run().await });
+        let engine_task = tokio::spawn(async move { engine.run().await });
         let deadline = timeout(Duration::from_secs(20), async {
             while !condition().await {
                 sleep(Duration::from_millis(5)).await;
@@ -306,18 +306,18 @@ impl TestEngine {
         });
         let is_met = deadline.await.is_ok();
         self.stop.cancel();
-        running.await.unwrap();
-        assert!(is_met, "seen: {:?}", self.effects.seen());
+        engine_task.await.unwrap();
+        assert!(is_met, "seen: {:?}", self.effects.delivered_ids());
     }
 
-    async fn amount(&self) -> ParkedTotals {
+    async fn parked_totals(&self) -> ParkedTotals {
         amount(&*self.parking).await
     }
 
     /// Returns the ids of the delivered events of one key.
     fn delivered_for(&self, key: &str) -> Vec<String> {
-        let seen = self.effects.seen().into_iter();
-        seen.filter(|id| id.starts_with(key)).collect()
+        let delivered_ids = self.effects.delivered_ids().into_iter();
+        delivered_ids.filter(|id| id.starts_with(key)).collect()
     }
 }
 
@@ -335,25 +335,26 @@ fn assert_metric<D, P>(work: &Processor<D, P>, text: &str) {
     assert!(metrics.contains(text), "{metrics}");
 }
 
-fn numbered(key: &str, count: usize) -> Vec<String> {
+fn numbered_ids(key: &str, count: usize) -> Vec<String> {
     (0..count).map(|n| format!("{key}{n}")).collect()
 }
 
 #[tokio::test]
 async fn keys_are_processed_concurrently_and_each_in_order() {
-    let rig = TestEngine::new();
+    let harness = TestEngine::new();
     for n in 0..5 {
         for (k, key) in ["a", "b", "c"].into_iter().enumerate() {
-            rig.queue
+            harness
+                .queue
                 .send(sample(key, &format!("{key}{n}"), 3 * n + k as u64));
         }
     }
-    rig.run_until(async || rig.queue.is_empty()).await;
+    harness.run_until(async || harness.queue.is_empty()).await;
     for key in ["a", "b", "c"] {
-        assert_eq!(rig.delivered_for(key), numbered(key, 5));
+        assert_eq!(harness.delivered_for(key), numbered_ids(key, 5));
     }
     assert_eq!(
-        rig.effects.in_flight.lock().unwrap().1,
+        harness.effects.in_flight.lock().unwrap().1,
         3,
         "one of each key at once"
     );
@@ -361,42 +362,45 @@ async fn keys_are_processed_concurrently_and_each_in_order() {
 
 #[tokio::test]
 async fn a_poison_event_parks_its_key_and_a_retry_delivers_in_order() {
-    let mut rig = TestEngine::new();
-    rig.effects
+    let mut harness = TestEngine::new();
+    harness
+        .effects
         .fail("a1", Failure::Permanent("404".into()), u32::MAX);
     for n in 0..4 {
-        rig.queue.send(sample("a", &format!("a{n}"), 2 * n));
-        rig.queue.send(sample("b", &format!("b{n}"), 2 * n + 1));
+        harness.queue.send(sample("a", &format!("a{n}"), 2 * n));
+        harness.queue.send(sample("b", &format!("b{n}"), 2 * n + 1));
     }
-    rig.run_until(async || rig.queue.is_empty()).await;
+    harness.run_until(async || harness.queue.is_empty()).await;
     assert_eq!(
-        (rig.delivered_for("a"), rig.delivered_for("b")),
-        (numbered("a", 1), numbered("b", 4))
+        (harness.delivered_for("a"), harness.delivered_for("b")),
+        (numbered_ids("a", 1), numbered_ids("b", 4))
     );
-    assert_eq!(rig.amount().await.events, 3);
+    assert_eq!(harness.parked_totals().await.events, 3);
 
-    rig.effects.heal();
-    run_command(&*rig.parking, CommandKind::Retry, None).await;
-    rig.stop = CancellationToken::new();
+    harness.effects.clear_failures();
+    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    harness.stop = CancellationToken::new();
     // An event that arrives during the retry is delivered after the parked events.
-    rig.queue.send(sample("a", "a4", 20));
-    rig.run_until(async || rig.delivered_for("a").len() == 5 && rig.queue.is_empty())
+    harness.queue.send(sample("a", "a4", 20));
+    harness
+        .run_until(async || harness.delivered_for("a").len() == 5 && harness.queue.is_empty())
         .await;
-    assert_eq!(rig.delivered_for("a"), numbered("a", 5));
-    assert_eq!(rig.amount().await.keys, 0);
+    assert_eq!(harness.delivered_for("a"), numbered_ids("a", 5));
+    assert_eq!(harness.parked_totals().await.keys, 0);
 }
 
 #[tokio::test]
 async fn transient_failures_are_retried_and_persistent_ones_are_parked_with_their_attempts() {
-    let rig = TestEngine::new();
-    rig.effects.fail("a0", Failure::transient("503"), 2);
-    rig.effects
+    let harness = TestEngine::new();
+    harness.effects.fail("a0", Failure::transient("503"), 2);
+    harness
+        .effects
         .fail("b0", Failure::OutOfOrder("b-1".into()), u32::MAX);
-    rig.queue.send(sample("a", "a0", 1));
-    rig.queue.send(sample("b", "b0", 2));
-    rig.run_until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.effects.seen(), ["a0"]);
-    let failed = parking::first(&*rig.parking, "b").await;
+    harness.queue.send(sample("a", "a0", 1));
+    harness.queue.send(sample("b", "b0", 2));
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(harness.effects.delivered_ids(), ["a0"]);
+    let failed = parking::first(&*harness.parking, "b").await;
     let failed = failed.unwrap().unwrap().failed.unwrap();
     assert_eq!(
         (failed.attempts, failed.destination.as_str()),
@@ -407,111 +411,143 @@ async fn transient_failures_are_retried_and_persistent_ones_are_parked_with_thei
 
 #[tokio::test]
 async fn in_flight_events_are_bounded_by_count_and_bytes() {
-    let mut rig = TestEngine::new();
-    rig.limits.max_in_flight = 7;
+    let mut harness = TestEngine::new();
+    harness.limits.max_in_flight = 7;
     for n in 0..100 {
-        rig.queue
+        harness
+            .queue
             .send(sample(&format!("k{n}"), &format!("k{n}"), n));
     }
-    rig.run_until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.effects.seen().len(), 100);
-    assert!(rig.queue.state().max_in_flight <= 7);
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(harness.effects.delivered_ids().len(), 100);
+    assert!(harness.queue.state().max_in_flight <= 7);
 
-    let mut rig = TestEngine::new();
-    rig.limits.max_bytes = 1;
+    let mut harness = TestEngine::new();
+    harness.limits.max_bytes = 1;
     for n in 0..30 {
-        rig.queue
+        harness
+            .queue
             .send(sample(&format!("k{n}"), &format!("k{n}"), n));
     }
-    rig.run_until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.queue.state().max_in_flight, 1);
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(harness.queue.state().max_in_flight, 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn visibility_is_extended_while_an_event_is_in_flight() {
-    let mut rig = TestEngine::new();
-    rig.limits.visibility = Duration::from_millis(90);
-    rig.effects.slow = Duration::from_millis(300);
-    rig.queue.send(sample("a", "a0", 1));
-    rig.run_until(async || rig.queue.is_empty()).await;
-    let hidden = rig.queue.state().hidden.len();
-    assert!(hidden >= 2, "{hidden} heartbeats in 300 ms");
+    let mut harness = TestEngine::new();
+    harness.limits.visibility = Duration::from_millis(90);
+    harness.effects.slow = Duration::from_millis(300);
+    harness.queue.send(sample("a", "a0", 1));
+    harness.run_until(async || harness.queue.is_empty()).await;
+    let hide_count = harness.queue.state().hidden.len();
+    assert!(hide_count >= 2, "{hide_count} heartbeats in 300 ms");
 }
 
 #[tokio::test]
 async fn an_event_whose_receipt_was_lost_is_not_delivered_twice() {
-    let mut rig = TestEngine::new();
-    rig.queue.state().loses_receipts = true;
-    rig.queue.send(sample("a", "a0", 1));
-    rig.run_until(async || rig.effects.seen().len() == 1).await;
-    assert!(!rig.queue.is_empty(), "it was not acknowledged");
+    let mut harness = TestEngine::new();
+    harness.queue.state().loses_receipts = true;
+    harness.queue.send(sample("a", "a0", 1));
+    harness
+        .run_until(async || harness.effects.delivered_ids().len() == 1)
+        .await;
+    assert!(!harness.queue.is_empty(), "it was not acknowledged");
     // Simulate redelivery after the visibility timeout expires.
-    let redelivered: Vec<Event> = std::mem::take(&mut rig.queue.state().in_flight)
+    let redelivered: Vec<Event> = std::mem::take(&mut harness.queue.state().in_flight)
         .into_values()
         .collect();
-    rig.queue.state().loses_receipts = false;
+    harness.queue.state().loses_receipts = false;
     for event in redelivered {
-        rig.queue.send(event);
+        harness.queue.send(event);
     }
-    rig.stop = CancellationToken::new();
-    rig.run_until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.effects.seen(), ["a0"]);
+    harness.stop = CancellationToken::new();
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(harness.effects.delivered_ids(), ["a0"]);
 }
 
 #[tokio::test]
 async fn an_event_is_acknowledged_when_all_of_its_destinations_are_done() {
-    let mut rig = TestEngine::new();
-    rig.names = vec!["first", "second"];
-    rig.queue.send(sample("a", "a0", 1));
-    rig.run_until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.effects.seen(), ["a0", "a0"], "once at each");
-    assert!(rig.parking.done("effect of a0").await.unwrap().is_empty());
+    let mut harness = TestEngine::new();
+    harness.names = vec!["first", "second"];
+    harness.queue.send(sample("a", "a0", 1));
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(
+        harness.effects.delivered_ids(),
+        ["a0", "a0"],
+        "once at each"
+    );
+    assert!(
+        harness
+            .parking
+            .done("effect of a0")
+            .await
+            .unwrap()
+            .is_empty()
+    );
 }
 
 #[tokio::test]
 async fn shutdown_releases_waiting_events_and_loses_none() {
-    let mut rig = TestEngine::new();
-    rig.effects.slow = Duration::from_millis(50);
-    rig.limits.max_in_flight = 5;
+    let mut harness = TestEngine::new();
+    harness.effects.slow = Duration::from_millis(50);
+    harness.limits.max_in_flight = 5;
     for n in 0..5 {
-        rig.queue.send(sample("a", &format!("a{n}"), n));
+        harness.queue.send(sample("a", &format!("a{n}"), n));
     }
-    rig.run_until(async || !rig.effects.seen().is_empty()).await;
-    let done = rig.effects.seen().len();
+    harness
+        .run_until(async || !harness.effects.delivered_ids().is_empty())
+        .await;
+    let done = harness.effects.delivered_ids().len();
     assert!(done < 5, "{done}");
-    assert_eq!(rig.queue.state().waiting.len() + done, 5);
-    rig.stop = CancellationToken::new();
-    rig.run_until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.effects.seen(), numbered("a", 5));
+    assert_eq!(harness.queue.state().waiting.len() + done, 5);
+    harness.stop = CancellationToken::new();
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(harness.effects.delivered_ids(), numbered_ids("a", 5));
 }
 
 /// The receipt handle expires before the parked event's message is deleted, so the queue redelivers the message after
 /// an operator has retried the event.
 #[tokio::test]
 async fn a_parked_event_received_again_after_its_retry_is_not_delivered_twice() {
-    let mut rig = TestEngine::new();
-    rig.queue.state().loses_receipts = true;
-    rig.effects.fail("a1", Failure::Permanent("422".into()), 1);
-    rig.queue.send(sample("a", "a1", 1));
-    rig.run_until(async || rig.amount().await.events == 1).await;
+    let mut harness = TestEngine::new();
+    harness.queue.state().loses_receipts = true;
+    harness
+        .effects
+        .fail("a1", Failure::Permanent("422".into()), 1);
+    harness.queue.send(sample("a", "a1", 1));
+    harness
+        .run_until(async || harness.parked_totals().await.events == 1)
+        .await;
 
-    rig.stop = CancellationToken::new();
-    run_command(&*rig.parking, CommandKind::Retry, None).await;
-    rig.run_until(async || rig.amount().await.events == 0).await;
-    assert_eq!(rig.effects.seen(), ["a1"]);
+    harness.stop = CancellationToken::new();
+    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    harness
+        .run_until(async || harness.parked_totals().await.events == 0)
+        .await;
+    assert_eq!(harness.effects.delivered_ids(), ["a1"]);
 
-    rig.stop = CancellationToken::new();
+    harness.stop = CancellationToken::new();
     {
-        let mut state = rig.queue.state();
+        let mut state = harness.queue.state();
         state.loses_receipts = false;
         let redelivered = std::mem::take(&mut state.in_flight);
         state.waiting.extend(redelivered.into_values());
     }
-    rig.run_until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.effects.seen(), ["a1"], "its message came again");
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(
+        harness.effects.delivered_ids(),
+        ["a1"],
+        "its message came again"
+    );
     let idempotency_key = sample("a", "a1", 1).idempotency_key().to_owned();
     assert!(
-        rig.parking.done(&idempotency_key).await.unwrap().is_empty(),
+        harness
+            .parking
+            .done(&idempotency_key)
+            .await
+            .unwrap()
+            .is_empty(),
         "it is remembered for ever"
     );
 }

@@ -25,7 +25,7 @@ const BODY_HEADERS: [&str; 5] = [
 const PARSED_LIFETIME: Duration = Duration::from_millis(250);
 
 /// The size from which attempts from different backlogs share a body. Copying a smaller one costs less than finding the shared one.
-pub(crate) const MIN_SHARED: usize = 16 << 10;
+pub(crate) const MIN_SHARED_BYTES: usize = 16 << 10;
 
 /// Lets the filters and templates of one event share its parsed body, and its requests the bytes.
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub struct InputCache {
 
 impl InputCache {
     /// Returns the input, unless its body is too large for a thread of the async runtime, or cannot be decoded.
-    pub(super) fn small(&self, event: &Received<'_>, keeps_charset: bool) -> Option<Input> {
+    pub(super) fn small_input(&self, event: &Received<'_>, keeps_charset: bool) -> Option<Input> {
         let mut input = self.small.lock().unwrap_or_else(PoisonError::into_inner);
         if input.is_none() && event.body.len() <= MAX_MESSAGE {
             *input = decode(copy(event, &event.body), MAX_MESSAGE, keeps_charset).ok();
@@ -56,9 +56,9 @@ impl InputCache {
     }
 
     /// Periodically frees the parsed form of a shared body, which can be many times its size, while an attempt waits.
-    pub(crate) async fn expire(&self) -> ! {
+    pub(crate) async fn expire_parsed_body(&self) -> ! {
         loop {
-            if self.body.len() < MIN_SHARED {
+            if self.body.len() < MIN_SHARED_BYTES {
                 std::future::pending::<()>().await;
             }
             tokio::time::sleep(PARSED_LIFETIME).await;
@@ -132,24 +132,25 @@ pub(super) fn decode(
 
 /// Returns the event with an item's body and attributes, or unchanged.
 pub(super) fn with_item<'a>(event: &'a Received<'_>, item: Option<&'a Item>) -> Received<'a> {
-    let mut new = Received {
+    let mut new_event = Received {
         context: event.context.clone(),
         body: (*event.body).into(),
         ..*event
     };
     if let Some(item) = item {
-        new.context.headers.retain(|(name, _)| {
+        new_event.context.headers.retain(|(name, _)| {
             !BODY_HEADERS
                 .iter()
                 .any(|known| known.eq_ignore_ascii_case(name))
         });
-        (new.body, new.content_type) = ((*item.body).into(), item.content_type.as_deref());
-        new.kind = item.kind.as_deref().unwrap_or(event.kind);
+        (new_event.body, new_event.content_type) =
+            ((*item.body).into(), item.content_type.as_deref());
+        new_event.kind = item.kind.as_deref().unwrap_or(event.kind);
         if let Some(id) = &item.id {
-            (new.id, new.context.id) = (id, Some(id.into()));
+            (new_event.id, new_event.context.id) = (id, Some(id.into()));
         }
     }
-    new
+    new_event
 }
 
 #[cfg(test)]

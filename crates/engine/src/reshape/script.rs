@@ -10,7 +10,7 @@ use hookgate_template::{Analysis, EVENT_FIELDS, Input};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::input::{InputCache, copy, decode};
-use super::shares::{MEMORY, Share};
+use super::shares::{MAX_OUTPUT_GROWTH, Share};
 
 /// A compiled filter, template or transform.
 #[derive(Clone)]
@@ -110,14 +110,18 @@ impl Script {
 
     fn small_input(&self, event: &Received<'_>, cache: &InputCache) -> Option<Input> {
         if self.reads_body {
-            cache.small(event, self.keeps_charset)
+            cache.small_input(event, self.keeps_charset)
         } else {
             Some(copy(event, b"").into())
         }
     }
 
     /// Returns a filter's result, or `None` if it fails or needs more time.
-    pub(crate) fn passes_now(&self, event: &Received<'_>, cache: &InputCache) -> Option<bool> {
+    pub(crate) fn try_evaluate_inline(
+        &self,
+        event: &Received<'_>,
+        cache: &InputCache,
+    ) -> Option<bool> {
         Some(is_true(
             &self.program.run_briefly(&self.small_input(event, cache)?)?,
         ))
@@ -131,7 +135,7 @@ impl Script {
     }
 
     /// Runs a script whose output is held during a request. Output for which there is no memory is made again later.
-    pub(crate) async fn output(
+    pub(crate) async fn run_with_memory_limit(
         &self,
         event: &Received<'_>,
         cache: &InputCache,
@@ -158,8 +162,10 @@ impl Script {
                 _memory: None,
             });
         }
-        let memory = self.share(event).memory(self.step);
-        let bytes = u32::try_from(growth).unwrap_or(MEMORY).min(MEMORY);
+        let memory = self.share(event).memory_semaphore(self.step);
+        let bytes = u32::try_from(growth)
+            .unwrap_or(MAX_OUTPUT_GROWTH)
+            .min(MAX_OUTPUT_GROWTH);
         if let Ok(permit) = Arc::clone(&memory).try_acquire_many_owned(bytes) {
             return Ok(ScriptOutput {
                 items,
@@ -205,7 +211,7 @@ impl Script {
         input: Option<Input>,
     ) -> Result<(Vec<Item>, Input), FailedAttempt> {
         let keeps_charset = self.keeps_charset;
-        let called = self.share(event).run(|| {
+        let run_result = self.share(event).run(|| {
             let program = Arc::clone(&self.program);
             let encoded = input.is_none().then(|| copy(event, &event.body));
             move || {
@@ -216,7 +222,7 @@ impl Script {
                 Ok((program.run(&input)?, input))
             }
         });
-        called.await.map_err(|error| self.failure(error))
+        run_result.await.map_err(|error| self.failure(error))
     }
 
     pub(crate) fn failure(
@@ -285,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn large_output_waits_only_for_that_of_the_same_tenant() {
+    fn large_script_output_waits_for_memory_only_behind_the_same_tenant() {
         let script = Script {
             program: Arc::new(Inflate),
             ..Script::invalid_filter()
@@ -296,11 +302,13 @@ mod tests {
                 tenant,
                 ..Received::read(&message).unwrap()
             };
-            script.output(&event, &InputCache::default()).now_or_never()
+            script
+                .run_with_memory_limit(&event, &InputCache::default())
+                .now_or_never()
         };
-        let held = output("one").unwrap();
+        let held_output = output("one").unwrap();
         assert!(output("one").is_none() && output("two").is_some());
-        drop(held);
+        drop(held_output);
         assert!(output("one").is_some());
     }
 }

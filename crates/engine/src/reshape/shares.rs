@@ -10,7 +10,7 @@ use hookgate_template::program::ProgramError;
 use tokio::sync::Semaphore;
 
 /// The number of bytes by which the outputs of one step may exceed their inputs.
-pub(super) const MEMORY: u32 = 32 << 20;
+pub(super) const MAX_OUTPUT_GROWTH: u32 = 32 << 20;
 
 static THREADS: LazyLock<Semaphore> = LazyLock::new(|| {
     Semaphore::new(
@@ -31,20 +31,23 @@ impl Share {
     /// Returns a semaphore that exists only while it is used.
     fn semaphore(self, step: Option<ReshapeStep>, permits: usize) -> Arc<Semaphore> {
         type Semaphores = HashMap<(Share, Option<ReshapeStep>), Weak<Semaphore>>;
-        static ALL: LazyLock<Mutex<Semaphores>> = LazyLock::new(Mutex::default);
-        let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+        static SEMAPHORES: LazyLock<Mutex<Semaphores>> = LazyLock::new(Mutex::default);
+        let mut semaphores = SEMAPHORES.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (self, step);
-        all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let semaphore = Arc::new(Semaphore::new(permits));
-            all.retain(|_, other| other.strong_count() > 0);
-            all.insert(key, Arc::downgrade(&semaphore));
-            semaphore
-        })
+        semaphores
+            .get(&key)
+            .and_then(Weak::upgrade)
+            .unwrap_or_else(|| {
+                let semaphore = Arc::new(Semaphore::new(permits));
+                semaphores.retain(|_, other| other.strong_count() > 0);
+                semaphores.insert(key, Arc::downgrade(&semaphore));
+                semaphore
+            })
     }
 
     /// Each step has its own memory, because a template waits while the transform's output is held.
-    pub fn memory(self, step: ReshapeStep) -> Arc<Semaphore> {
-        self.semaphore(Some(step), MEMORY as usize)
+    pub fn memory_semaphore(self, step: ReshapeStep) -> Arc<Semaphore> {
+        self.semaphore(Some(step), MAX_OUTPUT_GROWTH as usize)
     }
 
     /// Waits for a turn, and runs the function that `prepare` then returns. If the future is dropped, a function that has

@@ -30,18 +30,18 @@ pub struct Rendered {
 impl Rendered {
     /// Returns the event to send. A new body is meant for a third party, which does not get the provider's request.
     pub fn event<'a>(&'a self, event: &'a Received<'_>) -> Received<'a> {
-        let mut new = with_item(
+        let mut new_event = with_item(
             event,
             self.body.as_ref().and_then(|output| output.items.first()),
         );
         if self.body.is_some() {
-            let context = &mut new.context;
+            let context = &mut new_event.context;
             context
                 .headers
                 .retain(|(name, _)| name == header::VIA || name == header::ACCOUNT);
             (context.method, context.path, context.query) = Default::default();
         }
-        new
+        new_event
     }
 }
 
@@ -57,7 +57,11 @@ impl RequestTemplate {
             head: cache.head(),
         };
         if let Some((body, content_type)) = &self.body {
-            for item in &mut rendered.body.insert(body.output(event, cache).await?).items {
+            for item in &mut rendered
+                .body
+                .insert(body.run_with_memory_limit(event, cache).await?)
+                .items
+            {
                 item.content_type = Some((*content_type).into());
             }
         }

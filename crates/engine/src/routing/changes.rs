@@ -56,15 +56,15 @@ impl<'a> Period<'a> {
     }
 
     fn routes(&self, tenant: &str) -> impl Iterator<Item = &'a Route> {
-        let all = self
+        let all_routes = self
             .0
             .iter()
             .flat_map(move |part| part.index.of_tenant(tenant));
-        all.map(|(_, route)| route)
+        all_routes.map(|(_, route)| route)
     }
 
     /// Returns the destinations of an event's routes, sorted.
-    fn matched(&self, event: &EntryRoute) -> Vec<&'a str> {
+    fn matched_destinations(&self, event: &EntryRoute) -> Vec<&'a str> {
         let routes = self.routes(&event.tenant);
         let matching =
             routes.filter(|route| route.matches(&event.tenant, &event.source, &event.kind));
@@ -114,10 +114,10 @@ impl<D: Deliver> Routing<D> {
 
     /// Returns the known periods that began with `version` or later, in order.
     fn periods_from(&self, tenant: &str, version: u64) -> Vec<Period<'_>> {
-        let all = self.histories(tenant).flat_map(|history| history.0.iter());
-        let starts: BTreeSet<_> = all.map(|routes| routes.since).collect();
-        let later = starts.range(version..);
-        later
+        let all_versions = self.histories(tenant).flat_map(|history| history.0.iter());
+        let starts: BTreeSet<_> = all_versions.map(|routes| routes.since).collect();
+        let later_starts = starts.range(version..);
+        later_starts
             .filter_map(|since| self.period(tenant, *since))
             .collect()
     }
@@ -160,8 +160,8 @@ impl<D: Deliver> Routing<D> {
     }
 
     /// Returns whether a route with `to = []` matches an event.
-    pub(crate) fn drops(&self, event: &EntryRoute) -> bool {
-        self.matching(&event.tenant, &event.source, &event.kind)
+    pub(crate) fn has_drop_route(&self, event: &EntryRoute) -> bool {
+        self.matching_routes(&event.tenant, &event.source, &event.kind)
             .any(|(route, _)| route.to.is_empty())
     }
 
@@ -175,32 +175,40 @@ impl<D: Deliver> Routing<D> {
         destination: &str,
     ) -> Replacement<'_> {
         let periods = self.periods_from(&event.tenant, 0);
-        let matched: Vec<_> = periods.iter().map(|period| period.matched(event)).collect();
-        let Some(current) = matched.last().filter(|names| !names.contains(&destination)) else {
+        let matched_by_period: Vec<_> = periods
+            .iter()
+            .map(|period| period.matched_destinations(event))
+            .collect();
+        let Some(current) = matched_by_period
+            .last()
+            .filter(|names| !names.contains(&destination))
+        else {
             return Replacement::default();
         };
-        let last_match = matched
+        let last_match = matched_by_period
             .iter()
             .rposition(|names| names.contains(&destination));
         let (before, change, is_certain) = match last_match {
             Some(index)
                 if routed_at <= periods[index + 1].loaded_at()
-                    || matched[..=index].iter().any(|names| names == known) =>
+                    || matched_by_period[..=index]
+                        .iter()
+                        .any(|names| names == known) =>
             {
-                (&matched[index][..], index + 1, true)
+                (&matched_by_period[index][..], index + 1, true)
             }
             // Another worker has routed the event since, with routes that this one has never had.
-            Some(_) => (known, matched.len() - 1, false),
+            Some(_) => (known, matched_by_period.len() - 1, false),
             None => (known, 0, false),
         };
-        let mut successors = without(&matched[change], before);
+        let mut successors = without(&matched_by_period[change], before);
         // A successor may have been replaced in turn.
-        for pair in matched[change..].windows(2) {
+        for pair in matched_by_period[change..].windows(2) {
             let removed = without(&pair[0], &pair[1]);
-            let added = without(&pair[1], &pair[0]);
-            if !added.is_empty() && successors.iter().any(|name| removed.contains(name)) {
+            let added_names = without(&pair[1], &pair[0]);
+            if !added_names.is_empty() && successors.iter().any(|name| removed.contains(name)) {
                 successors = without(&successors, &removed);
-                successors.extend(added);
+                successors.extend(added_names);
             }
         }
         Replacement {

@@ -31,15 +31,16 @@ impl ErasedAccounts {
 
     /// Returns whether a shared source's owner received an event before its account's tenant was deleted.
     pub fn contains(&self, event: &Event) -> bool {
-        self.later_deletion(event).is_some()
+        self.later_deletion_time(event).is_some()
     }
 
     /// Like [`Self::contains`], unless the clock has been set back to before the deletion. New events would then match too.
     pub(crate) fn discards(&self, event: &Event) -> bool {
-        self.later_deletion(event).is_some_and(|at| at <= wall_ms())
+        self.later_deletion_time(event)
+            .is_some_and(|at| at <= wall_ms())
     }
 
-    fn later_deletion(&self, event: &Event) -> Option<u64> {
+    fn later_deletion_time(&self, event: &Event) -> Option<u64> {
         let deletions = self.0.get()?.read().unwrap_or_else(PoisonError::into_inner);
         let times = deletions.get(event.source().trim_start_matches('/'))?;
         let event = Received::read_unresolved(&event.message).ok()?;

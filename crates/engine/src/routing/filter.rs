@@ -42,7 +42,7 @@ pub(crate) fn decide(
     for filter in filters {
         let can_run = (cache.is_some() || !filter.reads_body) && started_at.elapsed() < TIME_LIMIT;
         match can_run
-            .then(|| filter.passes_now(event, cache.unwrap_or(&InputCache::default())))
+            .then(|| filter.try_evaluate_inline(event, cache.unwrap_or(&InputCache::default())))
             .flatten()
         {
             Some(true) => return Some(true),
@@ -66,7 +66,7 @@ impl<D: Deliver> Routing<D> {
         if !self.has_filters(event.tenant) {
             return Vec::new();
         }
-        let routes = self.matching(event.tenant, event.source, event.kind);
+        let routes = self.matching_routes(event.tenant, event.source, event.kind);
         let routes = routes.filter(|(route, _)| route.to.iter().any(|name| name == destination));
         routes
             .map(|(_, filter)| filter.cloned())
@@ -79,7 +79,7 @@ impl<D: Deliver> Routing<D> {
     }
 
     /// Returns a digest of a destination's name and its filters for an event.
-    fn named_digest(&self, event: &Received<'_>, name: &str) -> u64 {
+    fn name_and_filters_digest(&self, event: &Received<'_>, name: &str) -> u64 {
         name.bytes()
             .fold(self.filters_digest(event, name), |digest, byte| {
                 (digest ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
@@ -89,9 +89,9 @@ impl<D: Deliver> Routing<D> {
     /// Returns a number that changes when an event's destinations other than `destination`, or their filters, do.
     fn others_digest(&self, event: &Received<'_>, destination: &str) -> u64 {
         let names = self.route(event).unwrap_or_default();
-        let others = names.into_iter().filter(|name| *name != destination);
-        others
-            .map(|name| self.named_digest(event, name))
+        let other_names = names.into_iter().filter(|name| *name != destination);
+        other_names
+            .map(|name| self.name_and_filters_digest(event, name))
             .fold(0, u64::wrapping_add)
     }
 
@@ -102,7 +102,9 @@ impl<D: Deliver> Routing<D> {
         event: &Received<'_>,
         other: &str,
     ) -> bool {
-        route.undecided.contains(&self.named_digest(event, other))
+        route
+            .undecided
+            .contains(&self.name_and_filters_digest(event, other))
     }
 
     /// Returns whether a late verdict on an entry agrees with the verdicts at the other destinations. They all follow the old
@@ -133,7 +135,7 @@ impl<D: Deliver> Routing<D> {
             route.pending_filters = Some(self.filters_digest(event, destination));
             route.undecided = undecided
                 .iter()
-                .map(|name| self.named_digest(event, name))
+                .map(|name| self.name_and_filters_digest(event, name))
                 .collect();
             route.other_filters = Some(self.others_digest(event, destination));
         }

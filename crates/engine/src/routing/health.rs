@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Failures that are further apart are unrelated. It is longer than the longest `Retry-After`.
-pub(crate) const MAX_GAP: u64 = 15 * 60_000;
+pub(crate) const MAX_FAILURE_GAP: u64 = 15 * 60_000;
 
 /// Failed attempts without a delivery between them.
 #[derive(Debug, Clone)]
@@ -25,10 +25,10 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    fn current(&self, now: u64) -> MutexGuard<'_, Option<FailureStreak>> {
+    fn lock_streak(&self, now: u64) -> MutexGuard<'_, Option<FailureStreak>> {
         let mut streak = self.streak.lock().unwrap_or_else(PoisonError::into_inner);
         streak.take_if(|streak| {
-            streak.last_at < self.delivered_at() || streak.last_at + MAX_GAP < now
+            streak.last_at < self.delivered_at() || streak.last_at + MAX_FAILURE_GAP < now
         });
         streak
     }
@@ -42,7 +42,7 @@ impl Health {
     }
 
     pub fn failed(&self, now: u64, error: Option<String>, is_gone: bool) {
-        let mut streak = self.current(now);
+        let mut streak = self.lock_streak(now);
         let (first_at, was_gone) = streak
             .as_ref()
             .map_or((now, false), |streak| (streak.first_at, streak.is_gone));
@@ -56,14 +56,14 @@ impl Health {
 
     /// Returns the failures if they span at least `duration`, or have paused the destination.
     pub fn failing_for(&self, duration: u64, now: u64) -> Option<FailureStreak> {
-        self.current(now).clone().filter(|streak| {
+        self.lock_streak(now).clone().filter(|streak| {
             streak.is_gone || streak.last_at.saturating_sub(streak.first_at) >= duration
         })
     }
 
     /// Forgets the attempts that are later than `now`, because they cannot be compared with those after the clock was set back.
     pub fn rewind(&self, now: u64) {
-        let mut streak = self.current(now);
+        let mut streak = self.lock_streak(now);
         // A destination that a 410 response has paused gets no further attempt that could start a new streak.
         streak.take_if(|streak| streak.first_at.max(streak.last_at) > now && !streak.is_gone);
         if let Some(streak) = streak.as_mut() {
@@ -76,7 +76,7 @@ impl Health {
 
     /// Forgets the failures before a delivery that another worker has made.
     pub fn recovered_elsewhere(&self, at: u64) {
-        let mut streak = self.current(at);
+        let mut streak = self.lock_streak(at);
         streak.take_if(|streak| streak.last_at <= at);
         if let Some(streak) = streak.as_mut().filter(|streak| streak.first_at <= at) {
             streak.first_at = streak.last_at;
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delivery_by_any_worker_or_a_long_gap_ends_a_streak() {
+    fn a_delivery_by_any_worker_or_a_long_gap_ends_a_failure_streak() {
         let is_failing = |between: fn(&Health), last| {
             let health = Health::default();
             health.failed(10, None, false);
@@ -98,7 +98,7 @@ mod tests {
             health.failing_for(50, last).is_some()
         };
         assert!(is_failing(|_| {}, 60));
-        assert!(!is_failing(|_| {}, 59) && !is_failing(|_| {}, MAX_GAP + 11));
+        assert!(!is_failing(|_| {}, 59) && !is_failing(|_| {}, MAX_FAILURE_GAP + 11));
         assert!(!is_failing(|health| health.delivered(20), 60));
         assert!(!is_failing(|health| health.recovered_elsewhere(20), 60));
     }

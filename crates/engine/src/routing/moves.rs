@@ -56,22 +56,25 @@ pub struct QueueMoves(ArcSwap<Assignments>);
 impl QueueMoves {
     /// Replaces or removes a tenant's assignment. Calls must not overlap.
     pub fn assign(&self, tenant: &str, assignment: Option<&QueueAssignment>) {
-        let before = self.0.load();
-        let mut epochs = before.epochs.remove(tenant);
-        let mut unfinished = before.unfinished.remove(tenant);
+        let old_moves = self.0.load();
+        let mut epochs = old_moves.epochs.remove(tenant);
+        let mut unfinished = old_moves.unfinished.remove(tenant);
         if let Some(QueueAssignment { current, previous }) = assignment {
             epochs.insert_mut(tenant.to_owned(), current.since);
             if let Some(previous) = previous {
-                let known = before.unfinished.get(tenant).cloned();
-                let known = known.filter(|known| known.since == current.since);
-                let new = || QueueMove {
+                let known_move = old_moves.unfinished.get(tenant).cloned();
+                let known_move = known_move.filter(|known| known.since == current.since);
+                let new_move = || QueueMove {
                     tenant: tenant.to_owned(),
                     from: previous.queue.clone(),
                     since: current.since,
                     known_at: Instant::now(),
                     is_drained: AtomicBool::new(false),
                 };
-                unfinished.insert_mut(tenant.to_owned(), known.unwrap_or_else(|| new().into()));
+                unfinished.insert_mut(
+                    tenant.to_owned(),
+                    known_move.unwrap_or_else(|| new_move().into()),
+                );
             }
         }
         self.0.store(Arc::new(Assignments { epochs, unfinished }));
@@ -79,11 +82,16 @@ impl QueueMoves {
 
     /// Returns the tenant and the epoch of each move that the control store should now record as finished.
     pub fn drained(&self) -> Vec<(String, u64)> {
-        let drained = self.unfinished().into_iter().filter(|it| it.is_drained());
-        drained.map(|it| (it.tenant.clone(), it.since)).collect()
+        let drained_moves = self
+            .unfinished_moves()
+            .into_iter()
+            .filter(|it| it.is_drained());
+        drained_moves
+            .map(|it| (it.tenant.clone(), it.since))
+            .collect()
     }
 
-    pub(crate) fn unfinished(&self) -> Vec<Arc<QueueMove>> {
+    pub(crate) fn unfinished_moves(&self) -> Vec<Arc<QueueMove>> {
         self.0.load().unfinished.values().cloned().collect()
     }
 

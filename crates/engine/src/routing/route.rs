@@ -120,13 +120,13 @@ pub fn destinations<'a>(
 pub(crate) fn select<'a>(matching: impl Iterator<Item = &'a Route>) -> Option<Vec<&'a str>> {
     let mut matches = matching.peekable();
     matches.peek()?;
-    let mut all: Vec<&str> = Vec::new();
+    let mut selected_names: Vec<&str> = Vec::new();
     for name in matches.flat_map(|route| &route.to) {
-        if !all.contains(&name.as_str()) {
-            all.push(name);
+        if !selected_names.contains(&name.as_str()) {
+            selected_names.push(name);
         }
     }
-    Some(all)
+    Some(selected_names)
 }
 
 /// A route with its `when`.
@@ -149,7 +149,7 @@ pub struct RouteIndex {
 
 impl RouteIndex {
     /// Returns the number of tenants that a route names without a wildcard.
-    pub(crate) fn named_tenants(&self) -> usize {
+    pub(crate) fn named_tenant_count(&self) -> usize {
         self.by_tenant.len() - usize::from(self.by_tenant.contains_key(SYSTEM))
     }
 
@@ -191,22 +191,22 @@ impl RouteIndex {
 
     /// Returns the position and the route of each route that matches the tenant, in order.
     pub fn of_tenant<'a>(&'a self, tenant: &str) -> impl Iterator<Item = (usize, &'a Route)> {
-        let mut own = self
+        let mut tenant_positions = self
             .by_tenant
             .get(tenant)
             .map_or(&[][..], Vec::as_slice)
             .iter()
             .peekable();
-        let shared = self
+        let shared_positions = self
             .shared
             .iter()
             .filter(move |position| matches_pattern(&self.routes[**position].tenant, tenant));
-        let mut shared = shared.peekable();
+        let mut shared_positions = shared_positions.peekable();
         std::iter::from_fn(move || {
-            let position = match (own.peek(), shared.peek()) {
-                (Some(own), Some(earlier)) if earlier < own => shared.next(),
-                (Some(_), _) => own.next(),
-                (None, _) => shared.next(),
+            let position = match (tenant_positions.peek(), shared_positions.peek()) {
+                (Some(own), Some(earlier)) if earlier < own => shared_positions.next(),
+                (Some(_), _) => tenant_positions.next(),
+                (None, _) => shared_positions.next(),
             };
             position.map(|&position| (position, &self.routes[position]))
         })
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_matches_like_its_patterns_and_a_star_in_it_matches_no_notification() {
+    fn a_pattern_list_matches_like_its_patterns_and_its_wildcard_excludes_notifications() {
         let route = Route {
             source: "shop\n*e".into(),
             kind: "*.parked\nhookgate.source.*".into(),
@@ -269,7 +269,7 @@ mod tests {
             tenant: tenant.into(),
             ..Route::all_to("app")
         });
-        assert_eq!(RouteIndex::new(routes.into()).named_tenants(), 1);
+        assert_eq!(RouteIndex::new(routes.into()).named_tenant_count(), 1);
     }
 
     #[test]

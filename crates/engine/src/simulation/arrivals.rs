@@ -29,7 +29,7 @@ impl Arrival<'_> {
     }
 }
 
-fn tables(trace: &[Observation], process: Option<usize>) -> Vec<Table> {
+fn loaded_tables(trace: &[Observation], process: Option<usize>) -> Vec<Table> {
     let loaded = trace.iter().filter_map(|seen| match seen.fact {
         Fact::Loaded(table) if process.is_none_or(|own| own == seen.process) => Some(table),
         _ => None,
@@ -40,8 +40,8 @@ fn tables(trace: &[Observation], process: Option<usize>) -> Vec<Table> {
 }
 
 /// Returns the number of changes of the routes, or 0 if they have not involved the arrival's destination.
-fn changes(past: &[Observation], arrival: Arrival<'_>) -> usize {
-    let tables = tables(past, None);
+fn count_route_changes(past: &[Observation], arrival: Arrival<'_>) -> usize {
+    let tables = loaded_tables(past, None);
     let is_unchanged = |table: &Table| table.rule(arrival.at) == tables[0].rule(arrival.at);
     if tables.iter().all(is_unchanged) {
         0
@@ -60,12 +60,13 @@ fn is_partial_change(action: &Action) -> bool {
 
 /// Returns whether `arrival` may come after `later`, which is a later event of its key.
 fn may_be_overtaken(past: &[Observation], arrival: Arrival<'_>, later: Arrival<'_>) -> bool {
-    let has = |is_wanted: fn(&Action) -> bool| actions(past).any(is_wanted);
-    let changes = changes(past, arrival);
+    let has_action = |is_wanted: fn(&Action) -> bool| actions(past).any(is_wanted);
+    let changes = count_route_changes(past, arrival);
     // An entry cannot precede a request that began before the change which hands it over.
-    let is_moved_later = !tables(&past[later.start_index..], None).is_empty();
-    let overlaps = has(is_partial_change) || (changes > 1 && has(Action::forgets_routes));
-    (changes > 0 && (is_moved_later || overlaps || has(is_command) || has(Action::breaks_leases)))
+    let is_moved_later = !loaded_tables(&past[later.start_index..], None).is_empty();
+    let overlaps =
+        has_action(is_partial_change) || (changes > 1 && has_action(Action::forgets_routes));
+    (changes > 0 && (is_moved_later || overlaps || has_action(is_command) || has_action(Action::breaks_leases)))
         || past.iter().any(|seen| matches!(seen.fact, Fact::DeadLettered(event) if event == arrival.event.number || event == later.event.number))
         || past
             .iter()
@@ -74,10 +75,12 @@ fn may_be_overtaken(past: &[Observation], arrival: Arrival<'_>, later: Arrival<'
 
 /// `line` holds the earlier arrivals of the key at the destination.
 fn may_be_repeated(past: &[Observation], arrival: Arrival<'_>, line: &[Arrival<'_>]) -> bool {
-    let has = |is_wanted: fn(&Action) -> bool| actions(past).any(is_wanted);
-    let changes = changes(past, arrival);
-    let overlaps =
-        changes > 1 || has(is_partial_change) || has(is_command) || has(Action::forgets_routes);
+    let has_action = |is_wanted: fn(&Action) -> bool| actions(past).any(is_wanted);
+    let changes = count_route_changes(past, arrival);
+    let overlaps = changes > 1
+        || has_action(is_partial_change)
+        || has_action(is_command)
+        || has_action(Action::forgets_routes);
     // A kill repeats only the latest request.
     let kills = actions(past)
         .filter(|action| matches!(action, Action::Kill(..)))
@@ -98,7 +101,7 @@ fn may_be_repeated(past: &[Observation], arrival: Arrival<'_>, line: &[Arrival<'
         .iter()
         .any(|seen| matches!(seen.fact, Fact::DeadLettered(_)));
     (changes > 0 && overlaps)
-        || has(Action::breaks_leases)
+        || has_action(Action::breaks_leases)
         || (repeats < kills && !was_recorded && (is_latest || is_dead_letter))
 }
 
@@ -113,12 +116,12 @@ fn delays_all(action: &Action) -> bool {
 }
 
 fn is_late(trace: &[Observation], arrival: Arrival<'_>) -> bool {
-    let past = &trace[..arrival.index];
-    let is_healthy = !actions(past).any(|action| match action {
+    let past_trace = &trace[..arrival.index];
+    let is_healthy = !actions(past_trace).any(|action| match action {
         Action::SetHealth(name, _) | Action::SetPaused(name, _) => *name == arrival.at,
         other => delays_all(other),
     });
-    let progress = past.iter().rfind(|seen| match &seen.fact {
+    let progress = past_trace.iter().rfind(|seen| match &seen.fact {
         Fact::Performed(Action::Send(event)) | Fact::Acknowledged(event) => {
             *event <= arrival.event.number
         }
@@ -136,27 +139,27 @@ fn check_arrival(
     line: &[Arrival<'_>],
 ) -> Result<(), Violation> {
     let Arrival { event, at, .. } = arrival;
-    let past = &trace[..arrival.index];
-    let own = tables(
-        &past[..arrival.start_index],
+    let past_trace = &trace[..arrival.index];
+    let own_tables = loaded_tables(
+        &past_trace[..arrival.start_index],
         Some(trace[arrival.index].process),
     );
-    let is_named = own
+    let is_named = own_tables
         .last()
         .is_some_and(|table| matches!(table.rule(at), Rule::Types(..)));
-    let is_wanted = tables(past, None).iter().any(|table| {
+    let is_wanted = loaded_tables(past_trace, None).iter().any(|table| {
         let may_be_undecided = event.is_large && !FIXED.contains(&at);
         table.rule(at).matches(event) && (may_be_undecided || !table.rule(at).excludes(event))
     });
-    let mut later = line.iter().filter(|other| other.rank() > arrival.rank());
+    let mut later_arrivals = line.iter().filter(|other| other.rank() > arrival.rank());
     let problem = if !is_named || !is_wanted {
         "without a route"
     } else if line.iter().any(|other| other.rank() == arrival.rank()) {
-        if may_be_repeated(past, arrival, line) {
+        if may_be_repeated(past_trace, arrival, line) {
             return Ok(());
         }
         "again"
-    } else if later.any(|later| !may_be_overtaken(past, arrival, *later)) {
+    } else if later_arrivals.any(|later| !may_be_overtaken(past_trace, arrival, *later)) {
         "after a later event"
     } else if is_late(trace, arrival) {
         "late"
@@ -174,7 +177,7 @@ fn check_waiting(past: &[Observation], event: Sample, destination: &str) -> Resu
             .unwrap()
             .time
     };
-    if let [ref earlier @ .., before, after] = tables(past, None)[..]
+    if let [ref earlier @ .., before, after] = loaded_tables(past, None)[..]
         // A change that is undone before any worker has acted on it is no change.
         && !(earlier.iter().any(|table| table.matched(event) == after.matched(event)) && loaded_at(after) < loaded_at(before) + REACTION_TIME_MS)
         && after.rule(destination) != Rule::Removed

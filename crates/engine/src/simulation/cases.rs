@@ -47,15 +47,15 @@ impl Scenario {
         }
     }
 
-    fn then(&mut self, action: Action, seconds: u64) {
+    fn add_action(&mut self, action: Action, seconds: u64) {
         self.actions.push((action, Duration::from_secs(seconds)));
     }
 
     /// Checks the trace like that of a seed, and returns the time of each arrival in milliseconds.
     fn arrival_times(&self) -> Vec<u128> {
         let trace = simulate(self);
-        let checked = debts::check(self, &trace).and_then(|()| arrivals::check(self, &trace));
-        if let Err(violation) = checked {
+        let check_result = debts::check(self, &trace).and_then(|()| arrivals::check(self, &trace));
+        if let Err(violation) = check_result {
             panic!("{}", violation.problem);
         }
         let arrivals = trace
@@ -66,13 +66,13 @@ impl Scenario {
 }
 
 #[test]
-fn workers_share_a_destinations_rate_and_take_over_the_part_of_one_that_stops() {
+fn workers_share_a_destinations_rate_and_take_over_a_stopped_workers_share() {
     for (workers, keys) in [(3, 100), (3, 1), (1, 100)] {
         let mut scenario = scenario(workers, 20);
         scenario.setup.interval = Duration::from_millis(500);
         scenario.send(100, keys, Duration::ZERO);
-        scenario.then(Action::SetHealth(MOVABLE[0], Health::Up), 20);
-        scenario.then(Action::Restart(0), 0);
+        scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 20);
+        scenario.add_action(Action::Restart(0), 0);
         let times = scenario.arrival_times();
         let seconds = (times[99] - times[0]) / 1000;
         assert!(
@@ -88,25 +88,25 @@ fn events_in_the_new_queue_wait_for_a_deep_old_queue_and_for_a_killed_worker() {
         let mut scenario = scenario(workers, 1);
         scenario.setup.latency = 200;
         scenario.send(150, 2, Duration::ZERO);
-        scenario.then(Action::MoveQueue, 0);
+        scenario.add_action(Action::MoveQueue, 0);
         scenario.send(10, 2, Duration::from_secs(1));
         for worker in 0..workers {
-            scenario.then(Action::Kill(worker, None), 0);
+            scenario.add_action(Action::Kill(worker, None), 0);
         }
         scenario.send(10, 2, Duration::from_secs(1));
         // With this latency, one worker needs about two seconds for each held event.
-        scenario.then(Action::SetHealth(MOVABLE[0], Health::Up), 300);
+        scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 300);
         assert!(scenario.arrival_times().len() >= 170);
     }
 }
 
 #[test]
-fn a_backlog_keeps_its_order_across_a_move_and_a_move_back() {
+fn a_backlog_keeps_its_order_when_its_tenant_moves_to_another_queue_and_back() {
     let mut scenario = scenario(2, 20);
-    scenario.then(Action::SetHealth(MOVABLE[0], Health::Down), 0);
+    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Down), 0);
     for count in [9, 5] {
         scenario.send(count, 1, Duration::ZERO);
-        scenario.then(Action::MoveQueue, 0);
+        scenario.add_action(Action::MoveQueue, 0);
         scenario.send(2, 1, Duration::from_secs(30));
     }
     assert_eq!(scenario.arrival_times().len(), 18);
@@ -115,11 +115,11 @@ fn a_backlog_keeps_its_order_across_a_move_and_a_move_back() {
 #[test]
 fn a_backlog_keeps_its_order_when_the_control_store_forgets_a_move() {
     let mut scenario = scenario(2, 20);
-    scenario.then(Action::SetHealth(MOVABLE[0], Health::Down), 1);
+    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Down), 1);
     for action in [Action::MoveQueue, Action::ForgetMoves, Action::MoveQueue] {
-        scenario.then(action, 1);
+        scenario.add_action(action, 1);
         scenario.send(2, 1, Duration::from_secs(30));
-        scenario.then(Action::Restart(0), 0);
+        scenario.add_action(Action::Restart(0), 0);
     }
     assert_eq!(scenario.arrival_times().len(), 6);
 }

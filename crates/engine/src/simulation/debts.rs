@@ -55,9 +55,11 @@ impl Account<'_> {
     fn check_routing(&self, event: Sample) -> Result<(), Violation> {
         let is_pending = !self.is_acknowledged || self.is_stored(HELD) || self.is_stored(FOR_ALL);
         let is_routed = self.tables.iter().any(|table| {
-            let matched = table.matched(event);
-            (table.drops || table.skips(event) || !matched.is_empty())
-                && matched.iter().all(|name| self.was_covered(event, name))
+            let matched_names = table.matched(event);
+            (table.drops || table.skips(event) || !matched_names.is_empty())
+                && matched_names
+                    .iter()
+                    .all(|name| self.was_covered(event, name))
         });
         if is_pending || is_routed || self.is_audited {
             return Ok(());
@@ -112,7 +114,7 @@ struct Ledger<'a> {
 }
 
 impl Ledger<'_> {
-    fn current(&self) -> Vec<Table> {
+    fn current_tables(&self) -> Vec<Table> {
         self.loaded.values().map(|all| all[all.len() - 1]).collect()
     }
 
@@ -124,7 +126,7 @@ impl Ledger<'_> {
             return true;
         }
         let tables = self.loaded.get(&process).map_or(&[][..], Vec::as_slice);
-        let survives = MOVABLE.iter().any(|other| account.is_covered(event, other));
+        let is_covered_elsewhere = MOVABLE.iter().any(|other| account.is_covered(event, other));
         let is_retried = |table: &Table| {
             let rule = table.rule(destination);
             let is_requested = self
@@ -132,20 +134,20 @@ impl Ledger<'_> {
                 .iter()
                 .any(|table| !table.rule(destination).matches(event));
             let is_dropped = is_requested && (table.drops || rule == Rule::Removed);
-            self.has_command && !rule.matches(event) && (survives || is_dropped)
+            self.has_command && !rule.matches(event) && (is_covered_elsewhere || is_dropped)
         };
         let is_handed_over = (1..tables.len()).any(|index| {
-            let added = tables[index - 1].replacements(&tables[index], destination, event);
-            let remains = |name: &&&str| {
+            let added_names = tables[index - 1].replacements(&tables[index], destination, event);
+            let is_still_routed = |name: &&&str| {
                 (tables[index..].iter()).all(|table| table.rule(name).matches(event))
             };
-            !added.is_empty()
-                && added
+            !added_names.is_empty()
+                && added_names
                     .iter()
-                    .filter(remains)
+                    .filter(is_still_routed)
                     .all(|name| account.was_covered(event, name))
         });
-        (is_handed_over && survives) || account.tables.iter().any(is_retried)
+        (is_handed_over && is_covered_elsewhere) || account.tables.iter().any(is_retried)
     }
 }
 
@@ -186,12 +188,12 @@ pub fn check(scenario: &Scenario, trace: &[Observation]) -> Result<(), Violation
             Fact::Performed(Action::Command(kind, _)) => {
                 ledger.has_command = true;
                 if *kind == CommandKind::Retry {
-                    ledger.retried.extend(ledger.current());
+                    ledger.retried.extend(ledger.current_tables());
                 }
             }
             Fact::Performed(Action::SetTenant(None)) => has_forgotten = true,
             Fact::Performed(Action::Send(_)) => ledger.accounts.push(Account {
-                tables: ledger.current(),
+                tables: ledger.current_tables(),
                 ..Account::default()
             }),
             Fact::Loaded(table) => {

@@ -180,7 +180,9 @@ impl Fleet<'_> {
                 faults(worker).failing_until = Some(Instant::now() + length);
             }
             Action::StepClock(seconds) => set_wall_ms(wall_ms().strict_add_signed(seconds * 1000)),
-            Action::Command(kind, destination) => Box::pin(self.command(kind, destination)).await,
+            Action::Command(kind, destination) => {
+                Box::pin(self.run_command(kind, destination)).await;
+            }
             Action::MoveQueue => self.move_queue(),
             Action::ForgetMoves => {
                 self.environment.assignment = None;
@@ -241,22 +243,22 @@ impl Fleet<'_> {
         stored.await.unwrap();
     }
 
-    async fn command(&self, kind: CommandKind, destination: Option<&str>) {
+    async fn run_command(&self, kind: CommandKind, destination: Option<&str>) {
         let history = Arc::new(HistoryBuffer(self.operator.clone(), Mutex::default()));
-        let related = RelatedStores {
+        let related_stores = RelatedStores {
             history: WorkerHistory(history),
             kept: None,
         };
         let name = destination.map(full_name);
         let store = &self.environment.store;
         command(kind, None)
-            .page_at(store, name.as_deref(), &related, wall_ms())
+            .page_at(store, name.as_deref(), &related_stores, wall_ms())
             .await
             .unwrap();
     }
 
     /// Returns the event and the destination of each entry that is not parked.
-    fn waiting(&self) -> Vec<Fact> {
+    fn waiting_entries(&self) -> Vec<Fact> {
         let contents = self.environment.store.contents();
         let records = contents
             .records
@@ -275,9 +277,9 @@ impl Fleet<'_> {
         let mut waiting = Vec::new();
         // Workers with different routes can move entries indefinitely.
         for _ in 0..3 {
-            let before = std::mem::replace(&mut waiting, self.waiting());
-            if before == waiting {
-                return before
+            let previously_waiting = std::mem::replace(&mut waiting, self.waiting_entries());
+            if previously_waiting == waiting {
+                return previously_waiting
                     .into_iter()
                     .for_each(|fact| self.operator.observe(fact));
             }
@@ -307,7 +309,7 @@ impl Fleet<'_> {
     }
 
     /// Returns the retries that an operator has to ask for.
-    fn retries(&self) -> Vec<Action> {
+    fn operator_retries(&self) -> Vec<Action> {
         let contents = self.environment.store.contents();
         let is_parked = |name: &&str| {
             contents.records.values().any(|record| {
@@ -351,7 +353,7 @@ impl Fleet<'_> {
                 }
             }
             self.wait(Duration::from_secs(2)).await;
-            for retry in self.retries() {
+            for retry in self.operator_retries() {
                 self.perform(retry).await;
             }
         }

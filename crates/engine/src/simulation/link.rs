@@ -67,16 +67,16 @@ impl Link {
         }
     }
 
-    fn fails(&self) -> bool {
+    fn should_fail(&self) -> bool {
         self.faults().failing_until > Some(Instant::now()) && fastrand::u8(..6) == 0
     }
 
     /// Performs an operation of a service. Returns `None` if the request or its response is lost.
     pub async fn call<T>(&self, operation: impl FnOnce() -> T) -> Option<T> {
         self.transmit().await;
-        let result = (!self.fails()).then(operation);
+        let result = (!self.should_fail()).then(operation);
         self.transmit().await;
-        result.filter(|_| !self.fails())
+        result.filter(|_| !self.should_fail())
     }
 }
 
@@ -91,7 +91,7 @@ impl StoreLink for Link {
     }
 
     fn is_lost(&self) -> bool {
-        self.fails()
+        self.should_fail()
     }
 
     fn changed(&self, change: StoreChange<'_>) {

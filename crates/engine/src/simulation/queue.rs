@@ -71,14 +71,16 @@ impl FifoQueue {
     /// Returns no message of a group that has one in flight.
     fn receive(&self, max: usize, link: &Link) -> Vec<Pulled> {
         let now = Instant::now();
-        let all = &mut self.messages().all;
-        let in_flight = all.iter().filter(|message| message.visible_at > now);
-        let blocked: Vec<_> = in_flight
+        let queued_messages = &mut self.messages().all;
+        let in_flight = queued_messages
+            .iter()
+            .filter(|message| message.visible_at > now);
+        let blocked_groups: Vec<_> = in_flight
             .map(|message| message.event.message.group_id.clone())
             .collect();
         let mut pulled = Vec::new();
-        all.retain_mut(|message| {
-            if pulled.len() == max || blocked.contains(&message.event.message.group_id) {
+        queued_messages.retain_mut(|message| {
+            if pulled.len() == max || blocked_groups.contains(&message.event.message.group_id) {
                 return true;
             }
             if let Some((max_receives, dead_letters)) = &self.redrive
@@ -102,27 +104,30 @@ impl FifoQueue {
 
 pub struct QueueClient(pub Arc<FifoQueue>, pub Link);
 
-fn unavailable() -> BrokerError {
+fn unavailable_error() -> BrokerError {
     BrokerError::Unavailable("a simulated failure".into())
 }
 
 impl QueueClient {
     /// Calls `change` with the index of a message that is in flight.
-    async fn change(
+    async fn update_message(
         &self,
         receipt: &str,
         change: impl FnOnce(&mut Vec<QueuedMessage>, usize),
     ) -> Result<(), BrokerError> {
         let call = self.1.call(|| {
-            let all = &mut self.0.messages().all;
-            let found = all.iter().position(|message| {
+            let queued_messages = &mut self.0.messages().all;
+            let found_index = queued_messages.iter().position(|message| {
                 message.visible_at > Instant::now() && message.receipt() == receipt
             });
-            change(all, found.ok_or_else(|| BrokerError::Lost(receipt.into()))?);
+            change(
+                queued_messages,
+                found_index.ok_or_else(|| BrokerError::Lost(receipt.into()))?,
+            );
             self.0.changed.notify_waiters();
             Ok(())
         });
-        call.await.ok_or_else(unavailable)?
+        call.await.ok_or_else(unavailable_error)?
     }
 }
 
@@ -133,7 +138,7 @@ impl Broker for QueueClient {
         loop {
             let changed = queue.changed.notified();
             let pulled = link.call(|| queue.receive(max.min(BATCH_SIZE), link)).await;
-            let pulled = pulled.ok_or_else(unavailable)?;
+            let pulled = pulled.ok_or_else(unavailable_error)?;
             if !pulled.is_empty() || timeout_at(deadline, changed).await.is_err() {
                 return Ok(pulled);
             }
@@ -150,7 +155,7 @@ impl Broker for QueueClient {
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
-        self.change(receipt, |all, index| {
+        self.update_message(receipt, |all, index| {
             all[index].visible_at = Instant::now() + hidden;
         })
         .await
@@ -161,7 +166,7 @@ impl Broker for QueueClient {
     }
 
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
-        self.change(receipt, |all, index| {
+        self.update_message(receipt, |all, index| {
             let event = event_number(all.remove(index).event.id());
             self.1.observe(Fact::Acknowledged(event));
         })

@@ -55,9 +55,9 @@ pub struct Table {
 impl Table {
     pub fn rules(&self) -> impl Iterator<Item = (&'static str, Rule)> + use<> {
         let rules = [Rule::ALL, Rule::Types("", Some(1)), Rule::ALL];
-        let fixed = FIXED.into_iter().zip(rules).zip(self.has_fixed);
-        let fixed = fixed.filter_map(|(rule, exists)| exists.then_some(rule));
-        MOVABLE.into_iter().zip(self.movable).chain(fixed)
+        let fixed_rules = FIXED.into_iter().zip(rules).zip(self.has_fixed);
+        let fixed_rules = fixed_rules.filter_map(|(rule, exists)| exists.then_some(rule));
+        MOVABLE.into_iter().zip(self.movable).chain(fixed_rules)
     }
 
     pub fn rule(&self, destination: &str) -> Rule {
@@ -84,9 +84,9 @@ impl Table {
     pub fn replacements(&self, next: &Self, destination: &str, event: Sample) -> Vec<&'static str> {
         let is_removed =
             self.rule(destination).matches(event) && !next.rule(destination).matches(event);
-        let mut added = next.matched(event);
-        added.retain(|name| is_removed && !self.rule(name).matches(event));
-        added
+        let mut added_names = next.matched(event);
+        added_names.retain(|name| is_removed && !self.rule(name).matches(event));
+        added_names
     }
 }
 

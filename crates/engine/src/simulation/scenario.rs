@@ -116,24 +116,30 @@ struct Generator {
 type Maker = fn(&mut Generator) -> Action;
 
 /// Each kind of action, with the percentage of seeds that use it and its weight in them.
-const KINDS: [(u8, usize, Maker); 11] = [
-    (90, 4, Generator::health),
-    (40, 2, |g| Action::SetPaused(g.destination(), g.chance(70))),
+const ACTION_KINDS: [(u8, usize, Maker); 11] = [
+    (90, 4, Generator::random_health_action),
+    (40, 2, |g| {
+        Action::SetPaused(g.random_destination(), g.chance(70))
+    }),
     (80, 3, |g| Action::Route(g.next_table())),
-    (25, 3, |g| Action::RouteOne(g.worker(), g.next_table())),
-    (15, 1, |g| Action::Restart(g.worker())),
+    (25, 3, |g| {
+        Action::RouteOne(g.random_worker(), g.next_table())
+    }),
+    (15, 1, |g| Action::Restart(g.random_worker())),
     (30, 2, |g| {
-        Action::Kill(g.worker(), g.pick([None, Some(0), Some(1), Some(4)]))
+        Action::Kill(g.random_worker(), g.pick([None, Some(0), Some(1), Some(4)]))
     }),
     (15, 2, |g| {
-        Action::Suspend(g.worker(), g.random.u32(..4), g.length())
+        Action::Suspend(g.random_worker(), g.random.u32(..4), g.random_duration())
     }),
-    (15, 1, |g| Action::FailCalls(g.worker(), g.length())),
+    (15, 1, |g| {
+        Action::FailCalls(g.random_worker(), g.random_duration())
+    }),
     (15, 1, |g| {
         Action::StepClock(g.pick([-3600, -3600, -20, 60]))
     }),
-    (35, 2, Generator::command),
-    (60, 2, Generator::tenant),
+    (35, 2, Generator::random_command),
+    (60, 2, Generator::random_tenant_action),
 ];
 
 impl Generator {
@@ -145,37 +151,37 @@ impl Generator {
         self.random.u8(..100) < percent
     }
 
-    fn worker(&mut self) -> usize {
+    fn random_worker(&mut self) -> usize {
         self.random.usize(..self.setup.workers)
     }
 
-    fn length(&mut self) -> Duration {
+    fn random_duration(&mut self) -> Duration {
         Duration::from_secs(self.pick([3, 25]))
     }
 
-    fn destination(&mut self) -> &'static str {
+    fn random_destination(&mut self) -> &'static str {
         let names = if self.chance(80) { MOVABLE } else { FIXED };
         self.pick(names)
     }
 
-    fn health(&mut self) -> Action {
+    fn random_health_action(&mut self) -> Action {
         use Health::{Down, Limiting, Overloaded, Rejecting, Slow, Up};
         let limiting = Limiting(self.pick([1, 3]));
         let health = self.pick([
             Up, Up, Slow, Down, Down, Overloaded, limiting, limiting, Rejecting,
         ]);
-        Action::SetHealth(self.destination(), health)
+        Action::SetHealth(self.random_destination(), health)
     }
 
-    fn command(&mut self) -> Action {
+    fn random_command(&mut self) -> Action {
         use CommandKind::{Drop, Retry, Skip, Stop};
         let kind = self.pick([Retry, Retry, Retry, Skip, Drop, Stop]);
-        Action::Command(kind, self.chance(40).then(|| self.destination()))
+        Action::Command(kind, self.chance(40).then(|| self.random_destination()))
     }
 
-    fn tenant(&mut self) -> Action {
+    fn random_tenant_action(&mut self) -> Action {
         if !self.setup.has_api {
-            return self.health();
+            return self.random_health_action();
         }
         Action::SetTenant(match self.random.u8(..20) {
             0 => Some(TenantMode::Discard),
@@ -185,7 +191,7 @@ impl Generator {
         })
     }
 
-    fn rule(&mut self) -> Rule {
+    fn random_rule(&mut self) -> Rule {
         match self.random.u8(..20) {
             0 => Rule::Removed,
             1..6 => Rule::Unrouted,
@@ -198,12 +204,15 @@ impl Generator {
     }
 
     fn next_table(&mut self) -> Table {
-        let one = self.random.usize(..3);
+        let chosen_index = self.random.usize(..3);
         match self.random.u8(..20) {
             0 => self.table.drops ^= true,
-            1..4 => self.table.movable = std::array::from_fn(|_| self.rule()),
-            4..10 => self.table.movable[one] = self.rule(),
-            _ => self.table.movable.swap(one, (one + 1) % 3),
+            1..4 => self.table.movable = std::array::from_fn(|_| self.random_rule()),
+            4..10 => self.table.movable[chosen_index] = self.random_rule(),
+            _ => self
+                .table
+                .movable
+                .swap(chosen_index, (chosen_index + 1) % 3),
         }
         self.table
     }
@@ -212,9 +221,9 @@ impl Generator {
 impl Scenario {
     pub fn new(seed: u64) -> Self {
         let mut random = Rng::with_seed(seed);
-        let other = random.choice([Rule::Unrouted, Rule::UNUSED, Rule::Types("y", None)]);
+        let other_rule = random.choice([Rule::Unrouted, Rule::UNUSED, Rule::Types("y", None)]);
         let table = Table {
-            movable: [Rule::ALL, other.unwrap(), Rule::Unrouted],
+            movable: [Rule::ALL, other_rule.unwrap(), Rule::Unrouted],
             has_fixed: [random.bool(), random.bool(), random.u8(..3) == 0],
             drops: false,
             skips: seed % 2 == 1,
@@ -249,22 +258,22 @@ impl Scenario {
         scenario.fill(&mut generator);
         if setup.has_second_queue {
             for _ in 0..2 {
-                let at = generator.random.usize(..=scenario.actions.len());
+                let insert_index = generator.random.usize(..=scenario.actions.len());
                 scenario
                     .actions
-                    .insert(at, (Action::MoveQueue, Duration::ZERO));
+                    .insert(insert_index, (Action::MoveQueue, Duration::ZERO));
             }
         }
         scenario
     }
 
     /// Adds an action, with a fault right after the first write that it causes. Random timing rarely hits that moment.
-    fn interrupt(&mut self, generator: &mut Generator, action: Action, before: Table) {
-        let worker = generator.worker();
+    fn add_interrupted_action(&mut self, generator: &mut Generator, action: Action, before: Table) {
+        let worker = generator.random_worker();
         let second = Duration::from_secs(1);
         let is_change = before != generator.table;
         let fault = if is_change && generator.chance(70) {
-            Some(Action::Suspend(worker, 0, generator.length()))
+            Some(Action::Suspend(worker, 0, generator.random_duration()))
         } else {
             let is_resumption = action == Action::SetTenant(Some(TenantMode::Deliver));
             (is_change || is_resumption).then_some(Action::Kill(worker, Some(0)))
@@ -279,8 +288,8 @@ impl Scenario {
     }
 
     fn fill(&mut self, generator: &mut Generator) {
-        let used = KINDS.iter().filter(|kind| generator.chance(kind.0));
-        let makers: Vec<_> = used
+        let used = ACTION_KINDS.iter().filter(|kind| generator.chance(kind.0));
+        let action_makers: Vec<_> = used
             .flat_map(|(_, weight, make)| std::iter::repeat_n(make, *weight))
             .collect();
         let interrupts = generator.chance(20);
@@ -294,12 +303,12 @@ impl Scenario {
         }
         for _ in 0..generator.random.usize(8..32) {
             let delay = Duration::from_millis(generator.pick([0, 5, 40, 300, 1500, 5000]));
-            let maker = generator.random.choice(&makers);
-            if let Some(make) = maker.filter(|_| generator.chance(60)) {
-                let before = generator.table;
+            let action_maker = generator.random.choice(&action_makers);
+            if let Some(make) = action_maker.filter(|_| generator.chance(60)) {
+                let old_table = generator.table;
                 let action = make(generator);
                 if interrupts && generator.chance(60) {
-                    self.interrupt(generator, action, before);
+                    self.add_interrupted_action(generator, action, old_table);
                 } else {
                     self.actions.push((action, delay));
                 }

@@ -133,7 +133,7 @@ impl Worker {
         let mut work = Processor::new(work, &limits);
         let payloads = payload_store(&environment.bucket, &link);
         work.large = LargeBodies::new(payloads, store, limits.max_bytes);
-        let routing = file(environment, &link, &table);
+        let routing = file_routing(environment, &link, &table);
         for (name, active) in routing.iter() {
             active.share_rates(name, &work.rates);
         }
@@ -153,11 +153,11 @@ impl Worker {
             limits,
         );
         let second = || engine.for_queue(SEPARATE, client(&environment.second_queue), None);
-        let others = Vec::from_iter(setup.has_second_queue.then(second));
+        let other_engines = Vec::from_iter(setup.has_second_queue.then(second));
         let mut worker = Self {
-            task: AbortOnDropHandle::new(tokio::spawn(
-                async move { engine.run_with(&others).await },
-            )),
+            task: AbortOnDropHandle::new(tokio::spawn(async move {
+                engine.run_with(&other_engines).await;
+            })),
             link,
             history,
             work,
@@ -173,7 +173,9 @@ impl Worker {
             self.link.observe(Fact::Loaded(table));
         }
         if !environment.setup.has_api {
-            return self.work.reload(file(environment, &self.link, &table));
+            return self
+                .work
+                .reload(file_routing(environment, &self.link, &table));
         }
         let (destinations, declarations, routes) = configure(environment, &self.link, &table, true);
         let tenant = mode
@@ -184,7 +186,7 @@ impl Worker {
     }
 }
 
-fn file(environment: &Environment, link: &Link, table: &Table) -> Routing<Application> {
+fn file_routing(environment: &Environment, link: &Link, table: &Table) -> Routing<Application> {
     let (destinations, declarations, routes) = configure(environment, link, table, false);
     Routing::new(destinations, declarations, routes, BACKOFF)
 }

@@ -45,7 +45,7 @@ impl DestinationLabels {
 }
 
 /// The values of the `result` label of attempts.
-pub(super) const RESULTS: [&str; 6] = [
+pub(super) const RESULT_LABELS: [&str; 6] = [
     "done",
     "permanent",
     "out-of-order",
@@ -55,7 +55,7 @@ pub(super) const RESULTS: [&str; 6] = [
 ];
 
 /// The values of the `cause` label.
-pub(super) const CAUSES: [&str; 11] = [
+pub(super) const CAUSE_LABELS: [&str; 11] = [
     "request",
     "token",
     "dns",
@@ -71,7 +71,7 @@ pub(super) const CAUSES: [&str; 11] = [
 
 /// Returns the name of an attempt's result in metrics and spans.
 pub fn result_label(outcome: &Result<(), FailedAttempt>) -> &'static str {
-    let [done, permanent, out_of_order, conflict, transient, gone] = RESULTS;
+    let [done, permanent, out_of_order, conflict, transient, gone] = RESULT_LABELS;
     match outcome.as_ref().map_err(|failed| &failed.failure) {
         Ok(()) => done,
         Err(Failure::Permanent(_)) => permanent,
@@ -96,7 +96,7 @@ pub fn cause_label(cause: FailureCause) -> &'static str {
         closed,
         status,
         looped,
-    ] = CAUSES;
+    ] = CAUSE_LABELS;
     match cause {
         FailureCause::Request => request,
         FailureCause::Token => token,

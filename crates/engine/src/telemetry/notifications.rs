@@ -16,7 +16,7 @@ use crate::routing::route::SYSTEM;
 const MAX_WAITING: usize = 10_000;
 
 /// The maximum length of an error in a notification.
-const MAX_ERROR: usize = 500;
+const MAX_ERROR_LENGTH: usize = 500;
 
 #[derive(Clone)]
 pub(crate) struct NewlyParked {
@@ -41,9 +41,9 @@ pub(crate) struct NotificationFeed {
 }
 
 /// Returns the start of an error, unless it might quote a body that must not be stored.
-pub(crate) fn quotable(error: &str, event: &Received<'_>) -> Option<String> {
+pub(crate) fn error_excerpt(error: &str, event: &Received<'_>) -> Option<String> {
     (!event.context.has_flag(METADATA_ONLY))
-        .then(|| error[..error.floor_char_boundary(MAX_ERROR)].to_owned())
+        .then(|| error[..error.floor_char_boundary(MAX_ERROR_LENGTH)].to_owned())
 }
 
 impl NotificationFeed {
@@ -73,7 +73,7 @@ impl NotificationFeed {
         read(self.lock().get_or_insert_default())
     }
 
-    pub fn key_parked(&self, event: &Event, failed: &FailureRecord) {
+    pub fn record_parked_key(&self, event: &Event, failed: &FailureRecord) {
         let received = Received::read_unresolved(&event.message).ok();
         let (tenant, source) = received
             .as_ref()
@@ -87,7 +87,7 @@ impl NotificationFeed {
                 destination: failed.destination.clone(),
                 is_unrouted: failed.has_no_route()
                     && (!failed.was_routed() || failed.destination == held_backlog(tenant)),
-                error: received.and_then(|event| quotable(&failed.error, &event)),
+                error: received.and_then(|event| error_excerpt(&failed.error, &event)),
                 at: hookgate_delivery::clock::wall_ms(),
             }),
             Some(_) => _ = self.dropped.inc(),

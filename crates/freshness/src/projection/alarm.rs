@@ -35,7 +35,7 @@ impl Alarm {
         }
     }
 
-    pub async fn follow<M: Model>(mut self, model: Arc<M>) {
+    pub async fn monitor_lag<M: Model>(mut self, model: Arc<M>) {
         loop {
             let result = self.query_lag(Arc::clone(&model)).await;
             let now = Instant::now();
@@ -57,7 +57,7 @@ impl Alarm {
         match query_task.join_next().await? {
             Ok(Ok(Ok(lag))) => return Some(lag),
             Ok(Ok(Err(error))) => self.failures.record(error),
-            Ok(Err(_)) => self.failures.note_silence(limit),
+            Ok(Err(_)) => self.failures.record_timeout(limit),
             Err(panic) => self.failures.record(panic),
         }
         None

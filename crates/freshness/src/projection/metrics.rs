@@ -138,7 +138,7 @@ impl Failures {
         tracing::warn!(projection, call, error, "a call of a model failed");
     }
 
-    pub fn note_silence(&self, limit: Duration) {
+    pub fn record_timeout(&self, limit: Duration) {
         self.record(format!("no response within {limit:?}"));
     }
 }

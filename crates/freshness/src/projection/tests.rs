@@ -61,7 +61,7 @@ impl Model for Scripted {
     type Error = &'static str;
 
     async fn projected(&self, (): &()) -> Result<Versioned<()>, Self::Error> {
-        self.projected.next().await.map(at)
+        self.projected.next().await.map(versioned)
     }
 
     async fn lag(&self) -> Result<Duration, Self::Error> {
@@ -71,21 +71,21 @@ impl Model for Scripted {
 
 impl Merge for Scripted {
     async fn merged(&self, (): &(), _: &Versioned<()>) -> Result<Versioned<()>, Self::Error> {
-        self.merged.next().await.map(at)
+        self.merged.next().await.map(versioned)
     }
 }
 
-fn at(version: u32) -> Versioned<()> {
+fn versioned(version: u32) -> Versioned<()> {
     let version = version.into();
     Versioned { view: (), version }
 }
 
-fn fresh(version: u32) -> Reading<()> {
-    Reading::Fresh(at(version))
+fn fresh_reading(version: u32) -> Reading<()> {
+    Reading::Fresh(versioned(version))
 }
 
 fn stale_reading(version: u32) -> Reading<()> {
-    Reading::Behind(at(version))
+    Reading::Behind(versioned(version))
 }
 
 fn model(projected: &[Step], merged: &[Step], lag: &[Step]) -> Scripted {
@@ -97,7 +97,7 @@ fn model(projected: &[Step], merged: &[Step], lag: &[Step]) -> Scripted {
     }
 }
 
-fn quiet() -> Scripted {
+fn constant_model() -> Scripted {
     model(&[Version(0)], &[Version(0)], &[Version(0)])
 }
 
@@ -136,20 +136,32 @@ async fn a_wait_ends_when_the_version_arrives_or_within_500_ms() {
     for (read_steps, expected, ms, calls, counted) in [
         (
             &[Version(5)][..],
-            fresh(5),
+            fresh_reading(5),
             0,
             1,
             "reads result=projection 1",
         ),
-        (&[Version(6)], fresh(6), 0, 1, "reads result=projection 1"),
+        (
+            &[Version(6)],
+            fresh_reading(6),
+            0,
+            1,
+            "reads result=projection 1",
+        ),
         (
             &[Version(4), Version(5)],
-            fresh(5),
+            fresh_reading(5),
             10,
             2,
             "reads result=after-wait 1",
         ),
-        (&[Version(3), Fails, Version(5)], fresh(5), 30, 3, failed),
+        (
+            &[Version(3), Fails, Version(5)],
+            fresh_reading(5),
+            30,
+            3,
+            failed,
+        ),
         (
             &[Version(4)],
             stale_reading(4),
@@ -192,20 +204,20 @@ async fn a_wait_ends_when_the_version_arrives_or_within_500_ms() {
 
 #[tokio::test(start_paused = true)]
 async fn a_merge_is_immediate_and_a_failed_merge_falls_back_to_waiting() {
-    let after_wait = "reads result=after-wait 1, failures call=merged 1";
+    let after_wait_metrics = "reads result=after-wait 1, failures call=merged 1";
     let failed_merge_metrics = "reads result=behind 1, failures call=merged 1";
     for (read_steps, merge, expected, ms, counted) in [
         (
             &[Version(5)][..],
             Panics,
-            fresh(5),
+            fresh_reading(5),
             0,
             "reads result=projection 1",
         ),
         (
             &[Version(1)],
             Version(5),
-            fresh(5),
+            fresh_reading(5),
             0,
             "reads result=merged 1",
         ),
@@ -216,7 +228,13 @@ async fn a_merge_is_immediate_and_a_failed_merge_falls_back_to_waiting() {
             0,
             "reads result=behind 1",
         ),
-        (&[Version(1), Version(5)], Fails, fresh(5), 10, after_wait),
+        (
+            &[Version(1), Version(5)],
+            Fails,
+            fresh_reading(5),
+            10,
+            after_wait_metrics,
+        ),
         (
             &[Version(1)],
             Fails,
@@ -243,7 +261,7 @@ async fn a_merge_is_immediate_and_a_failed_merge_falls_back_to_waiting() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_projection_that_cannot_be_read_is_an_error_and_no_load_for_the_write_model() {
+async fn an_unreadable_projection_is_an_error_and_does_not_query_the_write_model() {
     let (projection, _) = start(model(&[Fails], &[Panics], &[Version(0)]));
     assert_eq!(
         projection.read_or_wait(&(), 5).await,
@@ -262,7 +280,8 @@ async fn forged_versions_get_no_more_merges_than_their_share() {
         merge_rate: 0,
         ..Settings::default()
     };
-    let projection = Projection::start("p", quiet(), settings, &Metrics::default()).unwrap();
+    let projection =
+        Projection::start("p", constant_model(), settings, &Metrics::default()).unwrap();
     for _ in 0..10_001 {
         assert_eq!(
             projection.read_or_merge(&(), i64::MAX).await,
@@ -310,16 +329,17 @@ async fn an_unmeasurable_lag_grows_until_it_raises_the_alarm() {
 
 #[tokio::test(start_paused = true)]
 async fn projections_share_metrics_by_name_and_remove_gauges_and_polls_on_drop() {
-    let (first, metrics) = start(quiet());
-    let named = |name| Projection::start(name, quiet(), Settings::default(), &metrics);
+    let (first, metrics) = start(constant_model());
+    let start_named =
+        |name| Projection::start(name, constant_model(), Settings::default(), &metrics);
     for name in ["p", "", "a\"b"] {
         assert_eq!(
-            named(name).unwrap_err().to_string(),
+            start_named(name).unwrap_err().to_string(),
             "the projection's name is invalid or already in use\n\
              hint: use a unique name that consists of letters, digits and `-_.:`"
         );
     }
-    let _second = named("q").unwrap();
+    let _second = start_named("q").unwrap();
     let count = |words| scrape(&metrics).matches(words).count();
     assert_eq!(
         (count("TYPE hookgate_projection_late "), count("_late{")),
@@ -339,7 +359,7 @@ async fn projections_share_metrics_by_name_and_remove_gauges_and_polls_on_drop()
     let model = Arc::downgrade(&first.model);
     drop(first);
     assert_eq!((count("_late{"), count("_lag_seconds{")), (1, 1));
-    assert!(named("p").is_ok());
+    assert!(start_named("p").is_ok());
     sleep(Duration::from_secs(1)).await;
     assert_eq!(model.strong_count(), 0);
 }
@@ -349,10 +369,10 @@ fn a_setting_out_of_its_range_is_rejected_with_the_range() {
     let error_for = |change: fn(&mut Settings)| {
         let mut settings = Settings::default();
         change(&mut settings);
-        let started = Projection::start("p", quiet(), settings, &Metrics::default());
+        let started = Projection::start("p", constant_model(), settings, &Metrics::default());
         started.unwrap_err().to_string()
     };
-    let refusals = [
+    let error_messages = [
         error_for(|settings| settings.max_wait = Duration::from_millis(501)),
         error_for(|settings| settings.max_lag = Duration::from_hours(2)),
         error_for(|settings| settings.poll_interval = Duration::ZERO),
@@ -366,7 +386,7 @@ fn a_setting_out_of_its_range_is_rejected_with_the_range() {
         "`timeout` is 61s\nhint: choose a value from 1ms to 60s",
         "`merge_share` is 10.0\nhint: choose a value from 0.0 to 1.0",
     ];
-    assert_eq!(refusals, expected);
+    assert_eq!(error_messages, expected);
 }
 
 #[test]

@@ -10,20 +10,20 @@ async fn a_truncated_forged_or_foreign_token_reads_from_the_primary() {
     let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let (_, old) = service.write(1).await;
     pause(&replica).await;
-    let old = old.to_string();
-    let new = service.write(7).await.1.to_string();
-    let (position, _) = old.rsplit_once('.').unwrap();
-    let (_, tag) = new.rsplit_once('.').unwrap();
+    let old_token = old.to_string();
+    let new_token = service.write(7).await.1.to_string();
+    let (position, _) = old_token.rsplit_once('.').unwrap();
+    let (_, tag) = new_token.rsplit_once('.').unwrap();
 
-    let other = Replicas::start(
+    let other_service = Replicas::start(
         pool(&primary),
         Vec::<(&str, _)>::new(),
         "another service's secret",
         settings(|_| {}),
     );
-    let other = other.await.unwrap();
-    let signed_by_other = other
-        .token(&mut other.primary().get().await.unwrap())
+    let other_service = other_service.await.unwrap();
+    let signed_by_other = other_service
+        .token(&mut other_service.primary().get().await.unwrap())
         .await
         .unwrap();
     let (_, foreign) = Service::for_servers(&other_cluster, &[], settings(|_| {}))
@@ -32,9 +32,12 @@ async fn a_truncated_forged_or_foreign_token_reads_from_the_primary() {
         .await;
 
     for (token, doubt) in [
-        (Token::parse(&new[..new.len() - 1]), Doubt::Unreadable),
+        (
+            Token::parse(&new_token[..new_token.len() - 1]),
+            Doubt::Unreadable,
+        ),
         (Token::parse(""), Doubt::Unreadable),
-        (Token::parse(new.repeat(10_000)), Doubt::Unreadable),
+        (Token::parse(new_token.repeat(10_000)), Doubt::Unreadable),
         (Token::parse(Token::UNKNOWN.to_string()), Doubt::Unreadable),
         (Token::parse(format!("{position}.{tag}")), Doubt::Forged),
         (signed_by_other, Doubt::Forged),
@@ -72,6 +75,6 @@ async fn a_flood_of_bad_tokens_is_not_rejected_and_leaves_the_primary_to_the_wri
     let (_, token) = service.write(7).await;
     assert_eq!(service.read(7, &[token]).await, Ok((1, "primary", None)));
     // An invalid token does not cancel a valid token in the same read.
-    let both = service.read(7, &[token, Token::UNKNOWN]).await;
-    assert_eq!(both, Ok((1, "primary", Some(Doubt::Unreadable))));
+    let mixed_read = service.read(7, &[token, Token::UNKNOWN]).await;
+    assert_eq!(mixed_read, Ok((1, "primary", Some(Doubt::Unreadable))));
 }

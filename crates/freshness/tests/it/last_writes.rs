@@ -24,7 +24,7 @@ async fn last_writes(redis: &Redis) -> LastWrites<ConnectionManager> {
 }
 
 #[tokio::test]
-async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_primary() {
+async fn another_device_sees_the_write_and_reads_the_primary_while_redis_is_unresponsive() {
     let (primary, replica) = pair("").await;
     let redis = Redis::start(&[]).unwrap();
     let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
@@ -55,9 +55,9 @@ async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_prima
         error.contains("Redis did not respond within 100ms"),
         "{error}"
     );
-    let unrecalled = last_writes.recall("ann").await.unwrap();
+    let fallback_token = last_writes.recall("ann").await.unwrap();
     assert_eq!(
-        service.read(7, &[unrecalled]).await,
+        service.read(7, &[fallback_token]).await,
         Ok((1, "primary", Some(Doubt::Unrecalled)))
     );
     assert_eq!(service.count("doubts_total{reason=\"unrecalled\"}"), 1);
@@ -79,7 +79,7 @@ async fn the_later_token_wins_in_either_order_and_replaces_invalid_text() {
             0
         ))
     };
-    let kept = async |first: Token, second: Token| {
+    let kept_token = async |first: Token, second: Token| {
         redis.execute(&["FLUSHALL"]).unwrap();
         last_writes.remember("ann", first).await.unwrap();
         last_writes.remember("ann", second).await.unwrap();
@@ -92,14 +92,17 @@ async fn the_later_token_wins_in_either_order_and_replaces_invalid_text() {
         (token(7, 1, u64::MAX), token(7, 2, 0)),
     ] {
         assert_eq!(
-            [kept(earlier, later).await, kept(later, earlier).await],
+            [
+                kept_token(earlier, later).await,
+                kept_token(later, earlier).await
+            ],
             [later; 2]
         );
     }
     let small = token(7, 1, 1);
-    assert_eq!(kept(token(8, 9, 9), small).await, small);
-    assert_eq!(kept(Token::UNKNOWN, small).await, small);
-    assert_eq!(kept(small, Token::UNKNOWN).await, Token::UNKNOWN);
+    assert_eq!(kept_token(token(8, 9, 9), small).await, small);
+    assert_eq!(kept_token(Token::UNKNOWN, small).await, small);
+    assert_eq!(kept_token(small, Token::UNKNOWN).await, Token::UNKNOWN);
     redis
         .execute(&[
             "SET",

@@ -74,12 +74,12 @@ async fn a_merge_counts_each_of_the_users_payments_once_while_the_projector_adva
     let model = totals.model();
     model.pay("ann", 10).await.unwrap();
     model.project().await.unwrap();
-    let seen = model.projected("ann").await.unwrap();
+    let projected_view = model.projected("ann").await.unwrap();
     join_all(["ann", "ben", "ann", "ben", "ben"].map(|name| model.pay(name, 10))).await;
     model.project().await.unwrap();
     model.pay("ann", 10).await.unwrap();
     assert_eq!(
-        model.merged("ann", &seen).await.unwrap(),
+        model.merged("ann", &projected_view).await.unwrap(),
         total_at_version(4)
     );
     assert_eq!(model.projected("ann").await.unwrap(), total_at_version(3));
@@ -121,11 +121,11 @@ async fn merges_do_not_hide_a_lag_of_minutes() {
     .await;
 
     // Read from a spawned task, as a request handler would.
-    let shared = Arc::clone(&totals);
+    let shared_totals = Arc::clone(&totals);
     let reads = tokio::spawn(async move {
         [
-            shared.read_or_merge("ann", 1).await.unwrap(),
-            shared.read_or_wait("ann", 1).await.unwrap(),
+            shared_totals.read_or_merge("ann", 1).await.unwrap(),
+            shared_totals.read_or_wait("ann", 1).await.unwrap(),
         ]
     });
     let expected = [

@@ -9,7 +9,7 @@ use hookgate_freshness::{DriverError, Pool, Replicas, Token};
 use crate::world::*;
 
 #[tokio::test]
-async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_after_it_the_new() {
+async fn only_a_token_taken_after_the_commit_shows_the_new_row() {
     // The replica applies no commit during this test, so autovacuum is disabled to keep other commits from blocking its
     // replay.
     let (primary, replica) = pair("recovery_min_apply_delay = 1h\nautovacuum = off").await;
@@ -18,7 +18,7 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
         Service::for_servers(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
     let replicas = &short_wait_service.0;
     let mut writer = replicas.primary().get().await.unwrap();
-    let mut other = replicas.primary().get().await.unwrap();
+    let mut other_connection = replicas.primary().get().await.unwrap();
 
     writer
         .batch_execute("BEGIN; UPDATE users SET version = 1 WHERE id = 7")
@@ -36,20 +36,20 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
         ),
         1
     );
-    let early = replicas.token(&mut other).await.unwrap();
+    let early_token = replicas.token(&mut other_connection).await.unwrap();
     writer.batch_execute("COMMIT").await.unwrap();
     let right = replicas.token(&mut writer).await.unwrap();
 
     assert_eq!(
-        long_wait_service.read(7, &[early]).await,
+        long_wait_service.read(7, &[early_token]).await,
         Ok((0, "a", None))
     );
     until(
         "both have seen the replica reach the early token",
-        async || short_wait_service.read(7, &[early]).await == Ok((0, "a", None)),
+        async || short_wait_service.read(7, &[early_token]).await == Ok((0, "a", None)),
     )
     .await;
-    for tokens in [&[right][..], &[early, right], &[right, early]] {
+    for tokens in [&[right][..], &[early_token, right], &[right, early_token]] {
         assert_eq!(
             short_wait_service.read(7, tokens).await,
             Ok((1, "primary", None))
@@ -104,7 +104,7 @@ async fn a_read_waits_up_to_max_wait_for_a_lagging_replica_and_then_uses_the_pri
 /// Runs 400 users who each read 25 times, both with a token and directly from the replica, and who write before every
 /// `write_every`-th read. Returns the number of stale reads with a token, stale direct reads, and reads served by the
 /// primary.
-async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usize; 3] {
+async fn run_ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usize; 3] {
     let (primary, replica) = pair(replica_settings).await;
     let service =
         Service::for_servers(&primary, &[&replica], settings(|s| s.primary_share = 1.0)).await;
@@ -137,7 +137,7 @@ async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usiz
 
 #[tokio::test]
 async fn only_naive_reads_from_a_lagging_replica_are_stale() {
-    let [stale, naive, at_primary] = ten_thousand_reads(APPLY_DELAY_SETTING, 25).await;
+    let [stale, naive, at_primary] = run_ten_thousand_reads(APPLY_DELAY_SETTING, 25).await;
     println!(
         "2 s late: of 10,000 reads {stale} stale with tokens ({at_primary} at the primary), {naive} stale without"
     );
@@ -147,7 +147,7 @@ async fn only_naive_reads_from_a_lagging_replica_are_stale() {
 
 #[tokio::test]
 async fn ten_thousand_reads_racing_the_replay_are_never_stale() {
-    let [stale, naive, at_primary] = ten_thousand_reads("", 2).await;
+    let [stale, naive, at_primary] = run_ten_thousand_reads("", 2).await;
     println!(
         "no delay: of 10,000 reads {stale} stale with tokens ({at_primary} at the primary), {naive} stale without"
     );
@@ -156,7 +156,7 @@ async fn ten_thousand_reads_racing_the_replay_are_never_stale() {
 }
 
 #[tokio::test]
-async fn a_commit_that_is_still_in_the_primarys_memory_is_in_its_token() {
+async fn a_token_covers_a_commit_that_the_primary_has_not_flushed() {
     let (primary, replica) = pair("synchronous_commit = off\nwal_writer_delay = 10s").await;
     let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     for _ in 0..5 {
@@ -193,19 +193,24 @@ async fn a_token_at_a_page_boundary_matches_the_replicas_position() {
 }
 
 #[tokio::test]
-async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_through_a_pooler() {
+async fn reads_rotate_among_current_replicas_also_for_an_unprivileged_role_and_a_pooler() {
     let primary = primary("").await;
     run_sql(
         &primary,
         "CREATE ROLE plain LOGIN; GRANT SELECT ON users TO plain",
     )
     .await;
-    let a = standby(&primary).await;
-    let b = standby(&primary).await;
+    let replica_a = standby(&primary).await;
+    let replica_b = standby(&primary).await;
     let pooler = primary.pooler().unwrap();
-    let plain =
-        [&a, &b].map(|replica| pool_at(&replica.url("postgres").replace("postgres@", "plain@")));
-    let service = Service::start(pool(&pooler), plain, settings(|s| s.max_wait = DEADLINE)).await;
+    let plain_role_pools = [&replica_a, &replica_b]
+        .map(|replica| pool_at(&replica.url("postgres").replace("postgres@", "plain@")));
+    let service = Service::start(
+        pool(&pooler),
+        plain_role_pools,
+        settings(|s| s.max_wait = DEADLINE),
+    )
+    .await;
     service.until_problems(&[None, None, None]).await;
     let servers = async |tokens: &[Token]| {
         let mut servers = String::new();
@@ -215,7 +220,7 @@ async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_t
         servers
     };
     assert_eq!(servers(&[]).await, "abab");
-    pause(&a).await;
+    pause(&replica_a).await;
     let mut client = service.0.primary().get().await.unwrap();
     client
         .batch_execute("UPDATE users SET version = 1")
@@ -252,8 +257,8 @@ impl Pool for Counted {
 async fn reads_query_no_server_and_polling_stops_on_drop() {
     let (primary, replica) = pair("").await;
     let started = Instant::now();
-    let polled = pool(&replica);
-    let pools = [("a", Counted(polled.clone()))];
+    let polled_pool = pool(&replica);
+    let pools = [("a", Counted(polled_pool.clone()))];
     let replicas = Replicas::start(
         Counted(pool(&primary)),
         pools,
@@ -275,10 +280,10 @@ async fn reads_query_no_server_and_polling_stops_on_drop() {
         "{QUERY_COUNT:?}"
     );
 
-    assert_eq!(polled.status().available, 0);
+    assert_eq!(polled_pool.status().available, 0);
     drop(replicas);
     until("the poll's connection is back", async || {
-        polled.status().available == 1
+        polled_pool.status().available == 1
     })
     .await;
 }
@@ -298,8 +303,8 @@ async fn a_read_with_a_cookie_header_can_move_between_threads() {
 #[tokio::test]
 async fn a_busy_pool_is_not_mistaken_for_an_unresponsive_server() {
     let (primary, replica) = pair("").await;
-    let busy = pool(&replica);
-    let _all = join_all((0..busy.status().max_size).map(|_| busy.get())).await;
-    let service = Service::start(pool(&primary), [busy.clone()], settings(|_| {})).await;
+    let busy_pool = pool(&replica);
+    let _all = join_all((0..busy_pool.status().max_size).map(|_| busy_pool.get())).await;
+    let service = Service::start(pool(&primary), [busy_pool.clone()], settings(|_| {})).await;
     service.until_problems(&[None, None]).await;
 }

@@ -19,7 +19,7 @@ async fn expect_primary_within_budget(description: &str, service: &Service) {
     let started = Instant::now();
     let user = async |user| {
         let mut reads = 0_u32;
-        let mut allowed = 0_u32;
+        let mut allowed_reads = 0_u32;
         while reads < 60 || started.elapsed().as_secs() < seconds {
             let (written, token) = service.write(user).await;
             for _ in 0..50 {
@@ -27,7 +27,7 @@ async fn expect_primary_within_budget(description: &str, service: &Service) {
                 match service.read(user, &[token]).await {
                     Ok(seen) => {
                         assert_eq!(seen, (written, "primary", None));
-                        allowed += 1;
+                        allowed_reads += 1;
                     }
                     Err(error) => assert_eq!(
                         error.to_string(),
@@ -37,18 +37,19 @@ async fn expect_primary_within_budget(description: &str, service: &Service) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
-        [reads, allowed]
+        [reads, allowed_reads]
     };
     let users = join_all((0..50).map(user)).await;
     let [reads, allowed] =
         [0, 1].map(|nth| f64::from(users.iter().map(|counts| counts[nth]).sum::<u32>()));
     let seconds = started.elapsed().as_secs_f64();
     let defaults = Settings::default();
-    let bound = 100.0 + defaults.primary_share * reads + f64::from(defaults.primary_rate) * seconds;
+    let max_reads =
+        100.0 + defaults.primary_share * reads + f64::from(defaults.primary_rate) * seconds;
     println!(
-        "{description} for {seconds:.0} s: the primary took {allowed} of {reads} reads; the bound is {bound:.0}"
+        "{description} for {seconds:.0} s: the primary took {allowed} of {reads} reads; the bound is {max_reads:.0}"
     );
-    assert!(allowed <= bound && allowed > 100.0 && allowed < reads);
+    assert!(allowed <= max_reads && allowed > 100.0 && allowed < reads);
     assert!(service.metric("reads_total{to=\"come-again\"}") >= reads - allowed);
 }
 
@@ -72,7 +73,7 @@ async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
             "a server is unavailable for reads server=\"a\" reason=the replica lags by more than 1s\nhint:",
         )
     };
-    let before = reported();
+    let reported_before = reported();
     pause(&replica).await;
     service.write(7).await;
     service
@@ -81,7 +82,7 @@ async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
     expect_primary_within_budget("replay paused", &service).await;
     assert_eq!(
         (service.count("in_pool{server=\"a\"}"), reported()),
-        (0, before + 1)
+        (0, reported_before + 1)
     );
     assert!(service.metric("lag_seconds{server=\"a\"}") > 2.0);
     run_sql(&replica, RESUME).await;
@@ -93,9 +94,9 @@ struct Frozen(Vec<Pid>);
 
 impl Frozen {
     async fn new(server: &Postgres) -> Self {
-        let all = "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)
+        let pids_query = "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)
             UNION ALL SELECT pid::text FROM pg_stat_activity WHERE pid <> pg_backend_pid()";
-        let pids = run_sql(server, all).await;
+        let pids = run_sql(server, pids_query).await;
         let frozen = Self(
             pids.lines()
                 .filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
@@ -139,11 +140,11 @@ async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
 #[tokio::test]
 async fn a_stuck_replica_sends_no_read_to_the_primary_while_another_is_healthy() {
     let (primary, a) = pair("").await;
-    let b = standby(&primary).await;
+    let replica_b = standby(&primary).await;
     let max_lag = Duration::from_secs(5);
     let service = Service::for_servers(
         &primary,
-        &[&a, &b],
+        &[&a, &replica_b],
         settings(|s| (s.max_lag, s.max_wait) = (max_lag, DEADLINE)),
     )
     .await;
@@ -159,7 +160,7 @@ async fn a_stuck_replica_sends_no_read_to_the_primary_while_another_is_healthy()
 }
 
 #[tokio::test]
-async fn with_all_replicas_gone_nobody_waits_and_the_primary_takes_its_share() {
+async fn without_replicas_no_read_waits_and_the_primary_serves_its_share() {
     let (primary, replica) = pair("").await;
     let tenth = settings(|s| (s.max_wait, s.primary_rate) = (DEADLINE, 0));
     let service = Service::for_servers(&primary, &[&replica], tenth).await;
@@ -242,21 +243,21 @@ async fn a_failed_start_reports_the_reason_without_the_password() {
     let replicas = start(&with_password("hunter2"), &["a"], SECRET)
         .await
         .unwrap();
-    let shown = format!("{replicas:?} {:?}", replicas.read(None).await);
+    let debug_text = format!("{replicas:?} {:?}", replicas.read(None).await);
     assert!(
-        shown.contains("server: \"a\"") && !shown.contains("hunter"),
-        "{shown}"
+        debug_text.contains("server: \"a\"") && !debug_text.contains("hunter"),
+        "{debug_text}"
     );
 }
 
 #[tokio::test]
 async fn a_primary_or_foreign_server_configured_as_a_replica_gets_no_reads() {
     let primary = primary("").await;
-    let other = unrelated_primary().await;
-    let foreign = standby(&other).await;
+    let other_primary = unrelated_primary().await;
+    let foreign_replica = standby(&other_primary).await;
     let service = Service::start(
         pool(&primary),
-        [pool(&primary), pool(&foreign)],
+        [pool(&primary), pool(&foreign_replica)],
         settings(|_| {}),
     )
     .await;
@@ -274,12 +275,13 @@ async fn a_primary_or_foreign_server_configured_as_a_replica_gets_no_reads() {
 #[tokio::test]
 async fn a_replica_at_the_primarys_address_is_not_used_as_the_primary() {
     let (primary, replica) = pair("").await;
-    let either = format!(
+    let multi_host_url = format!(
         "postgres://postgres@127.0.0.1:{},127.0.0.1:{}/postgres",
         primary.port(),
         replica.port()
     );
-    let service = Service::start(pool_at(&either), [pool(&replica)], settings(|_| {})).await;
+    let service =
+        Service::start(pool_at(&multi_host_url), [pool(&replica)], settings(|_| {})).await;
     pause(&replica).await;
     let (_, token) = service.write(7).await;
     drop(primary);
@@ -303,11 +305,11 @@ async fn disconnect(replica: &Postgres) {
 
 #[tokio::test]
 async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_work() {
-    let old = primary("wal_keep_size = 128MB").await;
-    let promoted = standby(&old).await;
-    let follower = standby(&old).await;
-    let diverged = standby(&old).await;
-    let hosts = [&old, &promoted]
+    let old_primary = primary("wal_keep_size = 128MB").await;
+    let promoted = standby(&old_primary).await;
+    let follower = standby(&old_primary).await;
+    let diverged_replica = standby(&old_primary).await;
+    let hosts = [&old_primary, &promoted]
         .map(|server| format!("127.0.0.1:{}", server.port()))
         .join(",");
     let writable = pool_at(&format!(
@@ -317,11 +319,12 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_wor
         settings(|s| (s.max_wait, s.primary_share, s.primary_rate) = (DEADLINE, 0.0, 0));
     let service = Service::start(
         writable,
-        [&promoted, &follower, &diverged].map(pool),
+        [&promoted, &follower, &diverged_replica].map(pool),
         long_wait_settings,
     )
     .await;
-    let unaware = Service::for_servers(&old, &[&diverged], settings(|_| {})).await;
+    let stale_service =
+        Service::for_servers(&old_primary, &[&diverged_replica], settings(|_| {})).await;
     let (_, survived) = service.write(1).await;
     until("the follower has it", async || {
         version(&pool(&follower), 1).await == 1
@@ -337,7 +340,7 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_wor
     disconnect(&promoted).await;
 
     // Move one replica far past the point where the timelines diverge, with a write that the failover will lose.
-    run_sql(&old, "SELECT pg_switch_wal()").await;
+    run_sql(&old_primary, "SELECT pg_switch_wal()").await;
     let (_, lost) = service.write(2).await;
     assert_eq!(service.read(2, &[lost]).await, Ok((1, "c", None)));
     assert_eq!(run_sql(&promoted, "SELECT pg_promote()").await, "t");
@@ -347,20 +350,25 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_wor
         .await
         .write(3)
         .await;
-    assert_eq!(unaware.read(3, &[new]).await.unwrap().1, "primary");
-    drop((unaware, old));
+    assert_eq!(stale_service.read(3, &[new]).await.unwrap().1, "primary");
+    drop((stale_service, old_primary));
 
     let source = format!(
         "primary_conninfo = 'host=127.0.0.1 port={} user=postgres'",
         promoted.port()
     );
     reconfigure(&follower, &source).await;
-    let after = Trouble::OtherTimeline {
+    let timeline_trouble = Trouble::OtherTimeline {
         replica: 1,
         primary: 2,
     };
     service
-        .until_problems(&[None, Some(Trouble::NotReplica), None, Some(after)])
+        .until_problems(&[
+            None,
+            Some(Trouble::NotReplica),
+            None,
+            Some(timeline_trouble),
+        ])
         .await;
     assert_eq!(logged("another server is the primary now"), 1);
     assert!(

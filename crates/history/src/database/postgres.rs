@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hookgate_sql::postgres::{Parameter, PostgresConnection, arrays};
+use hookgate_sql::postgres::{Parameter, PostgresConnection, to_column_arrays};
 use hookgate_sql::{SqlError, expand};
 use tokio_postgres::error::SqlState;
 use uuid::Uuid;
@@ -21,7 +21,7 @@ const LOCK: i32 = 0x6869_7374;
 /// planner would otherwise expect few rows and sort all of them.
 const READ_IN_INDEX_ORDER: &str = "SET LOCAL enable_sort = off; SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off";
 
-const SIZES: &str = "
+const PARTITION_SIZES_SQL: &str = "
     SELECT substring(relname FROM '_([0-9]+)$')::bigint, coalesce(sum(pg_total_relation_size(pg_class.oid)), 0)::bigint
     FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
     WHERE nspname = $1 AND relkind = 'r' AND relname ~ $2 GROUP BY 1";
@@ -32,7 +32,7 @@ pub(crate) struct Postgres {
 }
 
 /// Converts the result of a statement, which may have found that its partition has been removed.
-fn in_scope<T>(scope: Scope, result: std::result::Result<T, SqlError>) -> Result<T> {
+fn convert_scoped_result<T>(scope: Scope, result: std::result::Result<T, SqlError>) -> Result<T> {
     match (result, scope) {
         (Err(error), Scope::Partition(id)) if error.has_code(&SqlState::UNDEFINED_TABLE) => {
             Err(HistoryError::PartitionMissing(id))
@@ -84,7 +84,7 @@ impl Postgres {
         sql: &str,
         rows: &'a [Row],
     ) -> Result<(String, Vec<Parameter<'a>>)> {
-        let arrays = arrays(rows)?;
+        let arrays = to_column_arrays(rows)?;
         Ok((self.translate(scope, sql, arrays.len()), arrays))
     }
 }
@@ -130,7 +130,7 @@ impl Database for Postgres {
     }
 
     fn query(&mut self, scope: Scope, sql: &str, parameters: &[Value]) -> Result<Vec<Row>> {
-        in_scope(
+        convert_scoped_result(
             scope,
             self.connection
                 .query(self.translate(scope, sql, 0), parameters),
@@ -138,9 +138,9 @@ impl Database for Postgres {
     }
 
     fn write(&mut self, scope: Scope, statements: &[Statement<'_>]) -> Result<()> {
-        let needed = statements.iter().filter(|(_, rows)| !rows.is_empty());
-        let statements = needed.map(|(sql, rows)| self.for_rows(scope, sql, rows));
-        in_scope(
+        let non_empty = statements.iter().filter(|(_, rows)| !rows.is_empty());
+        let statements = non_empty.map(|(sql, rows)| self.for_rows(scope, sql, rows));
+        convert_scoped_result(
             scope,
             self.connection
                 .run(&statements.collect::<Result<Vec<_>>>()?),
@@ -153,7 +153,7 @@ impl Database for Postgres {
             return Ok(Vec::new());
         }
         let statement = self.for_rows(scope, &format!("{sql} RETURNING event"), rows)?;
-        in_scope(scope, self.connection.run(&[statement]))?
+        convert_scoped_result(scope, self.connection.run(&[statement]))?
             .iter()
             .map(|row| Ok(row.key(0)?))
             .collect()
@@ -163,7 +163,7 @@ impl Database for Postgres {
         let names = format!("^({})_[0-9]+$", PARTITION_TABLES.join("|"));
         let rows = self.query(
             Scope::Catalog,
-            SIZES,
+            PARTITION_SIZES_SQL,
             &[self.schema.as_str().into(), names.as_str().into()],
         )?;
         rows.iter()
@@ -183,7 +183,7 @@ impl Database for Postgres {
                 Err(error) if error.has_code(&SqlState::LOCK_NOT_AVAILABLE) => {
                     return self.roll_back().map(|()| false);
                 }
-                result => in_scope(scope, result)?,
+                result => convert_scoped_result(scope, result)?,
             }
             self.commit()?;
         }

@@ -23,23 +23,23 @@ use crate::settings::Location;
 pub const CATALOG: &str = "catalog.sqlite";
 
 /// With pages of 4 KiB, a typical payload would leave half of its page empty.
-pub(crate) const NEW_FILE: &str = "PRAGMA page_size = 8192; PRAGMA journal_mode = WAL;";
+pub(crate) const NEW_FILE_PRAGMAS: &str = "PRAGMA page_size = 8192; PRAGMA journal_mode = WAL;";
 
 /// Commits survive a power failure, and deleted rows are overwritten. The cache has up to 4 MiB, and the log 16 MiB.
 /// `LIKE` distinguishes letter case, as in PostgreSQL.
-const EACH_CONNECTION: &str = "
+const CONNECTION_PRAGMAS: &str = "
     PRAGMA synchronous = FULL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY; PRAGMA cache_size = -4096;
     PRAGMA wal_autocheckpoint = 2000; PRAGMA journal_size_limit = 16777216; PRAGMA case_sensitive_like = ON;";
 
 /// The catalog has many small commits, for which a log of 1 MiB is enough.
-const CATALOG_CONNECTION: &str =
+const CATALOG_PRAGMAS: &str =
     "PRAGMA wal_autocheckpoint = 125; PRAGMA journal_size_limit = 1048576;";
 
 /// The number of files that stay open between transactions.
 const MAX_OPEN: usize = 4;
 
 /// Records are not written if less than this many bytes, and less than a twentieth of the disk, are free.
-const RESERVE: u64 = 1 << 30;
+const MIN_FREE_BYTES: u64 = 1 << 30;
 
 /// A filling disk does not reduce the history below this size, or below a tenth of the disk.
 const MIN_CAPACITY: u64 = 16 << 20;
@@ -117,7 +117,7 @@ impl Sqlite {
 
     fn create_file(&mut self, scope: Scope) -> Result<()> {
         create_private_file(&self.directory.join(file_name(scope)))?;
-        self.connection(scope)?.execute_batch(NEW_FILE)?;
+        self.connection(scope)?.execute_batch(NEW_FILE_PRAGMAS)?;
         let synced =
             fs::File::open(self.directory.join(".")).and_then(|directory| directory.sync_all());
         synced.map_err(HistoryError::at(&self.directory))
@@ -134,10 +134,10 @@ impl Sqlite {
             Entry::Vacant(entry) => entry,
         };
         let path = self.directory.join(file_name(scope));
-        let opened = sqlite::open(&path, self.lock_timeout)
+        let open_result = sqlite::open(&path, self.lock_timeout)
             .map_err(HistoryError::from)
             .and_then(|connection| {
-                connection.execute_batch(EACH_CONNECTION)?;
+                connection.execute_batch(CONNECTION_PRAGMAS)?;
                 Ok(connection)
             });
         // This check comes last, because a file that is being removed may have been opened without its log.
@@ -152,15 +152,15 @@ impl Sqlite {
                 Scope::Partition(id) => HistoryError::PartitionMissing(id),
             });
         }
-        let connection = opened?;
+        let connection = open_result?;
         if scope == Scope::Catalog {
-            connection.execute_batch(CATALOG_CONNECTION)?;
+            connection.execute_batch(CATALOG_PRAGMAS)?;
         }
         Ok(entry.insert(connection))
     }
 
     /// Returns a connection that is part of the current transaction, if that writes.
-    fn joined(&mut self, scope: Scope) -> Result<&Connection> {
+    fn transaction_connection(&mut self, scope: Scope) -> Result<&Connection> {
         let is_writing = self.is_writing;
         let connection = self.connection(scope)?;
         if is_writing && connection.is_autocommit() {
@@ -170,15 +170,16 @@ impl Sqlite {
     }
 
     /// Ends the transaction in each file. The catalog is last, because it holds the lock.
-    fn end(&mut self, sql: &str) -> Result<()> {
+    fn end_transaction(&mut self, sql: &str) -> Result<()> {
         self.is_writing = false;
-        let mut open: Vec<_> = self
+        let mut in_transaction: Vec<_> = self
             .connections
             .iter()
             .filter(|(_, connection)| !connection.is_autocommit())
             .collect();
-        open.sort_by_key(|(scope, _)| **scope == Scope::Catalog);
-        open.into_iter()
+        in_transaction.sort_by_key(|(scope, _)| **scope == Scope::Catalog);
+        in_transaction
+            .into_iter()
             .try_for_each(|(_, connection)| Ok(connection.execute_batch(sql)?))
     }
 
@@ -193,7 +194,7 @@ impl Sqlite {
             return Ok(());
         };
         let mut statement = self
-            .joined(scope)?
+            .transaction_connection(scope)?
             .prepare_cached(&translate(sql, first.0.len()))?;
         for row in rows {
             if statement.execute(params_from_iter(&row.0))? > 0 {
@@ -292,15 +293,15 @@ impl Database for Sqlite {
                 .retain(|scope, _| self.directory.join(file_name(*scope)).exists());
         }
         self.is_writing = access != Access::Read;
-        self.joined(Scope::Catalog).map(drop)
+        self.transaction_connection(Scope::Catalog).map(drop)
     }
 
     fn commit(&mut self) -> Result<()> {
-        self.end("COMMIT")
+        self.end_transaction("COMMIT")
     }
 
     fn roll_back(&mut self) -> Result<()> {
-        self.end("ROLLBACK")
+        self.end_transaction("ROLLBACK")
     }
 
     fn has_table(&mut self, name: &str) -> Result<bool> {
@@ -314,24 +315,26 @@ impl Database for Sqlite {
 
     fn check_usable(&mut self) -> Result<()> {
         let directory = Path::new(".").join(&self.directory).join(".");
-        let nearest = directory
+        let existing_ancestor = directory
             .ancestors()
             .find(|path| path.exists())
             .unwrap_or(&directory);
-        let access = rustix::fs::access(nearest.join("."), rustix::fs::Access::WRITE_OK);
-        access.map_err(|error| HistoryError::at(nearest)(error.into()))
+        let access = rustix::fs::access(existing_ancestor.join("."), rustix::fs::Access::WRITE_OK);
+        access.map_err(|error| HistoryError::at(existing_ancestor)(error.into()))
     }
 
     fn create(&mut self, scope: Scope, schema: &str) -> Result<()> {
         if scope != Scope::Catalog {
             self.create_file(scope)?;
         }
-        Ok(self.joined(scope)?.execute_batch(&translate(schema, 0))?)
+        Ok(self
+            .transaction_connection(scope)?
+            .execute_batch(&translate(schema, 0))?)
     }
 
     fn query(&mut self, scope: Scope, sql: &str, parameters: &[Value]) -> Result<Vec<Row>> {
         Ok(sqlite::query(
-            self.joined(scope)?,
+            self.transaction_connection(scope)?,
             &translate(sql, 0),
             parameters,
         )?)
@@ -418,13 +421,13 @@ impl Database for Sqlite {
         let used: u64 = self.partition_sizes()?.iter().map(|(_, size)| size).sum();
         let available = free
             .saturating_add(used)
-            .saturating_sub((total / 3).min(2 * RESERVE));
+            .saturating_sub((total / 3).min(2 * MIN_FREE_BYTES));
         Ok(available.max(total / 10).max(MIN_CAPACITY))
     }
 
     fn check_space(&mut self) -> Result<()> {
         let (free, total) = self.disk_space()?;
-        if free < RESERVE.min(total / 20) {
+        if free < MIN_FREE_BYTES.min(total / 20) {
             Err(HistoryError::DiskFull {
                 path: self.directory.clone(),
                 free,
@@ -441,18 +444,18 @@ pub(crate) fn copy_store(directory: &Path, target: &Path) -> Result<u64> {
     const TIMEOUT: Duration = Duration::from_secs(10);
     let mut original = Sqlite::open(directory, false, TIMEOUT)?;
     let mut copy = Sqlite::open(target, false, TIMEOUT)?;
-    let listed = "SELECT id, start, created_at FROM {partitions}";
+    let partitions_sql = "SELECT id, start, created_at FROM {partitions}";
     // Trimming moves records between files. An open file stays readable after its removal, so all are opened first.
     let (rows, files) = loop {
-        let rows = original.query(Scope::Catalog, listed, &[])?;
-        let open = |row: &Row| {
+        let rows = original.query(Scope::Catalog, partitions_sql, &[])?;
+        let open_partition = |row: &Row| {
             let scope = Scope::Partition(row.int(0)?);
             let mut file = Sqlite::open(directory, false, TIMEOUT)?;
             file.data_version(scope)?;
             Ok((scope, file))
         };
-        let files: Result<Vec<_>> = rows.iter().map(open).collect();
-        if original.query(Scope::Catalog, listed, &[])? == rows {
+        let files: Result<Vec<_>> = rows.iter().map(open_partition).collect();
+        if original.query(Scope::Catalog, partitions_sql, &[])? == rows {
             break (rows, files?);
         }
     };
@@ -460,7 +463,7 @@ pub(crate) fn copy_store(directory: &Path, target: &Path) -> Result<u64> {
     let mut events = 0;
     for (scope, mut file) in std::iter::once((Scope::Catalog, original)).chain(files) {
         file.copy_file(scope, &target.join(file_name(scope)))?;
-        copy.connection(scope)?.execute_batch(NEW_FILE)?;
+        copy.connection(scope)?.execute_batch(NEW_FILE_PRAGMAS)?;
         if scope != Scope::Catalog {
             events +=
                 copy.query(scope, "SELECT count(*) FROM {events}", &[])?[0].unsigned::<u64>(0)?;

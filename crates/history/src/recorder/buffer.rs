@@ -10,7 +10,7 @@ use crate::store::gaps::Gap;
 const MAX_BYTES: usize = 32 << 20;
 
 /// Further room, of which each tenant gets only a part, so that one tenant's flood does not displace the others' records.
-const RESERVE: usize = 8 << 20;
+const RESERVE_BYTES: usize = 8 << 20;
 
 /// The size in bytes at which a batch is full. It limits the time that one transaction takes.
 const BATCH_BYTES: usize = 4 << 20;
@@ -67,11 +67,11 @@ impl Buffer {
     /// Returns whether a tenant may add `size` bytes to the full buffer. It must leave twice as much as it takes.
     fn take_reserve(&mut self, tenant: &str, size: usize) -> bool {
         let used = self.reserve_use.get(tenant).copied().unwrap_or(0) + size;
-        let has_room = self.bytes + size + 2 * used <= MAX_BYTES + RESERVE;
-        if has_room {
+        let has_capacity = self.bytes + size + 2 * used <= MAX_BYTES + RESERVE_BYTES;
+        if has_capacity {
             self.reserve_use.insert(tenant.to_owned(), used);
         }
-        has_room
+        has_capacity
     }
 
     /// Marks the records as urgent. Returns the number of all records so far, and whether to wake the writer.
@@ -91,7 +91,7 @@ impl Buffer {
         self.is_urgent || self.is_closed || self.are_counts_due || self.change.is_some()
     }
 
-    pub fn take(&mut self) -> Batch {
+    pub fn take_batch(&mut self) -> Batch {
         let mut records = Vec::with_capacity(self.records.len());
         let mut bytes = 0;
         while bytes < BATCH_BYTES
@@ -113,7 +113,7 @@ impl Buffer {
     }
 
     /// Returns whether the next batch can take all records.
-    pub fn is_short(&self) -> bool {
+    pub fn fits_in_one_batch(&self) -> bool {
         self.bytes < BATCH_BYTES
     }
 
@@ -151,7 +151,7 @@ impl Buffer {
         self.gap = None;
     }
 
-    pub fn gap_is_stored(&mut self, gap: (i64, Gap)) {
+    pub fn mark_gap_stored(&mut self, gap: (i64, Gap)) {
         self.stored_gap = Some(gap);
     }
 }
@@ -175,8 +175,8 @@ mod tests {
             while buffer.push(record("busy/a")).is_ok() {}
             assert!(buffer.push(record("busy/b")).is_err());
             assert!(buffer.push(record("quiet/a")).is_ok());
-            assert!(buffer.bytes <= MAX_BYTES + RESERVE);
-            buffer.take();
+            assert!(buffer.bytes <= MAX_BYTES + RESERVE_BYTES);
+            buffer.take_batch();
         }
     }
 }

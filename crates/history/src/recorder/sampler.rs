@@ -10,7 +10,7 @@ use crate::settings::Retention;
 const MINUTE: Duration = Duration::from_mins(1);
 
 /// The number of records of one class in a minute.
-const PER_CLASS: u32 = 20;
+const MAX_PER_CLASS: u32 = 20;
 
 /// The number of rejections of all classes in a minute.
 pub(super) const REJECTIONS_IN_TOTAL: u32 = 300;
@@ -19,14 +19,14 @@ pub(super) const REJECTIONS_IN_TOTAL: u32 = 300;
 const MAX_CLASSES: usize = 100_000;
 
 /// The records of a sampler take at most one of this many parts of the history's maximum size.
-const PARTS: u64 = 10;
+const SIZE_DIVISOR: u64 = 10;
 
 /// The number of periods of the retention, each of which has an equal part of those bytes.
-const PERIODS: u32 = 30;
+const RETENTION_PERIODS: u32 = 30;
 
 /// Returns whether a tenant that has used `own` of a budget may use more. Beyond the budget, as much again is reserved for the
 /// tenants that have used little.
-fn has_room(total: u64, own: Option<&u64>, budget: u64) -> bool {
+fn is_within_budget(total: u64, own: Option<&u64>, budget: u64) -> bool {
     total < budget || (total < 2 * budget && own.is_none_or(|own| *own < budget / 15))
 }
 
@@ -63,11 +63,11 @@ impl Sampler {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn limit(&self, retention: Retention) {
+    pub fn set_retention(&self, retention: Retention) {
         let mut state = self.state();
         (state.period, state.max_bytes) = (
-            retention.max_age / PERIODS,
-            retention.max_size / PARTS / u64::from(PERIODS),
+            retention.max_age / RETENTION_PERIODS,
+            retention.max_size / SIZE_DIVISOR / u64::from(RETENTION_PERIODS),
         );
     }
 
@@ -82,18 +82,18 @@ impl Sampler {
             (state.period_end, state.bytes) = (now + state.period, 0);
             state.tenant_bytes.clear();
         }
-        if !has_room(
+        if !is_within_budget(
             state.total.into(),
             state.tenant_totals.get(tenant),
             self.max_per_minute.into(),
-        ) || !has_room(state.bytes, state.tenant_bytes.get(tenant), state.max_bytes)
+        ) || !is_within_budget(state.bytes, state.tenant_bytes.get(tenant), state.max_bytes)
             || state.counts.len() >= MAX_CLASSES
         {
             return false;
         }
         let class = state.counts.hasher().hash_one(class);
         let count = state.counts.entry(class).or_default();
-        let is_admitted = *count < PER_CLASS;
+        let is_admitted = *count < MAX_PER_CLASS;
         *count += u32::from(is_admitted);
         if is_admitted {
             state.total += 1;
@@ -115,9 +115,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_uses_up_only_its_own_class_until_a_total_is_reached() {
+    fn a_flood_exhausts_only_its_own_sample_class_until_the_total_limit_is_reached() {
         let sampler = Sampler::new(50);
-        sampler.limit(Retention {
+        sampler.set_retention(Retention {
             max_age: Duration::from_hours(30),
             max_size: 300 * 8000,
         });

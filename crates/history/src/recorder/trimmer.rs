@@ -19,10 +19,10 @@ const IDLE_INTERVAL: Duration = Duration::from_mins(1);
 const NOTIFICATIONS_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Unless the history is full, runs start this many times their duration apart, up to [`IDLE_INTERVAL`].
-const REST_FACTOR: u32 = 4;
+const PAUSE_FACTOR: u32 = 4;
 
 /// The bytes that may be written during a run even if the partitions are smaller, so that a short burst never waits.
-const MIN_LEAD: u64 = 8 << 20;
+const MIN_WRITE_ALLOWANCE: u64 = 8 << 20;
 
 /// The number of consecutive failures from which trimming is not relied on to limit the size.
 const MAX_FAILURES: u32 = 3;
@@ -66,7 +66,7 @@ impl Trimmer {
 
     fn join(&mut self) {
         match self.running.take().map(JoinHandle::join) {
-            Some(Ok(Some(duration))) => (self.rest, self.failures) = (duration * REST_FACTOR, 0),
+            Some(Ok(Some(duration))) => (self.rest, self.failures) = (duration * PAUSE_FACTOR, 0),
             Some(_) => self.failures += 1,
             None => {}
         }
@@ -75,7 +75,7 @@ impl Trimmer {
     /// Counts records that are about to be written. Waits for the current run if they would outpace it in a full history.
     pub fn admit(&mut self, bytes: u64, partition_size: u64) {
         self.written_bytes += bytes;
-        if self.is_full && self.written_bytes > partition_size.max(MIN_LEAD) {
+        if self.is_full && self.written_bytes > partition_size.max(MIN_WRITE_ALLOWANCE) {
             self.join();
         }
     }
@@ -93,8 +93,10 @@ impl Trimmer {
             return;
         }
         self.join();
-        let own = shared.retentions();
-        let interval = if self.written_bytes == 0 && own.in_api.is_empty() && own.in_file.is_empty()
+        let tenant_retentions = shared.retentions();
+        let interval = if self.written_bytes == 0
+            && tenant_retentions.in_api.is_empty()
+            && tenant_retentions.in_file.is_empty()
         {
             Duration::from_millis(retention.partition_span())
         } else {
@@ -103,7 +105,10 @@ impl Trimmer {
         if !self.is_full && self.started.elapsed() < interval.min(IDLE_INTERVAL) {
             return;
         }
-        let tenants = own.in_api.iter().chain(&own.in_file);
+        let tenants = tenant_retentions
+            .in_api
+            .iter()
+            .chain(&tenant_retentions.in_file);
         let limits = TrimLimits {
             retention,
             tenants: tenants.map(|(name, age)| (name.clone(), *age)).collect(),

@@ -23,7 +23,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY: Duration = Duration::from_mins(2);
 
 /// The longest and the shortest interval between checks of the partitions.
-const MAINTENANCE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(200));
+const MAINTENANCE_INTERVALS: (Duration, Duration) =
+    (Duration::from_secs(10), Duration::from_millis(200));
 
 /// The interval at which the counts are stored.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(5);
@@ -64,7 +65,8 @@ impl Writer {
     pub fn run(mut self) {
         loop {
             let (batch, is_closed) = self.next_batch();
-            let is_keeping_up = self.write_with_retries(&batch) && self.shared.buffer().is_short();
+            let is_keeping_up =
+                self.write_with_retries(&batch) && self.shared.buffer().fits_in_one_batch();
             self.shared.progress.send_modify(|progress| {
                 progress.finished = batch.end;
                 progress.is_behind &= !is_keeping_up;
@@ -137,7 +139,7 @@ impl Writer {
             !buffer.is_empty() && !buffer.is_urgent()
         });
         let (mut buffer, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        (buffer.take(), buffer.is_closed && buffer.is_empty())
+        (buffer.take_batch(), buffer.is_closed && buffer.is_empty())
     }
 
     /// Writes a batch or gives it up. Returns whether the store was fast enough for callers to wait for it.
@@ -149,7 +151,8 @@ impl Writer {
             let change = shared.buffer().change.take();
             if let Some(Change(target)) = change {
                 if let (Some((_, Some(before))), Some((_, Some(after)))) = (&self.target, &target)
-                    && let Some(warning) = shortened(*before, *after, shared.clock.wall_ms())
+                    && let Some(warning) =
+                        describe_shorter_retention(*before, *after, shared.clock.wall_ms())
                 {
                     tracing::warn!("{warning}");
                 }
@@ -185,11 +188,11 @@ impl Writer {
                 });
             let is_closed = waited.unwrap_or_else(PoisonError::into_inner).0.is_closed;
             if is_closed || batch.records.is_empty() || started.elapsed() >= MAX_RETRY {
-                let from = batch.records.iter().filter_map(Record::time).min();
+                let earliest_time = batch.records.iter().filter_map(Record::time).min();
                 let lost = batch.records.len() as u64;
                 shared.recent.forget_all();
                 shared.buffer().extend_gap(
-                    from.unwrap_or(started_at),
+                    earliest_time.unwrap_or(started_at),
                     shared.clock.wall_ms(),
                     lost,
                 );
@@ -204,7 +207,7 @@ impl Writer {
         let now = Instant::now();
         let is_due = self.store.is_none() || now >= self.next_maintenance;
         if is_due {
-            self.next_maintenance = now + MAINTENANCE.0;
+            self.next_maintenance = now + MAINTENANCE_INTERVALS.0;
         }
         let Some((location, retention)) = &self.target else {
             shared.buffer().forget_gap();
@@ -223,7 +226,7 @@ impl Writer {
             retention.filter(|_| is_due || self.written_bytes >= self.partition_size / 4)
         {
             let interval = Duration::from_millis(retention.partition_span())
-                .clamp(MAINTENANCE.1, MAINTENANCE.0);
+                .clamp(MAINTENANCE_INTERVALS.1, MAINTENANCE_INTERVALS.0);
             (self.next_maintenance, self.written_bytes) = (now + interval, 0);
             let retention = store.fit_to_disk(retention)?;
             self.partition_size = retention.partition_size();
@@ -260,7 +263,7 @@ fn open_for_recording(shared: &Shared, location: &Location) -> Result<HistorySto
 }
 
 /// Describes the events that a change of the retention deletes, if there can be any.
-fn shortened(before: Retention, after: Retention, now: u64) -> Option<String> {
+fn describe_shorter_retention(before: Retention, after: Retention, now: u64) -> Option<String> {
     (after.max_age < before.max_age).then(|| {
         format!(
             "`history.retention` was shortened from {} to {}, so the events that arrived before {} are deleted from the history",
@@ -294,7 +297,7 @@ fn store_gap(shared: &Shared, store: &mut HistoryStore) -> Result<()> {
     let unstored = shared.buffer().unstored_gap();
     if let Some((id, gap)) = unstored {
         store.write_gap(id, gap)?;
-        shared.buffer().gap_is_stored((id, gap));
+        shared.buffer().mark_gap_stored((id, gap));
     }
     Ok(())
 }
@@ -304,12 +307,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_shorter_retention_names_the_events_that_it_deletes() {
+    fn deleted_events_are_described_only_when_the_retention_is_shortened() {
         let minutes = |count| Retention {
             max_age: Duration::from_mins(count),
             max_size: 1,
         };
-        let change_to = |count| shortened(minutes(60), minutes(count), 1_798_812_000_000);
+        let change_to =
+            |count| describe_shorter_retention(minutes(60), minutes(count), 1_798_812_000_000);
         assert!(
             change_to(3)
                 .unwrap()

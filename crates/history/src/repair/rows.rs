@@ -25,7 +25,7 @@ struct ScanEnd {
 }
 
 impl TableShape {
-    pub fn all(connection: &Connection) -> Result<Vec<Self>> {
+    pub fn list_tables(connection: &Connection) -> Result<Vec<Self>> {
         let mut tables = connection.prepare(
             "SELECT name, wr FROM pragma_table_list WHERE name NOT LIKE 'sqlite%' ORDER BY name",
         )?;
@@ -73,9 +73,12 @@ impl TableShape {
             return Ok(true);
         }
         self.scan(from, &format!("ORDER BY {key} DESC"), None, visit)?;
-        let mut reached = end.last_key;
+        let mut last_key_read = end.last_key;
         let mut distance = 0;
-        while let Some(target) = reached.as_ref().and_then(|key| advanced(key, distance)) {
+        while let Some(target) = last_key_read
+            .as_ref()
+            .and_then(|key| advance_key(key, distance))
+        {
             end = self.scan(
                 from,
                 &format!("WHERE {key} >= ?1 ORDER BY {key}"),
@@ -94,7 +97,7 @@ impl TableShape {
                     Some(&target),
                     visit,
                 )?;
-                reached = Some(last);
+                last_key_read = Some(last);
                 distance = 0;
             }
         }
@@ -153,7 +156,7 @@ fn number(key: &Value) -> Option<i128> {
 }
 
 /// Returns the key that is larger by 2 to the power of `distance`, if there is one.
-fn advanced(key: &Value, distance: u32) -> Option<Value> {
+fn advance_key(key: &Value, distance: u32) -> Option<Value> {
     let sum = number(key)?.checked_add(2_i128.checked_pow(distance)?)?;
     Some(match key {
         Value::Integer(_) => Value::Integer(sum.try_into().ok()?),

@@ -69,7 +69,7 @@ pub struct AccountEvents {
 
 impl AccountEvents {
     /// Returns the filter for the events themselves.
-    pub fn originals(&self) -> Filter {
+    pub fn originals_filter(&self) -> Filter {
         Filter {
             source: Some(self.source.to_string()),
             fields: vec![(ACCOUNT_FIELD.into(), self.account.clone())],
@@ -80,8 +80,8 @@ impl AccountEvents {
     }
 
     /// Returns the filter for a tenant's copies of them.
-    pub fn copies(&self, tenant: &str) -> Filter {
-        let mut filter = self.originals();
+    pub fn copies_filter(&self, tenant: &str) -> Filter {
+        let mut filter = self.originals_filter();
         filter.tenant = Some(tenant.to_owned());
         filter.source = Some(Name::shared(&self.owner, &self.source).to_string());
         filter.fields.push(copy_field());
@@ -125,12 +125,12 @@ fn copy_records(
         fields: [tenant, ""].map(|to| (COPIED_TO.into(), to.into())).into(),
     });
     let key = counterpart(original.delivery, tenant);
-    let kept = KeptNames::of(&message);
+    let kept_names = KeptNames::of(&message);
     message.edit_context(|context| {
         context.insert("delivery".into(), key.to_string().into());
         context.remove("tenant_version");
         context.remove("queue_epoch");
-        remove_signatures(context, &kept);
+        remove_signatures(context, &kept_names);
     });
     for (name, value) in &mut message.attributes {
         if name == attribute::SOURCE {
@@ -202,16 +202,16 @@ impl HistoryStore {
     fn copied_to(&mut self, tenant: &str, events: &[Uuid]) -> Result<BTreeSet<Uuid>> {
         let term = key::field_term(COPIED_TO, tenant);
         let query = format!("SELECT event FROM {{terms}} WHERE term = {term} AND");
-        let rows = self.rows_of(&query, events)?;
+        let rows = self.query_events(&query, events)?;
         rows.iter().map(|row| Ok(row.key(0)?)).collect()
     }
 
     /// Removes the events that have been copied to another tenant. Returns the number that have been copied to this one.
     fn retain_for(&mut self, tenant: &str, events: &mut Vec<Uuid>) -> Result<u64> {
         let copied = self.copied_to("", events)?;
-        let own = self.copied_to(tenant, events)?;
-        events.retain(|event| own.contains(event) || !copied.contains(event));
-        Ok(own.len() as u64)
+        let copied_to_tenant = self.copied_to(tenant, events)?;
+        events.retain(|event| copied_to_tenant.contains(event) || !copied.contains(event));
+        Ok(copied_to_tenant.len() as u64)
     }
 
     /// Counts the events of an account that a tenant may receive, and stops soon after `limit`.
@@ -221,28 +221,28 @@ impl HistoryStore {
         tenant: &str,
         limit: u64,
     ) -> Result<EarlierCounts> {
-        let filter = events.originals();
+        let filter = events.originals_filter();
         let mut counts = EarlierCounts::default();
-        let mut after = None;
+        let mut cursor = None;
         while !counts.is_complete && counts.events < limit {
-            let page = self.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let page = self.search(&filter, Order::OldestFirst, cursor, MAX_PAGE)?;
             let mut keys = page.events.iter().map(|event| event.delivery).collect();
             counts.copied += self.retain_for(tenant, &mut keys)?;
             counts.events += keys.len() as u64;
             counts.without_body += (keys.len() - self.count_payloads(&keys)?) as u64;
             counts.is_complete = page.next.is_none();
-            after = page.next;
+            cursor = page.next;
         }
         Ok(counts)
     }
 
     /// Copies an account's events to a tenant, without their signatures. Events whose bodies are not stored are left out.
     pub fn copy_to_tenant(&mut self, events: &AccountEvents, tenant: &str, now: u64) -> Result<()> {
-        let filter = events.originals();
+        let filter = events.originals_filter();
         let source = Name::shared(&events.owner, &events.source);
-        let mut after = None;
+        let mut cursor = None;
         loop {
-            let mut page = self.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let mut page = self.search(&filter, Order::OldestFirst, cursor, MAX_PAGE)?;
             let mut keys = page.limit_to_batch();
             self.retain_for(tenant, &mut keys)?;
             let mut messages = self.messages(&keys)?;
@@ -251,8 +251,8 @@ impl HistoryStore {
                 Some(copy_records(message, original, (tenant, &source), now))
             });
             self.write(&copies.flatten().collect::<Vec<_>>())?;
-            after = page.next;
-            if after.is_none() {
+            cursor = page.next;
+            if cursor.is_none() {
                 return Ok(());
             }
         }
@@ -260,7 +260,7 @@ impl HistoryStore {
 
     /// Erases an account's events at the owner of its source.
     pub fn erase_account(&mut self, events: &AccountEvents, now: u64) -> Result<()> {
-        let filter = events.originals();
+        let filter = events.originals_filter();
         self.erase_each(&filter, |store, event, changed| {
             store
                 .delete_event(&event.delivery.to_string(), &filter, now, changed)

@@ -91,8 +91,9 @@ fn count_rows(tally: &Tally, is_erased: impl Fn(&str, u64) -> bool) -> Vec<Row> 
     let mut slots = BTreeMap::new();
     for (tenant, tenant_tally) in &tally.0 {
         for (&(minute, measure), count) in &tenant_tally.counts {
-            let named = Some(&**tenant).filter(|name| !name.is_empty() && !is_erased(name, minute));
-            for (tenant, ring) in named
+            let tenant_name =
+                Some(&**tenant).filter(|name| !name.is_empty() && !is_erased(name, minute));
+            for (tenant, ring) in tenant_name
                 .into_iter()
                 .chain([""])
                 .flat_map(|name| [(name, MINUTES), (name, HOURS)])
@@ -184,20 +185,21 @@ impl HistoryStore {
             .flat_map(|tenant_tally| tenant_tally.counts.keys());
         let earliest = minutes.map(|(minute, _)| *minute).min().unwrap_or(0);
         self.transact(Access::Write, |database, _| {
-            let erasures = Erasures::read(database, key::first_at(earliest), uuid::Uuid::max())?;
+            let erasures =
+                Erasures::read(database, key::first_key_at(earliest), uuid::Uuid::max())?;
             let is_erased =
-                |tenant: &str, at| erasures.covers_on_request(tenant, key::first_at(at));
-            let is_kept = |tenant: &str, health: &Health| {
+                |tenant: &str, at| erasures.covers_on_request(tenant, key::first_key_at(at));
+            let is_not_erased = |tenant: &str, health: &Health| {
                 !is_erased(tenant, health.succeeded_at.max(health.failed_at))
             };
             let failures = health_rows(tally, |tenant, health| {
-                health.failed_at != 0 && is_kept(tenant, health)
+                health.failed_at != 0 && is_not_erased(tenant, health)
             });
             database.write(
                 Scope::Catalog,
                 &[
                     (ADD_COUNT, count_rows(tally, is_erased)),
-                    (SET_SUCCESS, health_rows(tally, is_kept)),
+                    (SET_SUCCESS, health_rows(tally, is_not_erased)),
                     (SET_FAILURE, failures),
                 ],
             )
@@ -249,7 +251,7 @@ impl HistoryStore {
             if let Some(counts) = activity
                 .steps
                 .get_mut(index)
-                .filter(|_| has_global || measure < measure::GLOBAL)
+                .filter(|_| has_global || measure < measure::GLOBAL_MEASURE_OFFSET)
             {
                 counts.add(measure, count);
                 activity.total.add(measure, count);
@@ -271,7 +273,7 @@ impl HistoryStore {
 
     /// Returns up to `limit` sources or destinations of any tenant that have failed from `since` on, and not succeeded
     /// afterwards. The latest failure is first.
-    pub fn failing(
+    pub fn failing_endpoints(
         &mut self,
         endpoint: Endpoint,
         since: u64,

@@ -17,7 +17,7 @@ use crate::error::{HistoryError, Result};
 use crate::key;
 
 /// The number of events that one transaction deletes. Writers wait meanwhile.
-const CHUNK: usize = 500;
+const DELETE_BATCH_SIZE: usize = 500;
 
 /// The interval between attempts to remove deleted rows from the disk.
 const PURGE_INTERVAL: Duration = Duration::from_millis(200);
@@ -167,7 +167,7 @@ impl HistoryStore {
     ) -> Result<u64> {
         self.disown_replays(tenant, now)?;
         self.erase_originals(tenant, now)?;
-        let last = key::first_at(now + 1);
+        let last = key::first_key_at(now + 1);
         self.transact(Access::Exclusive, |database, _| {
             database.write(
                 Scope::Catalog,
@@ -220,7 +220,7 @@ impl HistoryStore {
         mut deleted: impl FnMut(u64),
     ) -> Result<()> {
         let sql = format!(
-            "SELECT event FROM {{events}} WHERE tenant = $1 AND event <= $2 ORDER BY event LIMIT {CHUNK}"
+            "SELECT event FROM {{events}} WHERE tenant = $1 AND event <= $2 ORDER BY event LIMIT {DELETE_BATCH_SIZE}"
         );
         let statements = [DELETE_STEPS, DELETE_EVENT].concat();
         // Tenants with few events share a transaction.
@@ -230,9 +230,9 @@ impl HistoryStore {
                 let found = self.in_partition(id, Access::Read, |database, scope| {
                     database.query(scope, &sql, &row![tenant, last].0)
                 })?;
-                let has_more = found.len() == CHUNK;
+                let has_more = found.len() == DELETE_BATCH_SIZE;
                 events.extend(found);
-                let is_due = events.len() >= CHUNK || index + 1 == last_keys.len();
+                let is_due = events.len() >= DELETE_BATCH_SIZE || index + 1 == last_keys.len();
                 if is_due && !events.is_empty() {
                     self.delete_in_chunks(id, &events, &statements)?;
                     deleted(events.len() as u64);
@@ -283,7 +283,7 @@ impl HistoryStore {
 
     /// Runs `statements` for these keys of a partition.
     fn delete_in_chunks(&mut self, id: i64, keys: &[Row], statements: &[&str]) -> Result<()> {
-        for chunk in keys.chunks(CHUNK) {
+        for chunk in keys.chunks(DELETE_BATCH_SIZE) {
             self.in_partition(id, Access::Write, |database, scope| {
                 delete(database, scope, statements, chunk)
             })?;

@@ -18,7 +18,11 @@ pub struct Gap {
 }
 
 /// Returns the gaps that overlap a period, oldest first.
-pub(super) fn overlapping(database: &mut dyn Database, from: u64, to: u64) -> Result<Vec<Gap>> {
+pub(super) fn overlapping_gaps(
+    database: &mut dyn Database,
+    from: u64,
+    to: u64,
+) -> Result<Vec<Gap>> {
     let sql = "SELECT first_at, last_at, lost FROM {gaps} WHERE last_at >= $1 AND first_at <= $2";
     let rows = database.query(Scope::Catalog, sql, &row![from, to].0)?;
     let gaps = rows.iter().map(|row| {
@@ -48,6 +52,8 @@ impl HistoryStore {
 
     /// Returns the gaps that overlap a period, oldest first.
     pub fn gaps(&mut self, from: u64, to: u64) -> Result<Vec<Gap>> {
-        self.transact(Access::Read, |database, _| overlapping(database, from, to))
+        self.transact(Access::Read, |database, _| {
+            overlapping_gaps(database, from, to)
+        })
     }
 }

@@ -18,13 +18,13 @@ use crate::key;
 use crate::record::{Record, StepKind};
 
 /// The source of all notifications, and the tenant of those about global destinations.
-const SYSTEM: &str = "_hookgate";
+const SYSTEM_NAME: &str = "_hookgate";
 
 /// The number of notifications that are handled at once.
 const PAGE: usize = 500;
 
 /// How far the time of a notification may be from that of the attempt that it reports, in milliseconds.
-const TOLERANCE: u64 = 1000;
+const TIME_TOLERANCE_MS: u64 = 1000;
 
 /// The periods in which erased events have failed are rounded to this many milliseconds, which limits their number.
 const MINUTE: u64 = 60_000;
@@ -71,7 +71,7 @@ pub(super) fn event_marker(source: &str, id: &str) -> String {
 
 /// Returns the tenant of the erased ranges in which erased events have failed at a destination.
 fn failure_marker(destination: &str) -> String {
-    event_marker(SYSTEM, destination)
+    event_marker(SYSTEM_NAME, destination)
 }
 
 /// Adds an erased range around each failed attempt of an erased event, because a later notification may quote its response.
@@ -92,8 +92,8 @@ pub(super) fn mark_erased_failures<'a>(
             && step.kind == StepKind::Failed
             && erasures.covers_on_request(tenant, *event)
         {
-            let start = at.saturating_sub(TOLERANCE) / MINUTE * MINUTE;
-            let end = (*at + TOLERANCE + 1).next_multiple_of(MINUTE);
+            let start = at.saturating_sub(TIME_TOLERANCE_MS) / MINUTE * MINUTE;
+            let end = (*at + TIME_TOLERANCE_MS + 1).next_multiple_of(MINUTE);
             periods.insert((failure_marker(&step.destination), start, end));
         }
     }
@@ -102,8 +102,8 @@ pub(super) fn mark_erased_failures<'a>(
     }
     let mut ranges = Vec::new();
     for (marker, start, end) in periods {
-        let first = key::first_at(start);
-        let last = key::last_before(end);
+        let first = key::first_key_at(start);
+        let last = key::last_key_before(end);
         erasures.add(&marker, first..=last);
         ranges.push(row![last, first, &*marker, end]);
     }
@@ -117,7 +117,7 @@ pub(super) fn exclude_erased<'a>(
     erasures: &mut Erasures,
 ) -> Result<()> {
     let notifications: Vec<(_, _, Topic)> = events
-        .filter(|(_, event)| event.source == SYSTEM)
+        .filter(|(_, event)| event.source == SYSTEM_NAME)
         .filter_map(|(key, event)| {
             Some((key, event.tenant, serde_json::from_slice(&event.body).ok()?))
         })
@@ -160,14 +160,14 @@ impl HistoryStore {
         let marker = event.map(|event| event_marker(&event.source, &event.id));
         let mut failures: Option<FailurePeriods> = None;
         let mut changed = BTreeSet::new();
-        for owner in event.map(|_| tenant).into_iter().chain([SYSTEM]) {
+        for owner in event.map(|_| tenant).into_iter().chain([SYSTEM_NAME]) {
             let filter = Filter {
-                source: Some(SYSTEM.into()),
+                source: Some(SYSTEM_NAME.into()),
                 ..Filter::for_tenant(owner)
             };
-            let mut after = None;
+            let mut cursor = None;
             loop {
-                let page = self.search(&filter, Order::OldestFirst, after, PAGE)?;
+                let page = self.search(&filter, Order::OldestFirst, cursor, PAGE)?;
                 let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
                 let mut erased = Vec::new();
                 // This omits damaged notifications, which must not keep a tenant from being deleted.
@@ -184,10 +184,11 @@ impl HistoryStore {
                             Some(periods) => periods,
                             unread => unread.insert(self.failure_periods(tenant, event)?),
                         };
-                        let at = key::time(key);
+                        let time_ms = key::time(key);
                         let period = periods.get(&topic.destination);
                         if period.is_some_and(|&(first, last)| {
-                            first <= at + TOLERANCE && at <= last + TOLERANCE
+                            first <= time_ms + TIME_TOLERANCE_MS
+                                && time_ms <= last + TIME_TOLERANCE_MS
                         }) {
                             erased.push(key);
                         }
@@ -200,8 +201,8 @@ impl HistoryStore {
                         .collect();
                     changed.extend(self.delete_keys(&erased, ranges)?);
                 }
-                after = page.next;
-                if after.is_none() {
+                cursor = page.next;
+                if cursor.is_none() {
                     break;
                 }
             }
@@ -222,11 +223,11 @@ impl HistoryStore {
         let Some(latest) = retentions.values().map(cutoff).max().filter(|at| *at > 0) else {
             return Ok(());
         };
-        let filter = Filter::for_tenant(SYSTEM).before(latest);
+        let filter = Filter::for_tenant(SYSTEM_NAME).before(latest);
         let mut changed = BTreeSet::new();
-        let mut after = None;
+        let mut cursor = None;
         loop {
-            let page = self.search(&filter, Order::OldestFirst, after, PAGE)?;
+            let page = self.search(&filter, Order::OldestFirst, cursor, PAGE)?;
             let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
             let mut expired = Vec::new();
             for (key, message) in self.messages(&keys)? {
@@ -238,12 +239,12 @@ impl HistoryStore {
             if !expired.is_empty() {
                 let ranges = expired
                     .iter()
-                    .map(|key| row![*key, *key, SYSTEM, now])
+                    .map(|key| row![*key, *key, SYSTEM_NAME, now])
                     .collect();
                 changed.extend(self.delete_keys(&expired, ranges)?);
             }
-            after = page.next;
-            if after.is_none() {
+            cursor = page.next;
+            if cursor.is_none() {
                 break;
             }
         }

@@ -97,7 +97,7 @@ impl Partitions {
     /// or if that was interrupted.
     pub fn end_key(&self, partition: Partition) -> Uuid {
         self.after(partition)
-            .map_or(Uuid::max(), |next| key::first_at(next.start))
+            .map_or(Uuid::max(), |next| key::first_key_at(next.start))
     }
 
     fn last_id(&self) -> i64 {
@@ -150,7 +150,7 @@ pub(super) fn last_time(database: &mut dyn Database, partition: Partition) -> Re
 }
 
 /// Returns the partitions that should exist now.
-fn plan(
+fn plan_partitions(
     database: &mut dyn Database,
     current: &Partitions,
     sizes: &HashMap<i64, u64>,
@@ -164,16 +164,18 @@ fn plan(
         .max(sizes.keys().copied().fold(current.last_id(), i64::max) + 1);
     // Partitions beyond this one were started while a clock was far ahead.
     let mut planned = current.0.clone();
-    let in_use = current.count_until(now + MAX_SKEW);
-    if let Some(&latest) = planned[..in_use].last()
+    let in_use_count = current.count_until(now + MAX_SKEW);
+    if let Some(&latest) = planned[..in_use_count].last()
         && (size(&latest) >= retention.partition_size()
             || !(now.saturating_sub(retention.partition_span())..now + MAX_SKEW)
                 .contains(&latest.created_at))
         && let Some(last) = last_time(database, latest)?
-        && planned.get(in_use).is_none_or(|next| last + 1 < next.start)
+        && planned
+            .get(in_use_count)
+            .is_none_or(|next| last + 1 < next.start)
     {
         planned.insert(
-            in_use,
+            in_use_count,
             Partition {
                 id: new_id,
                 start: last + 1,
@@ -211,7 +213,7 @@ fn plan(
 }
 
 /// Removes a partition from the catalog.
-pub(super) fn unlist(database: &mut dyn Database, partition: Partition) -> Result<()> {
+pub(super) fn remove_from_catalog(database: &mut dyn Database, partition: Partition) -> Result<()> {
     let sql = "DELETE FROM {partitions} WHERE id = $1";
     database
         .query(Scope::Catalog, sql, &[partition.id.into()])
@@ -234,7 +236,7 @@ fn apply(database: &mut dyn Database, current: &Partitions, planned: &Partitions
         .iter()
         .filter(|partition| !planned.0.contains(partition))
     {
-        unlist(database, *removed)?;
+        remove_from_catalog(database, *removed)?;
     }
     for new in planned
         .0
@@ -251,12 +253,12 @@ fn apply(database: &mut dyn Database, current: &Partitions, planned: &Partitions
     database.query(
         Scope::Catalog,
         "DELETE FROM {erasures} WHERE last_key < $1",
-        &[key::first_at(planned.start()).into()],
+        &[key::first_key_at(planned.start()).into()],
     )?;
     database.query(
         Scope::Catalog,
         "DELETE FROM {replay_stops} WHERE event < $1 AND replay NOT IN (SELECT id FROM {replays} WHERE finished_at = 0)",
-        &[key::first_at(planned.start()).into()],
+        &[key::first_key_at(planned.start()).into()],
     )?;
     Ok(())
 }
@@ -288,7 +290,7 @@ impl HistoryStore {
             self.transact(Access::Read, |database, current| {
                 sizes = database.partition_sizes()?.into_iter().collect();
                 let (planned, result) =
-                    plan(database, current, &sizes, retention, size_limit, now)?;
+                    plan_partitions(database, current, &sizes, retention, size_limit, now)?;
                 let is_due = planned != *current;
                 Ok((planned, result, is_due))
             })?;
@@ -296,7 +298,7 @@ impl HistoryStore {
             (planned, result) = self.transact(Access::Exclusive, |database, current| {
                 sizes = database.partition_sizes()?.into_iter().collect();
                 let (planned, result) =
-                    plan(database, current, &sizes, retention, size_limit, now)?;
+                    plan_partitions(database, current, &sizes, retention, size_limit, now)?;
                 apply(database, current, &planned).map(|()| (planned, result))
             })?;
         }

@@ -24,11 +24,11 @@ pub struct Payloads {
 impl HistoryStore {
     /// Returns `columns` of the payloads of these events.
     fn payload_rows(&mut self, columns: &str, events: &[Uuid]) -> Result<Vec<Row>> {
-        self.rows_of(&format!("SELECT {columns} FROM {{payloads}} WHERE"), events)
+        self.query_events(&format!("SELECT {columns} FROM {{payloads}} WHERE"), events)
     }
 
     /// Completes a query with a condition that selects these events. There may be up to [`MAX_PAGE`](crate::MAX_PAGE) of them.
-    pub(super) fn rows_of(&mut self, query: &str, events: &[Uuid]) -> Result<Vec<Row>> {
+    pub(super) fn query_events(&mut self, query: &str, events: &[Uuid]) -> Result<Vec<Row>> {
         self.transact(Access::Read, |database, partitions| {
             let mut by_partition = BTreeMap::<i64, Vec<Value>>::new();
             for (event, partition) in events
@@ -112,7 +112,8 @@ impl HistoryStore {
     /// damaged message is omitted, so that it cannot hold up the others.
     pub fn messages(&mut self, events: &[Uuid]) -> Result<HashMap<Uuid, Message>> {
         let rows = self.payload_rows("event, payload", events)?;
-        let read = |row: &Row| Some((row.key(0).ok()?, payload::message(row.bytes(1).ok()?).ok()?));
-        Ok(rows.iter().filter_map(read).collect())
+        let parse_row =
+            |row: &Row| Some((row.key(0).ok()?, payload::message(row.bytes(1).ok()?).ok()?));
+        Ok(rows.iter().filter_map(parse_row).collect())
     }
 }

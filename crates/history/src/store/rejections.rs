@@ -77,9 +77,10 @@ impl HistoryStore {
             let mut found = Vec::new();
             for partition in partitions.between(Uuid::nil(), before).iter().rev() {
                 let (matching, parameters) = filter.sql(before.min(partitions.end_key(*partition)));
-                let wanted = u32::try_from(limit - found.len()).unwrap_or(u32::MAX);
-                let sql =
-                    format!("SELECT rejection {matching} ORDER BY delivery DESC LIMIT {wanted}");
+                let remaining_limit = u32::try_from(limit - found.len()).unwrap_or(u32::MAX);
+                let sql = format!(
+                    "SELECT rejection {matching} ORDER BY delivery DESC LIMIT {remaining_limit}"
+                );
                 for row in database.query(partition.scope(), &sql, &parameters)? {
                     found.push(
                         serde_json::from_slice(row.bytes(0)?).map_err(|_| HistoryError::Damaged)?,

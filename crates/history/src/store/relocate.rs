@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::key;
 
 /// The maximum number of tenants that a statement names. The records of any others are excluded after they are read.
-const MAX_NAMED: usize = 30_000;
+const MAX_TENANTS_IN_SQL: usize = 30_000;
 
 /// Copies the records that are neither erased nor before their tenant's cutoff. The `removed` tenants have no such records.
 fn copy_records(
@@ -21,20 +21,24 @@ fn copy_records(
     to: Scope,
     removed: &[&str],
 ) -> Result<()> {
-    let first = key::first_at(from.start);
+    let first = key::first_key_at(from.start);
     let erasures = Erasures::read(database, first, Uuid::max())?;
     // The list must not be empty, and no tenant is named `/`.
-    let names = removed.iter().copied().take(MAX_NAMED).chain(["/"]);
+    let names = removed
+        .iter()
+        .copied()
+        .take(MAX_TENANTS_IN_SQL)
+        .chain(["/"]);
     let names: Vec<_> = names.map(Value::from).collect();
     let by_tenant = format!("tenant NOT IN ({})", parameter_list(names.len()));
     let by_event = format!("event IN (SELECT event FROM {{events}} WHERE {by_tenant})");
     let sql = format!(
         "SELECT event, tenant FROM {{events}} WHERE {by_tenant} UNION ALL SELECT delivery, tenant FROM {{deliveries}} WHERE {by_tenant}"
     );
-    let mut kept = HashSet::new();
+    let mut kept_keys = HashSet::new();
     for row in database.query(from.scope(), &sql, &names)? {
         if !erasures.covers(row.text(1)?, row.key(0)?) {
-            kept.insert(row.key(0)?);
+            kept_keys.insert(row.key(0)?);
         }
     }
     for (table, key_name, key_column, condition) in [
@@ -51,13 +55,16 @@ fn copy_records(
             &format!("DELETE FROM {table} WHERE {key_name} >= $1"),
             &[first.into()],
         )?;
-        if !kept.is_empty() {
+        if !kept_keys.is_empty() {
             let mut rows = database.query(
                 from.scope(),
                 &format!("SELECT * FROM {table} WHERE {condition}"),
                 &names,
             )?;
-            rows.retain(|row| row.key(key_column).is_ok_and(|key| kept.contains(&key)));
+            rows.retain(|row| {
+                row.key(key_column)
+                    .is_ok_and(|key| kept_keys.contains(&key))
+            });
             database.write(
                 to,
                 &[(
@@ -84,8 +91,8 @@ impl HistoryStore {
             if !current.all().starts_with(expected.all()) {
                 return Ok(false);
             }
-            partitions::unlist(database, from)?;
-            let to = if let Some(previous) = previous {
+            partitions::remove_from_catalog(database, from)?;
+            let target = if let Some(previous) = previous {
                 previous
             } else {
                 let new = Partition {
@@ -95,8 +102,8 @@ impl HistoryStore {
                 partitions::create(database, new)?;
                 new
             };
-            copy_records(database, from, to.scope(), removed)?;
-            usage::forget(database, &[from.id, to.id]).map(|()| true)
+            copy_records(database, from, target.scope(), removed)?;
+            usage::forget(database, &[from.id, target.id]).map(|()| true)
         })?;
         if is_moved {
             self.database.remove_partition(from.id)?;

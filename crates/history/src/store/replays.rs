@@ -40,7 +40,7 @@ fn json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
 
-fn replay(row: &Row) -> Result<Replay> {
+fn replay_from_row(row: &Row) -> Result<Replay> {
     let time = |column| {
         row.unsigned::<u64>(column)
             .map(|at| Some(at).filter(|at| *at != 0))
@@ -65,7 +65,7 @@ fn query(database: &mut dyn Database, sql: &str, parameters: &[Value]) -> Result
     database
         .query(Scope::Catalog, sql, parameters)?
         .iter()
-        .map(replay)
+        .map(replay_from_row)
         .collect()
 }
 
@@ -203,10 +203,10 @@ impl HistoryStore {
         if self.check_replays().is_err() {
             return Ok(());
         }
-        let all = self.tenant_replays(tenant, u64::MAX, u64::MAX)?;
+        let jobs = self.tenant_replays(tenant, u64::MAX, u64::MAX)?;
         for Replay {
             id, mut request, ..
-        } in all
+        } in jobs
         {
             if std::mem::take(&mut request.by_tenant) {
                 self.cancel_replay(id, "hookgate", now)?;

@@ -134,11 +134,11 @@ impl Page {
     pub fn batch_length(events: &[EventSummary]) -> usize {
         const BATCH_BYTES: u64 = 4 << 20;
         let mut bytes = 0;
-        let fitting = events.iter().take_while(|event| {
+        let within_limit = events.iter().take_while(|event| {
             bytes += event.body_bytes;
             bytes <= BATCH_BYTES
         });
-        fitting.count().max(1)
+        within_limit.count().max(1)
     }
 
     /// Ends the page after the events whose bodies can be read at once. Returns their deliveries.
@@ -184,19 +184,21 @@ impl Filter {
 
     /// Returns the index entries of which every matching event has at least one. The list is empty if there is no index.
     fn index_entries(&self) -> Vec<IndexEntry> {
-        let by_term = |term: i64| ("{terms}", "term", term.into());
+        let term_entry = |term: i64| ("{terms}", "term", term.into());
         let by_id = |id: &str| ("{events}", "id_term", key::id_term(id).into());
         if let Some(id) = &self.id {
-            return vec![by_id(id), by_term(key::provider_id_term(id))];
+            return vec![by_id(id), term_entry(key::provider_id_term(id))];
         }
         if let Some((pointer, value)) = self.fields.first() {
-            return vec![by_term(key::field_term(pointer, value))];
+            return vec![term_entry(key::field_term(pointer, value))];
         }
         if let Some(name) = &self.key {
-            let of_group = key::group_value(name)
+            let group_entries = key::group_value(name)
                 .into_iter()
-                .flat_map(|value| [by_term(key::key_term(value)), by_id(value)]);
-            return of_group.chain([by_term(key::key_term(name))]).collect();
+                .flat_map(|value| [term_entry(key::key_term(value)), by_id(value)]);
+            return group_entries
+                .chain([term_entry(key::key_term(name))])
+                .collect();
         }
         let state = self.state.map(State::name);
         let source = self.qualified_source();
@@ -275,20 +277,20 @@ impl Filter {
                 &[key::field_term(pointer, value).into()],
             );
         }
-        let in_states = |condition| {
+        let state_subquery = |condition| {
             format!(
                 "(SELECT 1 FROM {{states}} s WHERE s.event = e.event AND {condition} LIMIT 1) = 1"
             )
         };
         match (self.state.map(State::name), self.destination.as_deref()) {
             (Some(state), Some(name)) => add(
-                &in_states("s.state = $a AND s.destination = $b"),
+                &state_subquery("s.state = $a AND s.destination = $b"),
                 &[state.into(), name.into()],
             ),
             (Some(state), None) => match &self.among {
                 // Names contain no line feed. The empty name, which stands for all destinations, is always in the list.
                 Some(names) => add(
-                    &in_states(
+                    &state_subquery(
                         "s.state = $a AND replace($b, '\n' || s.destination || '\n', '') <> $b",
                     ),
                     &[
@@ -296,9 +298,9 @@ impl Filter {
                         format!("\n\n{}\n", names.join("\n")).as_str().into(),
                     ],
                 ),
-                None => add(&in_states("s.state = $a"), &[state.into()]),
+                None => add(&state_subquery("s.state = $a"), &[state.into()]),
             },
-            (None, Some(name)) => add(&in_states("s.destination = $a"), &[name.into()]),
+            (None, Some(name)) => add(&state_subquery("s.destination = $a"), &[name.into()]),
             (None, None) => {}
         }
         sql
@@ -318,8 +320,8 @@ pub(super) struct Search<'a> {
 impl Search<'_> {
     /// Returns the keys between which the events are. Neither is included.
     fn range(&self) -> (Uuid, Uuid) {
-        let low = key::last_before(self.filter.since.unwrap_or(0));
-        let high = self.filter.until.map_or(Uuid::max(), key::first_at);
+        let low = key::last_key_before(self.filter.since.unwrap_or(0));
+        let high = self.filter.until.map_or(Uuid::max(), key::first_key_at);
         match (self.after, self.order) {
             (None, _) => (low, high),
             (Some(after), Order::NewestFirst) => (low, high.min(after)),
@@ -373,7 +375,7 @@ impl Search<'_> {
         }
         let (low, high) = self.range();
         let mut events = Vec::new();
-        for partition in self.ordered(partitions.between(low, high).to_vec()) {
+        for partition in self.apply_order(partitions.between(low, high).to_vec()) {
             let mut keys = Vec::new();
             let end = high.min(partitions.end_key(partition));
             for (probe, (sql, parameters)) in &mut statements {
@@ -391,9 +393,9 @@ impl Search<'_> {
             }
             keys.sort_unstable();
             keys.dedup();
-            let mut keys = self.ordered(keys);
+            let mut keys = self.apply_order(keys);
             keys.truncate(self.limit - events.len());
-            events.extend(self.ordered(summaries(database, partition.scope(), &keys)?));
+            events.extend(self.apply_order(summaries(database, partition.scope(), &keys)?));
             if events.len() == self.limit {
                 break;
             }
@@ -402,7 +404,7 @@ impl Search<'_> {
     }
 
     /// Puts a list that has its oldest item first in the search's order.
-    fn ordered<T>(&self, mut items: Vec<T>) -> Vec<T> {
+    fn apply_order<T>(&self, mut items: Vec<T>) -> Vec<T> {
         if self.order == Order::NewestFirst {
             items.reverse();
         }
@@ -410,7 +412,7 @@ impl Search<'_> {
     }
 }
 
-fn summary(row: &Row) -> Result<EventSummary> {
+fn summary_from_row(row: &Row) -> Result<EventSummary> {
     let optional = |column| {
         row.text(column)
             .map(|text| Some(text.to_owned()).filter(|text| !text.is_empty()))
@@ -452,7 +454,7 @@ pub(super) fn summaries(
     );
     let mut events = BTreeMap::new();
     for row in database.query(scope, &sql, &keys)? {
-        events.insert(row.key(0)?, summary(&row)?);
+        events.insert(row.key(0)?, summary_from_row(&row)?);
     }
     for row in database.query(
         scope,
@@ -498,7 +500,7 @@ impl HistoryStore {
                 ((_, high), Some(next), Order::NewestFirst) => (next, high),
                 ((low, _), Some(next), Order::OldestFirst) => (low, next),
             };
-            let gaps = gaps::overlapping(database, key::time(low), key::time(high))?;
+            let gaps = gaps::overlapping_gaps(database, key::time(low), key::time(high))?;
             let since = key::time(low).max(filter.since.unwrap_or(0));
             let removed = removed_period(database, partitions, filter, since)?;
             Ok(Page {
@@ -513,12 +515,12 @@ impl HistoryStore {
     /// Returns the number of matching events, by reading all of them.
     pub fn count_events(&mut self, filter: &Filter) -> Result<u64> {
         let mut count = 0;
-        let mut after = None;
+        let mut cursor = None;
         loop {
-            let page = self.search(filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let page = self.search(filter, Order::OldestFirst, cursor, MAX_PAGE)?;
             count += page.events.len() as u64;
-            after = page.next;
-            if after.is_none() {
+            cursor = page.next;
+            if cursor.is_none() {
                 return Ok(count);
             }
         }

@@ -21,7 +21,7 @@ pub const MAX_TIMELINES: usize = 20;
 /// The total size of their bodies after which no further timeline is read.
 const MAX_BODY_BYTES: usize = 24 << 20;
 
-const DELIVERIES: &str = "SELECT delivery, source, id, status, rejection FROM {deliveries}";
+const SELECT_DELIVERIES: &str = "SELECT delivery, source, id, status, rejection FROM {deliveries}";
 
 /// An event's deliveries, attempts and changes of state.
 #[derive(Debug, Clone, Serialize)]
@@ -132,31 +132,34 @@ impl Lookup<'_> {
     /// Finds the events that have `id` as their `ce-id`, the provider's id, or the id of one of their deliveries. Only
     /// the tenant and the source of `within` apply. The newest event is first.
     pub fn find(&mut self, id: &str, within: &Filter) -> Result<Vec<EventRecords>> {
-        let mut found = self.with_id(id, within, (None, None))?;
+        let mut found = self.find_records_with_id(id, within, (None, None))?;
         if let Ok(delivery) = id.parse::<Uuid>()
             && let Some(partition) = self.partitions.containing(delivery)
         {
             let message = summaries(self.database, partition.scope(), &[delivery])?.pop();
             let rows = self.database.query(
                 partition.scope(),
-                &format!("{DELIVERIES} WHERE delivery = $1"),
+                &format!("{SELECT_DELIVERIES} WHERE delivery = $1"),
                 &[delivery.into()],
             )?;
             let other = rows.first().map(stored_delivery).transpose()?;
-            let named = message
+            let source_and_id = message
                 .as_ref()
                 .map(|message| (&message.source, &message.id))
                 .or(other.as_ref().map(|(source, id, _)| (source, id)));
-            if let Some((source, id)) = named.map(|(source, id)| (source.clone(), id.clone())) {
+            if let Some((source, id)) =
+                source_and_id.map(|(source, id)| (source.clone(), id.clone()))
+            {
                 let own_source = Filter {
                     source: Some(source),
                     ..Filter::default()
                 };
                 let related = self
-                    .with_id(&id, &own_source, (message, other))?
+                    .find_records_with_id(&id, &own_source, (message, other))?
                     .into_iter();
                 let mut related = related.filter(|event| {
-                    event.keys().any(|key| key == delivery) && is_within(&event.source, within)
+                    event.keys().any(|key| key == delivery)
+                        && source_matches_filter(&event.source, within)
                 });
                 found.retain(|event| event.keys().all(|key| key != delivery));
                 found.extend(related.next());
@@ -167,7 +170,7 @@ impl Lookup<'_> {
     }
 
     /// Groups the newest messages and deliveries that have an event's id, together with two that are already known.
-    fn with_id(
+    fn find_records_with_id(
         &mut self,
         id: &str,
         within: &Filter,
@@ -202,7 +205,7 @@ impl Lookup<'_> {
                 deliveries.extend(self.deliveries(term, within)?);
             }
             deliveries.retain(|(source, other, _)| {
-                is_within(source, within)
+                source_matches_filter(source, within)
                     && (other == id
                         || key::base_id(other) == id
                         || messages
@@ -214,7 +217,7 @@ impl Lookup<'_> {
         messages.dedup_by_key(|message| message.delivery);
         deliveries.sort_by_key(|(_, _, entry)| entry.delivery);
         deliveries.dedup_by_key(|(_, _, entry)| entry.delivery);
-        Ok(group(messages, deliveries))
+        Ok(group_by_event(messages, deliveries))
     }
 
     fn deliveries(&mut self, id_term: i64, within: &Filter) -> Result<Vec<StoredDelivery>> {
@@ -222,7 +225,7 @@ impl Lookup<'_> {
         let mut found = Vec::new();
         for partition in self.partitions.all().iter().rev() {
             let sql = format!(
-                "{DELIVERIES} WHERE id_term = $1 AND $2 IN ('', source) ORDER BY delivery DESC LIMIT {}",
+                "{SELECT_DELIVERIES} WHERE id_term = $1 AND $2 IN ('', source) ORDER BY delivery DESC LIMIT {}",
                 MAX_PAGE - found.len()
             );
             for row in self.database.query(
@@ -306,23 +309,23 @@ impl Lookup<'_> {
 
     fn timeline(&mut self, records: EventRecords) -> Result<Timeline> {
         let times = || records.keys().map(key::time);
-        let gaps = gaps::overlapping(
+        let gaps = gaps::overlapping_gaps(
             self.database,
             times().min().unwrap_or(0),
             times().max().unwrap_or(0),
         )?;
         let mut entries = Vec::new();
-        let mut shown = None::<(EventSummary, Option<Payload>)>;
+        let mut shown_message = None::<(EventSummary, Option<Payload>)>;
         for message in records.messages {
             let (own, payload) = self.entries(&message)?;
             entries.extend(own);
-            if shown.is_none() || message.state != State::Queued {
-                shown = Some((message, payload));
+            if shown_message.is_none() || message.state != State::Queued {
+                shown_message = Some((message, payload));
             }
         }
         entries.extend(records.deliveries);
         entries.sort_by_key(|entry| entry.at);
-        let (event, payload) = shown.unzip();
+        let (event, payload) = shown_message.unzip();
         Ok(Timeline {
             source: records.source,
             id: records.id,
@@ -334,7 +337,7 @@ impl Lookup<'_> {
     }
 }
 
-fn is_within(source: &str, filter: &Filter) -> bool {
+fn source_matches_filter(source: &str, filter: &Filter) -> bool {
     let (tenant, name) = source.split_once('/').unwrap_or_default();
     filter.tenant.as_ref().is_none_or(|wanted| wanted == tenant)
         && filter
@@ -345,7 +348,10 @@ fn is_within(source: &str, filter: &Filter) -> bool {
 
 /// Groups sorted messages by their idempotency keys. A delivery belongs to the latest event with its id that arrived
 /// before it, or else to the first.
-fn group(messages: Vec<EventSummary>, deliveries: Vec<StoredDelivery>) -> Vec<EventRecords> {
+fn group_by_event(
+    messages: Vec<EventSummary>,
+    deliveries: Vec<StoredDelivery>,
+) -> Vec<EventRecords> {
     let mut by_id = BTreeMap::<(String, String), Vec<EventRecords>>::new();
     let new = |(source, id): &(String, String)| EventRecords {
         source: source.clone(),
@@ -370,13 +376,15 @@ fn group(messages: Vec<EventSummary>, deliveries: Vec<StoredDelivery>) -> Vec<Ev
         let events = by_id
             .entry((source, id))
             .or_insert_with_key(|name| vec![new(name)]);
-        let earlier = events.partition_point(|event| {
+        let earlier_count = events.partition_point(|event| {
             event
                 .messages
                 .first()
                 .is_some_and(|first| Some(first.delivery) < entry.delivery)
         });
-        events[earlier.saturating_sub(1)].deliveries.push(entry);
+        events[earlier_count.saturating_sub(1)]
+            .deliveries
+            .push(entry);
     }
     by_id.into_values().flatten().collect()
 }

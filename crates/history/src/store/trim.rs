@@ -18,7 +18,7 @@ use crate::key;
 use crate::settings::Retention;
 
 /// The maximum size of the records that are moved to another partition, in memory and while all writers wait.
-const MAX_MOVED: u64 = 16 << 20;
+const MAX_MOVED_BYTES: u64 = 16 << 20;
 
 /// The maximum number of steps in one call, after which the caller can pass new limits.
 const MAX_STEPS: usize = 100;
@@ -65,7 +65,7 @@ impl SurveyedPartition {
         };
         // A closed partition still gets attempts and late records.
         self.measured.at == 0
-            || growth > (self.size / 16).min(MAX_MOVED)
+            || growth > (self.size / 16).min(MAX_MOVED_BYTES)
             || (is_first_step
                 && (self.measured.at <= next.created_at || age > retention.partition_span()))
     }
@@ -105,9 +105,9 @@ impl Survey {
                 .tenants
                 .get(tenant)
                 .filter(|age| **age < limits.retention.max_age)?;
-            let exact = now.saturating_sub(millis(max_age));
+            let exact_cutoff = now.saturating_sub(millis(max_age));
             // Rounding makes the deletions rare, and simultaneous for tenants with the same retention.
-            let cutoff = exact - exact % (millis(max_age) / PARTS_BY_AGE).max(1);
+            let cutoff = exact_cutoff - exact_cutoff % (millis(max_age) / PARTS_BY_AGE).max(1);
             (portion.oldest.max(self.cutoff(tenant)) < cutoff).then_some((tenant.as_str(), cutoff))
         });
         expired.collect()
@@ -145,7 +145,7 @@ impl HistoryStore {
         for step in 0..MAX_STEPS {
             let now = clock.wall_ms();
             self.set_trimming(Some(now))?;
-            let survey = self.survey()?;
+            let survey = self.survey_partitions()?;
             if survey
                 .cutoffs
                 .values()
@@ -172,7 +172,7 @@ impl HistoryStore {
         self.set_trimming(None).map(|()| evictions)
     }
 
-    fn survey(&mut self) -> Result<Survey> {
+    fn survey_partitions(&mut self) -> Result<Survey> {
         let (catalog, mut stored, sizes) = self.transact(Access::Read, |database, catalog| {
             // The sizes are read last, so that they reflect every removal that the measurements do.
             let stored = StoredUsage::read(database)?;
@@ -234,11 +234,12 @@ impl HistoryStore {
             } = surveyed;
             let end = surveyed.next.map_or(u64::MAX, |next| next.start);
             let mut removed = Vec::new();
-            let mut affected = BTreeMap::new();
+            let mut affected_partitions = BTreeMap::new();
             let mut kept_bytes = 0;
             for (tenant, portion) in &measured.tenants {
                 if survey.cutoff(tenant) > portion.oldest {
-                    affected.insert(tenant.as_str(), key::last_before(survey.cutoff(tenant)));
+                    affected_partitions
+                        .insert(tenant.as_str(), key::last_key_before(survey.cutoff(tenant)));
                 }
                 if survey.cutoff(tenant) >= end {
                     removed.push(tenant.as_str());
@@ -252,13 +253,13 @@ impl HistoryStore {
             let previous = survey.partitions[..index].last();
             let target = previous
                 .filter(|previous| is_closed && previous.can_absorb(kept_bytes, end, retention));
-            if kept_bytes <= MAX_MOVED.min(retention.partition_size() / 2)
+            if kept_bytes <= MAX_MOVED_BYTES.min(retention.partition_size() / 2)
                 && (is_sparse || target.is_some())
             {
                 let target = target.map(|target| target.partition);
                 self.move_records(&survey.catalog, *partition, target, &removed)?;
-            } else if !affected.is_empty() {
-                self.delete_until(partition.id, &affected, drop)?;
+            } else if !affected_partitions.is_empty() {
+                self.delete_until(partition.id, &affected_partitions, drop)?;
                 self.clean_up(partition.id, PURGE_TIMEOUT)?;
                 self.measure(partition.id, surveyed.size, now)?;
             } else if is_sparse && !locked.contains(&partition.id) {
@@ -330,13 +331,13 @@ impl HistoryStore {
                 let excess = total - share;
                 total -= portion.bytes;
                 // Removing all of its records from a partition is cheapest, but must not leave it far below its share.
-                let within = if total < share - share / 4 {
+                let partial_cutoff = if total < share - share / 4 {
                     self.cutoff_within(surveyed.partition, tenant, excess)?
                 } else {
                     None
                 };
                 // A cutoff in the future would keep the tenant's new events from being recorded.
-                let cutoff = within.unwrap_or(end).min(now);
+                let cutoff = partial_cutoff.unwrap_or(end).min(now);
                 if cutoff > survey.cutoff(tenant) {
                     cutoffs.insert(tenant, cutoff);
                 }

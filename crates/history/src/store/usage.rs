@@ -29,25 +29,25 @@ const ALL_TENANTS: &str = ":";
 const TENANT_PREFIX: &str = "::";
 
 /// How long other processes leave the trimming to one that has stopped making progress, in milliseconds.
-const TURN: u64 = 30_000;
+const TRIM_LEASE_MS: u64 = 30_000;
 
-const PUT: &str = "INSERT INTO {counts} {values} ON CONFLICT (tenant, slot, measure)
+const UPSERT_COUNT: &str = "INSERT INTO {counts} {values} ON CONFLICT (tenant, slot, measure)
     DO UPDATE SET start = excluded.start, total = excluded.total";
 
-const RAISE: &str = "INSERT INTO {counts} AS c {values} ON CONFLICT (tenant, slot, measure)
+const RAISE_COUNT: &str = "INSERT INTO {counts} AS c {values} ON CONFLICT (tenant, slot, measure)
     DO UPDATE SET start = excluded.start, total = excluded.total WHERE excluded.start > c.start OR excluded.total > c.total";
 
 const FORGET_PARTITION: &str =
     "DELETE FROM {counts} WHERE tenant >= ':' AND tenant < ';' AND slot {key}";
 
 /// The tenant, key and size of each event. The constants estimate the other columns and the indexes.
-const EVENTS: &str = "
+const SELECT_EVENT_SIZES: &str = "
     SELECT tenant, event AS record, 400 + length(id) + length(provider_id) + length(subject) + 2 * length(kind)
         + coalesce((SELECT length(payload) FROM {payloads} p WHERE p.event = e.event), 0)
         + coalesce((SELECT sum(150 + length(detail)) FROM {steps} s WHERE s.event = e.event), 0) AS bytes FROM {events} e";
 
-/// Like [`EVENTS`], for duplicates and rejections.
-const DELIVERIES: &str = "SELECT tenant, delivery AS record, 200 + length(id) + length(rejection) AS bytes FROM {deliveries}";
+/// Like [`SELECT_EVENT_SIZES`], for duplicates and rejections.
+const SELECT_DELIVERY_SIZES: &str = "SELECT tenant, delivery AS record, 200 + length(id) + length(rejection) AS bytes FROM {deliveries}";
 
 /// A tenant's use of the history.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -86,9 +86,9 @@ impl StoredUsage {
         let sql = "SELECT tenant, slot, measure, start, total FROM {counts}
             WHERE (tenant, slot, measure) > ($1, $2, $3) AND tenant < ';' ORDER BY tenant, slot, measure LIMIT 10000";
         let mut usage = Self::default();
-        let mut after = row![ALL_TENANTS, 0_i64, i64::MAX];
+        let mut cursor = row![ALL_TENANTS, 0_i64, i64::MAX];
         loop {
-            let mut rows = database.query(Scope::Catalog, sql, &after.0[..3])?;
+            let mut rows = database.query(Scope::Catalog, sql, &cursor.0[..3])?;
             for row in &rows {
                 let tenant = row.text(0)?.strip_prefix(TENANT_PREFIX).map(str::to_owned);
                 let start = row.unsigned(3)?;
@@ -113,7 +113,7 @@ impl StoredUsage {
                 }
             }
             match rows.pop() {
-                Some(last) => after = last,
+                Some(last) => cursor = last,
                 None => return Ok(usage),
             }
         }
@@ -145,7 +145,7 @@ pub(super) fn last_expired_replay(database: &mut dyn Database) -> Result<u64> {
 /// Raises [`last_expired_replay`] to `id`.
 pub(super) fn set_last_expired_replay(database: &mut dyn Database, id: u64) -> Result<()> {
     let rows = vec![row![ALL_TENANTS, 0_i64, 2_i64, 0_i64, id]];
-    database.write(Scope::Catalog, &[(RAISE, rows)])
+    database.write(Scope::Catalog, &[(RAISE_COUNT, rows)])
 }
 
 /// Returns the time before which records of a tenant, or of any tenant, have been removed.
@@ -155,14 +155,14 @@ pub(super) fn kept_since(
     tenant: Option<&str>,
 ) -> Result<u64> {
     let name = tenant.map_or_else(|| ALL_TENANTS.to_owned(), row_name);
-    let mut before = partitions.start();
+    let mut history_start = partitions.start();
     if has_tables(database)? {
         let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 0";
         for row in database.query(Scope::Catalog, sql, &row![&*name].0)? {
-            before = before.max(row.unsigned(0)?);
+            history_start = history_start.max(row.unsigned(0)?);
         }
     }
-    Ok(before)
+    Ok(history_start)
 }
 
 impl HistoryStore {
@@ -185,7 +185,7 @@ impl HistoryStore {
     /// Measures a partition whose tables have `size` bytes, and stores the result.
     pub(super) fn measure(&mut self, id: i64, size: u64, now: u64) -> Result<()> {
         // Each table is grouped by itself, because SQLite would otherwise sort all events in memory.
-        let [events, deliveries] = [EVENTS, DELIVERIES].map(|records| {
+        let [events, deliveries] = [SELECT_EVENT_SIZES, SELECT_DELIVERY_SIZES].map(|records| {
             format!(
                 "SELECT tenant, {{first_record}} AS record, sum(bytes) AS bytes FROM ({records}) AS records GROUP BY tenant"
             )
@@ -208,11 +208,14 @@ impl HistoryStore {
                 row.int(2)?
             ]);
         }
-        let clear = format!("{FORGET_PARTITION} AND measure = 0");
+        let clear_sql = format!("{FORGET_PARTITION} AND measure = 0");
         let statements = [
-            (&*clear, vec![row![id]]),
-            (PUT, rows),
-            (RAISE, vec![row![ALL_TENANTS, id, 1_i64, 0_i64, bytes]]),
+            (&*clear_sql, vec![row![id]]),
+            (UPSERT_COUNT, rows),
+            (
+                RAISE_COUNT,
+                vec![row![ALL_TENANTS, id, 1_i64, 0_i64, bytes]],
+            ),
         ];
         self.transact(Access::Exclusive, |database, _| {
             database.write(Scope::Catalog, &statements)
@@ -228,7 +231,7 @@ impl HistoryStore {
     ) -> Result<Option<u64>> {
         let sql = format!(
             "SELECT record FROM (SELECT record, sum(bytes) OVER (ORDER BY record) AS so_far
-             FROM ({EVENTS} UNION ALL {DELIVERIES}) AS records WHERE tenant = $1) AS sums WHERE so_far >= $2 ORDER BY record LIMIT 1"
+             FROM ({SELECT_EVENT_SIZES} UNION ALL {SELECT_DELIVERY_SIZES}) AS records WHERE tenant = $1) AS sums WHERE so_far >= $2 ORDER BY record LIMIT 1"
         );
         self.in_partition(partition.id, Access::Read, |database, scope| {
             let last = database.query(scope, &sql, &row![tenant, bytes].0)?.pop();
@@ -249,11 +252,16 @@ impl HistoryStore {
         let mut replaced = Vec::new();
         for (&tenant, &cutoff) in cutoffs {
             rows.push(row![&*row_name(tenant), 0_i64, 0_i64, cutoff, 0_i64]);
-            ranges.push(row![key::last_before(cutoff), Uuid::nil(), tenant, 0_i64]);
+            ranges.push(row![
+                key::last_key_before(cutoff),
+                Uuid::nil(),
+                tenant,
+                0_i64
+            ]);
             replaced.extend(
                 previous
                     .get(tenant)
-                    .map(|time| row![key::last_before(*time), Uuid::nil(), tenant]),
+                    .map(|time| row![key::last_key_before(*time), Uuid::nil(), tenant]),
             );
         }
         let statements = [
@@ -262,7 +270,7 @@ impl HistoryStore {
                 replaced,
             ),
             (ADD_ERASURE, ranges),
-            (RAISE, rows),
+            (RAISE_COUNT, rows),
         ];
         self.transact(Access::Exclusive, |database, _| {
             database.write(Scope::Catalog, &statements)
@@ -275,7 +283,11 @@ impl HistoryStore {
         let cutoffs = "UPDATE {counts} SET start = $1 WHERE tenant >= ':' AND tenant < ';' AND slot = 0 AND measure = 0 AND start > $2";
         let latest = now + MAX_SKEW;
         self.transact(Access::Exclusive, |database, _| {
-            database.query(Scope::Catalog, ranges, &row![key::last_before(latest)].0)?;
+            database.query(
+                Scope::Catalog,
+                ranges,
+                &row![key::last_key_before(latest)].0,
+            )?;
             database
                 .query(Scope::Catalog, cutoffs, &row![now, latest].0)
                 .map(drop)
@@ -285,14 +297,18 @@ impl HistoryStore {
     /// Returns whether another process is trimming. This only saves work, because concurrent trimming is safe.
     pub(super) fn is_being_trimmed(&mut self, now: u64) -> Result<bool> {
         let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 1 AND start BETWEEN $2 AND $3";
-        let recent = row![ALL_TENANTS, now.saturating_sub(TURN), now + TURN];
+        let recent = row![
+            ALL_TENANTS,
+            now.saturating_sub(TRIM_LEASE_MS),
+            now + TRIM_LEASE_MS
+        ];
         Ok(!self.read_activity(sql, &recent)?.is_empty())
     }
 
     /// Records that this process is trimming at the time `at`, or that it has finished.
     pub(super) fn set_trimming(&mut self, at: Option<u64>) -> Result<()> {
         let statements = [(
-            PUT,
+            UPSERT_COUNT,
             vec![row![ALL_TENANTS, 0_i64, 1_i64, at.unwrap_or(0), 0_i64]],
         )];
         self.transact(Access::Write, |database, _| {

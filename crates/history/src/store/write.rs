@@ -74,9 +74,9 @@ fn event_row(key: Uuid, record: &EventRecord, event: &Received<'_>) -> Row {
 
 impl<'a> Batch<'a> {
     fn add_event(&mut self, key: Uuid, record: &'a EventRecord, event: &'a Received<'a>) {
-        let known = self.events.entry(key).or_insert((record, event));
-        if known.0.queued_at == 0 {
-            *known = (record, event);
+        let stored_entry = self.events.entry(key).or_insert((record, event));
+        if stored_entry.0.queued_at == 0 {
+            *stored_entry = (record, event);
         }
         // A search derives the term of any other group from the group's name.
         let has_own_term = key::group_value(event.group)
@@ -185,11 +185,12 @@ impl<'a> Batch<'a> {
             }
         }
         // The gateway knows the time of queueing, but a worker may have recorded the event first.
-        let known = self
+        let queued_events = self
             .events
             .iter()
             .filter(|(_, (record, _))| record.queued_at != 0);
-        let known = known.map(|(key, (record, event))| event_row(*key, record, event));
+        let queued_rows =
+            queued_events.map(|(key, (record, event))| event_row(*key, record, event));
         let dropped = self.dropped.into_iter().map(|event| row![event]);
         let states = self
             .states
@@ -203,7 +204,7 @@ impl<'a> Batch<'a> {
         database.write(
             scope,
             &[
-                (SET_QUEUED_AT, known.collect()),
+                (SET_QUEUED_AT, queued_rows.collect()),
                 (
                     "INSERT INTO {payloads} {values} ON CONFLICT DO NOTHING",
                     payloads,
@@ -274,8 +275,8 @@ impl HistoryStore {
         let mut encoder = Encoder::new(self.version)?;
         self.transact(Access::Write, |database, partitions| {
             let mut erasures = Erasures::read(database, lowest, highest)?;
-            let all = records.iter().map(|keyed| keyed.record);
-            notifications::mark_erased_failures(database, all, &mut erasures)?;
+            let all_records = records.iter().map(|keyed| keyed.record);
+            notifications::mark_erased_failures(database, all_records, &mut erasures)?;
             let events = records
                 .iter()
                 .filter_map(|record| Some((record.key, record.event.as_ref()?)));

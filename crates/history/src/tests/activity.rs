@@ -25,45 +25,45 @@ contract! {
         let mut store = site.store();
         assert_eq!(total(&mut store, None, Period::Hour, 0), Counts::default());
         let (event, other) = (Sample::new("a", 0), Sample { source: "other/x", ..Sample::new("b", MINUTE) });
-        let at_worker = Record::Event(EventRecord { queued_at: 0, ..event.event() });
-        write(&mut store, &[event.record(), at_worker, event.step(9, StepKind::Failed, "acme/app", ""), other.record()]);
+        let worker_record = Record::Event(EventRecord { queued_at: 0, ..event.event() });
+        write(&mut store, &[event.record(), worker_record, event.step(9, StepKind::Failed, "acme/app", ""), other.record()]);
         write(&mut store, &[Sample::new("c", 5).record(), event.step(100, StepKind::Delivered, "acme/app", ""), event.step(3000, StepKind::Delivered, "acme/global", "")]);
 
-        let all = store.activity(None, true, Period::Hour, START + MINUTE).unwrap();
-        assert_eq!((all.steps[58].accepted, all.steps[59].accepted, all.start + 58 * all.step), (2, 1, START));
-        let own = total(&mut store, Some("acme"), Period::Week, MINUTE);
-        assert_eq!((own.accepted, own.failed, own.delivered()), (2, 1, 2));
-        assert_eq!((own.latency(50), own.latency(95)), (Some(96), Some(3072)));
+        let all_activity = store.activity(None, true, Period::Hour, START + MINUTE).unwrap();
+        assert_eq!((all_activity.steps[58].accepted, all_activity.steps[59].accepted, all_activity.start + 58 * all_activity.step), (2, 1, START));
+        let tenant_counts = total(&mut store, Some("acme"), Period::Week, MINUTE);
+        assert_eq!((tenant_counts.accepted, tenant_counts.failed, tenant_counts.delivered()), (2, 1, 2));
+        assert_eq!((tenant_counts.latency(50), tenant_counts.latency(95)), (Some(96), Some(3072)));
         assert_eq!(store.activity(Some("acme"), false, Period::Day, START).unwrap().total.delivered(), 1);
 
         write(&mut store, &[Sample::new("d", 60 * MINUTE).record()]);
-        let later = [Period::Hour, Period::Day].map(|period| total(&mut store, Some("acme"), period, 60 * MINUTE).accepted);
-        assert_eq!(later, [1, 3]);
+        let later_counts = [Period::Hour, Period::Day].map(|period| total(&mut store, Some("acme"), period, 60 * MINUTE).accepted);
+        assert_eq!(later_counts, [1, 3]);
         assert_eq!(total(&mut store, None, Period::Week, 8 * DAY), Counts::default());
     }
 
     fn a_destination_is_failing_until_a_later_attempt_succeeds(site) {
         let (mut store, event) = (site.store(), Sample::new("a", 0));
-        let failing = |store: &mut HistoryStore| store.failing(Endpoint::Destination, START, 10).unwrap();
+        let failing_destinations = |store: &mut HistoryStore| store.failing_endpoints(Endpoint::Destination, START, 10).unwrap();
         let step = |after, kind| event.step(after, kind, "acme/app", "");
         write(&mut store, &[step(5, StepKind::Delivered), step(5, StepKind::Failed), event.step(5, StepKind::Failed, "acme/global", "")]);
         // Another worker reports an earlier success.
         write(&mut store, &[step(2, StepKind::Delivered)]);
-        let [found] = &failing(&mut store)[..] else { panic!("expected one destination") };
+        let [found] = &failing_destinations(&mut store)[..] else { panic!("expected one destination") };
         assert_eq!((&*found.tenant, &*found.name, found.health.event), ("acme", "acme/app", event.delivery));
         assert!(store.health(None, Endpoint::Destination).unwrap()[0].health.is_failing());
 
         write(&mut store, &[step(9, StepKind::Delivered)]);
-        assert!(failing(&mut store).is_empty());
+        assert!(failing_destinations(&mut store).is_empty());
         assert_eq!(store.health(Some("acme"), Endpoint::Destination).unwrap()[0].health.failed_at, START + 6);
     }
 
     fn an_event_that_is_counted_late_does_not_hide_a_later_rejection(site) {
         let (mut store, mut tally) = (site.store(), Tally::default());
-        tally.rejected("acme/orders", "stale", START + 50);
+        tally.count_rejected("acme/orders", "stale", START + 50);
         tally.record(&Sample::new("a", 0).record());
         store.write_activity(&tally).unwrap();
-        assert_eq!(store.failing(Endpoint::Source, 0, 10).unwrap()[0].health.succeeded_at, START + 1);
+        assert_eq!(store.failing_endpoints(Endpoint::Source, 0, 10).unwrap()[0].health.succeeded_at, START + 1);
     }
 
     fn erasing_a_tenant_removes_its_activity_even_if_that_is_written_later(site) {
@@ -81,8 +81,8 @@ contract! {
         recorder.configure(Some(HistorySettings { location: site.location.clone(), retention: RETENTION }));
         // These are more tenants than one write stores.
         for n in 0..500 {
-            recorder.samples_duplicate((&format!("t{n}"), "orders"), "a");
-            recorder.samples_rejection("acme/orders", "bad-signature");
+            recorder.should_sample_duplicate((&format!("t{n}"), "orders"), "a");
+            recorder.should_sample_rejection("acme/orders", "bad-signature");
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let is_counted = (0..1500).any(|_| {
@@ -91,6 +91,6 @@ contract! {
             (counts.duplicate, counts.rejected) == (500, 500)
         });
         assert!(is_counted);
-        assert_eq!(store.failing(Endpoint::Source, 0, 10).unwrap()[0].health.cause, "bad-signature");
+        assert_eq!(store.failing_endpoints(Endpoint::Source, 0, 10).unwrap()[0].health.cause, "bad-signature");
     }
 }

@@ -57,13 +57,13 @@ contract! {
     fn closing_stores_the_remaining_records_and_counts(site) {
         let mut store = site.store();
         let (recorder, runtime) = recorder(&site.location);
-        recorder.event(Sample::new("a", 0).event());
+        recorder.record_event(Sample::new("a", 0).event());
         runtime.block_on(recorder.close());
         assert_eq!(ids(&mut store, &Filter::default()), ["a"]);
 
         // These are more tenants than one write takes, and no record wakes the writer.
         for tenant in 0..250 {
-            recorder.samples_duplicate((&format!("t{tenant}"), "x"), "a");
+            recorder.should_sample_duplicate((&format!("t{tenant}"), "x"), "a");
         }
         runtime.block_on(recorder.close());
         let total = store.activity(None, true, Period::Hour, START + 5000).unwrap().total;
@@ -76,16 +76,16 @@ contract! {
         let (recorder, runtime) = recorder(&site.location);
         let [first, second] = [Sample::new("a", 0), Sample::new("b", 1)];
         let has_recorded = |sample: &Sample| HistorySink::has_recorded(&recorder, &sample.message());
-        recorder.event(first.event());
+        recorder.record_event(first.event());
         assert!(has_recorded(&first) && !has_recorded(&second));
 
         let too_large = Sample { body: vec![b'x'; 41 << 20], ..Sample::new("c", 2) };
-        recorder.event(too_large.event());
+        recorder.record_event(too_large.event());
         assert!(!has_recorded(&too_large));
 
         runtime.block_on(recorder.flush());
         let _lock = store.lock();
-        recorder.event(second.event());
+        recorder.record_event(second.event());
         runtime.block_on(recorder.flush());
         assert!(!has_recorded(&second));
     }
@@ -93,9 +93,9 @@ contract! {
     fn only_one_flush_waits_for_a_locked_store_and_nothing_is_lost(site) {
         let lock = site.store().lock();
         let (recorder, runtime) = recorder(&site.location);
-        recorder.event(Sample::new("a", 0).event());
+        recorder.record_event(Sample::new("a", 0).event());
         runtime.block_on(recorder.flush());
-        recorder.event(Sample::new("b", 1).event());
+        recorder.record_event(Sample::new("b", 1).event());
         assert!(recorder.flush().now_or_never().is_some());
         drop(lock);
         assert_eq!(gap_after_recovery(site, &runtime, 2).lost, 0);
@@ -121,9 +121,9 @@ fn records_beyond_the_buffer_are_counted_in_a_gap_that_covers_them() {
         schema,
         connect: Arc::new(connect),
     });
-    recorder.event(Sample::new("early", 0).event());
+    recorder.record_event(Sample::new("early", 0).event());
     runtime.block_on(recorder.flush());
-    recorder.event(
+    recorder.record_event(
         Sample {
             body: vec![b'x'; 33 << 20],
             ..Sample::new("too much", 7)

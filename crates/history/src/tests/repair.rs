@@ -10,7 +10,7 @@ const EVENTS: usize = 400;
 const PAGE: usize = 8192;
 
 /// Calls `damage` with a history's partition and repairs it. Returns the number of events left, and whether it has a gap.
-fn repaired(damage: impl FnOnce(&Path)) -> (usize, bool) {
+fn damage_and_repair(damage: impl FnOnce(&Path)) -> (usize, bool) {
     let site = Site::sqlite();
     let records: Vec<_> = (0..EVENTS as u64)
         .map(|n| Sample::new(&format!("order-{n:03}"), n).record())
@@ -39,7 +39,7 @@ fn repaired(damage: impl FnOnce(&Path)) -> (usize, bool) {
 #[test]
 fn the_events_before_between_and_after_erased_pages_are_kept() {
     let mut erased = 0;
-    let result = repaired(|partition| {
+    let result = damage_and_repair(|partition| {
         let mut bytes = fs::read(partition).unwrap();
         let is_leaf_of_events =
             |page: &&mut [u8]| page[0] == 10 && String::from_utf8_lossy(page).contains("order-");
@@ -59,7 +59,7 @@ fn the_events_before_between_and_after_erased_pages_are_kept() {
 }
 
 #[test]
-fn a_changed_payload_or_a_lost_end_leaves_the_events() {
+fn repair_keeps_the_events_after_a_corrupted_payload_or_a_truncated_file() {
     let changes: [fn(&mut Vec<u8>); 2] = [
         |bytes| bytes.truncate(bytes.len() - 2 * PAGE),
         |bytes| {
@@ -71,7 +71,7 @@ fn a_changed_payload_or_a_lost_end_leaves_the_events() {
         },
     ];
     for change in changes {
-        let (events, _) = repaired(|partition| {
+        let (events, _) = damage_and_repair(|partition| {
             let mut bytes = fs::read(partition).unwrap();
             change(&mut bytes);
             fs::write(partition, bytes).unwrap();
@@ -83,11 +83,11 @@ fn a_changed_payload_or_a_lost_end_leaves_the_events() {
 #[test]
 fn a_missing_or_empty_partition_becomes_a_gap() {
     assert_eq!(
-        repaired(|partition| fs::remove_file(partition).unwrap()),
+        damage_and_repair(|partition| fs::remove_file(partition).unwrap()),
         (0, true)
     );
     assert_eq!(
-        repaired(|partition| fs::write(partition, "").unwrap()),
+        damage_and_repair(|partition| fs::write(partition, "").unwrap()),
         (0, true)
     );
 }
@@ -96,11 +96,11 @@ fn a_missing_or_empty_partition_becomes_a_gap() {
 fn the_catalog_is_rebuilt_from_the_partitions() {
     let overwrite =
         |partition: &Path| fs::write(partition.with_file_name(CATALOG), [7; PAGE]).unwrap();
-    assert_eq!(repaired(overwrite), (EVENTS, false));
+    assert_eq!(damage_and_repair(overwrite), (EVENTS, false));
     let remove = |partition: &Path| {
         fs::remove_file(partition.with_file_name(CATALOG)).unwrap();
         let location = Location::Directory(partition.with_file_name(""));
         assert!(HistoryStore::create(&location).is_err());
     };
-    assert_eq!(repaired(remove), (EVENTS, false));
+    assert_eq!(damage_and_repair(remove), (EVENTS, false));
 }

@@ -10,7 +10,7 @@ fn item(n: u64, group: i64) -> ReplayItem {
     }
 }
 
-fn at(destination: &str, items: &[ReplayItem]) -> Vec<(String, ReplayItem)> {
+fn items_for_destination(destination: &str, items: &[ReplayItem]) -> Vec<(String, ReplayItem)> {
     items
         .iter()
         .map(|item| (destination.to_owned(), *item))
@@ -42,8 +42,8 @@ contract! {
         let request = ReplayRequest { filter, arrived_before: 9, to: Some("app".into()), rate: 5, new_key: true, who: "ü".into(), reason: "{replays}".into(), by_tenant: true };
         let mut store = site.store();
         assert_eq!([0, 1, 2].map(|n| store.create_replay(&request, START + n).unwrap()), [1, 2, 3]);
-        let listed = store.replays(2).unwrap().into_iter().map(|replay| (replay.id, replay.created_at, replay.request));
-        assert_eq!(listed.collect::<Vec<_>>(), [(3, START + 2, request.clone()), (2, START + 1, request)]);
+        let listed_jobs = store.replays(2).unwrap().into_iter().map(|replay| (replay.id, replay.created_at, replay.request));
+        assert_eq!(listed_jobs.collect::<Vec<_>>(), [(3, START + 2, request.clone()), (2, START + 1, request)]);
         assert_eq!(store.replay(u64::MAX).unwrap(), None);
     }
 
@@ -58,8 +58,8 @@ contract! {
         let seen = store.replay(id).unwrap().unwrap();
         let (second, _) = store.take_replay(&seen, START + 1).unwrap().unwrap();
         assert!(store.take_replay(&seen, START + 1).unwrap().is_none());
-        let late = ItemChanges { added: at("app", &[item(0, 1)]), ..ItemChanges::default() };
-        assert_eq!(update(&mut store, first, &late), LeaseStatus::Lost);
+        let late_changes = ItemChanges { added: items_for_destination("app", &[item(0, 1)]), ..ItemChanges::default() };
+        assert_eq!(update(&mut store, first, &late_changes), LeaseStatus::Lost);
         assert_eq!(store.finish_replay(first, START).unwrap(), Some(LeaseStatus::Lost));
         assert!(store.replay_destinations(id).unwrap().is_empty());
         store.release_replay(second).unwrap();
@@ -69,8 +69,8 @@ contract! {
     fn items_are_read_in_order_for_one_job_and_destination(site) {
         let (mut store, items) = (site.store(), [item(0, 1), item(1, -2), item(2, 1), item(3, -2)]);
         let ((id, lease), (_, other_job)) = (new_job(&mut store), new_job(&mut store));
-        let added = ItemChanges { added: [at("app2", &items), at("app", &items)].concat(), ..ItemChanges::default() };
-        let settled = ItemChanges { removed: at("app", &items[..2]), failed: at("app", &items[1..2]), ..ItemChanges::default() };
+        let added = ItemChanges { added: [items_for_destination("app2", &items), items_for_destination("app", &items)].concat(), ..ItemChanges::default() };
+        let settled = ItemChanges { removed: items_for_destination("app", &items[..2]), failed: items_for_destination("app", &items[1..2]), ..ItemChanges::default() };
         for (lease, changes) in [(other_job, &added), (lease, &added), (lease, &added), (lease, &settled), (lease, &settled)] {
             update(&mut store, lease, changes);
         }
@@ -83,7 +83,7 @@ contract! {
     fn a_cancelled_job_loses_its_items_and_keeps_its_audit_record(site) {
         let (mut store, items): (_, Vec<_>) = (site.store(), (0..2500).map(|n| item(n, 1)).collect());
         let ((id, lease), (ended, other_lease)) = (new_job(&mut store), new_job(&mut store));
-        update(&mut store, lease, &ItemChanges { added: at("app", &items), ..ItemChanges::default() });
+        update(&mut store, lease, &ItemChanges { added: items_for_destination("app", &items), ..ItemChanges::default() });
         for who in ["first", "second"] {
             assert_eq!(store.cancel_replay(id, who, START + 5).unwrap().unwrap().cancelled, Some((START + 5, "first".into())));
         }
@@ -108,7 +108,7 @@ contract! {
         let summary = timeline.event.unwrap();
         assert_eq!((summary.state, &*timeline.entries[4].what, timeline.entries[4].replay), (State::Parked, "replayed", Some(9)));
 
-        update(&mut store, lease, &ItemChanges { failed: at("app", &[ReplayItem::from(&summary)]), ..ItemChanges::default() });
+        update(&mut store, lease, &ItemChanges { failed: items_for_destination("app", &[ReplayItem::from(&summary)]), ..ItemChanges::default() });
         let last = store.replay_failures(id, 9).unwrap().remove(0).attempt.unwrap();
         assert_eq!([last.what, last.detail], ["replay-failed", "own"]);
         store.erase_event("a", &Filter::default(), START).unwrap();
@@ -135,11 +135,11 @@ contract! {
         HistoryStore::create_version_1(&site.location, &event.record(), START);
         let mut old = HistoryStore::open(&site.location).unwrap();
         assert!(matches!(old.replays(9), Err(HistoryError::NotUpgraded)));
-        let before = json!(timelines(&mut old, "a"));
-        assert_eq!(before[0]["payload"]["body"], "the body of a");
+        let old_timelines = json!(timelines(&mut old, "a"));
+        assert_eq!(old_timelines[0]["payload"]["body"], "the body of a");
 
         let mut store = site.store();
-        assert_eq!(json!(timelines(&mut store, "a")), before);
+        assert_eq!(json!(timelines(&mut store, "a")), old_timelines);
         assert_eq!(store.messages(&[event.delivery]).unwrap()[&event.delivery], event.message());
         assert_eq!(new_job(&mut store).0, 1);
     }
@@ -155,7 +155,7 @@ fn requests_and_progress_are_stored_in_the_form_of_version_2() {
         "last_selected": Uuid::max(), "is_selected": true, "total": 21, "waiting_for": ["app"],
         "counts": { "delivered": 1, "skipped": 2, "failed": 3, "blocked": 4, "missing": 5, "unrouted": 6 },
     });
-    let read: (ReplayRequest, ReplayProgress) =
+    let parsed: (ReplayRequest, ReplayProgress) =
         serde_json::from_value(json!([request, progress])).unwrap();
-    assert_eq!(json!(read), json!([request, progress]));
+    assert_eq!(json!(parsed), json!([request, progress]));
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn large(n: u64, random: &mut fastrand::Rng) -> Record {
+fn large_record(n: u64, random: &mut fastrand::Rng) -> Record {
     Sample {
         body: std::iter::repeat_with(|| random.u8(..))
             .take(400_000)
@@ -33,13 +33,13 @@ contract! {
         let (retention, mut random) = (Retention { max_size: 4 << 20, ..RETENTION }, fastrand::Rng::with_seed(1));
         let (mut store, mut removed) = (site.store(), 0);
         for n in 0..20 {
-            store.write(&[large(n, &mut random)]).unwrap();
+            store.write(&[large_record(n, &mut random)]).unwrap();
             let result = store.maintain(retention, START + n).unwrap();
             assert!(result.size <= retention.max_size);
             removed += result.removed_early;
         }
-        let kept = ids(&mut store, &Filter::default());
-        assert!(kept.len() >= 5 && kept.len() as u64 + removed == 20 && kept.last().unwrap() == "19", "{kept:?}");
+        let remaining_ids = ids(&mut store, &Filter::default());
+        assert!(remaining_ids.len() >= 5 && remaining_ids.len() as u64 + removed == 20 && remaining_ids.last().unwrap() == "19", "{remaining_ids:?}");
         drop(store);
         let files = site.location.directory().into_iter().flat_map(|directory| std::fs::read_dir(directory).unwrap());
         assert!(files.map(|file| file.unwrap().metadata().unwrap().len()).sum::<u64>() < retention.max_size + (256 << 10));

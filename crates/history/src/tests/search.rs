@@ -63,9 +63,9 @@ contract! {
 
     fn pages_continue_across_partitions_in_both_orders(site) {
         let mut store = site.store();
-        let mut all: Vec<_> = (0..30).map(|n| Sample::new(&n.to_string(), n / 2)).collect();
-        all.sort_by_key(|event| event.delivery);
-        for (day, events) in (1..).zip(all.chunks(7)) {
+        let mut samples: Vec<_> = (0..30).map(|n| Sample::new(&n.to_string(), n / 2)).collect();
+        samples.sort_by_key(|event| event.delivery);
+        for (day, events) in (1..).zip(samples.chunks(7)) {
             let records = events.iter().flat_map(|event| [event.record(), event.step(1, Waiting, "a", ""), event.step(2, Waiting, "b", "")]);
             store.write(&records.collect::<Vec<_>>()).unwrap();
             store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
@@ -80,7 +80,7 @@ contract! {
             if order == Order::NewestFirst {
                 found.reverse();
             }
-            assert_eq!((found, pages), (all.iter().map(|event| event.delivery).collect(), 6));
+            assert_eq!((found, pages), (samples.iter().map(|event| event.delivery).collect(), 6));
         }
     }
 
@@ -133,8 +133,8 @@ contract! {
 
     fn dropping_an_event_for_all_destinations_ends_its_waits_and_the_gateways_record_may_come_last(site) {
         let (event, mut store) = (Sample::new("a", 0), site.store());
-        let of_worker = Record::Event(EventRecord { queued_at: 0, ..event.event() });
-        store.write(&[of_worker, event.step(1, Delivered, "app", ""), event.step(2, Failed, "crm", ""), event.step(3, Parked, "", "")]).unwrap();
+        let worker_record = Record::Event(EventRecord { queued_at: 0, ..event.event() });
+        store.write(&[worker_record, event.step(1, Delivered, "app", ""), event.step(2, Failed, "crm", ""), event.step(3, Parked, "", "")]).unwrap();
         store.write(&[event.step(4, Dropped, "", ""), event.record()]).unwrap();
         let summary = timelines(&mut store, "a").remove(0).event.unwrap();
         assert_eq!((summary.state, summary.destinations["crm"], summary.queued_at), (State::Delivered, State::Dropped, Some(START + 1)));
@@ -173,8 +173,8 @@ contract! {
     fn rejections_are_listed_newest_first_with_their_total(site) {
         let (mut store, acme) = (site.store(), Sample::new("", 0));
         let beta = Sample { source: "beta/orders", ..acme.clone() };
-        let all = [acme.redelivery(1, 401), acme.redelivery(2, 0), beta.redelivery(3, 401), acme.redelivery(4, 429)];
-        for (day, delivery) in (1..).zip(&all) {
+        let deliveries = [acme.redelivery(1, 401), acme.redelivery(2, 0), beta.redelivery(3, 401), acme.redelivery(4, 429)];
+        for (day, delivery) in (1..).zip(&deliveries) {
             store.write(&[Record::Delivery(delivery.clone())]).unwrap();
             store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
         }
@@ -190,6 +190,6 @@ contract! {
             assert_eq!(list(filter.clone()).0.last(), Some(&1), "{filter:?}");
             assert_eq!(list(RejectionFilter { tenant: Some("acm".into()), ..filter }), (vec![], 0));
         }
-        assert_eq!(list(RejectionFilter { delivery: Some(all[2].delivery), ..RejectionFilter::default() }), (vec![3], 1));
+        assert_eq!(list(RejectionFilter { delivery: Some(deliveries[2].delivery), ..RejectionFilter::default() }), (vec![3], 1));
     }
 }

@@ -55,23 +55,23 @@ contract! {
         let mut store = site.store();
         let mut first = None;
         for at in (0..100).step_by(10) {
-            let quiet = sample("quiet/a", at, 10);
-            let attempt = quiet.step(1, StepKind::Delivered, "app", "thanks");
-            store.write(&[quiet.record(), attempt, Record::Delivery(quiet.redelivery(at + 1, 429)), sample("busy/a", at + 2, 1_200_000).record()]).unwrap();
+            let quiet_event = sample("quiet/a", at, 10);
+            let attempt = quiet_event.step(1, StepKind::Delivered, "app", "thanks");
+            store.write(&[quiet_event.record(), attempt, Record::Delivery(quiet_event.redelivery(at + 1, 429)), sample("busy/a", at + 2, 1_200_000).record()]).unwrap();
             first.get_or_insert_with(|| json!(timelines(&mut store, "0")));
             assert!(trim(&mut store, SMALL, at + 3) <= SMALL.max_size);
         }
-        let quiet = Filter { key: Some("k".into()), ..Filter::for_tenant("quiet") };
-        assert_eq!((ids(&mut store, &quiet).len(), store.removed_period(&quiet).unwrap()), (10, None));
+        let quiet_filter = Filter { key: Some("k".into()), ..Filter::for_tenant("quiet") };
+        assert_eq!((ids(&mut store, &quiet_filter).len(), store.removed_period(&quiet_filter).unwrap()), (10, None));
         assert_eq!(Some(json!(timelines(&mut store, "0"))), first);
 
         store.write(&[sample("busy/a", 2, 10).record()]).unwrap();
-        let busy = store.search(&Filter::for_tenant("busy"), Order::NewestFirst, None, 99).unwrap();
-        let kept = busy.events.len();
-        assert!((4..7).contains(&kept) && busy.events[0].id == "92", "{kept}");
-        assert_eq!(busy.removed, Some(RemovedPeriod { before: busy.events[kept - 1].received_at - 9, is_early: true }));
-        assert_eq!(store.partition_count(), kept + 2);
-        assert_eq!(store.tenant_usage("busy").unwrap().bytes / 1_200_000, kept as u64);
+        let busy_page = store.search(&Filter::for_tenant("busy"), Order::NewestFirst, None, 99).unwrap();
+        let remaining_count = busy_page.events.len();
+        assert!((4..7).contains(&remaining_count) && busy_page.events[0].id == "92", "{remaining_count}");
+        assert_eq!(busy_page.removed, Some(RemovedPeriod { before: busy_page.events[remaining_count - 1].received_at - 9, is_early: true }));
+        assert_eq!(store.partition_count(), remaining_count + 2);
+        assert_eq!(store.tenant_usage("busy").unwrap().bytes / 1_200_000, remaining_count as u64);
     }
 
     fn rejections_count_and_a_mixed_partition_shrinks(site) {
@@ -95,14 +95,14 @@ contract! {
         store.write(&[sample("brief/a", 0, 9), sample("acme/a", 1, 9), sample("brief/a", DAY, 9)].map(|event| event.record())).unwrap();
         trim(&mut store, RETENTION, DAY + DAY / 2);
         assert_eq!(ids(&mut store, &Filter::default()), ["1".to_owned(), DAY.to_string()]);
-        let is_told = |since| store.removed_period(&Filter { since, ..Filter::for_tenant("brief") }).unwrap().is_some();
-        assert_eq!([None, Some(START), Some(START + DAY)].map(is_told), [true, true, false]);
+        let reports_removal = |since| store.removed_period(&Filter { since, ..Filter::for_tenant("brief") }).unwrap().is_some();
+        assert_eq!([None, Some(START), Some(START + DAY)].map(reports_removal), [true, true, false]);
     }
 
     fn the_operators_notifications_about_a_tenant_expire_with_its_retention(site) {
         let mut store = site.store();
-        let about = |id, after, tenant: &str| notification(id, "_hookgate/_hookgate", after, &json!({ "tenant": tenant }));
-        let records = [about("expired", 0, "brief"), about("longer", 1, "long"), about("other", 2, "acme"), about("recent", DAY, "brief")];
+        let notification_about = |id, after, tenant: &str| notification(id, "_hookgate/_hookgate", after, &json!({ "tenant": tenant }));
+        let records = [notification_about("expired", 0, "brief"), notification_about("longer", 1, "long"), notification_about("other", 2, "acme"), notification_about("recent", DAY, "brief")];
         let retentions = [("brief", DAY), ("long", 2 * DAY)].map(|(name, age)| (name.to_owned(), Duration::from_millis(age)));
         store.write(&records).unwrap();
         store.expire_notifications(&retentions.into(), START + DAY + DAY / 2).unwrap();
@@ -218,13 +218,13 @@ contract! {
     fn a_report_that_may_quote_a_later_failure_of_an_erased_event_is_not_recorded(site) {
         let mut store = site.store();
         let event = Sample::new("a", 0);
-        let failing = |id, after, destination: &str| {
+        let failure_notification = |id, after, destination: &str| {
             notification(id, "_hookgate/_hookgate", after, &json!({ "destination": destination, "error": "quoted" }))
         };
         store.write(&[event.record()]).unwrap();
         assert_eq!(store.erase_event("a", &Filter::default(), START + 1).unwrap(), 1);
-        store.write(&[event.step(5000, StepKind::Failed, "shared", "quoted"), failing("same batch", 5000, "shared")]).unwrap();
-        store.write(&[failing("next batch", 5001, "shared"), failing("elsewhere", 5002, "other"), failing("later", 90_000, "shared")]).unwrap();
+        store.write(&[event.step(5000, StepKind::Failed, "shared", "quoted"), failure_notification("same batch", 5000, "shared")]).unwrap();
+        store.write(&[failure_notification("next batch", 5001, "shared"), failure_notification("elsewhere", 5002, "other"), failure_notification("later", 90_000, "shared")]).unwrap();
         assert_eq!(ids(&mut store, &Filter::default()), ["elsewhere", "later"]);
     }
 
@@ -233,16 +233,16 @@ contract! {
         let mut store = site.store();
         let event = Sample::new("a", 0);
         let parked = |tenant, id| json!({ "tenant": tenant, "source": "orders", "event_id": id, "error": "quoted" });
-        let failing = json!({ "destination": "shared", "error": "quoted" });
+        let failure_body = json!({ "destination": "shared", "error": "quoted" });
         store.write(&[
             event.record(),
             event.step(1, StepKind::Failed, "shared", "quoted"),
-            notification("failing", GLOBAL, 1, &failing),
+            notification("failing", GLOBAL, 1, &failure_body),
             notification("own", "acme/_hookgate", 2, &parked("acme", "a")),
             notification("global", GLOBAL, 3, &parked("acme", "a")),
             notification("other event", GLOBAL, 4, &parked("acme", "b")),
             notification("other tenant", GLOBAL, 5, &parked("other", "a")),
-            notification("other failure", GLOBAL, 5000, &failing),
+            notification("other failure", GLOBAL, 5000, &failure_body),
         ]).unwrap();
         assert_eq!(store.erase_event("a", &Filter::default(), START + 6000).unwrap(), 1);
         store.write(&[notification("later", GLOBAL, 7000, &parked("acme", "a"))]).unwrap();
@@ -253,7 +253,7 @@ contract! {
 }
 
 #[test]
-fn removing_a_partition_also_removes_the_log_that_a_kill_has_left() {
+fn removing_a_partition_also_removes_the_write_ahead_log_left_by_a_crash() {
     let site = Site::sqlite();
     let mut store = site.store();
     let log = site.location.directory().unwrap().join("1.sqlite-wal");

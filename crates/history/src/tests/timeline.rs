@@ -51,10 +51,10 @@ contract! {
     fn events_that_share_an_id_have_separate_timelines(site) {
         let first = Sample::new("1", 0);
         let redelivered = Sample { context: json!({ "effect": "another" }), ..Sample::new("1", 20) };
-        let foreign = Sample { source: "beta/orders", ..Sample::new("1", 40) };
+        let other_tenant_event = Sample { source: "beta/orders", ..Sample::new("1", 40) };
         let forged = Sample::new("", 0).redelivery(50, 401);
         let mut store = site.store();
-        store.write(&[first.record(), redelivered.record(), foreign.record(), Record::Delivery(first.redelivery(30, 0))]).unwrap();
+        store.write(&[first.record(), redelivered.record(), other_tenant_event.record(), Record::Delivery(first.redelivery(30, 0))]).unwrap();
         store.write(&[forged.clone(), Sample::new("", 0).redelivery(51, 401), Sample::new("2", 0).redelivery(60, 503)].map(Record::Delivery)).unwrap();
         let mut outlines = |id: &str| timelines(&mut store, id).iter().map(outline).collect::<Vec<_>>();
         assert_eq!(outlines("1"), ["received queued", "received queued duplicate", "received queued"]);

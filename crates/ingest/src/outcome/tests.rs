@@ -41,8 +41,8 @@ fn every_outcome_has_one_response() {
         Outcome::PluginSlow,
         Outcome::PluginFault,
     ];
-    let all = outcomes.into_iter().chain(rejected.map(Outcome::Rejected));
-    let table: String = all
+    let all_outcomes = outcomes.into_iter().chain(rejected.map(Outcome::Rejected));
+    let table: String = all_outcomes
         .map(|outcome| {
             let name = format!("{outcome:?}");
             let name = name
@@ -59,13 +59,16 @@ fn every_outcome_has_one_response() {
 }
 
 #[test]
-fn a_duplicate_gets_the_first_body_and_headers_and_a_status_that_was_asked_for() {
+fn a_duplicate_gets_the_first_body_and_headers_with_the_requested_status() {
     let duplicate = |status| Outcome::Duplicate(response(status)).into_response(None);
-    let plain = duplicate(None);
-    assert_eq!((plain.status, &plain.body[..]), (200, b"first".as_slice()));
+    let default_response = duplicate(None);
+    assert_eq!(
+        (default_response.status, &default_response.body[..]),
+        (200, b"first".as_slice())
+    );
     let empty = duplicate(Some(204));
     assert_eq!((empty.status, empty.body.len()), (204, 0));
-    for reply in [plain, empty] {
+    for reply in [default_response, empty] {
         assert!(reply.headers.contains(&("x-first".into(), "yes".into())));
         assert!(
             reply
@@ -76,7 +79,7 @@ fn a_duplicate_gets_the_first_body_and_headers_and_a_status_that_was_asked_for()
 }
 
 #[test]
-fn temporary_outcomes_become_503_where_the_provider_takes_their_status_as_final() {
+fn temporary_failures_become_503_if_the_provider_would_not_retry_their_status() {
     let status =
         |on: Option<&[&str]>, outcome: Outcome| outcome.into_response(Some(&manifest(on))).status;
     assert_eq!(status(None, Outcome::InFlight), 409);

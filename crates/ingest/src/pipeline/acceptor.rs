@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use hookgate_backend::Backend;
 use hookgate_backend::store::{
-    Claim, ClaimState, ClaimToken, Grant, RECORD_VERSION, whole_seconds_up,
+    Claim, ClaimState, ClaimToken, Grant, RECORD_VERSION, ceil_to_seconds,
 };
 use hookgate_process::clock::{SharedClock, millis};
 use hookgate_telemetry::SharedTelemetry;
@@ -118,7 +118,7 @@ impl<B: Backend> Acceptor<B> {
             let acceptor = Arc::clone(self);
             let task_token = self.tasks.token();
             let mut task = DetachOnDrop::new(async move {
-                acceptor.lead(pending, guard).await;
+                acceptor.run_as_leader(pending, guard).await;
                 drop(task_token);
             });
             let mut outcome = std::pin::pin!(outcome.wait_until(deadline));
@@ -140,7 +140,11 @@ impl<B: Backend> Acceptor<B> {
     }
 
     /// Accepts the event as its leader. If its id belongs to another event, starts again under a distinct key.
-    pub(super) async fn lead(self: &Arc<Self>, mut pending: PendingEvent, mut guard: LeaderGuard) {
+    pub(super) async fn run_as_leader(
+        self: &Arc<Self>,
+        mut pending: PendingEvent,
+        mut guard: LeaderGuard,
+    ) {
         if pending.is_single {
             return self.send_without_dedup(&pending, &guard).await;
         }
@@ -185,7 +189,7 @@ impl<B: Backend> Acceptor<B> {
 
     /// Runs `task` to its end even if the result is no longer awaited. A graceful shutdown waits for it. The result is `None`
     /// after a panic.
-    pub(super) fn detached<T: Send + 'static>(
+    pub(super) fn run_detached<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> impl Future<Output = Option<T>> {
@@ -224,7 +228,7 @@ impl<B: Backend> Acceptor<B> {
             queue: grant.queue.clone(),
             body_sha256: pending.content.digest.clone(),
             response: Some(pending.response.clone()),
-            expires_at: whole_seconds_up(now + millis(pending.ttl)),
+            expires_at: ceil_to_seconds(now + millis(pending.ttl)),
         }
     }
 }
@@ -238,7 +242,7 @@ fn is_different_event(pending: &PendingEvent, other: &LeaderHandle) -> bool {
 /// Waits until `deadline` for the outcome of the delivery that is processing the same event.
 async fn wait_for_leader(other: LeaderHandle, deadline: Instant) -> Outcome {
     match other.outcome.wait_until(deadline).await {
-        Some(LeaderProgress::Finished(outcome)) => outcome.shared(),
+        Some(LeaderProgress::Finished(outcome)) => outcome.for_follower(),
         Some(LeaderProgress::Working | LeaderProgress::Waiting) => Outcome::InFlight,
         None => Outcome::Unavailable,
     }

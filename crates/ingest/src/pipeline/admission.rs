@@ -36,8 +36,8 @@ impl<B: Backend> Acceptor<B> {
         L: Future<Output = Result<Option<Claim>, StoreError>>,
     {
         let source = &*pending.source;
-        let reached = self.reached_limit(pending);
-        if reached.is_none() && pending.quota().limits.rate.is_none() {
+        let reached_limit = self.reached_limit(pending);
+        if reached_limit.is_none() && pending.quota().limits.rate.is_none() {
             return StepResult::Continue;
         }
         let now = self.clock.wall_ms();
@@ -46,25 +46,25 @@ impl<B: Backend> Acceptor<B> {
             // Continue: the claim step will find out whether this source has to send without the claim store.
             _ if source.policy.claim_outage == ClaimOutage::Forward => return StepResult::Continue,
             // A rate alone is no reason to fail: unlike this read, the claim step retries.
-            _ if reached.is_none() => return StepResult::Continue,
+            _ if reached_limit.is_none() => return StepResult::Continue,
             Ok(Err(error)) => return StepResult::Finished(self.outages.store_failed(&error)),
             Err(_) => return StepResult::Finished(Outcome::Unavailable),
         };
         let admit_new = || {
-            self.rejection(pending, reached)
+            self.rejection(pending, reached_limit)
                 .map_or(StepResult::Continue, StepResult::Finished)
         };
         match claim {
             Some(claim) if claim.state == ClaimState::Accepted => {
                 match self.identifier.classify(pending, &claim) {
                     Recurrence::Duplicate => {
-                        StepResult::Finished(self.identifier.duplicate(pending, claim))
+                        StepResult::Finished(self.identifier.duplicate_outcome(pending, claim))
                     }
                     Recurrence::OtherEvent => StepResult::OtherEvent,
                     Recurrence::Redelivery => admit_new(),
                 }
             }
-            Some(claim) if pending.is_other_than(&claim) => StepResult::OtherEvent,
+            Some(claim) if pending.differs_from_claim(&claim) => StepResult::OtherEvent,
             Some(claim)
                 if claim.lease_left(now).is_some()
                     || now < claim.first_at.saturating_add(millis(self.timing.window)) =>
@@ -88,7 +88,8 @@ impl<B: Backend> Acceptor<B> {
         storage.record_arrival();
         if quota.is_backlog_full() {
             Some(OverloadLimit::Backlog)
-        } else if let Err(limit) = storage.admit(tenant.as_str(), &quota.limits, space_for(pending))
+        } else if let Err(limit) =
+            storage.admit(tenant.as_str(), &quota.limits, space_request(pending))
         {
             Some(limit)
         } else if self.pressure.admits(tenant) {
@@ -97,7 +98,7 @@ impl<B: Backend> Acceptor<B> {
                 .record(tenant.as_str(), pending.key.claim_key(), &pending.group);
             None
         } else {
-            storage.release(tenant.as_str(), space_for(pending));
+            storage.release(tenant.as_str(), space_request(pending));
             Some(OverloadLimit::Pressure)
         }
     }
@@ -110,21 +111,21 @@ impl<B: Backend> Acceptor<B> {
             (limit, fastrand::u64(RETRY_AFTER))
         } else {
             let rates = &self.pressure.rates;
-            let wait = quota.take_in_fleet(tenant.as_str(), rates).err()?;
+            let wait = quota.try_acquire_in_fleet(tenant.as_str(), rates).err()?;
             self.pressure.release(tenant);
             self.pressure
                 .storage
-                .release(tenant.as_str(), space_for(pending));
+                .release(tenant.as_str(), space_request(pending));
             (OverloadLimit::Rate, retry_after(wait))
         };
         if !pending.source.policy.spills {
-            self.telemetry.limited(tenant.as_str(), limit.name());
+            self.telemetry.count_limited(tenant.as_str(), limit.name());
         }
         Some(Outcome::Overloaded { retry_after, limit })
     }
 }
 
-fn space_for(pending: &PendingEvent) -> SpaceRequest {
+fn space_request(pending: &PendingEvent) -> SpaceRequest {
     let prepared = pending.prepared.as_deref();
     let body = prepared.map_or(pending.delivery.body.len(), |prepared| {
         prepared.message.body.len()

@@ -28,17 +28,20 @@ impl<B: Backend> Acceptor<B> {
         }
         let started = Instant::now();
         let result = self.transact(atomic, pending).await;
-        self.telemetry
-            .step(&pending.source.metrics, Step::Accept, started.elapsed());
+        self.telemetry.record_step_duration(
+            &pending.source.metrics,
+            Step::Accept,
+            started.elapsed(),
+        );
         result
     }
 
     async fn transact(&self, atomic: &B::Atomic, pending: &PendingEvent) -> StepResult {
         let mut grant = pending.first_grant(atomic.queue_name(), self.clock.wall_ms());
-        let mut closes = None;
+        let mut token_to_close = None;
         loop {
-            let late = self.is_late(&grant, Duration::ZERO);
-            let message = match self.messages.build(pending, &grant, late, None) {
+            let is_late = self.is_late(&grant, Duration::ZERO);
+            let message = match self.messages.build(pending, &grant, is_late, None) {
                 Ok(message) => message,
                 Err(outcome) => return StepResult::Finished(outcome),
             };
@@ -52,7 +55,7 @@ impl<B: Backend> Acceptor<B> {
                     key,
                     claim,
                     message,
-                    closes,
+                    closes: token_to_close,
                 })
                 .await;
             let found = match accepted {
@@ -63,13 +66,13 @@ impl<B: Backend> Acceptor<B> {
                     }
                     return StepResult::Finished(Outcome::Accepted(pending.response.clone()));
                 }
-                Ok(AcceptResult::Open(claim)) if pending.is_other_than(&claim) => {
+                Ok(AcceptResult::Open(claim)) if pending.differs_from_claim(&claim) => {
                     return StepResult::OtherEvent;
                 }
                 Ok(AcceptResult::Open(claim)) => {
                     // The event has a claim record that is not accepted yet. Retry with that record's token, so that
                     // the next transaction closes the record instead of returning it again.
-                    closes = Some(claim.token);
+                    token_to_close = Some(claim.token);
                     grant = next_grant(*claim);
                     continue;
                 }
@@ -78,7 +81,9 @@ impl<B: Backend> Acceptor<B> {
             };
             match self.identifier.classify(pending, &found) {
                 Recurrence::Duplicate => {
-                    return StepResult::Finished(self.identifier.duplicate(pending, *found));
+                    return StepResult::Finished(
+                        self.identifier.duplicate_outcome(pending, *found),
+                    );
                 }
                 Recurrence::OtherEvent => return StepResult::OtherEvent,
                 Recurrence::Redelivery => {}
@@ -95,7 +100,7 @@ impl<B: Backend> Acceptor<B> {
                 Ok(false) => {}
                 Err(error) => return StepResult::Finished(self.outages.store_failed(&error)),
             }
-            closes = None;
+            token_to_close = None;
         }
     }
 }

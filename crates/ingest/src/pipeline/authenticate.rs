@@ -12,7 +12,7 @@ use std::sync::atomic::AtomicBool;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hookgate_backend::delivery::{Delivery, Event, Name, RejectKind, Verdict, Verification};
 use hookgate_plugin_host::keys::{DocumentKey, FetchError};
-use hookgate_plugin_host::{CallResult, PluginFault, misconfigured};
+use hookgate_plugin_host::{CallResult, PluginFault, configuration_error};
 use hookgate_process::clock::{SharedClock, millis};
 use hookgate_telemetry::{SharedTelemetry, Step, target};
 use tokio::time::Instant;
@@ -28,7 +28,7 @@ const MAX_FETCHES: u32 = 3;
 
 /// The handshake rate limit of each source: 5 per second, with a burst of 20. Providers verify an endpoint a few times
 /// when it is set up, and only every few hours after that.
-const HANDSHAKES: Quota = match (NonZeroU32::new(5), NonZeroU32::new(20)) {
+const HANDSHAKE_QUOTA: Quota = match (NonZeroU32::new(5), NonZeroU32::new(20)) {
     (Some(rate), Some(burst)) => Quota::per_second(rate).allow_burst(burst),
     _ => unreachable!(),
 };
@@ -58,7 +58,7 @@ impl Authenticator {
             clock: Arc::clone(clock),
             telemetry: Arc::clone(telemetry),
             log: Arc::clone(log),
-            handshakes: RateLimiter::keyed(HANDSHAKES),
+            handshakes: RateLimiter::keyed(HANDSHAKE_QUOTA),
             offload: OffloadPool::default(),
         }
     }
@@ -74,10 +74,11 @@ impl Authenticator {
         let started = Instant::now();
         let result = self.call_plugin(source, ready, delivery, deadline).await?;
         self.telemetry
-            .step(&source.metrics, Step::Authenticate, started.elapsed());
+            .record_step_duration(&source.metrics, Step::Authenticate, started.elapsed());
         let result = result.map_err(|fault| self.plugin_failed(source, ready, delivery, &fault))?;
         if let Some((secret, index)) = &result.key {
-            self.telemetry.key_matched(&source.metrics, secret, *index);
+            self.telemetry
+                .count_key_match(&source.metrics, secret, *index);
         }
         match result.verdict {
             Verdict::Respond(_) if !self.allows_handshake(source) => {
@@ -101,7 +102,7 @@ impl Authenticator {
                 },
                 None => Outcome::Handshake(response),
             }),
-            Verdict::Reject(rejection) if misconfigured(&rejection.reason).is_some() => {
+            Verdict::Reject(rejection) if configuration_error(&rejection.reason).is_some() => {
                 Err(self.reject_misconfigured(source, delivery, &rejection.reason))
             }
             Verdict::Reject(rejection) => {
@@ -115,7 +116,7 @@ impl Authenticator {
                 ))
             }
             Verdict::Accept(event) => match event.signed_at {
-                Some(signed_at) if !self.is_timely(source, delivery, signed_at) => {
+                Some(signed_at) if !self.is_signature_age_valid(source, delivery, signed_at) => {
                     Err(self.reject_stale(source, delivery, signed_at))
                 }
                 _ => Ok((event, result.verified)),
@@ -138,9 +139,10 @@ impl Authenticator {
             && let Some(public_url) = &ready.setup.public_url
             && let Some(called) = delivery.before_merged_slashes(public_url).map(Arc::new)
         {
-            let again = Box::pin(self.call_with_keys(source, ready, &called, deadline)).await?;
-            if !is_bad_signature(&again) {
-                result = again;
+            let retry_result =
+                Box::pin(self.call_with_keys(source, ready, &called, deadline)).await?;
+            if !is_bad_signature(&retry_result) {
+                result = retry_result;
             }
         }
         Ok(result)
@@ -205,7 +207,8 @@ impl Authenticator {
         if self.handshakes.check_key(&key).is_ok() {
             return true;
         }
-        self.telemetry.rejected(&source.metrics, "handshake-rate");
+        self.telemetry
+            .count_rejected(&source.metrics, "handshake-rate");
         if let Some(line) = source.metrics.record_rejection("handshake-rate") {
             tracing::info!(
                 target: target::PIPELINE,
@@ -230,13 +233,16 @@ impl Authenticator {
                 "the source has no `key_hosts`, which confirming the handshake requires",
             ));
         };
-        let late = |_| {
+        let timeout_error = |_| {
             FetchError::Unavailable(
                 "the request did not finish before the response deadline".into(),
             )
         };
         let confirmed = tokio::time::timeout_at(deadline, Box::pin(remote.confirm(url))).await;
-        match confirmed.map_err(late).and_then(|confirmed| confirmed) {
+        match confirmed
+            .map_err(timeout_error)
+            .and_then(|confirmed| confirmed)
+        {
             Ok(()) => {
                 tracing::info!(target: target::PIPELINE, "handshake confirmed");
                 Ok(())
@@ -248,11 +254,16 @@ impl Authenticator {
         }
     }
 
-    pub(super) fn is_timely(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> bool {
-        let age = age(delivery, signed_at);
+    pub(super) fn is_signature_age_valid(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        signed_at: u64,
+    ) -> bool {
+        let age = signature_age(delivery, signed_at);
         self.telemetry
-            .signed_age(i64::try_from(age).unwrap_or(i64::MAX));
-        tolerates(source, age)
+            .record_signature_age(i64::try_from(age).unwrap_or(i64::MAX));
+        is_age_allowed(source, age)
     }
 }
 
@@ -263,11 +274,11 @@ fn is_bad_signature(result: &Result<CallResult, PluginFault>) -> bool {
 
 /// Returns how long before its arrival a delivery was signed, in milliseconds. The result is negative if the signed
 /// timestamp is in the future.
-fn age(delivery: &Delivery, signed_at: u64) -> i128 {
+fn signature_age(delivery: &Delivery, signed_at: u64) -> i128 {
     i128::from(delivery.received_at) - i128::from(signed_at)
 }
 
-fn tolerates(source: &Source, age: i128) -> bool {
-    let bound = |duration| i128::from(millis(duration));
-    (-bound(source.policy.max_future)..=bound(source.policy.max_age)).contains(&age)
+fn is_age_allowed(source: &Source, age: i128) -> bool {
+    let to_millis = |duration| i128::from(millis(duration));
+    (-to_millis(source.policy.max_future)..=to_millis(source.policy.max_age)).contains(&age)
 }

@@ -61,10 +61,10 @@ mod tests {
 
     #[tokio::test]
     async fn work_continues_after_its_waiter_is_dropped() {
-        let go = Arc::new(Notify::new());
-        let done = oneshot::channel();
-        let wait = Arc::clone(&go);
-        let sender = done.0;
+        let proceed = Arc::new(Notify::new());
+        let done_channel = oneshot::channel();
+        let wait = Arc::clone(&proceed);
+        let sender = done_channel.0;
         let mut work = Box::pin(DetachOnDrop::new(async move {
             wait.notified().await;
             let _ = sender.send(());
@@ -75,8 +75,8 @@ mod tests {
             () = std::future::ready(()) => {}
         }
         drop(work);
-        go.notify_one();
-        done.1.await.unwrap();
+        proceed.notify_one();
+        done_channel.1.await.unwrap();
     }
 
     #[tokio::test]

@@ -22,11 +22,11 @@ impl<B: Backend> Gateway<B> {
             .state
             .as_ref()
             .map_err(|state| state.reason.clone())?;
-        let arrived = Instant::now();
+        let arrived_at = Instant::now();
         let received_at = delivery.received_at;
         let result = self
             .authenticator
-            .call_plugin(source, ready, &delivery, arrived + LARGE_PLUGIN_WAIT)
+            .call_plugin(source, ready, &delivery, arrived_at + LARGE_PLUGIN_WAIT)
             .await
             .map_err(|_| "its verification timed out".to_owned())?
             .map_err(|fault| format!("the plugin failed: {fault}"))?;
@@ -37,17 +37,18 @@ impl<B: Backend> Gateway<B> {
                 return Err(format!("the plugin rejects it: {}", rejection.reason));
             }
         };
-        if event
-            .signed_at
-            .is_some_and(|at| !self.authenticator.is_timely(source, &delivery, at))
-        {
+        if event.signed_at.is_some_and(|at| {
+            !self
+                .authenticator
+                .is_signature_age_valid(source, &delivery, at)
+        }) {
             return Err("its signature was too old or too new when it arrived".into());
         }
         let authenticated = AuthenticatedDelivery {
             delivery,
             event,
             verified: result.verified,
-            arrived,
+            arrived: arrived_at,
             resource: Arc::new(()),
             tenants: Some(self.tenants.load_full()),
             is_fetched: false,

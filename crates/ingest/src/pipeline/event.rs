@@ -112,7 +112,7 @@ impl PendingEvent {
     }
 
     /// Describes the event's account for the metrics.
-    pub(super) fn binding(&self) -> &'static str {
+    pub(super) fn binding_label(&self) -> &'static str {
         match (&self.account, &self.recipient) {
             (_, Some(_)) => "bound",
             (Some(_), None) => "unbound",
@@ -123,9 +123,11 @@ impl PendingEvent {
     /// Derives the message group from the key and the recipient.
     pub(super) fn derive_group(&mut self) {
         let ordering_key = self.event.ordering_key.as_deref();
-        self.group = self
-            .key
-            .group_id_at(self.names(), self.source.policy.ordering, ordering_key);
+        self.group = self.key.group_id_for_recipient(
+            self.names(),
+            self.source.policy.ordering,
+            ordering_key,
+        );
     }
 
     /// Returns whether the group of an earlier claim may be another tenant's, because the account's binding has changed. The

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_without_a_turn_is_delayed_but_not_dropped() {
+    async fn a_plugin_call_without_a_permit_is_delayed_but_not_dropped() {
         let gate = FloodGate::new(1);
         let started_at = Instant::now();
         assert_eq!(gate.run(|| started_at.elapsed()).await, Duration::ZERO);

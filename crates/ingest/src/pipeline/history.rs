@@ -16,7 +16,7 @@ use super::event::{EventLabel, PendingEvent};
 use crate::tenants::Source;
 
 /// Converts a form, or a body in another charset, to the JSON that a filter would see as `body`.
-fn as_json(headers: &HeaderMap, body: Bytes) -> Bytes {
+fn body_as_json(headers: &HeaderMap, body: Bytes) -> Bytes {
     let content_type = headers
         .get(CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
@@ -49,7 +49,7 @@ impl DeliveryLog {
             &verified.tokens,
         );
         // Decoding the charset can reveal a token.
-        let body = redact::body(&as_json(&delivery.headers, body), &verified.tokens);
+        let body = redact::body(&body_as_json(&delivery.headers, body), &verified.tokens);
         let values = pointers.iter().zip(json::lookup(&body, pointers));
         let fields = values.filter_map(|(pointer, value)| match value.ok()?? {
             JsonValue::Text(text) | JsonValue::Number(text) => Some((pointer.clone(), text)),
@@ -65,7 +65,7 @@ impl DeliveryLog {
             self.telemetry.payloads.large_events.inc();
         }
         if self.history.is_enabled() {
-            self.history.event(EventRecord {
+            self.history.record_event(EventRecord {
                 message,
                 queued_at: self.clock.wall_ms(),
                 fields: pending.search_fields.clone(),
@@ -82,10 +82,10 @@ impl DeliveryLog {
     ) {
         if self
             .history
-            .samples_duplicate((tenant.as_str(), source.as_str()), id)
+            .should_sample_duplicate((tenant.as_str(), source.as_str()), id)
         {
             let source = format!("{tenant}/{source}");
-            self.history.delivery(DeliveryRecord {
+            self.history.record_delivery(DeliveryRecord {
                 delivery,
                 source,
                 id: id.to_owned(),
@@ -137,7 +137,7 @@ mod tests {
             ),
         ] {
             let headers = HeaderMap::from_iter([(CONTENT_TYPE, content_type.parse().unwrap())]);
-            let found = json::lookup(&as_json(&headers, body.into()), &["/city"]);
+            let found = json::lookup(&body_as_json(&headers, body.into()), &["/city"]);
             assert!(
                 matches!(&found[0], Ok(Some(JsonValue::Text(city))) if city == "Málaga"),
                 "{}",

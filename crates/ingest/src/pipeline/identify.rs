@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 use super::event::{PendingEvent, Recipient};
 use super::large::CopyBudget;
-use super::offload::blocking;
+use super::offload::run_blocking;
 use super::unstable_ids::RecentBodies;
 use super::{DeliveryLog, DeliveryResource, MessageBuilder};
 use crate::outcome::Outcome;
@@ -154,9 +154,9 @@ impl Identifier {
         } else {
             provided_id.and_then(event_id)
         };
-        let (fingerprint, content) = content(&delivery, &event, &verified, rules);
-        let delivery = redact::maskable(delivery, &verified);
-        let by_content = id.is_none();
+        let (fingerprint, content) = content_digests(&delivery, &event, &verified, rules);
+        let delivery = redact::decompress_for_masking(delivery, &verified);
+        let is_keyed_by_content = id.is_none();
         let (identity, ttl) = match id {
             Some(id) if policy.same_id == SameIdPolicy::Distinct && !is_single => {
                 (Identity::Distinct(id, fingerprint), self.claim_ttl(source))
@@ -178,7 +178,7 @@ impl Identifier {
             response: plugin_response.unwrap_or_else(|| default_response(&key, &delivery, status)),
             fingerprint,
             content,
-            by_content,
+            by_content: is_keyed_by_content,
             is_single,
             flags: Flags {
                 metadata_only: policy.history.is_metadata_only,
@@ -196,12 +196,12 @@ impl Identifier {
             prepared: None,
             _resource: resource,
         };
-        self.complete(&mut pending, rules, is_fetched);
+        self.complete_event(&mut pending, rules, is_fetched);
         Ok(pending)
     }
 
     /// Derives the group and the flags, and builds the message of a large body.
-    fn complete(&self, pending: &mut PendingEvent, rules: &IdentityRules, is_fetched: bool) {
+    fn complete_event(&self, pending: &mut PendingEvent, rules: &IdentityRules, is_fetched: bool) {
         pending.derive_group();
         pending.flags.same_content =
             rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(pending);
@@ -219,7 +219,7 @@ impl Identifier {
     ) -> Result<PendingEvent, Outcome> {
         let body = authenticated.delivery.body.clone();
         let size = body.len();
-        if !blocking(size, move || is_queue_text(&body)).await? {
+        if !run_blocking(size, move || is_queue_text(&body)).await? {
             // The provider of a source that spills would not send the event again.
             let limit = if source.policy.spills {
                 Duration::MAX
@@ -240,7 +240,7 @@ impl Identifier {
         authenticated.arrived = Instant::now();
         let identifier = Arc::clone(self);
         let source = Arc::clone(source);
-        blocking(size, move || {
+        run_blocking(size, move || {
             let ready = source.state.as_ref().map_err(|_| Outcome::Unavailable)?;
             identifier.identify(&source, ready, authenticated)
         })
@@ -258,7 +258,7 @@ impl Identifier {
         let content = &pending.fingerprint.0;
         let id = pending.key.claim_key();
         if is_new && self.recent.is_unstable(source, content, id, now) {
-            self.telemetry.unstable_id(&pending.source.metrics);
+            self.telemetry.count_unstable_id(&pending.source.metrics);
             tracing::warn!(target: target::PIPELINE, "known body, other id");
         }
     }
@@ -299,7 +299,7 @@ impl Identifier {
                 \"duplicate\"` treats such deliveries as duplicates",
             "known id, other body"
         );
-        self.telemetry.same_id(&pending.source.metrics);
+        self.telemetry.count_reused_id(&pending.source.metrics);
         pending.flags.same_id = true;
         pending.make_distinct();
         Ok(())
@@ -307,16 +307,17 @@ impl Identifier {
 
     /// Classifies a delivery by comparing it with the claim of a previously accepted event.
     pub(super) fn classify(&self, pending: &PendingEvent, claim: &Claim) -> Recurrence {
-        if pending.is_other_than(claim) {
+        if pending.differs_from_claim(claim) {
             return Recurrence::OtherEvent;
         }
-        let after = pending
+        let delay_and_accepted_at = pending
             .source
             .policy
             .redelivery_after
             .zip(claim.accepted_at);
         let time = || pending.time(self.clock.wall_ms());
-        let redelivers = after.is_some_and(|(after, at)| time() > at.saturating_add(millis(after)));
+        let redelivers = delay_and_accepted_at
+            .is_some_and(|(after, at)| time() > at.saturating_add(millis(after)));
         // Equal content is a new event after the TTL. If either delivery was spilled, the claim may not have expired yet.
         let is_past_ttl = pending.by_content
             && self.messages.payloads.is_some()
@@ -333,13 +334,13 @@ impl Identifier {
     /// Logs and counts that a previously accepted event is sent again because of the `redelivery` option.
     pub(super) fn record_redelivery(&self, pending: &PendingEvent) {
         let id = pending.event.id.as_deref().unwrap_or("none");
-        self.telemetry.redelivered(&pending.source.metrics);
+        self.telemetry.count_redelivered(&pending.source.metrics);
         tracing::info!(target: target::PIPELINE, id, hint = "sent again because of `redelivery`", "redelivered");
     }
 
     /// Returns the outcome for a duplicate. If its content differs from the accepted event's, it is being dropped only
     /// because of its id, so it is also counted and logged as a warning.
-    pub(super) fn duplicate(&self, pending: &PendingEvent, claim: Claim) -> Outcome {
+    pub(super) fn duplicate_outcome(&self, pending: &PendingEvent, claim: Claim) -> Outcome {
         let id = pending.event.id.as_deref().unwrap_or("none");
         if pending.flags.recovered || pending.content.matches_claim(&claim) {
             tracing::debug!(
@@ -347,7 +348,7 @@ impl Identifier {
                 id, event = pending.key.public_id(), "a duplicate, not sent"
             );
         } else {
-            self.telemetry.same_id(&pending.source.metrics);
+            self.telemetry.count_reused_id(&pending.source.metrics);
             tracing::warn!(
                 target: target::PIPELINE,
                 id,
@@ -386,12 +387,12 @@ impl PendingEvent {
     }
 
     /// Returns whether a claim record belongs to a different event that has the same id.
-    pub(super) fn is_other_than(&self, claim: &Claim) -> bool {
+    pub(super) fn differs_from_claim(&self, claim: &Claim) -> bool {
         self.source.policy.same_id != SameIdPolicy::Alone && !self.content.matches_claim(claim)
     }
 }
 
-/// Returns whether any part of the [`content`] could distinguish the event from the source's other events.
+/// Returns whether any part of the [`content_digests`] could distinguish the event from the source's other events.
 fn has_content(
     delivery: &Delivery,
     event: &Event,
@@ -428,7 +429,7 @@ fn has_content(
 /// For a plain POST, the digest is the SHA-256 of the body, as in release 0.1.0. If the request or the plugin's
 /// manifest adds to the content or excludes some of it, the digest covers a list of parts. Each part is prefixed with
 /// its name and length, so that different lists of parts never produce the same input.
-fn content(
+fn content_digests(
     delivery: &Delivery,
     event: &Event,
     verified: &Verification,
@@ -436,25 +437,25 @@ fn content(
 ) -> (Fingerprint, ContentDigests) {
     // If the signature covers only selected fields, the rest of the request is not content, because anyone could change
     // it.
-    let is_whole = verified.content.is_none();
-    let query = delivery.query().filter(|_| is_whole);
+    let uses_whole_request = verified.content.is_none();
+    let query = delivery.query().filter(|_| uses_whole_request);
     let query =
         query.map(|received| in_configured_order(rules.public_url_query.as_deref(), received));
     let query = query.map(|query| redact::query(query, &verified.tokens, &rules.hidden_parameters));
     let query = query.filter(|query| !query.is_empty());
-    let rest = Some(delivery.rest.as_str()).filter(|rest| is_whole && !rest.is_empty());
+    let rest = Some(delivery.rest.as_str()).filter(|rest| uses_whole_request && !rest.is_empty());
     let has_more = delivery.method != http::Method::POST || rest.is_some() || query.is_some();
-    let is_plain = !has_more
-        && is_whole
+    let is_body_only = !has_more
+        && uses_whole_request
         && verified.decoded.is_none()
         && rules.varying.is_empty()
         && rules.content_headers.is_empty();
     let body = crypto::sha256(&delivery.body);
-    if is_plain {
+    if is_body_only {
         let (digest, version_1) = match event.extra.as_slice() {
             [] => (body, None),
             extra => (
-                with_extra(&delivery.body, extra),
+                digest_with_extra(&delivery.body, extra),
                 Some(HEXLOWER.encode(&body)),
             ),
         };
@@ -466,8 +467,8 @@ fn content(
     }
     let mut digest = Sha256::new();
     let mut part = |kind: &str, pieces: &[&[u8]]| {
-        length_prefixed(&mut digest, &[kind.as_bytes()]);
-        length_prefixed(&mut digest, pieces);
+        hash_length_prefixed(&mut digest, &[kind.as_bytes()]);
+        hash_length_prefixed(&mut digest, pieces);
     };
     if delivery.method != http::Method::POST {
         part("method", &[delivery.method.as_str().as_bytes()]);
@@ -492,7 +493,7 @@ fn content(
     } else {
         // Use the decompressed body, because a retry may be compressed to different bytes.
         let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
-        part("body", &json::without(body, &rules.varying));
+        part("body", &json::without_values(body, &rules.varying));
     }
     let fingerprint = Fingerprint(digest.finish());
     // Version 1 records store only the digest of the raw body. If the method, path or query is also content, use an
@@ -510,7 +511,7 @@ fn content(
 }
 
 /// Returns the digest of a body and the plugin's `extra` values, computed as in release 0.1.0.
-fn with_extra(body: &[u8], extra: &[(String, String)]) -> [u8; 32] {
+fn digest_with_extra(body: &[u8], extra: &[(String, String)]) -> [u8; 32] {
     let mut digest = Sha256::new();
     let texts = extra.iter().flat_map(|(name, value)| [name, value]);
     for part in std::iter::once(body).chain(texts.map(String::as_bytes)) {
@@ -522,7 +523,7 @@ fn with_extra(body: &[u8], extra: &[(String, String)]) -> [u8; 32] {
 }
 
 /// Feeds the total length of `pieces` into the digest, followed by their concatenation.
-fn length_prefixed(digest: &mut Sha256, pieces: &[&[u8]]) {
+fn hash_length_prefixed(digest: &mut Sha256, pieces: &[&[u8]]) {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     digest.update(&(length as u64).to_be_bytes());
     for piece in pieces {

@@ -17,10 +17,10 @@ use super::event::{PendingEvent, PreparedMessage};
 use crate::outcome::Outcome;
 
 /// An upper bound on the size of a message's attributes, apart from the path and the query.
-const ATTRIBUTES: usize = 96 << 10;
+const MAX_ATTRIBUTE_BYTES: usize = 96 << 10;
 
 /// The number of bytes by which the claim can lengthen a message, with another id, generation, flags and queue epoch.
-const GROWTH: usize = 288;
+const MAX_CLAIM_GROWTH: usize = 288;
 
 /// The time that is added to the response deadline for each MiB of an object.
 const UPLOAD_PER_MIB: Duration = Duration::from_millis(200);
@@ -60,7 +60,8 @@ impl MessageBuilder {
         let body = pending.delivery.body.len();
         let target = pending.delivery.target.len();
         if self.payloads.is_some()
-            && body / 3 * 4 + 2 * target + ATTRIBUTES > self.queue_limits.load().max_message
+            && body / 3 * 4 + 2 * target + MAX_ATTRIBUTE_BYTES
+                > self.queue_limits.load().max_message
         {
             self.prepare(pending, pending.first_message(), body);
         }
@@ -69,13 +70,12 @@ impl MessageBuilder {
     /// Sets an event's message, and computes the digest of its body if it may need a pointer.
     pub(super) fn prepare(&self, pending: &mut PendingEvent, message: Message, body_size: usize) {
         let size = message.body.len();
-        let object = (message.size() + GROWTH > self.queue_limits.load().max_message).then(|| {
-            ObjectDigest {
+        let object = (message.size() + MAX_CLAIM_GROWTH > self.queue_limits.load().max_message)
+            .then(|| ObjectDigest {
                 size,
                 sha256: sha256_hex(&message.body),
                 body_size,
-            }
-        });
+            });
         pending.deadline += UPLOAD_PER_MIB * u32::try_from(size >> 20).unwrap_or(0);
         pending.prepared = Some(Arc::new(PreparedMessage { message, object }));
     }

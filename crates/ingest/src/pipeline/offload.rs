@@ -27,7 +27,7 @@ use crate::tenants::ReadySource;
 
 /// The body size from which the plugin call is offloaded. Just hashing such a body takes much longer than switching
 /// threads.
-const LARGE: usize = 128 << 10;
+const LARGE_BODY_BYTES: usize = 128 << 10;
 /// The fuel consumption from which a plugin call counts as slow. This is about one millisecond of computation.
 const SLOW_CALL_FUEL: u64 = 1_000_000;
 /// How long a source's plugin calls are offloaded after a slow call. A sender that triggers slow calls on purpose can
@@ -35,7 +35,7 @@ const SLOW_CALL_FUEL: u64 = 1_000_000;
 const OFFLOAD_PERIOD: Duration = Duration::from_mins(1);
 
 /// Returns whether a call was so slow that the source's next calls may be slow too.
-fn was_long(handled: &Result<CallResult, PluginFault>) -> bool {
+fn was_slow_call(handled: &Result<CallResult, PluginFault>) -> bool {
     match handled {
         Ok(handled) => handled.fuel >= SLOW_CALL_FUEL,
         Err(fault) => matches!(
@@ -60,11 +60,11 @@ pub(super) struct OffloadPool {
 impl Default for OffloadPool {
     fn default() -> Self {
         let cores = available_parallelism().map_or(1, usize::from);
-        let each = (cores / 2).max(1);
+        let permit_count = (cores / 2).max(1);
         Self {
             tenants: DashMap::new(),
-            permits_per_tenant: each,
-            flood: FloodGate::new(each),
+            permits_per_tenant: permit_count,
+            flood: FloodGate::new(permit_count),
         }
     }
 }
@@ -84,7 +84,7 @@ impl OffloadPool {
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
         let until = ready.long_until.load(Ordering::Relaxed);
         // A compressed body may expand to a thousand times its size.
-        let is_long = delivery.body.len() >= LARGE
+        let is_long = delivery.body.len() >= LARGE_BODY_BYTES
             || delivery.headers.contains_key(CONTENT_ENCODING)
             || until > 0 && now() < Duration::from_millis(until);
         let handled = if is_long {
@@ -102,7 +102,7 @@ impl OffloadPool {
             .as_ref()
             .is_ok_and(|handled| matches!(handled.verdict, Verdict::Reject(_)));
         ready.rejections.record(is_rejected, || millis(now()));
-        if was_long(&handled) && delivery.body.len() <= MAX_MESSAGE {
+        if was_slow_call(&handled) && delivery.body.len() <= MAX_MESSAGE {
             let until = u64::try_from((now() + OFFLOAD_PERIOD).as_millis()).unwrap_or(u64::MAX);
             ready.long_until.store(until, Ordering::Relaxed);
         }
@@ -118,8 +118,8 @@ impl OffloadPool {
         deadline: Instant,
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
         let key = (tenant.clone(), delivery.body.len() > MAX_MESSAGE);
-        let known = self.tenants.get(&key).map(|permits| Arc::clone(&permits));
-        let permits = known.unwrap_or_else(|| {
+        let existing_permits = self.tenants.get(&key).map(|permits| Arc::clone(&permits));
+        let permits = existing_permits.unwrap_or_else(|| {
             let permits = self.tenants.entry(key);
             Arc::clone(
                 &permits.or_insert_with(|| Arc::new(Semaphore::new(self.permits_per_tenant))),
@@ -147,7 +147,7 @@ impl OffloadPool {
 }
 
 /// Runs a computation over `bytes` bytes on a blocking thread, with the current log context.
-pub(super) async fn blocking<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Outcome> {
@@ -158,8 +158,8 @@ pub(super) async fn blocking<T: Send + 'static>(
 async fn on_blocking_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Outcome> {
-    let called = tokio::task::spawn_blocking(LogContext::followed(work)).await;
-    called.map_err(|error| match error.try_into_panic() {
+    let join_result = tokio::task::spawn_blocking(LogContext::followed(work)).await;
+    join_result.map_err(|error| match error.try_into_panic() {
         Ok(panic) => resume_unwind(panic),
         // The runtime is shutting down.
         Err(_) => Outcome::Unavailable,
@@ -205,7 +205,7 @@ mod tests {
             self.ran_on.lock().unwrap().push(current().id());
             let context = LogContext::current().map(|context| context.to_string());
             self.about.lock().unwrap().push(context);
-            if delivery.body.len() >= LARGE {
+            if delivery.body.len() >= LARGE_BODY_BYTES {
                 self.ends.lock().unwrap().recv().unwrap();
             }
             let handled = self.plain.handle(delivery, setup)?;
@@ -221,11 +221,11 @@ mod tests {
         FakePlugin::with_manifest(r#"{"v":1,"name":"acme","version":"1"}"#, verdict)
     }
 
-    fn ready(fuel: u64) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
-        ready_with(fake_plugin(), fuel)
+    fn ready_source(fuel: u64) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
+        ready_source_with(fake_plugin(), fuel)
     }
 
-    fn ready_with(
+    fn ready_source_with(
         plain: FakePlugin,
         fuel: u64,
     ) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
@@ -283,10 +283,10 @@ mod tests {
 
     /// The test runtime has a single thread, so a call that was not offloaded would block everything else.
     #[tokio::test]
-    async fn only_the_calls_of_a_flooded_source_let_other_tasks_go_first() {
+    async fn only_plugin_calls_of_a_flooded_source_yield_to_other_tasks() {
         let offload = OffloadPool::default();
-        let healthy = ready(0).0;
-        let mut flooded = ready(0).0;
+        let healthy = ready_source(0).0;
+        let mut flooded = ready_source(0).0;
         let verdict = Verdict::Reject(Rejection {
             kind: RejectKind::BadSignature,
             reason: "forged".into(),
@@ -309,32 +309,32 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tenants_large_bodies_wait_for_one_another_and_hold_up_nobody_else() {
+    async fn a_tenants_large_bodies_wait_for_each_other_without_blocking_other_tenants() {
         let offload = OffloadPool {
             permits_per_tenant: 1,
             ..OffloadPool::default()
         };
-        let (busy, _, end) = ready(0);
-        let (other, _, other_ends) = ready(0);
-        let first = call_plugin(&offload, "busy", &busy, LARGE, 0);
-        let others = async {
+        let (busy, _, end) = ready_source(0);
+        let (other, _, other_ends) = ready_source(0);
+        let first = call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES, 0);
+        let other_calls = async {
             assert!(
-                call_plugin(&offload, "busy", &busy, LARGE - 1, 0).await,
+                call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES - 1, 0).await,
                 "small"
             );
             assert!(
-                !call_plugin(&offload, "busy", &busy, LARGE, 0).await,
+                !call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES, 0).await,
                 "no place"
             );
             other_ends.send(()).unwrap();
-            assert!(call_plugin(&offload, "other", &other, LARGE, 0).await);
+            assert!(call_plugin(&offload, "other", &other, LARGE_BODY_BYTES, 0).await);
             end.send(()).unwrap();
         };
-        let (first, ()) = tokio::join!(first, others);
+        let (first, ()) = tokio::join!(first, other_calls);
         assert!(first);
         end.send(()).unwrap();
         assert!(
-            call_plugin(&offload, "busy", &busy, LARGE, 0).await,
+            call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES, 0).await,
             "it is free"
         );
     }
@@ -345,9 +345,9 @@ mod tests {
             let fault = PluginFault::WallClock {
                 limit: Duration::ZERO,
             };
-            let slow =
+            let slow_plugin =
                 FakePlugin::with_manifest(r#"{"v":1,"name":"acme","version":"1"}"#, Err(fault));
-            let (ready, plugin, end) = ready_with(slow, 0);
+            let (ready, plugin, end) = ready_source_with(slow_plugin, 0);
             for _ in 0..3 {
                 end.send(()).unwrap();
             }
@@ -363,33 +363,36 @@ mod tests {
             (SLOW_CALL_FUEL - 1, [false; 3]),
         ] {
             let offload = OffloadPool::default();
-            let (ready, plugin, _end) = ready(fuel);
+            let (ready, plugin, _end) = ready_source(fuel);
             for at in [100, 101, 159] {
                 assert!(call_plugin(&offload, "t", &ready, 1, at).await);
             }
-            let here = current().id();
-            let ran = plugin.ran_on.lock().unwrap().clone();
+            let test_thread = current().id();
+            let call_threads = plugin.ran_on.lock().unwrap().clone();
             assert_eq!(
-                ran.iter().map(|on| *on != here).collect::<Vec<_>>(),
+                call_threads
+                    .iter()
+                    .map(|on| *on != test_thread)
+                    .collect::<Vec<_>>(),
                 elsewhere
             );
         }
         let offload = OffloadPool::default();
-        let (ready, plugin, _end) = ready(SLOW_CALL_FUEL);
+        let (ready, plugin, _end) = ready_source(SLOW_CALL_FUEL);
         assert!(
             call_plugin(&offload, "t", &ready, 1, 100).await
                 && call_plugin(&offload, "t", &ready, 1, 160).await
         );
         assert_eq!(*plugin.ran_on.lock().unwrap(), [current().id(); 2]);
-        let coded = HeaderMap::from_iter([(CONTENT_ENCODING, "gzip".parse().unwrap())]);
-        assert!(call_result(&offload, "t", &ready, (1, coded), 300).await);
+        let gzip_headers = HeaderMap::from_iter([(CONTENT_ENCODING, "gzip".parse().unwrap())]);
+        assert!(call_result(&offload, "t", &ready, (1, gzip_headers), 300).await);
         assert_ne!(plugin.ran_on.lock().unwrap()[2], current().id());
     }
 
     #[tokio::test]
     async fn logs_of_an_offloaded_plugin_call_name_the_delivery() {
         let offload = OffloadPool::default();
-        let (ready, plugin, _end) = ready(SLOW_CALL_FUEL);
+        let (ready, plugin, _end) = ready_source(SLOW_CALL_FUEL);
         let context = LogContext {
             sender: None,
             tenant: Name::new("t").unwrap(),
@@ -397,11 +400,11 @@ mod tests {
             delivery: uuid::Uuid::nil(),
         };
         let expected = Some(context.to_string());
-        let both = async {
+        let both_calls = async {
             call_plugin(&offload, "t", &ready, 1, 100).await
                 && call_plugin(&offload, "t", &ready, 1, 101).await
         };
-        assert!(context.during(both).await);
+        assert!(context.during(both_calls).await);
         assert_ne!(plugin.ran_on.lock().unwrap()[1], current().id());
         assert_eq!(*plugin.about.lock().unwrap(), [expected.clone(), expected]);
     }
@@ -424,11 +427,20 @@ mod tests {
                 .long_until
                 .load(Ordering::Relaxed)
         };
-        let before = tenants(["t", "gone"]);
-        let after = tenants(["new", "t"]);
-        let known = before.find("t", "s").unwrap().state.as_ref().ok().unwrap();
-        known.long_until.store(7, Ordering::Relaxed);
-        after.follow(&before);
-        assert_eq!([until(&after, "t"), until(&after, "new")], [7, 0]);
+        let old_tenants = tenants(["t", "gone"]);
+        let new_tenants = tenants(["new", "t"]);
+        let old_source = old_tenants
+            .find("t", "s")
+            .unwrap()
+            .state
+            .as_ref()
+            .ok()
+            .unwrap();
+        old_source.long_until.store(7, Ordering::Relaxed);
+        new_tenants.inherit_state(&old_tenants);
+        assert_eq!(
+            [until(&new_tenants, "t"), until(&new_tenants, "new")],
+            [7, 0]
+        );
     }
 }

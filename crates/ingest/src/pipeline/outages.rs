@@ -44,13 +44,13 @@ impl BackendOutages {
         Outcome::Unavailable
     }
 
-    pub(super) fn sent_unclaimed(&self, error: &StoreError) {
+    pub(super) fn report_unclaimed_send(&self, error: &StoreError) {
         if let Some(line) = self.store.failed("unclaimed") {
             tracing::warn!(target: target::PIPELINE, %error, left_out = line.suppressed, "sent without a claim");
         }
     }
 
-    pub(super) fn left_unsettled(&self, key: &str) {
+    pub(super) fn report_unsettled_claim(&self, key: &str) {
         if let Some(line) = self.store.failed("unsettled") {
             let left_out = line.suppressed;
             tracing::error!(target: target::PIPELINE, key, left_out, "an accepted event could not be settled");
@@ -63,7 +63,7 @@ impl BackendOutages {
         }
     }
 
-    pub(super) fn spill_is_newer(&self, key: &str) {
+    pub(super) fn report_newer_spill_format(&self, key: &str) {
         if let Some(line) = self.spill.failed("newer") {
             tracing::error!(target: target::PIPELINE, key, left_out = line.suppressed, "only a later release can drain this spilled event");
         }

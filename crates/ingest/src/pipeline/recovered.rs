@@ -77,9 +77,9 @@ impl<B: Backend> Acceptor<B> {
             .prepared
             .as_ref()
             .map_or(&pending.delivery.body, |prepared| &prepared.message.body);
-        let if_fetched = fetched_content(body);
+        let fetched_fingerprint = fetched_content(body);
         let is_fetched = pending.flags.recovered;
-        if !is_fetched && if_fetched.is_none() {
+        if !is_fetched && fetched_fingerprint.is_none() {
             return Ok(false);
         }
         let claim = match self.find_claim(pending.key.claim_key()).await {
@@ -95,7 +95,7 @@ impl<B: Backend> Acceptor<B> {
             .map(Fingerprint);
         // An event that already has the claim's content must not try again forever.
         match claimed.filter(|claimed| *claimed != pending.fingerprint) {
-            Some(claimed) if is_fetched || Some(claimed) == if_fetched => {
+            Some(claimed) if is_fetched || Some(claimed) == fetched_fingerprint => {
                 pending.set_content(claimed);
                 Ok(true)
             }

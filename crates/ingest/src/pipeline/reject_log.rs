@@ -43,7 +43,8 @@ impl DeliveryLog {
         cause: RejectCause,
         outcome: Outcome,
     ) -> Outcome {
-        self.rejects.keep_read(source, delivery, &outcome, cause);
+        self.rejects
+            .record_with_body(source, delivery, &outcome, cause);
         outcome
     }
 
@@ -68,7 +69,7 @@ impl DeliveryLog {
         event: EventLabel,
         outcome: Outcome,
     ) -> Outcome {
-        match unless_spilled(source, &event, &outcome) {
+        match cause_unless_spilled(source, &event, &outcome) {
             Some(cause) => {
                 self.record_rejection(source, delivery, cause.with_event(event.id), outcome)
             }
@@ -109,7 +110,7 @@ impl DeliveryLog {
         event: EventLabel,
         outcome: Outcome,
     ) -> Outcome {
-        if let Some(cause) = unless_spilled(source, &event, &outcome) {
+        if let Some(cause) = cause_unless_spilled(source, &event, &outcome) {
             let reject = RejectedDelivery::new(
                 arrival,
                 Some(source),
@@ -117,7 +118,7 @@ impl DeliveryLog {
                 cause.with_event(event.id),
                 None,
             );
-            self.rejects.keep(reject);
+            self.rejects.record_without_body(reject);
         } else if matches!(outcome, Outcome::Duplicate(_)) {
             self.record_duplicate(event.names(source), arrival.0, &event.id);
         }
@@ -126,7 +127,11 @@ impl DeliveryLog {
 }
 
 /// Like [`cause`], but returns nothing for an event that will be spilled next.
-fn unless_spilled(source: &Source, event: &EventLabel, outcome: &Outcome) -> Option<RejectCause> {
+fn cause_unless_spilled(
+    source: &Source,
+    event: &EventLabel,
+    outcome: &Outcome,
+) -> Option<RejectCause> {
     (!source.policy.spills || !outcome.can_spill()).then(|| cause(source, event, outcome))?
 }
 

@@ -28,7 +28,7 @@ const MAX_PENDING: usize = 16_384;
 const RETRY_CONCURRENCY: usize = 16;
 
 /// How long pending settlements are still retried during a graceful shutdown.
-pub(super) const DRAIN: Duration = Duration::from_secs(30);
+pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl<B: Backend> Acceptor<B> {
     /// Records in the claim store that the message is in the queue. If that fails, schedules retries in the background.
@@ -41,7 +41,7 @@ impl<B: Backend> Acceptor<B> {
         let started = Instant::now();
         if self.try_settle(store, &settlement).await.is_ok() {
             self.telemetry
-                .step(&source.metrics, Step::Settle, started.elapsed());
+                .record_step_duration(&source.metrics, Step::Settle, started.elapsed());
             return;
         }
         if self.unsettled.table.len() >= MAX_PENDING {
@@ -65,22 +65,22 @@ impl<B: Backend> Acceptor<B> {
         settlement: &Settlement,
     ) -> Result<(), StoreError> {
         let settled = timeout(self.timing.claim_timeout, store.settle(settlement)).await;
-        let kept = settled.unwrap_or_else(|_| {
+        let settle_result = settled.unwrap_or_else(|_| {
             Err(StoreError::Ambiguous(
                 "timed out waiting for a response".into(),
             ))
         })?;
         self.outages.store_breaker.record_success();
         self.outages.store_succeeded();
-        if kept == Replication::UnderReplicated {
-            self.telemetry.unreplicated();
+        if settle_result == Replication::UnderReplicated {
+            self.telemetry.count_unreplicated();
         }
         Ok(())
     }
 
     fn give_up(&self, key: &str) {
-        self.telemetry.unsettled();
-        self.outages.left_unsettled(key);
+        self.telemetry.count_unsettled();
+        self.outages.report_unsettled_claim(key);
     }
 
     /// Retries pending settlements until none are left.
@@ -90,7 +90,9 @@ impl<B: Backend> Acceptor<B> {
         let mut drain: Option<Instant> = None;
         loop {
             if self.unsettled.is_draining.load(Ordering::SeqCst) {
-                drain.get_or_insert_with(|| Instant::now() + DRAIN.min(self.timing.settle_for));
+                drain.get_or_insert_with(|| {
+                    Instant::now() + DRAIN_TIMEOUT.min(self.timing.settle_for)
+                });
             }
             self.retry_once(store, drain).await;
             if self.unsettled.table.is_empty() {
@@ -120,11 +122,12 @@ impl<B: Backend> Acceptor<B> {
                     claim: claim.clone(),
                 };
                 let is_settled = self.try_settle(store, &settlement).await.is_ok();
-                let is_over = Instant::now() >= drain.map_or(*until, |drain| drain.min(*until));
-                if is_settled || is_over {
+                let is_past_deadline =
+                    Instant::now() >= drain.map_or(*until, |drain| drain.min(*until));
+                if is_settled || is_past_deadline {
                     self.unsettled.remove(key, claim);
                 }
-                if is_over && !is_settled {
+                if is_past_deadline && !is_settled {
                     self.give_up(key);
                 }
                 is_settled
@@ -162,7 +165,7 @@ impl<B: Backend> Acceptor<B> {
         match self.identifier.classify(pending, &claim) {
             Recurrence::Duplicate => {
                 return Err(StepResult::Finished(
-                    self.identifier.duplicate(pending, claim),
+                    self.identifier.duplicate_outcome(pending, claim),
                 ));
             }
             Recurrence::OtherEvent => return Err(StepResult::OtherEvent),

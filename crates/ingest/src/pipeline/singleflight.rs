@@ -77,11 +77,11 @@ impl LeaderHandle {
     pub(super) async fn wait_for_release(mut self, deadline: Instant) -> bool {
         // The wait also ends when the channel closes. The leader drops the channel's sender only after it has removed
         // its table entry.
-        let left = self
+        let key_released = self
             .outcome
             .0
             .wait_for(|status| status.key_changes > self.key_changes);
-        timeout_at(deadline, left).await.is_ok()
+        timeout_at(deadline, key_released).await.is_ok()
     }
 }
 

@@ -14,7 +14,7 @@ use hookgate_telemetry::target;
 
 use super::event::PendingEvent;
 use super::large::CopyBudget;
-use super::offload::blocking;
+use super::offload::run_blocking;
 use super::{Gateway, MessageBuilder};
 use crate::outcome::Outcome;
 use crate::spill::{SpillEntry, SpillIndex, SpillStatus, group_digest};
@@ -42,7 +42,7 @@ impl Spill {
         let messages = Arc::clone(messages);
         let size = pending.delivery.body.len();
         let _copy = self.copies.reserve(size).await;
-        let (bytes, pending) = blocking(size, move || {
+        let (bytes, pending) = run_blocking(size, move || {
             // An event that the queue would never take must not get a 2xx.
             messages.build(&pending, &pending.first_grant("", 0), true, None)?;
             Ok((record::encode(&pending), pending))
@@ -69,9 +69,9 @@ impl Spill {
             return Err(overloaded(limit));
         }
         failpoint::here(failpoint::BEFORE_SPILL);
-        let written = store.put(&entry.key(&names), bytes).await;
-        self.index.finish_write(names, entry, written.is_ok());
-        written.map_err(|_| Outcome::Unavailable)?;
+        let put_result = store.put(&entry.key(&names), bytes).await;
+        self.index.finish_write(names, entry, put_result.is_ok());
+        put_result.map_err(|_| Outcome::Unavailable)?;
         failpoint::here(failpoint::AFTER_SPILL);
         Ok(())
     }
@@ -117,7 +117,7 @@ impl<B: Backend> Gateway<B> {
         self.telemetry.payloads.rejected.inc();
         if let Outcome::Overloaded { limit, .. } = &error {
             self.telemetry
-                .limited(pending.tenant().as_str(), limit.name());
+                .count_limited(pending.tenant().as_str(), limit.name());
         }
         self.log
             .record_spill_failure(source, &pending.delivery, self.log.label(&pending), error)

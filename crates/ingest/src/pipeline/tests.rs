@@ -133,18 +133,18 @@ impl<B: Backend> TestGateway<B> {
     /// Returns the distinct status and kind of the recorded rejections. They are sorted alphabetically, because the
     /// test clock does not advance between them.
     fn rejects(&self) -> Vec<String> {
-        let kept = self.gateway.log.rejects.newest().into_iter();
+        let rejections = self.gateway.log.rejects.newest_first().into_iter();
         let kind =
             |it: &RejectedDelivery| serde_json::json!(it)["kind"].as_str().unwrap().to_owned();
-        let mut all: Vec<_> = kept
+        let mut summaries: Vec<_> = rejections
             .map(|it| format!("{} {}", it.status, kind(&it)))
             .collect();
-        all.sort();
-        all.dedup();
-        all
+        summaries.sort();
+        summaries.dedup();
+        summaries
     }
 
-    fn metric(&self, line: &str) -> bool {
+    fn has_metric(&self, line: &str) -> bool {
         self.gateway
             .telemetry
             .encode()
@@ -153,7 +153,7 @@ impl<B: Backend> TestGateway<B> {
     }
 }
 
-fn memory() -> TestGateway<MemoryPair> {
+fn memory_gateway() -> TestGateway<MemoryPair> {
     TestGateway::new(|clock| MemoryPair::new(clock, Duration::from_secs(300)))
 }
 
@@ -185,7 +185,7 @@ impl Backend for EmbeddedBackend {
     }
 }
 
-fn embedded() -> TestGateway<EmbeddedBackend> {
+fn embedded_gateway() -> TestGateway<EmbeddedBackend> {
     TestGateway::new(|clock| {
         let directory = tempfile::tempdir().unwrap();
         let window = Duration::from_secs(300);
@@ -215,12 +215,12 @@ async fn a_duplicate_gets_the_first_response<B: Backend>(rig: TestGateway<B>) {
 
 #[tokio::test]
 async fn a_duplicate_gets_the_first_response_in_memory() {
-    a_duplicate_gets_the_first_response(memory()).await;
+    a_duplicate_gets_the_first_response(memory_gateway()).await;
 }
 
 #[tokio::test]
 async fn a_duplicate_gets_the_first_response_embedded() {
-    a_duplicate_gets_the_first_response(embedded()).await;
+    a_duplicate_gets_the_first_response(embedded_gateway()).await;
 }
 
 async fn concurrent_copies_make_one_message<B: Backend>(rig: TestGateway<B>) {
@@ -244,17 +244,17 @@ async fn concurrent_copies_make_one_message<B: Backend>(rig: TestGateway<B>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn concurrent_copies_make_one_message_in_memory() {
-    concurrent_copies_make_one_message(memory()).await;
+    concurrent_copies_make_one_message(memory_gateway()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn concurrent_copies_make_one_message_embedded() {
-    concurrent_copies_make_one_message(embedded()).await;
+    concurrent_copies_make_one_message(embedded_gateway()).await;
 }
 
 #[tokio::test]
-async fn a_signature_is_timely_up_to_and_including_its_bounds() {
-    let rig = memory();
+async fn a_signature_timestamp_is_accepted_up_to_and_including_its_limits() {
+    let rig = memory_gateway();
     for (signed_at, timely) in [
         (NOON - 300_000, true),
         (NOON - 300_001, false),
@@ -282,7 +282,7 @@ async fn a_signature_is_timely_up_to_and_including_its_bounds() {
 
 #[tokio::test]
 async fn an_event_without_an_id_is_rejected_or_identified_by_its_content() {
-    let mut rig = memory();
+    let mut rig = memory_gateway();
     let unnamed = |extra: &str| {
         let extra = vec![("at".to_owned(), extra.to_owned())];
         Ok(Verdict::Accept(Event {
@@ -314,17 +314,17 @@ async fn an_event_without_an_id_is_rejected_or_identified_by_its_content() {
 
 #[tokio::test]
 async fn a_known_id_on_another_content_is_a_counted_duplicate_if_configured() {
-    let mut rig = memory();
+    let mut rig = memory_gateway();
     rig.policy.same_id = SameIdPolicy::Alone;
     assert!(matches!(rig.deliver("a").await, Outcome::Accepted(_)));
     assert!(matches!(rig.deliver("b").await, Outcome::Duplicate(_)));
-    assert!(rig.metric(r#"hookgate_same_id_other_body_total{tenant="t",source="s"} 1"#));
+    assert!(rig.has_metric(r#"hookgate_same_id_other_body_total{tenant="t",source="s"} 1"#));
     assert_eq!(rig.messages().len(), 1);
 }
 
 #[tokio::test]
-async fn rejections_and_handshakes_leave_nothing_behind() {
-    let rig = memory();
+async fn rejections_and_handshakes_create_no_claim_or_message() {
+    let rig = memory_gateway();
     let response = Response {
         status: Some(200),
         headers: vec![],
@@ -354,15 +354,15 @@ async fn rejections_and_handshakes_leave_nothing_behind() {
     rig.set_result(Err(PluginFault::TooCostly { reason: reason() }));
     assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
     assert!(rig.messages().is_empty());
-    let kept = [
+    let expected_rejections = [
         "401 bad-signature",
         "413 too-costly",
         "500 plugin-fault",
         "500 too-costly",
         "503 plugin-fault",
     ];
-    assert_eq!(rig.rejects(), kept);
-    assert!(rig.metric(r#"hookgate_plugin_faults_total{plugin="acme",kind="fuel"} 1"#));
+    assert_eq!(rig.rejects(), expected_rejections);
+    assert!(rig.has_metric(r#"hookgate_plugin_faults_total{plugin="acme",kind="fuel"} 1"#));
     let metrics = rig.gateway.telemetry.encode();
     assert!(metrics.contains("reason=\"too-costly\"} 2"), "{metrics}");
     assert!(!metrics.contains("kind=\"too-costly\""), "{metrics}");
@@ -370,7 +370,7 @@ async fn rejections_and_handshakes_leave_nothing_behind() {
 
 #[tokio::test]
 async fn conflicting_options_do_not_cause_a_permanent_rejection() {
-    let rig = memory();
+    let rig = memory_gateway();
     rig.set_result(Ok(Verdict::Reject(Rejection::new(
         RejectKind::Malformed,
         "configuration: signed contains {id}, but the option id is not set",
@@ -384,12 +384,19 @@ async fn conflicting_options_do_not_cause_a_permanent_rejection() {
 
 #[tokio::test]
 async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
-    let rig = memory();
+    let rig = memory_gateway();
     let rejection = Rejection::new(RejectKind::BadSignature, "no");
     rig.set_result(Ok(Verdict::Reject(rejection)));
-    let is_bare = |reject: &Arc<RejectedDelivery>| reject.request.is_none();
+    let has_no_request = |reject: &Arc<RejectedDelivery>| reject.request.is_none();
     let mut sent = 0;
-    while !rig.gateway.log.rejects.newest().iter().any(is_bare) {
+    while !rig
+        .gateway
+        .log
+        .rejects
+        .newest_first()
+        .iter()
+        .any(has_no_request)
+    {
         for _ in 0..100 {
             rig.deliver("{}").await;
         }
@@ -397,26 +404,33 @@ async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
         assert!(sent < 100_000, "each request is kept");
     }
     assert!(sent > 5000, "{sent}");
-    assert!(!rig.gateway.log.rejects.newest().iter().all(is_bare));
+    assert!(
+        !rig.gateway
+            .log
+            .rejects
+            .newest_first()
+            .iter()
+            .all(has_no_request)
+    );
 }
 
 #[tokio::test]
-async fn a_flood_of_handshakes_is_asked_to_retry_and_leaves_events_alone() {
-    let rig = memory();
+async fn a_handshake_flood_is_throttled_without_affecting_events() {
+    let rig = memory_gateway();
     let response = Response {
         status: Some(200),
         headers: vec![],
         body: "challenge".into(),
     };
     rig.set_result(Ok(Verdict::Respond(response)));
-    let mut later = 0;
+    let mut retry_responses = 0;
     for _ in 0..200 {
-        later += usize::from(matches!(
+        retry_responses += usize::from(matches!(
             rig.deliver("{}").await,
             Outcome::Overloaded { .. }
         ));
     }
-    assert!(later > 100, "{later} of 200");
+    assert!(retry_responses > 100, "{retry_responses} of 200");
     assert_eq!(rig.rejects(), ["429 handshake-rate"]);
     rig.set_result(Ok(Verdict::Accept(event("e1"))));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
@@ -424,34 +438,37 @@ async fn a_flood_of_handshakes_is_asked_to_retry_and_leaves_events_alone() {
 
 #[tokio::test]
 async fn a_message_above_the_queues_limit_is_rejected_and_can_be_delivered_once_it_fits() {
-    let rig = memory();
-    let takes = |max_message| {
+    let rig = memory_gateway();
+    let set_max_message = |max_message| {
         let limits = QueueLimits {
             max_message,
             ..QueueLimits::default()
         };
         rig.gateway.messages.queue_limits.store(Arc::new(limits));
     };
-    takes(100);
+    set_max_message(100);
     assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
-    takes(MAX_MESSAGE);
+    set_max_message(MAX_MESSAGE);
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
 }
 
 #[tokio::test]
-async fn a_response_that_the_plugin_asks_for_is_kept_for_duplicates() {
-    let rig = memory();
-    let wanted = Response {
+async fn a_custom_plugin_response_is_stored_and_replayed_for_duplicates() {
+    let rig = memory_gateway();
+    let plugin_response = Response {
         status: Some(204),
         headers: vec![],
         body: Bytes::new(),
     };
     rig.set_result(Ok(Verdict::Accept(Event {
-        response: Some(wanted.clone()),
+        response: Some(plugin_response.clone()),
         ..event("e1")
     })));
-    assert_eq!(rig.deliver("{}").await, Outcome::Accepted(wanted.clone()));
-    assert_eq!(rig.deliver("{}").await, Outcome::Duplicate(wanted));
+    assert_eq!(
+        rig.deliver("{}").await,
+        Outcome::Accepted(plugin_response.clone())
+    );
+    assert_eq!(rig.deliver("{}").await, Outcome::Duplicate(plugin_response));
 }
 
 #[tokio::test]
@@ -460,7 +477,7 @@ async fn a_dropped_connection_does_not_cancel_the_event() {
     // disconnects. On a busy machine, the database's thread may commit within that poll.
     let is_interrupted =
         |rig: &TestGateway<_>| futures_poll(Box::pin(rig.deliver("{}")).as_mut()).is_pending();
-    let rig = std::iter::repeat_with(embedded)
+    let rig = std::iter::repeat_with(embedded_gateway)
         .take(10)
         .find(is_interrupted)
         .unwrap();
@@ -538,7 +555,7 @@ impl Backend for Scripted {
     }
 }
 
-fn scripted(sends: &[Send]) -> TestGateway<Scripted> {
+fn scripted_gateway(sends: &[Send]) -> TestGateway<Scripted> {
     TestGateway::new(|clock| Scripted {
         pair: MemoryPair::new(clock, Duration::from_secs(300)),
         sends: Mutex::new(sends.to_vec()),
@@ -557,14 +574,14 @@ impl TestGateway<Scripted> {
             .unwrap()
     }
 
-    fn tried(&self) -> usize {
+    fn send_attempts(&self) -> usize {
         self.gateway.backend.tried.load(Ordering::SeqCst)
     }
 }
 
 #[tokio::test]
 async fn a_definite_rejection_deletes_the_claim() {
-    let rig = scripted(&[Send::Refused]);
+    let rig = scripted_gateway(&[Send::Refused]);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     assert_eq!(rig.claim().await, None);
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
@@ -572,7 +589,7 @@ async fn a_definite_rejection_deletes_the_claim() {
 
 #[tokio::test]
 async fn a_rejection_after_an_ambiguous_send_is_not_definite_and_keeps_the_record() {
-    let rig = scripted(&[Send::LostAfter, Send::Refused]);
+    let rig = scripted_gateway(&[Send::LostAfter, Send::Refused]);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     let claim = rig.claim().await.unwrap();
     assert_eq!(
@@ -586,7 +603,7 @@ async fn a_rejection_after_an_ambiguous_send_is_not_definite_and_keeps_the_recor
 
 #[tokio::test]
 async fn a_rejection_after_a_takeover_is_not_definite_and_keeps_the_record() {
-    let rig = scripted(&[Send::LostAfter, Send::Refused, Send::Refused]);
+    let rig = scripted_gateway(&[Send::LostAfter, Send::Refused, Send::Refused]);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     // This delivery took over the claim and saw only a rejection, but the previous owner's message is in the queue.
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
@@ -597,15 +614,15 @@ async fn a_rejection_after_a_takeover_is_not_definite_and_keeps_the_record() {
 
 #[tokio::test]
 async fn an_ambiguous_send_is_sent_again_with_the_same_ids() {
-    let rig = scripted(&[Send::LostBefore, Send::LostAfter, Send::LostAfter]);
+    let rig = scripted_gateway(&[Send::LostBefore, Send::LostAfter, Send::LostAfter]);
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
-    assert_eq!((rig.tried(), rig.messages().len()), (4, 1));
+    assert_eq!((rig.send_attempts(), rig.messages().len()), (4, 1));
 }
 
 #[tokio::test]
 async fn a_takeover_long_after_the_first_claim_flags_a_possible_duplicate() {
     for (later, flagged) in [(200, false), (310, true)] {
-        let rig = scripted(&[Send::LostAfter, Send::Refused]);
+        let rig = scripted_gateway(&[Send::LostAfter, Send::Refused]);
         assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
         rig.clock.advance(Duration::from_secs(later));
         assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
@@ -627,36 +644,36 @@ async fn a_takeover_long_after_the_first_claim_flags_a_possible_duplicate() {
 #[tokio::test(start_paused = true)]
 async fn a_new_owner_that_may_send_after_the_window_flags_its_message_from_the_start() {
     let lost = [Send::LostBefore; 100];
-    let rig = scripted(&[&[Send::LostAfter, Send::Refused], &lost[..]].concat());
+    let rig = scripted_gateway(&[&[Send::LostAfter, Send::Refused], &lost[..]].concat());
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     // The takeover starts inside the deduplication window, but its 4 s lease ends after the window.
     rig.clock.advance(Duration::from_millis(297_900));
-    let goes_on = async {
-        while rig.tried() < 4 {
+    let advance_time = async {
+        while rig.send_attempts() < 4 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         rig.clock.advance(Duration::from_secs(3));
         rig.gateway.backend.sends.lock().unwrap().clear();
     };
-    let (outcome, ()) = tokio::join!(rig.deliver("{}"), goes_on);
+    let (outcome, ()) = tokio::join!(rig.deliver("{}"), advance_time);
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
-    let flagged = rig.messages().into_iter().map(|stored| {
+    let duplicate_flags = rig.messages().into_iter().map(|stored| {
         let context = stored.message.attribute("hookgate").map(str::to_owned);
         context.is_some_and(|context| context.contains("possible-duplicate"))
     });
-    assert_eq!(flagged.collect::<Vec<_>>(), [false, true]);
+    assert_eq!(duplicate_flags.collect::<Vec<_>>(), [false, true]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_whose_queue_never_confirms_ends_with_its_lease() {
-    let rig = scripted(&[Send::LostBefore; 1000]);
-    let goes_on = async {
-        while rig.tried() < 2 {
+async fn a_claim_owner_gives_up_at_lease_expiry_if_the_queue_never_confirms() {
+    let rig = scripted_gateway(&[Send::LostBefore; 1000]);
+    let advance_time = async {
+        while rig.send_attempts() < 2 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         rig.clock.advance(Duration::from_secs(5));
     };
-    let (outcome, ()) = tokio::join!(rig.deliver("{}"), goes_on);
+    let (outcome, ()) = tokio::join!(rig.deliver("{}"), advance_time);
     assert_eq!(outcome, Outcome::Unavailable);
     assert!(rig.gateway.drain(Duration::from_secs(30)).await);
     assert_eq!(rig.claim().await.unwrap().lease_until, 0);
@@ -664,7 +681,7 @@ async fn an_owner_whose_queue_never_confirms_ends_with_its_lease() {
 
 #[tokio::test]
 async fn followers_of_a_leader_that_panics_are_asked_to_retry() {
-    let rig = Arc::new(scripted(&[Send::Panics]));
+    let rig = Arc::new(scripted_gateway(&[Send::Panics]));
     let copies: Vec<_> = (0..8)
         .map(|_| {
             let rig = Arc::clone(&rig);
@@ -677,12 +694,12 @@ async fn followers_of_a_leader_that_panics_are_asked_to_retry() {
     // The failed owner holds the claim until its lease expires. After that, nothing in this process blocks the event.
     rig.clock.advance(Duration::from_secs(5));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
-    assert!(rig.metric("hookgate_running_deliveries 0"));
+    assert!(rig.has_metric("hookgate_running_deliveries 0"));
 }
 
 impl TestGateway<MemoryPair> {
     /// Claims the event on behalf of another gateway instance, with an unexpired lease.
-    async fn claimed_elsewhere(&self) -> ClaimToken {
+    async fn claim_as_other_gateway(&self) -> ClaimToken {
         let request = ClaimRequest {
             key: "t.s.e1".into(),
             token: ClaimToken::new(),
@@ -702,25 +719,27 @@ impl TestGateway<MemoryPair> {
 
 #[tokio::test(start_paused = true)]
 async fn a_delivery_of_an_event_in_flight_elsewhere_is_asked_to_retry_at_its_deadline() {
-    let rig = memory();
-    rig.claimed_elsewhere().await;
+    let rig = memory_gateway();
+    rig.claim_as_other_gateway().await;
     let started = Instant::now();
     let (leader, follower) = tokio::join!(rig.deliver("{}"), rig.deliver("{}"));
     assert_eq!((leader, follower), (Outcome::InFlight, Outcome::InFlight));
     assert_eq!(started.elapsed(), rig.policy.answer_deadline);
     assert!(rig.messages().is_empty());
     // The follower dropped its request before waiting, so only one rejection includes the request.
-    let kept = rig.gateway.log.rejects.newest();
-    let kept = kept.iter().map(|it| (it.status, it.request.is_some()));
-    let mut kept: Vec<_> = kept.collect();
-    kept.sort_unstable();
-    assert_eq!(kept, [(409, false), (409, true)]);
+    let rejections = rig.gateway.log.rejects.newest_first();
+    let summaries = rejections
+        .iter()
+        .map(|it| (it.status, it.request.is_some()));
+    let mut summaries: Vec<_> = summaries.collect();
+    summaries.sort_unstable();
+    assert_eq!(summaries, [(409, false), (409, true)]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delivery_that_waits_finds_the_other_owners_response() {
-    let rig = memory();
-    let token = rig.claimed_elsewhere().await;
+async fn a_waiting_delivery_gets_the_response_of_the_other_claim_owner() {
+    let rig = memory_gateway();
+    let token = rig.claim_as_other_gateway().await;
     let settle = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
         let store = &rig.gateway.backend.store;
@@ -742,9 +761,9 @@ async fn a_delivery_that_waits_finds_the_other_owners_response() {
 
 #[tokio::test(start_paused = true)]
 async fn a_provider_that_never_retries_takes_the_claim_over_within_its_deadline() {
-    let mut rig = memory();
+    let mut rig = memory_gateway();
     rig.policy.in_flight = InFlightPolicy::TakeOver;
-    let stale = rig.claimed_elsewhere().await;
+    let stale = rig.claim_as_other_gateway().await;
     let outcome = rig.deliver("{}").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
     assert_eq!(rig.messages().len(), 1);

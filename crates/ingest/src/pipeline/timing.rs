@@ -6,7 +6,7 @@ use hookgate_process::failpoint::timer;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// The time limits on which the delivery protocol's guarantees depend. Configured values are validated against each
-/// other (see [`Timing::allows`]). Tests construct their own values.
+/// other (see [`Timing::allows_lease`]). Tests construct their own values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timing {
     /// The timeout for one call to the claim store.
@@ -44,7 +44,7 @@ impl Timing {
 
     /// Returns whether the lease, twice the clock skew and the enqueue timeout together take no more than half of the
     /// deduplication window.
-    pub fn allows(&self, lease: Duration) -> bool {
+    pub fn allows_lease(&self, lease: Duration) -> bool {
         lease + 2 * self.skew + self.enqueue_timeout <= self.window / 2
     }
 }
@@ -67,7 +67,10 @@ impl Backoff {
     }
 
     /// Waits for the next delay, but not past `deadline`. Fails if the deadline has already passed.
-    pub(super) async fn before(&mut self, deadline: Instant) -> Result<(), DeadlineExceeded> {
+    pub(super) async fn wait_within_deadline(
+        &mut self,
+        deadline: Instant,
+    ) -> Result<(), DeadlineExceeded> {
         if Instant::now() >= deadline {
             return Err(DeadlineExceeded);
         }

@@ -106,10 +106,10 @@ impl<B: Backend> Acceptor<B> {
         guard: &LeaderGuard,
     ) -> Result<Lease, StepResult> {
         // A fetched event can wait for the claim store.
-        let forwards =
+        let forwards_on_outage =
             pending.source.policy.claim_outage == ClaimOutage::Forward && !pending.flags.recovered;
         self.check_pending_settlement(store, pending).await?;
-        if forwards
+        if forwards_on_outage
             && self
                 .outages
                 .store_breaker
@@ -139,7 +139,7 @@ impl<B: Backend> Acceptor<B> {
         match self.claim(store, queue_name, pending, guard).await {
             Ok(lease) => Ok(lease),
             Err(ClaimFailure::Finished(result)) => Err(result),
-            Err(ClaimFailure::Outage(error, known)) if forwards => {
+            Err(ClaimFailure::Outage(error, known)) if forwards_on_outage => {
                 self.outages.store_breaker.trip(self.clock.monotonic());
                 Ok(self.lease_during_outage(queue_name, pending, &error, known.as_deref()))
             }
@@ -156,7 +156,7 @@ impl<B: Backend> Acceptor<B> {
         if !wait.is_zero() {
             sleep(wait).await;
         }
-        self.backend.queue().name_of(queue)
+        self.backend.queue().separate_queue_name(queue)
     }
 
     /// Returns a lease for sending without a claim, for a source that prefers this to waiting for the claim store.
@@ -169,20 +169,20 @@ impl<B: Backend> Acceptor<B> {
         error: &StoreError,
         known: Option<&Claim>,
     ) -> Lease {
-        self.telemetry.unclaimed(&pending.source.metrics);
-        self.outages.sent_unclaimed(error);
+        self.telemetry.count_unclaimed(&pending.source.metrics);
+        self.outages.report_unclaimed_send(error);
         let key = pending.key.claim_key().to_owned();
         if pending.source.policy.same_id != SameIdPolicy::Alone && !pending.by_content {
             pending.make_distinct();
         }
-        let mut lease = self.unclaimed(queue, pending);
+        let mut lease = self.lease_without_claim(queue, pending);
         lease.key = key;
         lease.grant.generation = known.map_or(0, |known| known.generation.saturating_add(1));
         lease
     }
 
     /// Returns a lease that is not backed by a claim record.
-    fn unclaimed(&self, queue: &str, pending: &PendingEvent) -> Lease {
+    fn lease_without_claim(&self, queue: &str, pending: &PendingEvent) -> Lease {
         let mut grant = pending.first_grant(queue, self.clock.wall_ms());
         grant.taken_over = true;
         Lease {
@@ -204,7 +204,7 @@ impl<B: Backend> Acceptor<B> {
             return guard.publish(outcome);
         }
         let queue = self.backend.queue();
-        let lease = self.unclaimed(self.queue_for(pending).await, pending);
+        let lease = self.lease_without_claim(self.queue_for(pending).await, pending);
         let sent = self.enqueue(queue, pending, &lease).await;
         guard.publish(match sent {
             Ok(_) => Outcome::Accepted(pending.response.clone()),
@@ -243,8 +243,11 @@ impl<B: Backend> Acceptor<B> {
             match claimed {
                 Ok(ClaimResult::Owner(mut grant)) => {
                     guard.set_working();
-                    self.telemetry
-                        .step(&pending.source.metrics, Step::Claim, started.elapsed());
+                    self.telemetry.record_step_duration(
+                        &pending.source.metrics,
+                        Step::Claim,
+                        started.elapsed(),
+                    );
                     if self.is_past_dedup_window(&grant) {
                         queue.clone_into(&mut grant.queue);
                     }
@@ -265,7 +268,7 @@ impl<B: Backend> Acceptor<B> {
                     let (claim, is_done) = self.reopen(store, queue, pending, claim).await?;
                     reopened.get_or_insert(claim);
                     // If it is unknown whether the record was reopened, the next claim attempt will find out.
-                    if !is_done && pause.before(pending.deadline).await.is_err() {
+                    if !is_done && pause.wait_within_deadline(pending.deadline).await.is_err() {
                         return Err(ClaimFailure::Finished(StepResult::Finished(
                             Outcome::InFlight,
                         )));
@@ -273,8 +276,11 @@ impl<B: Backend> Acceptor<B> {
                 }
                 Ok(ClaimResult::InFlight { owner, .. }) => {
                     guard.set_waiting();
-                    let takes_over = self.takes_over(pending);
-                    match pause.before(pending.wait_deadline(takes_over)).await {
+                    let takes_over = self.may_take_over(pending);
+                    match pause
+                        .wait_within_deadline(pending.wait_deadline(takes_over))
+                        .await
+                    {
                         Ok(()) => {}
                         Err(DeadlineExceeded) if takes_over => request.take_over = Some(owner),
                         Err(DeadlineExceeded) => {
@@ -290,7 +296,7 @@ impl<B: Backend> Acceptor<B> {
                 // The store is busy, or may have applied the request. The retry uses the same token, so it will
                 // recognize its own write.
                 Err(error) => {
-                    if pause.before(retry_deadline).await.is_err() {
+                    if pause.wait_within_deadline(retry_deadline).await.is_err() {
                         return Err(ClaimFailure::Outage(error, reopened));
                     }
                 }
@@ -311,7 +317,7 @@ impl<B: Backend> Acceptor<B> {
         match self.identifier.classify(pending, &claim) {
             Recurrence::Duplicate => {
                 return Err(ClaimFailure::Finished(StepResult::Finished(
-                    self.identifier.duplicate(pending, *claim),
+                    self.identifier.duplicate_outcome(pending, *claim),
                 )));
             }
             Recurrence::OtherEvent => return Err(ClaimFailure::Finished(StepResult::OtherEvent)),
@@ -326,13 +332,13 @@ impl<B: Backend> Acceptor<B> {
             generation: claim.generation,
             queue: Some(queue.to_owned()),
         };
-        let forgotten = timeout(
+        let forget_result = timeout(
             self.timing.claim_timeout,
             store.forget(pending.key.claim_key(), &request),
         )
         .await;
-        let is_done = matches!(forgotten, Ok(Ok(_)));
-        match forgotten {
+        let is_done = matches!(forget_result, Ok(Ok(_)));
+        match forget_result {
             Ok(Ok(true)) => self.identifier.record_redelivery(pending),
             Ok(Err(error @ StoreError::Refused(_))) => {
                 return Err(ClaimFailure::Outage(error, Some(claim)));
@@ -350,7 +356,7 @@ impl<B: Backend> Acceptor<B> {
 
     /// Returns whether a delivery may take over a claim whose lease has not expired. This is not allowed while the
     /// queue is unhealthy, because the owner may just be waiting for the queue and a second sender would not help.
-    fn takes_over(&self, pending: &PendingEvent) -> bool {
+    fn may_take_over(&self, pending: &PendingEvent) -> bool {
         pending.source.policy.in_flight == InFlightPolicy::TakeOver
             && self.outages.is_queue_responsive.load(Ordering::Relaxed)
     }
@@ -365,12 +371,12 @@ impl<B: Backend> Acceptor<B> {
         lease: &Lease,
     ) -> Result<Grant, SendFailure> {
         let started = Instant::now();
-        let mut definite = true;
+        let mut is_definite = true;
         let mut moved = false;
         let mut grant = lease.grant.clone();
         let mut pause = Backoff::new(self.timing.backoff);
         loop {
-            let is_claimed = |separate| queue.name_of(separate) == grant.queue;
+            let is_claimed = |separate| queue.separate_queue_name(separate) == grant.queue;
             let target = self.pressure.queues.target(
                 pending.tenant().as_str(),
                 pending.delivery.received_at,
@@ -379,25 +385,34 @@ impl<B: Backend> Acceptor<B> {
             // The tenant has left the claim's queue, which may have a copy from an earlier owner.
             if let Some((separate, _)) = target.filter(|(separate, _)| !is_claimed(*separate)) {
                 moved = true;
-                queue.name_of(separate).clone_into(&mut grant.queue);
+                queue
+                    .separate_queue_name(separate)
+                    .clone_into(&mut grant.queue);
             }
             let epoch = target.and_then(|(_, epoch)| epoch);
             // Rebuild the message for each attempt. The deduplication window for an earlier owner's copy may have
             // passed in the meantime, which changes the `possible-duplicate` flag.
-            let late = !lease.is_claimed || moved || self.is_late(&grant, lease.span.remaining());
-            let message = self.messages.build(pending, &grant, late, epoch);
-            let message = message.map_err(|outcome| SendFailure { outcome, definite })?;
+            let is_late =
+                !lease.is_claimed || moved || self.is_late(&grant, lease.span.remaining());
+            let message = self.messages.build(pending, &grant, is_late, epoch);
+            let message = message.map_err(|outcome| SendFailure {
+                outcome,
+                definite: is_definite,
+            })?;
             failpoint::here(failpoint::BEFORE_SEND);
             let Err(error) = self.send(queue, &grant.queue, &message, lease).await else {
-                self.telemetry
-                    .step(&pending.source.metrics, Step::Enqueue, started.elapsed());
+                self.telemetry.record_step_duration(
+                    &pending.source.metrics,
+                    Step::Enqueue,
+                    started.elapsed(),
+                );
                 self.outages.queue_succeeded();
                 self.log.record_queued(pending, message);
                 return Ok(grant);
             };
             self.outages.queue_failed(&error);
-            definite &= error.is_definite();
-            let ends = match error {
+            is_definite &= error.is_definite();
+            let should_give_up = match error {
                 // The recorded queue is gone, so use the current one. It is unknown whether an earlier owner's message
                 // reached the old queue.
                 QueueError::Gone(_) if !moved => {
@@ -407,12 +422,15 @@ impl<B: Backend> Acceptor<B> {
                 }
                 // Once an attempt may have enqueued the message, ignore the response deadline and retry until the lease
                 // expires.
-                QueueError::Busy(_) => definite && Instant::now() >= pending.deadline,
+                QueueError::Busy(_) => is_definite && Instant::now() >= pending.deadline,
                 error => error.is_definite(),
             };
-            if ends {
+            if should_give_up {
                 let outcome = Outcome::Unavailable;
-                return Err(SendFailure { outcome, definite });
+                return Err(SendFailure {
+                    outcome,
+                    definite: is_definite,
+                });
             }
             pause.wait().await;
         }
@@ -443,17 +461,17 @@ impl<B: Backend> Acceptor<B> {
         });
         // A queue that rejects a single message is still responsive, so the owners of other events are not stuck
         // waiting for it.
-        let answers = match &sent {
+        let is_queue_responding = match &sent {
             Ok(_) | Err(QueueError::Refused(_)) => Some(true),
             Err(QueueError::Busy(_) | QueueError::Ambiguous(_)) => Some(false),
             Err(QueueError::LeaseEnded | QueueError::Gone(_)) => None,
         };
-        if let Some(answers) = answers {
+        if let Some(answers) = is_queue_responding {
             self.outages
                 .is_queue_responsive
                 .store(answers, Ordering::Relaxed);
             let is_throttled = matches!(sent, Err(QueueError::Busy(_)));
-            self.pressure.sent(started.elapsed(), is_throttled);
+            self.pressure.record_send(started.elapsed(), is_throttled);
         }
         sent
     }
@@ -492,9 +510,9 @@ impl PendingEvent {
     /// Returns the time until which the delivery waits for another owner. A delivery that will take over stops waiting
     /// early, to leave time for sending and responding.
     fn wait_deadline(&self, takes_over: bool) -> Instant {
-        let for_sending = self.source.policy.answer_deadline / 2;
+        let send_budget = self.source.policy.answer_deadline / 2;
         if takes_over {
-            self.deadline - for_sending
+            self.deadline - send_budget
         } else {
             self.deadline
         }

@@ -88,7 +88,7 @@ mod tests {
     const SOURCE: (&str, &str) = ("acme", "shop");
 
     #[test]
-    fn a_body_under_another_id_is_unstable_for_minutes() {
+    fn a_body_repeated_under_another_id_is_detected_for_several_minutes() {
         let recent = RecentBodies::default();
         assert!(!recent.is_unstable(SOURCE, b"body", "id-1", NOW));
         assert!(
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bodies_and_other_sources_are_other_events() {
+    fn different_bodies_or_sources_do_not_count_as_unstable_ids() {
         let recent = RecentBodies::default();
         assert!(!recent.is_unstable(SOURCE, b"body", "id-1", NOW));
         assert!(!recent.is_unstable(SOURCE, b"other", "id-2", NOW));

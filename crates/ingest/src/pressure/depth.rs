@@ -40,8 +40,8 @@ impl DepthGate {
     ) -> Option<PressureLevel> {
         let low = limits.low_water;
         let high = limits.high_water;
-        let before = self.0.load();
-        let was_full = before.level == PressureLevel::Full;
+        let previous = self.0.load();
+        let was_full = previous.level == PressureLevel::Full;
         // Once full, stay full until the depth is below the midpoint between the marks. Otherwise a depth near the high
         // water mark would flip the level with every reading.
         let closes_at = if was_full {
@@ -56,24 +56,24 @@ impl DepthGate {
         } else {
             PressureLevel::Open
         };
-        let full_from = if was_full { before.full_from } else { total };
+        let depth_when_full = if was_full { previous.full_from } else { total };
         // The other tenants may still add to a full queue, but not without bound.
         let has_capacity =
-            level == PressureLevel::Shared || total <= full_from.saturating_add(high / 2);
+            level == PressureLevel::Shared || total <= depth_when_full.saturating_add(high / 2);
         let by_tenant = by_tenant.filter(|_| level != PressureLevel::Open && has_capacity);
-        let largest = by_tenant.map(|depths| largest(depths, low / 2));
+        let largest = by_tenant.map(|depths| largest_tenants(depths, low / 2));
         self.0.store(Arc::new(DepthReading {
             level,
             total: Some(total),
             at: now,
-            full_from,
+            full_from: depth_when_full,
             largest,
         }));
-        (level != before.level).then_some(level)
+        (level != previous.level).then_some(level)
     }
 
     /// Records that the queue reports no depth, which is no reason for backpressure.
-    pub fn observe_nothing(&self, now: u64) {
+    pub fn record_missing_reading(&self, now: u64) {
         self.0.store(Arc::new(DepthReading {
             at: now,
             ..DepthReading::default()
@@ -100,7 +100,7 @@ impl DepthGate {
             return PressureLevel::Open;
         }
         match reading.largest.as_ref().zip(tenant) {
-            Some((largest, tenant)) if !largest.contains(&TenantId::named(tenant)) => {
+            Some((largest, tenant)) if !largest.contains(&TenantId::from_name(tenant)) => {
                 PressureLevel::Open
             }
             _ => reading.level,
@@ -110,7 +110,7 @@ impl DepthGate {
 
 /// Returns the tenants with the most messages, without which at most `rest` messages would be queued. Tenants with the
 /// same depth are treated alike.
-fn largest(mut depths: Vec<(TenantId, u64)>, rest: u64) -> HashSet<TenantId> {
+fn largest_tenants(mut depths: Vec<(TenantId, u64)>, rest: u64) -> HashSet<TenantId> {
     depths.sort_unstable_by_key(|(_, depth)| *depth);
     let mut sum = 0;
     let first = depths.iter().find(|(_, depth)| {

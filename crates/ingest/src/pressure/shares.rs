@@ -25,14 +25,14 @@ impl Default for FairShares {
 
 impl FairShares {
     /// Counts an event and returns `true`, unless the tenant `is_limited` and has used up its share.
-    pub fn take(&self, tenant: &Name, is_limited: bool) -> bool {
-        let fair = if is_limited {
+    pub fn try_acquire(&self, tenant: &Name, is_limited: bool) -> bool {
+        let fair_share = if is_limited {
             self.fair.load(Relaxed)
         } else {
             u64::MAX
         };
         let take = |taken: &mut u64| {
-            let is_admitted = *taken < fair;
+            let is_admitted = *taken < fair_share;
             *taken += u64::from(is_admitted);
             is_admitted
         };
@@ -42,7 +42,7 @@ impl FairShares {
         take(&mut self.taken.entry(tenant.clone()).or_insert(0))
     }
 
-    /// Reverses one call of [`Self::take`].
+    /// Reverses one call of [`Self::try_acquire`].
     pub fn release(&self, tenant: &Name) {
         if let Some(mut taken) = self.taken.get_mut(tenant) {
             *taken = taken.saturating_sub(1);
@@ -58,9 +58,9 @@ impl FairShares {
             tenants += u64::from(*taken > 0);
             std::mem::take(taken) > 0
         });
-        let fair = total
+        let fair_share = total
             .checked_div(tenants)
             .map_or(u64::MAX, |fair| fair.max(1));
-        self.fair.store(fair, Relaxed);
+        self.fair.store(fair_share, Relaxed);
     }
 }

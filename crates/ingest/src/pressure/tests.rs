@@ -24,7 +24,7 @@ fn rig() -> TestPressure {
 }
 
 impl TestPressure {
-    fn read(&self, visible: u64) -> PressureLevel {
+    fn level_at_depth(&self, visible: u64) -> PressureLevel {
         self.pressure.poll(Some(Ok(QueueDepth {
             visible,
             ..QueueDepth::default()
@@ -42,9 +42,10 @@ impl TestPressure {
 }
 
 #[test]
-fn the_gate_closes_at_the_high_mark_and_opens_halfway_down() {
+fn the_queue_is_full_from_the_high_watermark_until_halfway_to_the_low_watermark() {
     let rig = rig();
-    let levels = [0, 59, 60, 99, 100, 99, 80, 79, 99, 60, 59].map(|depth| rig.read(depth).name());
+    let levels =
+        [0, 59, 60, 99, 100, 99, 80, 79, 99, 60, 59].map(|depth| rig.level_at_depth(depth).name());
     assert_eq!(
         levels,
         [
@@ -55,7 +56,7 @@ fn the_gate_closes_at_the_high_mark_and_opens_halfway_down() {
 }
 
 #[test]
-fn messages_in_flight_and_delayed_count_too() {
+fn in_flight_and_delayed_messages_count_toward_the_queue_depth() {
     let rig = rig();
     rig.pressure.poll(Some(Ok(QueueDepth {
         visible: 30,
@@ -76,7 +77,7 @@ fn between_the_watermarks_only_tenants_above_their_fair_share_are_rejected() {
         "open: everybody is served"
     );
     assert_eq!(rig.count_admitted("quiet", 10), 10);
-    assert_eq!(rig.read(70), PressureLevel::Shared);
+    assert_eq!(rig.level_at_depth(70), PressureLevel::Shared);
     assert_eq!(
         rig.count_admitted("loud", 90),
         50,
@@ -84,7 +85,7 @@ fn between_the_watermarks_only_tenants_above_their_fair_share_are_rejected() {
     );
     assert_eq!(rig.count_admitted("quiet", 10), 10);
     assert_eq!(rig.count_admitted("new", 5), 5);
-    assert_eq!(rig.read(100), PressureLevel::Full);
+    assert_eq!(rig.level_at_depth(100), PressureLevel::Full);
     assert_eq!(rig.count_admitted("quiet", 10), 0);
 }
 
@@ -92,14 +93,14 @@ fn between_the_watermarks_only_tenants_above_their_fair_share_are_rejected() {
 fn a_lone_tenant_is_within_its_fair_share() {
     let rig = rig();
     rig.count_admitted("only", 40);
-    rig.read(70);
+    rig.level_at_depth(70);
     assert_eq!(rig.count_admitted("only", 40), 40);
 }
 
 #[test]
-fn a_stale_reading_is_ignored_and_is_known_as_stale() {
+fn a_stale_depth_reading_is_ignored_and_reported_as_stale() {
     let rig = rig();
-    assert_eq!(rig.read(100), PressureLevel::Full);
+    assert_eq!(rig.level_at_depth(100), PressureLevel::Full);
     rig.clock.advance(Duration::from_secs(30));
     let failed = || Some(Err(QueueError::Ambiguous("no answer".into())));
     rig.pressure.poll(failed());
@@ -109,40 +110,42 @@ fn a_stale_reading_is_ignored_and_is_known_as_stale() {
     rig.pressure.poll(failed());
     assert!(rig.pressure.is_stale());
     assert_eq!(rig.pressure.level(), PressureLevel::Open);
-    assert_eq!(rig.read(100), PressureLevel::Full);
+    assert_eq!(rig.level_at_depth(100), PressureLevel::Full);
 }
 
 #[test]
 fn slow_sends_count_as_between_the_watermarks_until_nothing_is_sent() {
     let rig = rig();
     for _ in 0..200 {
-        rig.pressure.sent(Duration::from_secs(2), false);
+        rig.pressure.record_send(Duration::from_secs(2), false);
     }
     assert_eq!(rig.pressure.level(), PressureLevel::Shared);
-    rig.read(0);
+    rig.level_at_depth(0);
     assert_eq!(
         rig.pressure.level(),
         PressureLevel::Shared,
         "of the interval just over"
     );
-    assert_eq!(rig.read(0), PressureLevel::Open);
+    assert_eq!(rig.level_at_depth(0), PressureLevel::Open);
 }
 
 #[test]
 fn a_queue_that_throttles_counts_as_between_the_watermarks() {
     let rig = rig();
     for n in 0..100 {
-        rig.pressure.sent(Duration::from_millis(1), n % 10 == 0);
+        rig.pressure
+            .record_send(Duration::from_millis(1), n % 10 == 0);
     }
-    assert_eq!(rig.read(0), PressureLevel::Shared);
+    assert_eq!(rig.level_at_depth(0), PressureLevel::Shared);
     for n in 0..100 {
-        rig.pressure.sent(Duration::from_millis(1), n % 20 == 0);
+        rig.pressure
+            .record_send(Duration::from_millis(1), n % 20 == 0);
     }
-    assert_eq!(rig.read(0), PressureLevel::Open);
+    assert_eq!(rig.level_at_depth(0), PressureLevel::Open);
 }
 
 #[test]
-fn too_many_events_in_flight_reject_all_others() {
+fn new_events_are_rejected_while_too_many_are_in_flight() {
     let rig = rig();
     let running = |count: usize| rig.pressure.load.running.store(count, Ordering::Relaxed);
     running(7_499);
@@ -186,7 +189,7 @@ fn the_tenants_that_filled_the_queue_are_rejected_first_and_the_others_have_boun
             visible: depths.iter().sum(),
             ..QueueDepth::default()
         };
-        let by_tenant = tenants.map(TenantId::named).into_iter().zip(depths);
+        let by_tenant = tenants.map(TenantId::from_name).into_iter().zip(depths);
         rig.pressure
             .poll_by_tenant(Some(Ok(depth)), Some(by_tenant.collect()));
         assert_eq!(
@@ -208,7 +211,10 @@ fn between_the_watermarks_only_the_tenant_that_filled_the_queue_is_limited_to_a_
         visible: 70,
         ..QueueDepth::default()
     };
-    let by_tenant = vec![(TenantId::named("a"), 69), (TenantId::named("b"), 1)];
+    let by_tenant = vec![
+        (TenantId::from_name("a"), 69),
+        (TenantId::from_name("b"), 1),
+    ];
     rig.pressure
         .poll_by_tenant(Some(Ok(depth)), Some(by_tenant));
     assert_eq!(
@@ -226,7 +232,7 @@ fn each_queue_has_its_own_fair_share() {
             .map(|(tenant, count)| rig.count_admitted(tenant, count)),
         [1000, 9, 1]
     );
-    rig.read(70);
+    rig.level_at_depth(70);
     assert_eq!(
         (rig.count_admitted("a", 20), rig.count_admitted("big", 2000)),
         (5, 2000)
@@ -238,7 +244,7 @@ fn a_tenant_with_a_separate_queue_is_limited_by_that_queue() {
     let mut rig = rig();
     rig.pressure.add_queue("own", &["acme".into()]);
     for (shared, separate) in [(100, 0), (0, 100)] {
-        rig.read(shared);
+        rig.level_at_depth(shared);
         rig.pressure.poll_separate(vec![Ok(QueueDepth {
             visible: separate,
             ..QueueDepth::default()

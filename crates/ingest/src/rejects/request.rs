@@ -34,7 +34,7 @@ const FIELD_ENDS: &[u8] = b"\"',;&()";
 
 /// Authentication schemes and parameter names that precede a credential. A longer word that ends in one of them, such as
 /// `ApiKey` or `access_token`, also counts.
-const LABELS: [&str; 16] = [
+const CREDENTIAL_LABELS: [&str; 16] = [
     "auth",
     "basic",
     "bearer",
@@ -54,7 +54,7 @@ const LABELS: [&str; 16] = [
 ];
 
 /// Standard HTTP and proxy headers that contain no credentials.
-const PLAIN: [&str; 19] = [
+const SAFE_HEADERS: [&str; 19] = [
     "accept",
     "accept-encoding",
     "connection",
@@ -104,7 +104,7 @@ impl RedactedRequest {
     }
 
     /// Redacts a request whose body was not fully read. `announced` is the body length that the sender declared.
-    pub fn unread(head: &Parts, announced: Option<u64>, source: Option<&Source>) -> Self {
+    pub fn without_body(head: &Parts, announced: Option<u64>, source: Option<&Source>) -> Self {
         let target = head.uri.path_and_query().map_or("", |it| it.as_str());
         Self::new(&head.method, target, &head.headers, announced, source)
     }
@@ -150,14 +150,14 @@ impl RedactedRequest {
 }
 
 /// Returns a header value that is safe to store. Without a working source it is unknown which headers carry
-/// credentials, so only the headers in `PLAIN` keep their values.
+/// credentials, so only the headers in `SAFE_HEADERS` keep their values.
 fn display_value(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) -> String {
-    let is_plain = PLAIN.contains(&name.as_str());
+    let is_safe_header = SAFE_HEADERS.contains(&name.as_str());
     let value = value.as_bytes();
     let is_withheld = match ready {
         Some(ready) if ready.signature_headers.contains(name) => true,
-        Some(ready) if holds_secret(value, ready.setup.keys.masker()) => true,
-        _ if is_plain => false,
+        Some(ready) if contains_secret(value, ready.setup.keys.masker()) => true,
+        _ if is_safe_header => false,
         Some(_) => is_credential(name, value),
         None => true,
     };
@@ -167,14 +167,14 @@ fn display_value(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySou
     let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE + 1)]);
     // Proxies copy the URL into headers, so redact URLs in header values too.
     if text.contains("://") || text.contains('?') {
-        Url::parse(&text).shown()
+        Url::parse(&text).redacted()
     } else {
         truncate(&text, MAX_VALUE)
     }
 }
 
 /// Returns whether the part of a header value that would be stored contains a secret, apart from the credentials of a URL.
-fn holds_secret(value: &[u8], masker: &Masker) -> bool {
+fn contains_secret(value: &[u8], masker: &Masker) -> bool {
     let text = String::from_utf8_lossy(value);
     masker.mask_start(&text, MAX_VALUE) != Masker::default().mask_start(&text, MAX_VALUE)
 }
@@ -209,7 +209,7 @@ fn display_target(target: &str, ready: Option<&ReadySource>) -> MaskedText {
         start += segment.len();
     }
     let path = &truncate(path, start);
-    MaskedText::new(&Url { path, ..url }.shown())
+    MaskedText::new(&Url { path, ..url }.redacted())
 }
 
 /// Returns whether a value labels a part of itself as a credential, as in `Token …` or `user=a; password=…`. The
@@ -220,7 +220,7 @@ fn has_credential_label(value: &[u8]) -> bool {
         let end = field.iter().position(|byte| b" \t=:".contains(byte));
         end.is_some_and(|end| {
             let word = &field[..end];
-            LABELS.iter().any(|label| {
+            CREDENTIAL_LABELS.iter().any(|label| {
                 let start = word.len().saturating_sub(label.len());
                 word[start..].eq_ignore_ascii_case(label.as_bytes())
             })
@@ -233,7 +233,7 @@ fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
     // Ids look as random as keys, but are kept because operators need them to search the provider's logs.
     let is_id = ["-id", "-delivery", "-uuid"].map(|end| name.as_str().ends_with(end));
     redact::is_withheld(name)
-        || redact::may_prove(name)
+        || redact::may_carry_credential(name)
         || has_credential_label(value)
         || (!is_id.contains(&true) && is_opaque(value))
 }
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_labelled_credential_is_recognized_without_knowing_it() {
+    fn a_labelled_credential_is_recognized_without_knowing_the_secret() {
         for (value, expected) in [
             ("Token hush", true),
             ("bearer\thush", true),
@@ -299,10 +299,10 @@ mod tests {
 
     #[test]
     fn a_secret_is_found_anywhere_in_a_value() {
-        let holds = |value: &str, secret: &str| {
+        let finds_secret = |value: &str, secret: &str| {
             let mut masker = Masker::default();
             masker.add_secret(secret.as_bytes());
-            holds_secret(value.as_bytes(), &masker)
+            contains_secret(value.as_bytes(), &masker)
         };
         for secret in ["hush", "two words", "aGk/a=="] {
             for form in [
@@ -313,10 +313,10 @@ mod tests {
                 "App/1 ({})",
             ] {
                 let value = form.replace("{}", secret);
-                assert!(holds(&value, secret), "{value}");
+                assert!(finds_secret(&value, secret), "{value}");
             }
         }
-        assert!(holds("before hush after", "hush"));
-        assert!(!holds("Provider/1.0", "hush"));
+        assert!(finds_secret("before hush after", "hush"));
+        assert!(!finds_secret("Provider/1.0", "hush"));
     }
 }

@@ -42,14 +42,14 @@ impl ForwardedHeader {
     /// Returns the address in one entry of the list.
     fn address(self, entry: &[u8]) -> Option<IpAddr> {
         match self {
-            Self::XForwardedFor => node(entry),
+            Self::XForwardedFor => parse_node(entry),
             // An escaped quote makes it impossible to split the entry from the right.
             Self::Forwarded if entry.contains(&b'\\') => None,
             Self::Forwarded => {
                 let pairs = split_from_right(entry, b';')
                     .filter_map(|pair| pair.split_at_checked("for=".len()));
                 let mut values = pairs.filter(|(name, _)| name.eq_ignore_ascii_case(b"for="));
-                node(values.next()?.1).filter(|_| values.next().is_none())
+                parse_node(values.next()?.1).filter(|_| values.next().is_none())
             }
         }
     }
@@ -68,7 +68,7 @@ fn split_from_right(text: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Parses an address, which may have quotes, brackets and a port.
-fn node(text: &[u8]) -> Option<IpAddr> {
+fn parse_node(text: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(text).ok()?.trim_matches('"');
     let host = match (text.strip_prefix('['), text.split_once(':')) {
         (Some(bracketed), _) => bracketed.split_once(']')?.0,
@@ -81,14 +81,14 @@ fn node(text: &[u8]) -> Option<IpAddr> {
 impl TrustedProxies {
     /// Returns the sender of a request that came from the trusted proxy `peer`.
     pub fn sender(&self, peer: IpAddr, headers: &HeaderMap) -> Sender {
-        let read = |header| {
+        let read_header = |header| {
             self.header
                 .is_none_or(|only| only == header)
                 .then(|| self.read(header, peer, headers))?
         };
         match (
-            read(ForwardedHeader::XForwardedFor),
-            read(ForwardedHeader::Forwarded),
+            read_header(ForwardedHeader::XForwardedFor),
+            read_header(ForwardedHeader::Forwarded),
         ) {
             // Most proxies write one of the headers, and pass on whatever the sender put in the other.
             (Some(one), Some(other)) if one != other => Sender::Behind(peer),

@@ -21,12 +21,15 @@ impl HashedClaims {
     /// Counts an event, unless one of its keys names the tenant.
     pub(crate) fn record(&self, tenant: &str, claim_key: &str, group: &str) {
         if group.starts_with(HASHED_KEY_PREFIX) && claim_key.starts_with(HASHED_KEY_PREFIX) {
-            *self.counts().entry(TenantId::named(tenant)).or_default() += 1;
+            *self
+                .counts()
+                .entry(TenantId::from_name(tenant))
+                .or_default() += 1;
         }
     }
 
     /// Divides the measured size of these claims in proportion to the counts.
-    pub fn divide(&self, bytes: u64) -> Vec<(TenantId, u64)> {
+    pub fn divide_among_tenants(&self, bytes: u64) -> Vec<(TenantId, u64)> {
         let counts = self.counts();
         let total: u64 = counts.values().sum();
         let bytes = u128::from(bytes.min(total.saturating_mul(MAX_CLAIM_BYTES)));
@@ -45,16 +48,16 @@ mod tests {
     #[test]
     fn hashed_claims_are_charged_to_the_tenants_that_have_sent_them_since_the_start() {
         let claims = HashedClaims::default();
-        assert!(claims.divide(1000).is_empty());
+        assert!(claims.divide_among_tenants(1000).is_empty());
         for tenant in ["noisy", "noisy", "noisy", "quiet"] {
             claims.record(tenant, "~id", "~key");
         }
         claims.record("plain", "plain.gh.1", "~key");
         claims.record("plain", "~id", "plain.gh.key");
         for (measured, each) in [(0, 0), (400, 100), (1 << 30, MAX_CLAIM_BYTES)] {
-            let parts: HashMap<_, _> = claims.divide(measured).into_iter().collect();
+            let parts: HashMap<_, _> = claims.divide_among_tenants(measured).into_iter().collect();
             let expected = [("noisy", 3 * each), ("quiet", each)];
-            let expected = expected.map(|(name, bytes)| (TenantId::named(name), bytes));
+            let expected = expected.map(|(name, bytes)| (TenantId::from_name(name), bytes));
             assert_eq!(parts, HashMap::from(expected));
         }
     }

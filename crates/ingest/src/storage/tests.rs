@@ -28,10 +28,10 @@ impl TenantFacts for FanOut {
 
 /// Records a measurement in which only `busy` has data, on a disk with all stores.
 fn measure(ledger: &StorageLedger, total: u64, parked: u64, local: LocalUsage) {
-    let free = total - PARKING_GROWTH * parked - local.queued - local.claims - local.spilled;
+    let free_bytes = total - PARKING_GROWTH * parked - local.queued - local.claims - local.spilled;
     let disk = Disk {
         total,
-        free,
+        free: free_bytes,
         has_database: true,
         has_parking: true,
         has_payloads: true,
@@ -41,7 +41,7 @@ fn measure(ledger: &StorageLedger, total: u64, parked: u64, local: LocalUsage) {
     ledger.record(&[("busy".to_owned(), parked)].into(), |usage, bytes| {
         usage.parking_bytes = bytes;
     });
-    ledger.end_measurement(&[(TenantId::named("busy"), local)].into(), &[disk]);
+    ledger.end_measurement(&[(TenantId::from_name("busy"), local)].into(), &[disk]);
 }
 
 #[test]
@@ -169,14 +169,14 @@ fn events_that_another_limit_rejects_keep_no_space_reserved() {
 }
 
 #[test]
-fn the_shares_end_where_the_payload_store_stops() {
+fn disk_shares_exclude_the_free_space_that_the_payload_store_requires() {
     let disk = Disk {
         total: 4096 * MIB,
         free: 300 * MIB,
         has_payloads: true,
         ..Disk::default()
     };
-    assert_eq!(disk.usable(0), 44 * MIB);
+    assert_eq!(disk.usable_bytes(0), 44 * MIB);
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn a_remote_parking_store_uses_a_local_disk_only_for_large_bodies() {
             unattributed_kept_bytes: unattributed * MIB,
             ..Disk::default()
         };
-        assert_eq!(usage.on(disk), used * MIB);
+        assert_eq!(usage.bytes_on_disk(disk), used * MIB);
     }
 }
 
@@ -277,5 +277,5 @@ fn claims_count_against_the_disk_share_but_not_against_max_stored() {
         ["busy", "quiet"].map(admit),
         [Err(OverloadLimit::Disk), Ok(())]
     );
-    assert_eq!(ledger.usage("busy").stored(), 0);
+    assert_eq!(ledger.usage("busy").stored_bytes(), 0);
 }

@@ -41,7 +41,7 @@ impl BoundTenant {
             .flat_map(|(source, accounts)| accounts.iter().map(move |account| (source, account)))
     }
 
-    fn has(&self, source: &Name, account: &str) -> bool {
+    fn has_account(&self, source: &Name, account: &str) -> bool {
         self.accounts
             .get(source)
             .is_some_and(|accounts| accounts.contains(account))
@@ -71,15 +71,15 @@ impl Bindings {
 
     /// Replaces or removes a tenant's accounts.
     pub fn set(&mut self, name: &Name, tenant: Option<Arc<BoundTenant>>) {
-        let before = self.tenants.get(name).cloned();
-        let has = |tenant: &Option<Arc<BoundTenant>>, source, account: &String| {
+        let old_tenant = self.tenants.get(name).cloned();
+        let holds_account = |tenant: &Option<Arc<BoundTenant>>, source, account: &String| {
             tenant
                 .as_ref()
-                .is_some_and(|tenant| tenant.has(source, account))
+                .is_some_and(|tenant| tenant.has_account(source, account))
         };
-        for (source, account) in before.iter().flat_map(|before| before.all_accounts()) {
+        for (source, account) in old_tenant.iter().flat_map(|before| before.all_accounts()) {
             // The account's next tenant may have been set first.
-            if !has(&tenant, source, account)
+            if !holds_account(&tenant, source, account)
                 && let Some(accounts) = self.by_source.get_mut(source)
                 && accounts.get(account) == Some(name)
             {

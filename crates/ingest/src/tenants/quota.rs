@@ -53,7 +53,7 @@ impl TenantQuota {
     }
 
     /// Continues with the state of the quota that a reload replaces, for each limit that is unchanged.
-    pub fn follow(&self, before: &Self) {
+    pub fn inherit_state(&self, before: &Self) {
         if self.limits.rate.is_some() && self.limits.rate == before.limits.rate {
             // `before` may be `self`, so calling it from within `get_or_init` would deadlock.
             let _ = self.limiter.set(before.limiter().cloned());
@@ -75,7 +75,7 @@ impl TenantQuota {
     }
 
     /// Counts a new event against the rate limit. If the limit is reached, returns the time until there is room.
-    pub fn take(&self) -> Result<(), Duration> {
+    pub fn try_acquire(&self) -> Result<(), Duration> {
         let Some(limiter) = self.limiter() else {
             return Ok(());
         };
@@ -84,14 +84,14 @@ impl TenantQuota {
             .map_err(|until| until.wait_time_from(limiter.clock().now()))
     }
 
-    /// Like [`Self::take`], with this process's part of the limit while `shared` is enabled.
-    pub fn take_in_fleet(&self, tenant: &str, shared: &SharedRates) -> Result<(), Duration> {
+    /// Like [`Self::try_acquire`], with this process's part of the limit while `shared` is enabled.
+    pub fn try_acquire_in_fleet(&self, tenant: &str, shared: &SharedRates) -> Result<(), Duration> {
         match self.limits.rate.filter(|_| shared.is_enabled()) {
             Some(RateLimit { interval, burst }) => {
                 let burst = burst.get();
                 shared.try_take(tenant, Rate { interval, burst })
             }
-            None => self.take(),
+            None => self.try_acquire(),
         }
     }
 
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unused_quota_can_follow_itself() {
+    fn an_unused_quota_can_inherit_its_own_state() {
         let rate = Some(RateLimit {
             interval: Duration::from_hours(1),
             burst: NonZeroU32::MIN,
@@ -121,9 +121,9 @@ mod tests {
             rate,
             ..TenantLimits::default()
         });
-        quota.follow(&quota);
-        assert!(quota.take().is_ok());
-        quota.follow(&quota);
-        assert!(quota.take().is_err());
+        quota.inherit_state(&quota);
+        assert!(quota.try_acquire().is_ok());
+        quota.inherit_state(&quota);
+        assert!(quota.try_acquire().is_err());
     }
 }

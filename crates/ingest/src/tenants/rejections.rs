@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The milliseconds in which one rejection drains from the bucket, which allows 100 per second.
-const COST: u64 = 10;
+const REJECTION_COST_MS: u64 = 10;
 
 /// The level above which the source is flooded. The bucket holds twice as much, so the state ends a second after the flood.
-const THRESHOLD: u64 = 100 * COST;
+const FLOOD_THRESHOLD: u64 = 100 * REJECTION_COST_MS;
 
 /// A leaky bucket that each rejection fills, and each other request drains. A few forged requests therefore cannot slow down
 /// a busy source. Times are milliseconds on the monotonic clock.
@@ -19,15 +19,15 @@ pub struct RejectionRate {
 impl RejectionRate {
     pub(crate) fn is_flood(&self, now: impl Fn() -> u64) -> bool {
         let empty_at = self.empty_at.load(Relaxed);
-        empty_at > 0 && empty_at > now() + THRESHOLD
+        empty_at > 0 && empty_at > now() + FLOOD_THRESHOLD
     }
 
     pub(crate) fn record(&self, is_rejected: bool, now: impl Fn() -> u64) {
         let _ = self.empty_at.fetch_update(Relaxed, Relaxed, |empty_at| {
             let now = (is_rejected || empty_at > 0).then(&now)?;
             Some(match is_rejected {
-                true => (empty_at.max(now) + COST).min(now + 2 * THRESHOLD),
-                false if empty_at > now + COST => empty_at - COST,
+                true => (empty_at.max(now) + REJECTION_COST_MS).min(now + 2 * FLOOD_THRESHOLD),
+                false if empty_at > now + REJECTION_COST_MS => empty_at - REJECTION_COST_MS,
                 false => 0,
             })
         });
@@ -50,12 +50,14 @@ mod tests {
 
     #[test]
     fn rejections_that_are_slow_or_no_majority_are_not_a_flood() {
-        let slow = RejectionRate::default();
-        let mixed = RejectionRate::default();
+        let slow_rate = RejectionRate::default();
+        let mixed_rate = RejectionRate::default();
         for count in 0..1000 {
-            slow.record(true, || count * COST);
-            mixed.record(count % 2 == 0, || 0);
-            assert!(!slow.is_flood(|| count * COST) && !mixed.is_flood(|| 0));
+            slow_rate.record(true, || count * REJECTION_COST_MS);
+            mixed_rate.record(count % 2 == 0, || 0);
+            assert!(
+                !slow_rate.is_flood(|| count * REJECTION_COST_MS) && !mixed_rate.is_flood(|| 0)
+            );
         }
     }
 }

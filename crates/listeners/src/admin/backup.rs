@@ -40,7 +40,7 @@ pub const INCLUDED_HEADER: &str = "hookgate-included";
 pub const OMITTED_HEADER: &str = "hookgate-omitted";
 
 /// The maximum size of a chunk of the response, in bytes.
-const CHUNK: usize = 256 << 10;
+const MAX_CHUNK_BYTES: usize = 256 << 10;
 
 /// The maximum number of chunks that wait for the client.
 const BUFFERED_CHUNKS: usize = 4;
@@ -87,7 +87,7 @@ impl<B: Backend> AdminHandler<B> {
         }
     }
 
-    pub(super) async fn backup(&self, head: &Parts) -> StreamResponse {
+    pub(super) async fn handle_backup(&self, head: &Parts) -> StreamResponse {
         let rejected = |response: AdminResponse| response.map(UnsyncBoxBody::new);
         if let Err(denied) = self.authorize(head) {
             return rejected(denied.response());
@@ -105,15 +105,15 @@ impl<B: Backend> AdminHandler<B> {
         };
         let data = endpoint.data.clone();
         let worker = Arc::clone(&self.worker);
-        let taken = spawn_blocking(move || {
+        let snapshot_task = spawn_blocking(move || {
             StoreSnapshots::take(data.as_deref(), worker.get()).map(|taken| (taken, permit))
         });
-        let reason = match taken.await {
-            Ok(Ok((snapshots, permit))) => return self.stream(endpoint, snapshots, permit),
+        let reason = match snapshot_task.await {
+            Ok(Ok((snapshots, permit))) => return self.stream_backup(endpoint, snapshots, permit),
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };
-        self.gateway.telemetry.backup_ended(false);
+        self.gateway.telemetry.count_backup(false);
         rejected(admin::text(StatusCode::SERVICE_UNAVAILABLE, reason + "\n"))
     }
 
@@ -121,14 +121,16 @@ impl<B: Backend> AdminHandler<B> {
     fn is_elsewhere(&self, endpoint: &BackupEndpoint, store: BackupStore) -> bool {
         match store {
             BackupStore::Data => !self.is_gateway,
-            BackupStore::Parking => endpoint
-                .parking
-                .as_ref()
-                .is_some_and(|directory| directory.join(store.file()).try_exists().unwrap_or(true)),
+            BackupStore::Parking => endpoint.parking.as_ref().is_some_and(|directory| {
+                directory
+                    .join(store.file_name())
+                    .try_exists()
+                    .unwrap_or(true)
+            }),
         }
     }
 
-    fn stream(
+    fn stream_backup(
         &self,
         endpoint: &BackupEndpoint,
         snapshots: StoreSnapshots,
@@ -136,8 +138,8 @@ impl<B: Backend> AdminHandler<B> {
     ) -> StreamResponse {
         let (chunks, mut receiver) = mpsc::channel::<Bytes>(BUFFERED_CHUNKS);
         let frames = futures_util::stream::poll_fn(move |context| {
-            let polled = receiver.poll_recv(context);
-            polled.map(|chunk| chunk.map(|chunk| Ok::<_, Infallible>(Frame::data(chunk))))
+            let next_chunk = receiver.poll_recv(context);
+            next_chunk.map(|chunk| chunk.map(|chunk| Ok::<_, Infallible>(Frame::data(chunk))))
         });
         let mut response = Response::new(UnsyncBoxBody::new(StreamBody::new(frames)));
         let headers = response.headers_mut();
@@ -159,10 +161,10 @@ impl<B: Backend> AdminHandler<B> {
         };
         let telemetry = Arc::clone(&self.gateway.telemetry);
         spawn_blocking(move || {
-            let mut writer = BufWriter::with_capacity(CHUNK, writer);
+            let mut writer = BufWriter::with_capacity(MAX_CHUNK_BYTES, writer);
             let is_sent = snapshots.send(&mut writer).is_ok();
             drop((permit, in_flight));
-            telemetry.backup_ended(is_sent);
+            telemetry.count_backup(is_sent);
             // This ends the response. Dropping the `BufWriter` itself would wait for a stalled client once more.
             drop(writer.into_parts());
         });
@@ -179,7 +181,7 @@ struct ChunkWriter {
 
 impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let length = bytes.len().min(CHUNK);
+        let length = bytes.len().min(MAX_CHUNK_BYTES);
         let chunk = Bytes::copy_from_slice(&bytes[..length]);
         let chunks = &self.chunks;
         let stop = &mut self.stop;

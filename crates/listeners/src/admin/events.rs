@@ -12,10 +12,10 @@ use uuid::Uuid;
 use super::query::Query;
 
 /// The maximum number of events on one page.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 /// The maximum number of events scanned for one page, so that a filter without matches does not read the whole queue.
-const MAX_SCANNED: usize = 10_000;
+const MAX_SCANNED_EVENTS: usize = 10_000;
 
 /// The number of events read in one batch while filtering. It is small because each event may have the queue's maximum
 /// message size.
@@ -35,17 +35,17 @@ pub(super) struct EventQuery {
 impl EventQuery {
     /// Parses the query parameters `after`, `limit`, `tenant`, `source`, `type`, `id` and `key`. Other parameters are ignored.
     pub(super) fn parse(query: Query<'_>) -> Self {
-        let of_tenant = query
+        let tenant_pattern = query
             .get::<String>("tenant")
             .map(|tenant| format!("/{tenant}/*"));
         let patterns = [
-            (attribute::SOURCE, of_tenant),
+            (attribute::SOURCE, tenant_pattern),
             (attribute::SOURCE, query.get("source")),
             (attribute::TYPE, query.get("type")),
         ];
         Self {
             after: query.get("after").unwrap_or(0),
-            limit: query.get("limit").unwrap_or(PAGE).min(PAGE),
+            limit: query.get("limit").unwrap_or(PAGE_SIZE).min(PAGE_SIZE),
             patterns: patterns
                 .into_iter()
                 .filter_map(|(name, pattern)| Some((name, pattern?)))
@@ -77,36 +77,40 @@ impl EventQuery {
 
 /// Returns the requested page as JSON: the events, the sequence number to continue after, whether more events follow,
 /// the total number of events in the queue, and the id of this run of the gateway.
-pub(super) fn page(queue: &dyn Browse, query: &EventQuery, run: Uuid) -> Result<Value, QueueError> {
-    let mut found = Vec::new();
-    let mut after = query.after;
+pub(super) fn read_page(
+    queue: &dyn Browse,
+    query: &EventQuery,
+    run: Uuid,
+) -> Result<Value, QueueError> {
+    let mut matching_events = Vec::new();
+    let mut cursor = query.after;
     let mut read = 0;
     let mut has_more = true;
-    while has_more && found.len() < query.limit && read < MAX_SCANNED {
+    while has_more && matching_events.len() < query.limit && read < MAX_SCANNED_EVENTS {
         let batch_size = if query.selects_all() {
             query.limit
         } else {
             READ_BATCH_SIZE
         };
-        let stored = queue.list(after, batch_size)?;
+        let stored = queue.list(cursor, batch_size)?;
         has_more = stored.len() == batch_size;
         read += stored.len();
         for stored in stored {
-            if found.len() == query.limit {
+            if matching_events.len() == query.limit {
                 has_more = true;
                 break;
             }
-            after = stored.sequence;
+            cursor = stored.sequence;
             if query.matches(&stored) {
-                found.push(event(&stored));
+                matching_events.push(event_json(&stored));
             }
         }
     }
     // A full page may still be the last page, so check whether another event follows.
-    has_more = has_more && !queue.list(after, 1)?.is_empty();
+    has_more = has_more && !queue.list(cursor, 1)?.is_empty();
     Ok(json!({
-        "events": found,
-        "next": after,
+        "events": matching_events,
+        "next": cursor,
         "more": has_more,
         "total": queue.count()?,
         "queue": queue.summary(),
@@ -115,7 +119,7 @@ pub(super) fn page(queue: &dyn Browse, query: &EventQuery, run: Uuid) -> Result<
 }
 
 /// Converts a message to JSON. The attributes become an object, and the body is the text as stored in the queue.
-fn event(stored: &StoredMessage) -> Value {
+fn event_json(stored: &StoredMessage) -> Value {
     let message = &stored.message;
     let attributes: Map<_, _> = message
         .attributes

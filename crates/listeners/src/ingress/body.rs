@@ -65,25 +65,25 @@ impl<B: Backend> Ingress<B> {
         begun: Instant,
         share: &mut BudgetShare,
     ) -> Result<Bytes, EarlyReject> {
-        let announced = body.size_hint().exact();
+        let announced_size = body.size_hint().exact();
         let head = share.bytes();
-        let is_large = announced > Some(self.limits.max_body as u64);
+        let is_large = announced_size > Some(self.limits.max_body as u64);
         let mut reader = BodyReader {
             body,
-            announced,
+            announced: announced_size,
             max_body,
             read: 0,
         };
         let mut first = Bytes::new();
-        let mut all = Vec::new();
-        while let Some(data) = reader.next(self.due(begun, reader.read)).await? {
-            let read = first.len() + all.len();
-            let capacity = self.capacity(read, all.capacity(), data.len());
+        let mut body_bytes = Vec::new();
+        while let Some(data) = reader.next(self.read_deadline(begun, reader.read)).await? {
+            let read = first.len() + body_bytes.len();
+            let capacity = self.capacity(read, body_bytes.capacity(), data.len());
             let must_wait = reader.read > self.limits.max_body
                 || (is_large && (reader.read >= LARGE_START || share.is_crowded()));
             if must_wait || !share.grow_to(head + capacity) {
                 return if must_wait || is_large {
-                    Box::pin(self.read_large(reader, [first, all.into(), data], share)).await
+                    Box::pin(self.read_large(reader, [first, body_bytes.into(), data], share)).await
                 } else {
                     Err(EarlyReject::BudgetExhausted { read })
                 };
@@ -91,15 +91,15 @@ impl<B: Backend> Ingress<B> {
             if read == 0 {
                 first = data;
             } else if !data.is_empty() {
-                all.reserve_exact(capacity - all.len());
-                all.extend_from_slice(&std::mem::take(&mut first));
-                all.extend_from_slice(&data);
+                body_bytes.reserve_exact(capacity - body_bytes.len());
+                body_bytes.extend_from_slice(&std::mem::take(&mut first));
+                body_bytes.extend_from_slice(&data);
             }
         }
-        Ok(if all.is_empty() {
+        Ok(if body_bytes.is_empty() {
             first
         } else {
-            Bytes::from(all)
+            Bytes::from(body_bytes)
         })
     }
 
@@ -115,7 +115,7 @@ impl<B: Backend> Ingress<B> {
             .and_then(|size| size.try_into().ok())
             .unwrap_or(reader.max_body);
         let read = reader.read;
-        let spare = self.buffers.join();
+        let spare_buffers = self.buffers.join();
         timeout(
             LARGE_WAIT,
             share.reserve_large(size, self.max_waiting_streams()),
@@ -124,22 +124,25 @@ impl<B: Backend> Ingress<B> {
         .ok()
         .flatten()
         .ok_or(EarlyReject::BudgetExhausted { read })?;
-        let mut buffer = spare.take(size, reader.announced.is_some()).await;
-        let all = &mut buffer.bytes;
-        let mut begun = Instant::now();
+        let mut buffer = spare_buffers.take(size, reader.announced.is_some()).await;
+        let body_bytes = &mut buffer.bytes;
+        let mut started_at = Instant::now();
         let mut turn_ends = BYTES_PER_TURN;
         for part in start {
-            all.extend_from_slice(&part);
+            body_bytes.extend_from_slice(&part);
         }
         // Others may be waiting for the room, so each MiB has only a tenth of the body timeout. The first has three tenths.
-        let allowed = |bytes: usize| {
+        let time_limit_for = |bytes: usize| {
             self.limits.body_timeout / 10 * u32::try_from(3 + (bytes >> 20)).unwrap_or(u32::MAX)
         };
-        while let Some(data) = reader.next(begun + allowed(reader.read - read)).await? {
-            all.extend_from_slice(&data);
-            if all.len() >= turn_ends {
-                turn_ends = all.len() + BYTES_PER_TURN;
-                begun += self.pacer.wait().await;
+        while let Some(data) = reader
+            .next(started_at + time_limit_for(reader.read - read))
+            .await?
+        {
+            body_bytes.extend_from_slice(&data);
+            if body_bytes.len() >= turn_ends {
+                turn_ends = body_bytes.len() + BYTES_PER_TURN;
+                started_at += self.pacer.wait().await;
             } else {
                 tokio::task::yield_now().await;
             }
@@ -150,28 +153,30 @@ impl<B: Backend> Ingress<B> {
     /// Returns the buffer capacity for the `read` bytes received so far plus `extra`. If the current capacity `current_capacity`
     /// is too small, it is at least doubled, up to `max_body`, so that the body is not copied for every frame.
     fn capacity(&self, read: usize, current_capacity: usize, extra: usize) -> usize {
-        let needed = read + extra;
-        if needed <= current_capacity || read == 0 {
-            return needed.max(current_capacity);
+        let needed_bytes = read + extra;
+        if needed_bytes <= current_capacity || read == 0 {
+            return needed_bytes.max(current_capacity);
         }
-        needed.max(2 * current_capacity).min(self.limits.max_body)
+        needed_bytes
+            .max(2 * current_capacity)
+            .min(self.limits.max_body)
     }
 
     /// Returns the deadline for the next bytes of a body, given that `read` bytes have arrived.
-    fn due(&self, begun: Instant, read: usize) -> Instant {
+    fn read_deadline(&self, begun: Instant, read: usize) -> Instant {
         let ConnectionLimits {
             body_timeout,
             body_grace,
             min_body_rate,
             ..
         } = self.limits;
-        let allowed = match min_body_rate {
+        let time_limit = match min_body_rate {
             0 => body_timeout,
             rate => {
                 let ms = (read as u64).saturating_mul(1000) / rate as u64;
                 body_timeout.min(body_grace + Duration::from_millis(ms))
             }
         };
-        begun + allowed
+        begun + time_limit
     }
 }

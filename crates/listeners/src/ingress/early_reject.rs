@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{ConnectionLimits, Ingress};
 
 /// The log target of this module.
-const INGRESS: &str = "hookgate::http::ingress";
+const LOG_TARGET: &str = "hookgate::http::ingress";
 
 impl<B: Backend> Ingress<B> {
     /// Logs and records a delivery that was rejected before its body was fully read. Returns its outcome.
@@ -28,9 +28,9 @@ impl<B: Backend> Ingress<B> {
         self.report_unread(unread, source);
         let outcome = unread.outcome();
         let cause = RejectCause::new(unread.kind(), &unread.reason(&self.limits, source));
-        let request = RedactedRequest::unread(head, announced, Some(source));
+        let request = RedactedRequest::without_body(head, announced, Some(source));
         let reject = RejectedDelivery::new(arrival, Some(source), &outcome, cause, Some(request));
-        self.gateway.log.rejects.keep(reject);
+        self.gateway.log.rejects.record_without_body(reject);
         outcome
     }
 
@@ -44,47 +44,47 @@ impl<B: Backend> Ingress<B> {
             EarlyReject::TooLarge { size, max_body }
                 if Some(*max_body) == source.policy.max_body =>
             {
-                tracing::warn!(target: INGRESS, size, max_body, left_out, "too large: refused with 413 (the source's `max_body`)");
+                tracing::warn!(target: LOG_TARGET, size, max_body, left_out, "too large: refused with 413 (the source's `max_body`)");
             }
             EarlyReject::TooLarge { size, max_body } if *max_body != self.limits.max_body => {
                 tracing::warn!(
-                    target: INGRESS, size, max_body, left_out, "too large: refused with 413 (the tenant's `limits.max_body`)"
+                    target: LOG_TARGET, size, max_body, left_out, "too large: refused with 413 (the tenant's `limits.max_body`)"
                 );
             }
             EarlyReject::TooLarge { size, max_body } => tracing::warn!(
-                target: INGRESS,
+                target: LOG_TARGET,
                 size,
                 max_body,
                 left_out,
                 "too large: refused with 413 (`server.max_body`; `queue.max_message` also applies)"
             ),
             EarlyReject::TooSlow { read, announced } => tracing::info!(
-                target: INGRESS,
+                target: LOG_TARGET,
                 read, announced,
                 body_timeout = ?self.limits.body_timeout, min_body_rate = self.limits.min_body_rate, left_out,
                 "the body did not arrive in time: refused with 408 (`server.body_timeout`, `server.min_body_rate`)"
             ),
             EarlyReject::TooMany => tracing::warn!(
-                target: INGRESS,
+                target: LOG_TARGET,
                 max_requests = self.limits.max_requests,
                 left_out,
                 "too many requests at once: refused with 503 (`server.max_requests`)"
             ),
             EarlyReject::BudgetExhausted { read } => tracing::warn!(
-                target: INGRESS,
+                target: LOG_TARGET,
                 read,
                 memory_budget = self.limits.memory_budget,
                 left_out,
                 "the memory budget is exhausted: refused with 503 (`server.memory_budget`)"
             ),
             EarlyReject::Forbidden { kind, reason } => {
-                tracing::info!(target: INGRESS, kind, reason, left_out, "sender not allowed: refused with 403");
+                tracing::info!(target: LOG_TARGET, kind, reason, left_out, "sender not allowed: refused with 403");
             }
             EarlyReject::NotRequested => {
-                tracing::info!(target: INGRESS, left_out, "the connection was not asked for a client certificate: refused with 503");
+                tracing::info!(target: LOG_TARGET, left_out, "the connection was not asked for a client certificate: refused with 503");
             }
             EarlyReject::Method(method) => tracing::info!(
-                target: INGRESS,
+                target: LOG_TARGET,
                 %method, left_out,
                 "method not allowed: refused with 405"
             ),
@@ -101,7 +101,7 @@ impl<B: Backend> Ingress<B> {
         outcome: &Outcome,
     ) {
         let (head, body) = request.into_parts();
-        let near = self.near(head.uri.path());
+        let near = self.suggest_source_path(head.uri.path());
         let (reason, status) = match outcome {
             Outcome::UnknownSource => ("no such source", 404),
             _ => (
@@ -109,36 +109,36 @@ impl<B: Backend> Ingress<B> {
                 503,
             ),
         };
-        let request = RedactedRequest::unread(&head, body.size_hint().exact(), None);
-        if let Some(line) = self.gateway.telemetry.unroutable() {
-            let path = shown_path(request.path.trim_end_matches("?…"));
+        let request = RedactedRequest::without_body(&head, body.size_hint().exact(), None);
+        if let Some(line) = self.gateway.telemetry.count_unroutable() {
+            let path = truncate_for_log(request.path.trim_end_matches("?…"));
             let left_out = line.suppressed;
-            tracing::info!(target: INGRESS, %delivery, %sender, path, near, left_out, "{reason}: refused with {status}");
+            tracing::info!(target: LOG_TARGET, %delivery, %sender, path, near, left_out, "{reason}: refused with {status}");
         }
-        let clues = RejectHints {
+        let hints = RejectHints {
             near,
             ..RejectHints::default()
         };
-        let cause = RejectCause::explained("unknown-source", reason, Some(clues));
+        let cause = RejectCause::with_explanation("unknown-source", reason, Some(hints));
         let arrival = (delivery, self.gateway.clock.wall_ms());
         let mut reject = RejectedDelivery::new(arrival, None, outcome, cause, Some(request));
         reject.sender = Some(sender);
-        self.gateway.log.rejects.keep(reject);
+        self.gateway.log.rejects.record_without_body(reject);
     }
 
     /// Searches an unknown path for the tenant and name of an existing source, and returns that source's correct path.
     /// This detects a proxy that adds a prefix to the path or removes `/in`.
-    fn near(&self, path: &str) -> Option<String> {
+    fn suggest_source_path(&self, path: &str) -> Option<String> {
         let tenants = self.gateway.tenants.load();
         let segments = path.split('/').filter(|segment| !segment.is_empty());
         let names: Vec<_> = segments
             .take(MAX_SEGMENTS)
             .map(str::to_ascii_lowercase)
             .collect();
-        let near = names
+        let nearest_source = names
             .windows(2)
             .find_map(|pair| tenants.find(&pair[0], &pair[1]));
-        near.map(|source| format!("/in/{}/{}", source.tenant, source.name))
+        nearest_source.map(|source| format!("/in/{}/{}", source.tenant, source.name))
     }
 }
 
@@ -163,7 +163,7 @@ pub(super) enum EarlyReject {
 
 impl EarlyReject {
     pub(super) fn method(method: &Method) -> Self {
-        Self::Method(shown_path(method.as_str()).to_owned())
+        Self::Method(truncate_for_log(method.as_str()).to_owned())
     }
 
     fn reason(&self, limits: &ConnectionLimits, source: &Source) -> String {
@@ -218,11 +218,11 @@ Self::Method(method) => format!("sources do not accept the method {method}"),
 }
 
 /// The maximum number of bytes of an untrusted path or method that are logged.
-const MAX_SHOWN: usize = 64;
+const MAX_LOGGED_BYTES: usize = 64;
 /// The number of leading segments of an unknown path that are searched for a tenant and source name.
 const MAX_SEGMENTS: usize = 8;
 
 /// Truncates a path for the log. The path matches no source, so it could contain anything.
-fn shown_path(path: &str) -> &str {
-    &path[..path.floor_char_boundary(MAX_SHOWN)]
+fn truncate_for_log(path: &str) -> &str {
+    &path[..path.floor_char_boundary(MAX_LOGGED_BYTES)]
 }

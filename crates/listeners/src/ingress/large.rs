@@ -51,10 +51,10 @@ pub(super) struct LargeBuffer {
 
 impl BufferPool {
     pub fn join(&self) -> Arc<SpareBuffers> {
-        let mut shared = lock(&self.0);
-        let spare = shared.upgrade().unwrap_or_default();
-        *shared = Arc::downgrade(&spare);
-        spare
+        let mut shared_buffers = lock(&self.0);
+        let spare_buffers = shared_buffers.upgrade().unwrap_or_default();
+        *shared_buffers = Arc::downgrade(&spare_buffers);
+        spare_buffers
     }
 }
 
@@ -63,9 +63,9 @@ impl SpareBuffers {
     /// page faults would otherwise block a runtime thread.
     pub async fn take(self: Arc<Self>, size: usize, is_exact: bool) -> LargeBuffer {
         // The other spare buffers are freed, because they are not charged to the memory budget.
-        let spare = std::mem::take(&mut *lock(&self.0));
+        let spare_buffer = std::mem::take(&mut *lock(&self.0));
         let prepared = tokio::task::spawn_blocking(move || {
-            let reused = spare
+            let reused = spare_buffer
                 .into_iter()
                 .find(|bytes| (size..=size + size / 8).contains(&bytes.capacity()));
             let mut bytes = reused.unwrap_or_else(|| Vec::with_capacity(size + size / 16));

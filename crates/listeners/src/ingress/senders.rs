@@ -19,7 +19,7 @@ impl<B> Ingress<B> {
             return Ok(());
         };
         let forbidden = |kind, reason| {
-            self.gateway.telemetry.rejected(&source.metrics, kind);
+            self.gateway.telemetry.count_rejected(&source.metrics, kind);
             EarlyReject::Forbidden { kind, reason }
         };
         match (&ready.senders.addresses, sender) {

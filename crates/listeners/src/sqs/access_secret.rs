@@ -8,7 +8,7 @@ use aws_sigv4::http_request::{SignableRequest, SigningSettings};
 use aws_smithy_runtime_api::client::identity::Identity;
 use data_encoding::HEXLOWER;
 use hookgate_aws::sigv4::{self, SigningScope};
-use hookgate_plugin_host::crypto::{KeyError, MIN_KEY, equal};
+use hookgate_plugin_host::crypto::{KeyError, MIN_KEY, constant_time_eq};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use zeroize::Zeroizing;
 
@@ -46,7 +46,9 @@ impl AccessSecret {
         // Exclude no headers, because other SDKs sign headers that the Rust SDK skips by default.
         settings.excluded_headers = None;
         let signed = sigv4::signature(request, &self.0, scope, settings);
-        signed.is_ok_and(|signed| equal(signed.signature().as_bytes(), signature.as_bytes()))
+        signed.is_ok_and(|signed| {
+            constant_time_eq(signed.signature().as_bytes(), signature.as_bytes())
+        })
     }
 }
 
@@ -66,9 +68,9 @@ mod tests {
 
     /// The example of "Signature Version 4 signing process" in the AWS General Reference.
     #[test]
-    fn the_documented_example_is_verified() {
+    fn the_sigv4_example_from_the_aws_documentation_is_verified() {
         let secret = AccessSecret::new("wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY").unwrap();
-        let verifies = |region, body, signature| {
+        let is_verified = |region, body, signature| {
             let time = humantime::parse_rfc3339("2015-08-30T12:36:00Z").unwrap();
             let headers = [
                 (
@@ -95,14 +97,14 @@ mod tests {
             )
         };
         let signature = "5d672d79c15b13162d9279b0855cfba6789a8edb4c82c400e06b5924a6f2b5d7";
-        assert!(verifies("us-east-1", b"", signature));
-        assert!(!verifies("us-east-2", b"", signature));
-        assert!(!verifies("us-east-1", b"{}", signature));
-        assert!(!verifies("us-east-1", b"", &signature[2..]));
+        assert!(is_verified("us-east-1", b"", signature));
+        assert!(!is_verified("us-east-2", b"", signature));
+        assert!(!is_verified("us-east-1", b"{}", signature));
+        assert!(!is_verified("us-east-1", b"", &signature[2..]));
     }
 
     #[test]
-    fn a_short_secret_is_rejected_and_none_is_shown() {
+    fn a_short_secret_is_rejected_and_secrets_are_never_printed() {
         assert!(AccessSecret::new("").is_err());
         assert!(AccessSecret::new("0123456789abcde").is_err());
         let secret = AccessSecret::new("0123456789abcdef").unwrap();

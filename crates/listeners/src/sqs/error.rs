@@ -71,7 +71,7 @@ impl SqsError {
         Self::forbidden("SignatureDoesNotMatch", message)
     }
 
-    pub(super) fn skewed(signed: &str, is_past: bool) -> Self {
+    pub(super) fn clock_skew(signed: &str, is_past: bool) -> Self {
         let message = if is_past {
             format!(
                 "Signature expired: {signed} is now earlier than 5 min before the server's time"
@@ -90,7 +90,7 @@ impl SqsError {
     }
 
     /// Creates the error for an operation that consumers may not call, such as `SendMessage`.
-    pub(super) fn denied(operation: &str) -> Self {
+    pub(super) fn access_denied(operation: &str) -> Self {
         let message = format!(
             "Access to the operation {operation} is denied: only the gateway sends to these queues, and only its \
              configuration creates and changes them."
@@ -113,12 +113,16 @@ impl SqsError {
         }
     }
 
-    pub(super) fn missing(parameter: &str) -> Self {
+    pub(super) fn missing_parameter(parameter: &str) -> Self {
         let message = format!("The request must contain the parameter {parameter}.");
         Self::new("MissingParameter", "MissingParameter", message)
     }
 
-    pub(super) fn value(value: impl std::fmt::Display, parameter: &str, reason: &str) -> Self {
+    pub(super) fn invalid_value(
+        value: impl std::fmt::Display,
+        parameter: &str,
+        reason: &str,
+    ) -> Self {
         let message =
             format!("Value {value} for parameter {parameter} is invalid. Reason: {reason}");
         Self::new(
@@ -128,7 +132,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn no_queue() -> Self {
+    pub(super) fn queue_not_found() -> Self {
         Self::new(
             "QueueDoesNotExist",
             "AWS.SimpleQueueService.NonExistentQueue",
@@ -136,7 +140,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn no_resource(message: &str) -> Self {
+    pub(super) fn resource_not_found(message: &str) -> Self {
         Self::new(
             "ResourceNotFoundException",
             "ResourceNotFoundException",
@@ -152,7 +156,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn attribute(name: &str) -> Self {
+    pub(super) fn invalid_attribute(name: &str) -> Self {
         let message = format!("Unknown Attribute {name}.");
         Self::new("InvalidAttributeName", "InvalidAttributeName", message)
     }
@@ -165,7 +169,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn too_many(entries: usize) -> Self {
+    pub(super) fn too_many_entries(entries: usize) -> Self {
         Self::new(
             "TooManyEntriesInBatchRequest",
             "AWS.SimpleQueueService.TooManyEntriesInBatchRequest",
@@ -173,7 +177,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn repeated(id: &str) -> Self {
+    pub(super) fn duplicate_entry_id(id: &str) -> Self {
         Self::new(
             "BatchEntryIdsNotDistinct",
             "AWS.SimpleQueueService.BatchEntryIdsNotDistinct",
@@ -181,7 +185,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn entry_id() -> Self {
+    pub(super) fn invalid_entry_id() -> Self {
         Self::new(
             "InvalidBatchEntryId",
             "AWS.SimpleQueueService.InvalidBatchEntryId",
@@ -190,7 +194,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn purged(queue: QueueId) -> Self {
+    pub(super) fn purge_in_progress(queue: QueueId) -> Self {
         let message = format!(
             "Only one PurgeQueue operation on {} is allowed every 60 seconds.",
             queue.name()
@@ -202,7 +206,7 @@ impl SqsError {
         )
     }
 
-    pub(super) fn no_handle() -> Self {
+    pub(super) fn invalid_receipt_handle() -> Self {
         Self::new(
             "ReceiptHandleIsInvalid",
             "ReceiptHandleIsInvalid",
@@ -212,18 +216,18 @@ impl SqsError {
 
     /// Creates the error for an unusable receipt handle. `deletes` is true for a deletion and false for a visibility
     /// change.
-    pub(super) fn handle(error: HandleError, handle: &str, deletes: bool) -> Self {
+    pub(super) fn from_handle_error(error: HandleError, handle: &str, deletes: bool) -> Self {
         match error {
-            HandleError::Unknown => Self::no_handle(),
+            HandleError::Unknown => Self::invalid_receipt_handle(),
             HandleError::Expired if deletes => {
-                Self::value(handle, "ReceiptHandle", "The receipt handle has expired.")
+                Self::invalid_value(handle, "ReceiptHandle", "The receipt handle has expired.")
             }
-            HandleError::Expired => Self::value(
+            HandleError::Expired => Self::invalid_value(
                 handle,
                 "ReceiptHandle",
                 "Message does not exist or is not available for visibility timeout change.",
             ),
-            HandleError::TooLong => Self::value(
+            HandleError::TooLong => Self::invalid_value(
                 "of VisibilityTimeout",
                 "VisibilityTimeout",
                 "Total VisibilityTimeout for the message is beyond the limit [43200 seconds].",
@@ -237,10 +241,10 @@ impl SqsError {
             "__type": format!("com.amazonaws.sqs#{}", self.shape),
             "message": self.message,
         });
-        let mut response = super::json(&body);
+        let mut response = super::json_response(&body);
         *response.status_mut() = self.status;
-        let side = self.side();
-        if let Ok(value) = HeaderValue::from_str(&format!("{};{side}", self.code)) {
+        let fault_type = self.fault_type();
+        if let Ok(value) = HeaderValue::from_str(&format!("{};{fault_type}", self.code)) {
             response.headers_mut().insert("x-amzn-query-error", value);
         }
         response
@@ -249,7 +253,7 @@ impl SqsError {
     /// Converts the error into an HTTP response for a client of the Query protocol.
     pub(super) fn xml_response(&self) -> Response<Full<Bytes>> {
         let id = uuid::Uuid::new_v4().to_string();
-        let body = query_protocol::error_document(self.side(), self.code, &self.message, &id);
+        let body = query_protocol::error_document(self.fault_type(), self.code, &self.message, &id);
         let mut response = Response::new(Full::from(body));
         *response.status_mut() = self.status;
         let xml = HeaderValue::from_static("text/xml");
@@ -257,7 +261,7 @@ impl SqsError {
         response
     }
 
-    fn side(&self) -> &'static str {
+    fn fault_type(&self) -> &'static str {
         if self.is_sender { "Sender" } else { "Receiver" }
     }
 }

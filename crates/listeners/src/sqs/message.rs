@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 /// The supported system attributes (SQS API reference, ReceiveMessage). Other requested names are ignored: SQS has
 /// system attributes that the embedded queues never set, and also accepts the names of queue attributes.
-const SYSTEM: [&str; 7] = [
+const SYSTEM_ATTRIBUTES: [&str; 7] = [
     "ApproximateFirstReceiveTimestamp",
     "ApproximateReceiveCount",
     "DeadLetterQueueSourceArn",
@@ -42,23 +42,23 @@ pub(super) fn write(
         "MD5OfBody": HEXLOWER.encode(&Md5::digest(&message.body)),
         "Body": String::from_utf8_lossy(&message.body),
     });
-    let chosen = system_attributes(received, system, arn);
-    if !chosen.is_empty() {
-        json["Attributes"] = Value::Object(chosen);
+    let system_values = system_attributes(received, system, arn);
+    if !system_values.is_empty() {
+        json["Attributes"] = Value::Object(system_values);
     }
-    let mut chosen: Vec<&(Cow<'_, str>, String)> = message
+    let mut selected: Vec<&(Cow<'_, str>, String)> = message
         .attributes
         .iter()
         .filter(|(name, _)| is_requested(name, attributes))
         .collect();
-    if !chosen.is_empty() {
-        chosen.sort_by(|(a, _), (b, _)| a.cmp(b));
-        json["MD5OfMessageAttributes"] = json!(attributes_digest(&chosen));
-        let written = chosen.into_iter().map(|(name, value)| {
+    if !selected.is_empty() {
+        selected.sort_by(|(a, _), (b, _)| a.cmp(b));
+        json["MD5OfMessageAttributes"] = json!(attributes_digest(&selected));
+        let attribute_values = selected.into_iter().map(|(name, value)| {
             let value = json!({ "DataType": data_type(name), "StringValue": value });
             (name.to_string(), value)
         });
-        json["MessageAttributes"] = Value::Object(written.collect());
+        json["MessageAttributes"] = Value::Object(attribute_values.collect());
     }
     json
 }
@@ -66,8 +66,8 @@ pub(super) fn write(
 /// Returns a message id that stays the same when the message is received again or moved to another queue.
 fn message_id(received: &ReceivedMessage) -> String {
     let stored = &received.stored;
-    let known = format!("{} {}", stored.sent_at, stored.message.deduplication_id);
-    let digest = sha256(known.as_bytes());
+    let id_input = format!("{} {}", stored.sent_at, stored.message.deduplication_id);
+    let digest = sha256(id_input.as_bytes());
     let mut id = [0; 16];
     id.copy_from_slice(&digest[..16]);
     uuid::Builder::from_custom_bytes(id).into_uuid().to_string()
@@ -98,13 +98,13 @@ fn system_attributes(
         "SequenceNumber" => Some(format!("{:020}", stored.sequence)),
         _ => None,
     };
-    let chosen = SYSTEM.into_iter().filter(|name| {
+    let selected = SYSTEM_ATTRIBUTES.into_iter().filter(|name| {
         requested
             .iter()
             .any(|requested| selects_all(requested) || requested == name)
     });
-    let chosen = chosen.filter_map(|name| Some((name.to_owned(), json!(value(name)?))));
-    chosen.collect()
+    let selected = selected.filter_map(|name| Some((name.to_owned(), json!(value(name)?))));
+    selected.collect()
 }
 
 /// Returns whether the request selects an attribute: by `All` or a wildcard, by its name, or by a prefix written
@@ -157,11 +157,11 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_is_that_of_the_documented_form() {
-        let one = ("a".into(), "bc".to_owned());
+    fn the_attribute_digest_follows_the_documented_encoding() {
+        let attribute_pair = ("a".into(), "bc".to_owned());
         // The documented encoding, spelled out: md5(00000001 'a' 00000006 'String' 01 00000002 'bc').
         let expected = md5_of(b"\0\0\0\x01a\0\0\0\x06String\x01\0\0\0\x02bc");
-        assert_eq!(attributes_digest(&[&one]), expected);
+        assert_eq!(attributes_digest(&[&attribute_pair]), expected);
     }
 
     fn md5_of(bytes: &[u8]) -> String {

@@ -17,7 +17,7 @@ use super::error::SqsError;
 use super::message;
 
 /// The placeholder for the AWS account id in queue URLs and ARNs.
-const ACCOUNT: &str = "000000000000";
+const ACCOUNT_ID: &str = "000000000000";
 
 /// The maximum duration of a long poll, in seconds (SQS API reference, ReceiveMessage, `WaitTimeSeconds`).
 const MAX_WAIT: i64 = 20;
@@ -26,7 +26,7 @@ const MAX_WAIT: i64 = 20;
 const MAX_VISIBILITY: i64 = 43_200;
 
 /// The SQS operations that are denied, because only the gateway may send to the queues or configure them.
-const DENIED: [&str; 9] = [
+const DENIED_OPERATIONS: [&str; 9] = [
     "AddPermission",
     "CreateQueue",
     "DeleteQueue",
@@ -39,7 +39,7 @@ const DENIED: [&str; 9] = [
 ];
 
 /// The supported SQS operations.
-const SERVED: [&str; 14] = [
+const SUPPORTED_OPERATIONS: [&str; 14] = [
     "CancelMessageMoveTask",
     "ChangeMessageVisibility",
     "ChangeMessageVisibilityBatch",
@@ -58,14 +58,14 @@ const SERVED: [&str; 14] = [
 
 /// Returns the metric label for an operation. Unrecognized names become `unknown`, so clients cannot create new labels.
 pub(super) fn operation_label(operation: &str) -> &'static str {
-    let all = SERVED.iter().chain(&DENIED);
-    let known = all.copied().find(|known| *known == operation);
-    known.unwrap_or("unknown")
+    let all_operations = SUPPORTED_OPERATIONS.iter().chain(&DENIED_OPERATIONS);
+    let known_operation = all_operations.copied().find(|known| *known == operation);
+    known_operation.unwrap_or("unknown")
 }
 
 /// Returns a queue's URL at this endpoint.
 pub fn queue_url(endpoint: &str, queue: QueueId) -> String {
-    format!("{endpoint}/{ACCOUNT}/{}", queue.name())
+    format!("{endpoint}/{ACCOUNT_ID}/{}", queue.name())
 }
 
 /// The context of one authenticated SQS request.
@@ -146,13 +146,13 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
 }
 
 /// Returns the queue named by the last segment of a queue URL.
-fn queue(url: Option<&str>) -> Result<QueueId, SqsError> {
-    let url = url.ok_or_else(|| SqsError::missing("QueueUrl"))?;
+fn queue_from_url(url: Option<&str>) -> Result<QueueId, SqsError> {
+    let url = url.ok_or_else(|| SqsError::missing_parameter("QueueUrl"))?;
     let name = url.rsplit('/').next().unwrap_or_default();
-    QueueId::named(name).ok_or_else(SqsError::no_queue)
+    QueueId::from_name(name).ok_or_else(SqsError::queue_not_found)
 }
 
-fn bounded(
+fn check_range(
     value: Option<i64>,
     parameter: &str,
     min: i64,
@@ -163,21 +163,21 @@ fn bounded(
     };
     if !(min..=max).contains(&value) {
         let reason = format!("Must be between {min} and {max}, if provided.");
-        return Err(SqsError::value(value, parameter, &reason));
+        return Err(SqsError::invalid_value(value, parameter, &reason));
     }
     Ok(u64::try_from(value).ok())
 }
 
-fn visibility(value: Option<i64>) -> Result<Option<Duration>, SqsError> {
-    let seconds = bounded(value, "VisibilityTimeout", 0, MAX_VISIBILITY)?;
+fn parse_visibility(value: Option<i64>) -> Result<Option<Duration>, SqsError> {
+    let seconds = check_range(value, "VisibilityTimeout", 0, MAX_VISIBILITY)?;
     Ok(seconds.map(Duration::from_secs))
 }
 
 /// Validates a `ReceiveRequestAttemptId`, which may have up to 128 characters (SQS API reference, ReceiveMessage). An
 /// empty id counts as absent.
-fn attempt(id: Option<String>) -> Result<Option<String>, SqsError> {
+fn check_attempt_id(id: Option<String>) -> Result<Option<String>, SqsError> {
     match id {
-        Some(id) if id.len() > 128 => Err(SqsError::value(
+        Some(id) if id.len() > 128 => Err(SqsError::invalid_value(
             format_args!("of {} bytes", id.len()),
             "ReceiveRequestAttemptId",
             "It can be at most 128 characters long.",
@@ -191,20 +191,20 @@ impl<C: Consume> SqsCall<'_, C> {
     pub(super) async fn respond(&self, operation: &str, body: &[u8]) -> Result<Value, SqsError> {
         match operation {
             "ReceiveMessage" => self.receive(parse(body)?).await,
-            "DeleteMessage" => self.single_entry(parse(body)?, true).await,
-            "ChangeMessageVisibility" => self.single_entry(parse(body)?, false).await,
-            "DeleteMessageBatch" => self.batch(parse(body)?, true).await,
-            "ChangeMessageVisibilityBatch" => self.batch(parse(body)?, false).await,
-            "GetQueueUrl" => self.url_of(&parse(body)?),
-            "GetQueueAttributes" => self.attributes(&parse(body)?),
+            "DeleteMessage" => self.update_message(parse(body)?, true).await,
+            "ChangeMessageVisibility" => self.update_message(parse(body)?, false).await,
+            "DeleteMessageBatch" => self.update_batch(parse(body)?, true).await,
+            "ChangeMessageVisibilityBatch" => self.update_batch(parse(body)?, false).await,
+            "GetQueueUrl" => self.get_queue_url(&parse(body)?),
+            "GetQueueAttributes" => self.get_queue_attributes(&parse(body)?),
             "ListQueues" => Ok(self.list(&parse(body)?)),
-            "ListDeadLetterSourceQueues" => self.sources(&parse(body)?),
+            "ListDeadLetterSourceQueues" => self.list_source_queues(&parse(body)?),
             "PurgeQueue" => self.purge(&parse(body)?).await,
             "StartMessageMoveTask" => self.start_move(&parse(body)?),
             "ListMessageMoveTasks" => self.list_moves(&parse(body)?),
             "CancelMessageMoveTask" => self.cancel_move(&parse(body)?),
             "ListQueueTags" => Ok(json!({})),
-            denied if DENIED.contains(&denied) => Err(SqsError::denied(denied)),
+            denied if DENIED_OPERATIONS.contains(&denied) => Err(SqsError::access_denied(denied)),
             _ => Err(SqsError::unknown_operation()),
         }
     }
@@ -214,32 +214,32 @@ impl<C: Consume> SqsCall<'_, C> {
     }
 
     fn arn(&self, queue: QueueId) -> String {
-        format!("arn:aws:sqs:{}:{ACCOUNT}:{}", self.region, queue.name())
+        format!("arn:aws:sqs:{}:{ACCOUNT_ID}:{}", self.region, queue.name())
     }
 
     async fn receive(&self, input: ReceiveInput) -> Result<Value, SqsError> {
-        let queue = queue(input.queue_url.as_deref())?;
+        let queue = queue_from_url(input.queue_url.as_deref())?;
         let limit = i64::try_from(MAX_BATCH_SIZE).unwrap_or(1);
-        let max = bounded(
+        let max = check_range(
             input.max_number_of_messages,
             "MaxNumberOfMessages",
             1,
             limit,
         )?;
-        let wait = bounded(input.wait_time_seconds, "WaitTimeSeconds", 0, MAX_WAIT)?;
-        let hidden = visibility(input.visibility_timeout)?;
+        let wait = check_range(input.wait_time_seconds, "WaitTimeSeconds", 0, MAX_WAIT)?;
+        let visibility_timeout = parse_visibility(input.visibility_timeout)?;
         let mut system = input.message_system_attribute_names;
         system.extend(input.attribute_names);
         let request = ReceiveRequest {
             capacity: None,
             skipped: Vec::new(),
             max: max.and_then(|max| usize::try_from(max).ok()).unwrap_or(1),
-            visibility: hidden.unwrap_or(self.queues.policy().visibility),
+            visibility: visibility_timeout.unwrap_or(self.queues.policy().visibility),
             wait: Duration::from_secs(wait.unwrap_or(0)),
-            attempt: attempt(input.receive_request_attempt_id)?,
+            attempt: check_attempt_id(input.receive_request_attempt_id)?,
             stop: self.stop.clone(),
         };
-        let waiting = self.telemetry.consumer_waits();
+        let waiting = self.telemetry.track_waiting_receive();
         let received = self.queues.receive(queue, &request).await?;
         drop(waiting);
         if received.is_empty() {
@@ -253,43 +253,44 @@ impl<C: Consume> SqsCall<'_, C> {
     }
 
     /// Deletes one message, or changes its visibility.
-    async fn single_entry(&self, input: HandleInput, deletes: bool) -> Result<Value, SqsError> {
-        let queue = queue(input.queue_url.as_deref())?;
+    async fn update_message(&self, input: HandleInput, deletes: bool) -> Result<Value, SqsError> {
+        let queue = queue_from_url(input.queue_url.as_deref())?;
         let text = input.receipt_handle;
-        let text = text.ok_or_else(|| SqsError::missing("ReceiptHandle"))?;
-        let hidden = visibility(input.visibility_timeout)?;
-        if !deletes && hidden.is_none() {
-            return Err(SqsError::missing("VisibilityTimeout"));
+        let text = text.ok_or_else(|| SqsError::missing_parameter("ReceiptHandle"))?;
+        let visibility_timeout = parse_visibility(input.visibility_timeout)?;
+        if !deletes && visibility_timeout.is_none() {
+            return Err(SqsError::missing_parameter("VisibilityTimeout"));
         }
-        let handle = ReceiptHandle::parse(&text, queue).ok_or_else(SqsError::no_handle)?;
+        let handle =
+            ReceiptHandle::parse(&text, queue).ok_or_else(SqsError::invalid_receipt_handle)?;
         let done = if deletes {
             self.queues.delete(queue, vec![handle]).await?
         } else {
-            let hidden = vec![(handle, hidden.unwrap_or_default())];
-            self.queues.hide(queue, hidden).await?
+            let visibility_changes = vec![(handle, visibility_timeout.unwrap_or_default())];
+            self.queues.hide(queue, visibility_changes).await?
         };
         match done.first() {
-            Some(Err(error)) => Err(SqsError::handle(*error, &text, deletes)),
+            Some(Err(error)) => Err(SqsError::from_handle_error(*error, &text, deletes)),
             _ => Ok(json!({})),
         }
     }
 
     /// Deletes up to ten messages, or changes their visibility. Each entry succeeds or fails separately.
-    async fn batch(&self, input: BatchInput, deletes: bool) -> Result<Value, SqsError> {
-        let queue = queue(input.queue_url.as_deref())?;
+    async fn update_batch(&self, input: BatchInput, deletes: bool) -> Result<Value, SqsError> {
+        let queue = queue_from_url(input.queue_url.as_deref())?;
         check_entries(&input.entries, deletes)?;
         let mut outcomes = Vec::new();
         let mut handles = Vec::new();
         let mut indexes = Vec::new();
         for (index, entry) in input.entries.iter().enumerate() {
             let read = || {
-                let hidden = visibility(entry.visibility_timeout)?;
-                if !deletes && hidden.is_none() {
-                    return Err(SqsError::missing("VisibilityTimeout"));
+                let visibility_timeout = parse_visibility(entry.visibility_timeout)?;
+                if !deletes && visibility_timeout.is_none() {
+                    return Err(SqsError::missing_parameter("VisibilityTimeout"));
                 }
                 let handle = ReceiptHandle::parse(&entry.receipt_handle, queue);
-                let handle = handle.ok_or_else(SqsError::no_handle)?;
-                Ok((handle, hidden.unwrap_or_default()))
+                let handle = handle.ok_or_else(SqsError::invalid_receipt_handle)?;
+                Ok((handle, visibility_timeout.unwrap_or_default()))
             };
             match read() {
                 Ok(handle) => {
@@ -310,8 +311,9 @@ impl<C: Consume> SqsCall<'_, C> {
         };
         for (index, done) in indexes.into_iter().zip(done) {
             let handle = &input.entries[index].receipt_handle;
-            let refuse = |error: HandleError| SqsError::handle(error, handle, deletes);
-            outcomes[index] = done.map_err(refuse);
+            let to_sqs_error =
+                |error: HandleError| SqsError::from_handle_error(error, handle, deletes);
+            outcomes[index] = done.map_err(to_sqs_error);
         }
         let mut successful = Vec::new();
         let mut failed = Vec::new();
@@ -329,18 +331,18 @@ impl<C: Consume> SqsCall<'_, C> {
         Ok(json!({ "Successful": successful, "Failed": failed }))
     }
 
-    fn url_of(&self, input: &QueueInput) -> Result<Value, SqsError> {
+    fn get_queue_url(&self, input: &QueueInput) -> Result<Value, SqsError> {
         let name = input.queue_name.as_deref();
-        let name = name.ok_or_else(|| SqsError::missing("QueueName"))?;
-        let queue = QueueId::named(name).ok_or_else(SqsError::no_queue)?;
+        let name = name.ok_or_else(|| SqsError::missing_parameter("QueueName"))?;
+        let queue = QueueId::from_name(name).ok_or_else(SqsError::queue_not_found)?;
         Ok(json!({ "QueueUrl": self.url(queue) }))
     }
 
     fn list(&self, input: &QueueInput) -> Value {
         let prefix = input.queue_name_prefix.as_deref().unwrap_or_default();
-        let named = QueueId::ALL.into_iter();
-        let named = named.filter(|queue| queue.name().starts_with(prefix));
-        let urls: Vec<String> = named.map(|queue| self.url(queue)).collect();
+        let matching_queues = QueueId::ALL.into_iter();
+        let matching_queues = matching_queues.filter(|queue| queue.name().starts_with(prefix));
+        let urls: Vec<String> = matching_queues.map(|queue| self.url(queue)).collect();
         if urls.is_empty() {
             json!({})
         } else {
@@ -348,34 +350,34 @@ impl<C: Consume> SqsCall<'_, C> {
         }
     }
 
-    fn sources(&self, input: &QueueInput) -> Result<Value, SqsError> {
-        let urls: Vec<String> = match queue(input.queue_url.as_deref())? {
+    fn list_source_queues(&self, input: &QueueInput) -> Result<Value, SqsError> {
+        let urls: Vec<String> = match queue_from_url(input.queue_url.as_deref())? {
             QueueId::Dead => vec![self.url(QueueId::Events)],
             QueueId::Events => Vec::new(),
         };
         Ok(json!({ "queueUrls": urls }))
     }
 
-    fn attributes(&self, input: &QueueInput) -> Result<Value, SqsError> {
-        let queue = queue(input.queue_url.as_deref())?;
-        let all = self.all_attributes(queue);
-        let mut chosen = Map::new();
+    fn get_queue_attributes(&self, input: &QueueInput) -> Result<Value, SqsError> {
+        let queue = queue_from_url(input.queue_url.as_deref())?;
+        let all_attributes = self.all_attributes(queue);
+        let mut selected = Map::new();
         for name in &input.attribute_names {
             if message::selects_all(name) {
-                chosen.clone_from(&all);
+                selected.clone_from(&all_attributes);
                 continue;
             }
-            match all.get(name) {
-                Some(value) => drop(chosen.insert(name.clone(), value.clone())),
+            match all_attributes.get(name) {
+                Some(value) => drop(selected.insert(name.clone(), value.clone())),
                 // SQS also omits a valid attribute that the queue does not have.
                 None if OTHER_ATTRIBUTES.contains(&name.as_str()) => {}
-                None => return Err(SqsError::attribute(name)),
+                None => return Err(SqsError::invalid_attribute(name)),
             }
         }
-        Ok(if chosen.is_empty() {
+        Ok(if selected.is_empty() {
             json!({})
         } else {
-            json!({ "Attributes": chosen })
+            json!({ "Attributes": selected })
         })
     }
 
@@ -422,24 +424,24 @@ impl<C: Consume> SqsCall<'_, C> {
     }
 
     async fn purge(&self, input: &QueueInput) -> Result<Value, SqsError> {
-        let queue = queue(input.queue_url.as_deref())?;
+        let queue = queue_from_url(input.queue_url.as_deref())?;
         if self.queues.purge(queue).await? {
             Ok(json!({}))
         } else {
-            Err(SqsError::purged(queue))
+            Err(SqsError::purge_in_progress(queue))
         }
     }
 
     fn start_move(&self, input: &MoveInput) -> Result<Value, SqsError> {
-        dead_letters(input)?;
+        check_move_source(input)?;
         if let Some(to) = &input.destination_arn
-            && named(to) != Some(QueueId::Events)
+            && queue_from_arn(to) != Some(QueueId::Events)
         {
             let message = "Dead letters of this queue can only be moved to events.fifo.";
             return Err(SqsError::unsupported(message));
         }
         let rate = input.max_number_of_messages_per_second;
-        let rate = bounded(rate, "MaxNumberOfMessagesPerSecond", 1, 500)?;
+        let rate = check_range(rate, "MaxNumberOfMessagesPerSecond", 1, 500)?;
         let rate = rate.and_then(|rate| u32::try_from(rate).ok());
         match self.queues.start_move(rate) {
             Some(handle) => Ok(json!({ "TaskHandle": handle })),
@@ -451,16 +453,16 @@ impl<C: Consume> SqsCall<'_, C> {
     }
 
     fn list_moves(&self, input: &MoveInput) -> Result<Value, SqsError> {
-        dead_letters(input)?;
-        let max = bounded(input.max_results, "MaxResults", 1, 10)?.unwrap_or(1);
+        check_move_source(input)?;
+        let max = check_range(input.max_results, "MaxResults", 1, 10)?.unwrap_or(1);
         let max = usize::try_from(max).unwrap_or(1);
-        let moves = self.queues.moves();
-        let shown = moves.iter().take(max).map(|task| self.move_task_json(task));
-        Ok(json!({ "Results": shown.collect::<Vec<_>>() }))
+        let moves = self.queues.move_tasks();
+        let task_list = moves.iter().take(max).map(|task| self.move_task_json(task));
+        Ok(json!({ "Results": task_list.collect::<Vec<_>>() }))
     }
 
     fn move_task_json(&self, task: &MoveTask) -> Value {
-        let mut shown = json!({
+        let mut task_json = json!({
             "Status": match task.state {
                 MoveStatus::Running => "RUNNING",
                 MoveStatus::Completed => "COMPLETED",
@@ -475,17 +477,18 @@ impl<C: Consume> SqsCall<'_, C> {
             "StartedTimestamp": task.started_at,
         });
         if task.state == MoveStatus::Running {
-            shown["TaskHandle"] = json!(task.handle);
+            task_json["TaskHandle"] = json!(task.handle);
         }
-        shown
+        task_json
     }
 
     fn cancel_move(&self, input: &MoveInput) -> Result<Value, SqsError> {
         let handle = input.task_handle.as_deref();
-        let handle = handle.ok_or_else(|| SqsError::missing("TaskHandle"))?;
-        let moved = self.queues.cancel_move(handle);
-        let moved = moved.ok_or_else(|| SqsError::no_resource("Task does not exist."))?;
-        Ok(json!({ "ApproximateNumberOfMessagesMoved": moved }))
+        let handle = handle.ok_or_else(|| SqsError::missing_parameter("TaskHandle"))?;
+        let moved_count = self.queues.cancel_move(handle);
+        let moved_count =
+            moved_count.ok_or_else(|| SqsError::resource_not_found("Task does not exist."))?;
+        Ok(json!({ "ApproximateNumberOfMessagesMoved": moved_count }))
     }
 }
 
@@ -500,22 +503,22 @@ const OTHER_ATTRIBUTES: [&str; 7] = [
     "RedrivePolicy",
 ];
 
-fn named(arn: &str) -> Option<QueueId> {
-    QueueId::named(arn.rsplit(':').next()?)
+fn queue_from_arn(arn: &str) -> Option<QueueId> {
+    QueueId::from_name(arn.rsplit(':').next()?)
 }
 
 /// Checks that `SourceArn` names the dead-letter queue, which is the only queue that messages can be moved from.
-fn dead_letters(input: &MoveInput) -> Result<(), SqsError> {
+fn check_move_source(input: &MoveInput) -> Result<(), SqsError> {
     let arn = input.source_arn.as_deref();
-    let arn = arn.ok_or_else(|| SqsError::missing("SourceArn"))?;
-    match named(arn) {
+    let arn = arn.ok_or_else(|| SqsError::missing_parameter("SourceArn"))?;
+    match queue_from_arn(arn) {
         Some(QueueId::Dead) => Ok(()),
-        Some(QueueId::Events) => Err(SqsError::value(
+        Some(QueueId::Events) => Err(SqsError::invalid_value(
             arn,
             "SourceArn",
             "Source queue must be configured as a Dead Letter Queue.",
         )),
-        None => Err(SqsError::no_resource(
+        None => Err(SqsError::resource_not_found(
             "The resource that you specified for the SourceArn parameter doesn't exist.",
         )),
     }
@@ -530,15 +533,15 @@ fn check_entries(entries: &[BatchEntry], deletes: bool) -> Result<(), SqsError> 
         }));
     }
     if entries.len() > MAX_BATCH_SIZE {
-        return Err(SqsError::too_many(entries.len()));
+        return Err(SqsError::too_many_entries(entries.len()));
     }
     let is_id_byte = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     for (n, entry) in entries.iter().enumerate() {
         if entry.id.is_empty() || entry.id.len() > 80 || !entry.id.bytes().all(is_id_byte) {
-            return Err(SqsError::entry_id());
+            return Err(SqsError::invalid_entry_id());
         }
         if entries[..n].iter().any(|before| before.id == entry.id) {
-            return Err(SqsError::repeated(&entry.id));
+            return Err(SqsError::duplicate_entry_id(&entry.id));
         }
     }
     Ok(())

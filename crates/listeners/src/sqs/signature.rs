@@ -20,11 +20,11 @@ use super::error::SqsError;
 pub type AccessKeys = BTreeMap<String, AccessSecret>;
 
 /// The maximum difference between a signature's time and the local clock (AWS General Reference: 5 minutes).
-const SKEW: Duration = Duration::from_mins(5);
+const MAX_CLOCK_SKEW: Duration = Duration::from_mins(5);
 
 /// The maximum length of the path and query. SDKs send only `/`, and the signer panics if the encoded query is too
 /// long.
-const MAX_TARGET: usize = 2048;
+const MAX_TARGET_LENGTH: usize = 2048;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
@@ -95,7 +95,7 @@ impl<'a> Authorization<'a> {
 }
 
 /// Rejects a request whose access key id is not in `keys`. Does not verify the signature.
-pub(super) fn names_key(head: &Parts, keys: &AccessKeys) -> Result<(), SqsError> {
+pub(super) fn check_access_key_id(head: &Parts, keys: &AccessKeys) -> Result<(), SqsError> {
     let id = Authorization::from_head(head)?.id;
     keys.contains_key(id)
         .then_some(())
@@ -134,8 +134,8 @@ pub(super) fn verify(
         let message = "Credential should be scoped to correct service: 'sqs'.";
         return Err(SqsError::incomplete_signature(message));
     }
-    let date = text(head, "x-amz-date").unwrap_or_default();
-    let time = moment(date).ok_or_else(|| {
+    let date = header_text(head, "x-amz-date").unwrap_or_default();
+    let time = parse_timestamp(date).ok_or_else(|| {
         SqsError::incomplete_signature(
             "Date must be in ISO-8601 'basic format', as 20231114T221320Z.",
         )
@@ -153,8 +153,8 @@ pub(super) fn verify(
         return Err(SqsError::unknown_key());
     }
     let now = UNIX_EPOCH + Duration::from_millis(now);
-    if time + SKEW < now || now + SKEW < time {
-        return Err(SqsError::skewed(date, time < now));
+    if time + MAX_CLOCK_SKEW < now || now + MAX_CLOCK_SKEW < time {
+        return Err(SqsError::clock_skew(date, time < now));
     }
     let Authorization {
         region,
@@ -167,7 +167,7 @@ pub(super) fn verify(
         region,
         service,
     };
-    let request = signable(head, &signed, body);
+    let request = signable_request(head, &signed, body);
     if !request.is_some_and(|request| secret.verifies(scope, request, signature)) {
         return Err(SqsError::wrong_signature());
     }
@@ -178,7 +178,7 @@ pub(super) fn verify(
 }
 
 /// Returns the request with only its signed headers, or `None` if the signer cannot process the request.
-fn signable<'a>(
+fn signable_request<'a>(
     head: &'a Parts,
     signed: &BTreeSet<&str>,
     body: &'a [u8],
@@ -190,10 +190,11 @@ fn signable<'a>(
         }
     }
     let target = head.uri.path_and_query().map_or("/", PathAndQuery::as_str);
-    if !target.starts_with('/') || target.len() > MAX_TARGET {
+    if !target.starts_with('/') || target.len() > MAX_TARGET_LENGTH {
         return None;
     }
-    let body = if is_for_s3(head) && text(head, "x-amz-content-sha256") == Some("UNSIGNED-PAYLOAD")
+    let body = if is_for_s3(head)
+        && header_text(head, "x-amz-content-sha256") == Some("UNSIGNED-PAYLOAD")
     {
         SignableBody::UnsignedPayload
     } else {
@@ -205,15 +206,15 @@ fn signable<'a>(
 /// Returns the host that the request was sent to, from the `Host` header or from `:authority` in HTTP/2.
 pub(super) fn host(head: &Parts) -> &str {
     let authority = head.uri.authority().map(Authority::as_str);
-    text(head, "host").or(authority).unwrap_or_default()
+    header_text(head, "host").or(authority).unwrap_or_default()
 }
 
-fn text<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
+fn header_text<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
     head.headers.get(name)?.to_str().ok()
 }
 
 /// Parses a timestamp such as `20231114T221320Z`.
-fn moment(date: &str) -> Option<SystemTime> {
+fn parse_timestamp(date: &str) -> Option<SystemTime> {
     let is_basic = date.len() == 16
         && date.bytes().enumerate().all(|(n, b)| match n {
             8 => b == b'T',
@@ -256,7 +257,7 @@ mod tests {
     }
 
     /// Returns a request that is signed as a consumer would sign it, including the `user-agent` header.
-    fn signed(date: &str, secret: &str, id: &str) -> Parts {
+    fn signed_request(date: &str, secret: &str, id: &str) -> Parts {
         let names = "host;user-agent;x-amz-date;x-amz-target";
         let request = Request::post("/")
             .header("host", "127.0.0.1:9324")
@@ -272,7 +273,7 @@ mod tests {
         let request = HEXLOWER.encode(&sha256(request.as_bytes()));
         let scope = format!("{}/eu-west-1/sqs/aws4_request", &date[..8]);
         let to_sign = format!("{ALGORITHM}\n{date}\n{scope}\n{request}");
-        let key = generate_signing_key(secret, moment(date).unwrap(), "eu-west-1", "sqs");
+        let key = generate_signing_key(secret, parse_timestamp(date).unwrap(), "eu-west-1", "sqs");
         let signature = calculate_signature(key, to_sign.as_bytes());
         let authorization = format!(
             "{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}"
@@ -282,7 +283,7 @@ mod tests {
         head
     }
 
-    fn code(head: &Parts, body: &[u8]) -> Result<String, &'static str> {
+    fn region_or_error_code(head: &Parts, body: &[u8]) -> Result<String, &'static str> {
         let verified = verify(head, body, &keys(), NOON);
         verified
             .map(|signer| signer.region)
@@ -291,28 +292,44 @@ mod tests {
 
     #[test]
     fn only_a_client_with_the_secret_is_authenticated() {
-        let good = signed("20231114T221320Z", SECRET, "worker");
-        assert_eq!(code(&good, BODY), Ok("eu-west-1".into()));
-        assert_eq!(code(&good, b"{ }"), Err("SignatureDoesNotMatch"));
-        let other = signed("20231114T221320Z", "another-secret-of-length", "worker");
-        assert_eq!(code(&other, BODY), Err("SignatureDoesNotMatch"));
-        let unknown = signed("20231114T221320Z", SECRET, "nobody");
-        assert_eq!(code(&unknown, BODY), Err("InvalidClientTokenId"));
-        assert!(names_key(&good, &keys()).is_ok());
-        let refused = names_key(&unknown, &keys()).unwrap_err();
+        let valid_request = signed_request("20231114T221320Z", SECRET, "worker");
         assert_eq!(
-            refused.code, "InvalidClientTokenId",
+            region_or_error_code(&valid_request, BODY),
+            Ok("eu-west-1".into())
+        );
+        assert_eq!(
+            region_or_error_code(&valid_request, b"{ }"),
+            Err("SignatureDoesNotMatch")
+        );
+        let other_request =
+            signed_request("20231114T221320Z", "another-secret-of-length", "worker");
+        assert_eq!(
+            region_or_error_code(&other_request, BODY),
+            Err("SignatureDoesNotMatch")
+        );
+        let unknown = signed_request("20231114T221320Z", SECRET, "nobody");
+        assert_eq!(
+            region_or_error_code(&unknown, BODY),
+            Err("InvalidClientTokenId")
+        );
+        assert!(check_access_key_id(&valid_request, &keys()).is_ok());
+        let key_error = check_access_key_id(&unknown, &keys()).unwrap_err();
+        assert_eq!(
+            key_error.code, "InvalidClientTokenId",
             "before its body is read"
         );
-        let mut other = signed("20231114T221320Z", SECRET, "worker");
+        let mut other_request = signed_request("20231114T221320Z", SECRET, "worker");
         let target = "AmazonSQS.PurgeQueue".parse().unwrap();
-        other.headers.insert("x-amz-target", target);
-        assert_eq!(code(&other, BODY), Err("SignatureDoesNotMatch"));
+        other_request.headers.insert("x-amz-target", target);
+        assert_eq!(
+            region_or_error_code(&other_request, BODY),
+            Err("SignatureDoesNotMatch")
+        );
     }
 
     #[test]
     fn odd_targets_and_a_missing_host_are_rejected_without_a_panic() {
-        let long = format!("/?{}", "!".repeat(60_000));
+        let long_target = format!("/?{}", "!".repeat(60_000));
         for target in [
             "*",
             "example.com:80",
@@ -320,31 +337,37 @@ mod tests {
             "//",
             "http://a?b",
             "/{\"é}?é=|^`[]",
-            &long,
+            &long_target,
         ] {
-            let mut head = signed("20231114T221320Z", SECRET, "worker");
+            let mut head = signed_request("20231114T221320Z", SECRET, "worker");
             head.uri = target.parse().unwrap();
             head.headers.remove("host");
-            assert_eq!(code(&head, BODY), Err("SignatureDoesNotMatch"));
+            assert_eq!(
+                region_or_error_code(&head, BODY),
+                Err("SignatureDoesNotMatch")
+            );
         }
     }
 
     #[test]
-    fn a_clock_may_be_five_minutes_off() {
+    fn a_signature_tolerates_five_minutes_of_clock_skew() {
         for (date, expected) in [
             ("20231114T221820Z", Ok("eu-west-1".to_owned())),
             ("20231114T221821Z", Err("SignatureDoesNotMatch")),
             ("20231114T220820Z", Ok("eu-west-1".to_owned())),
             ("20231114T220819Z", Err("SignatureDoesNotMatch")),
         ] {
-            assert_eq!(code(&signed(date, SECRET, "worker"), BODY), expected);
+            assert_eq!(
+                region_or_error_code(&signed_request(date, SECRET, "worker"), BODY),
+                expected
+            );
         }
     }
 
     #[test]
     fn an_incomplete_signature_is_rejected_with_a_specific_error() {
-        let mut head = signed("20231114T221320Z", SECRET, "worker");
-        let whole = head.headers["authorization"].to_str().unwrap().to_owned();
+        let mut head = signed_request("20231114T221320Z", SECRET, "worker");
+        let authorization = head.headers["authorization"].to_str().unwrap().to_owned();
         for (from, to) in [
             ("Signature=", "Sig="),
             ("AWS4-HMAC-SHA256", "Basic"),
@@ -353,15 +376,25 @@ mod tests {
             ("/sqs/", "/sns/"),
             ("20231114/", "20231115/"),
         ] {
-            let text = whole.replacen(from, to, 1).parse().unwrap();
+            let text = authorization.replacen(from, to, 1).parse().unwrap();
             head.headers.insert("authorization", text);
-            assert_eq!(code(&head, BODY), Err("IncompleteSignature"), "{from}");
+            assert_eq!(
+                region_or_error_code(&head, BODY),
+                Err("IncompleteSignature"),
+                "{from}"
+            );
         }
         head.headers.remove("authorization");
-        assert_eq!(code(&head, BODY), Err("MissingAuthenticationToken"));
-        let mut session = signed("20231114T221320Z", SECRET, "worker");
+        assert_eq!(
+            region_or_error_code(&head, BODY),
+            Err("MissingAuthenticationToken")
+        );
+        let mut session = signed_request("20231114T221320Z", SECRET, "worker");
         let token = "token".parse().unwrap();
         session.headers.insert("x-amz-security-token", token);
-        assert_eq!(code(&session, BODY), Err("InvalidClientTokenId"));
+        assert_eq!(
+            region_or_error_code(&session, BODY),
+            Err("InvalidClientTokenId")
+        );
     }
 }

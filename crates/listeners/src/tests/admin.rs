@@ -18,8 +18,8 @@ struct Operators {
     _stop: oneshot::Sender<()>,
 }
 
-async fn operators(access: AdminAccess) -> Operators {
-    let rig = rig(limits());
+async fn admin_server(access: AdminAccess) -> Operators {
+    let server = test_server(limits());
     let request = ClaimRequest {
         key: "claimed".into(),
         token: ClaimToken::new(),
@@ -31,14 +31,14 @@ async fn operators(access: AdminAccess) -> Operators {
         ttl: Duration::from_secs(60),
         take_over: None,
     };
-    let claimed = rig.gateway.backend.store.claim(&request).await.unwrap();
-    assert!(matches!(claimed, ClaimResult::Owner(_)));
-    let admin = AdminHandler::new(Arc::clone(&rig.gateway), Arc::default(), access);
-    let telemetry = Arc::clone(&rig.gateway.telemetry);
+    let claim_result = server.gateway.backend.store.claim(&request).await.unwrap();
+    assert!(matches!(claim_result, ClaimResult::Owner(_)));
+    let admin = AdminHandler::new(Arc::clone(&server.gateway), Arc::default(), access);
+    let telemetry = Arc::clone(&server.gateway.telemetry);
     let (address, stop) = start(admin, None, limits(), telemetry);
     Operators {
         address,
-        rig,
+        rig: server,
         _stop: stop,
     }
 }
@@ -63,10 +63,10 @@ impl Operators {
 }
 
 #[tokio::test]
-async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
-    let operators = operators(AdminAccess::default()).await;
+async fn a_dns_rebinding_request_cannot_read_events_or_delete_claims() {
+    let operators = admin_server(AdminAccess::default()).await;
     let address = operators.address;
-    let before = format!("{:?}", operators.claim().await.unwrap());
+    let claim_before = format!("{:?}", operators.claim().await.unwrap());
     let forget =
         format!("POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes");
     let get = "GET /events HTTP/1.1".to_owned();
@@ -97,12 +97,18 @@ async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
     let response = operators
         .send_request(&format!("{get}\r\nhost: evil.example"))
         .await;
-    assert!(content(&response).contains("`admin.hosts`"), "{response}");
+    assert!(
+        response_body(&response).contains("`admin.hosts`"),
+        "{response}"
+    );
     let response = operators
         .send_request("GET http://evil.example/events HTTP/1.1\r\nhost: 127.0.0.1")
         .await;
     assert_eq!(status(&response), "403", "{response}");
-    assert_eq!(format!("{:?}", operators.claim().await.unwrap()), before);
+    assert_eq!(
+        format!("{:?}", operators.claim().await.unwrap()),
+        claim_before
+    );
     // The same request succeeds with an allowed host.
     let response = operators
         .send_request(&format!("{get}\r\nhost: {address}"))
@@ -111,8 +117,8 @@ async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
 }
 
 #[tokio::test]
-async fn addresses_localhost_and_configured_names_are_answered() {
-    let operators = operators(AdminAccess {
+async fn ip_addresses_localhost_and_configured_names_are_accepted_as_the_host() {
+    let operators = admin_server(AdminAccess {
         hosts: vec!["Admin.internal".into()],
         token: None,
     })
@@ -138,7 +144,7 @@ async fn addresses_localhost_and_configured_names_are_answered() {
 #[tokio::test]
 async fn without_the_token_only_liveness_and_readiness_are_exposed() {
     let key = AdminToken::new(TOKEN.as_bytes()).unwrap();
-    let operators = operators(AdminAccess {
+    let operators = admin_server(AdminAccess {
         hosts: Vec::new(),
         token: Some(key),
     })
@@ -148,8 +154,8 @@ async fn without_the_token_only_liveness_and_readiness_are_exposed() {
         operators.send_request(&head).await
     };
     let right = format!("\r\nauthorization: Bearer {TOKEN}");
-    let wrong = ["", "\r\nauthorization: Bearer ", "\r\nauthorization: é"];
-    let others = [
+    let invalid_headers = ["", "\r\nauthorization: Bearer ", "\r\nauthorization: é"];
+    let wrong_token_headers = [
         format!("\r\nauthorization: {TOKEN}"),
         format!("\r\nauthorization: Basic {TOKEN}"),
         format!("\r\nauthorization: Bearer {TOKEN}x"),
@@ -158,7 +164,10 @@ async fn without_the_token_only_liveness_and_readiness_are_exposed() {
     let forget = format!(
         "POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes\r\nhost: localhost"
     );
-    for wrong in wrong.into_iter().chain(others.iter().map(String::as_str)) {
+    for wrong in invalid_headers
+        .into_iter()
+        .chain(wrong_token_headers.iter().map(String::as_str))
+    {
         for target in [
             "GET /events",
             "GET /rejects",
@@ -173,10 +182,10 @@ async fn without_the_token_only_liveness_and_readiness_are_exposed() {
         let response = operators.send_request(&format!("{forget}{wrong}")).await;
         assert_eq!(status(&response), "401", "{response}");
         assert_eq!(
-            content(&send("GET /readyz", wrong).await),
+            response_body(&send("GET /readyz", wrong).await),
             r#"{"ready":false}"#
         );
-        assert_eq!(content(&send("GET /healthz", wrong).await), "ok\n");
+        assert_eq!(response_body(&send("GET /healthz", wrong).await), "ok\n");
     }
     assert!(operators.claim().await.is_some());
     assert_eq!(status(&send("GET /events", &right).await), "200");

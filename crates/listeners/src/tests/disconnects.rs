@@ -34,7 +34,7 @@ struct Gated {
 }
 
 impl Gated {
-    async fn pass(&self, here: Gate) {
+    async fn wait_at_gate(&self, here: Gate) {
         if here == self.gate {
             self.reached.add_permits(1);
             // The test opens the gate for all callers by closing this semaphore.
@@ -45,14 +45,14 @@ impl Gated {
 
 impl ClaimStore for Gated {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
-        self.pass(Gate::BeforeClaim).await;
-        let claimed = self.pair.store.claim(request).await;
-        self.pass(Gate::AfterClaim).await;
-        claimed
+        self.wait_at_gate(Gate::BeforeClaim).await;
+        let claim_result = self.pair.store.claim(request).await;
+        self.wait_at_gate(Gate::AfterClaim).await;
+        claim_result
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
-        self.pass(Gate::BeforeSettle).await;
+        self.wait_at_gate(Gate::BeforeSettle).await;
         self.pair.store.settle(settlement).await
     }
 
@@ -71,10 +71,10 @@ impl ClaimStore for Gated {
 
 impl EventQueue for Gated {
     async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
-        self.pass(Gate::BeforeSend).await;
-        let sent = self.pair.queue.send(message, lease).await;
-        self.pass(Gate::AfterSend).await;
-        sent
+        self.wait_at_gate(Gate::BeforeSend).await;
+        let send_result = self.pair.queue.send(message, lease).await;
+        self.wait_at_gate(Gate::AfterSend).await;
+        send_result
     }
 
     fn name(&self) -> &'static str {
@@ -100,12 +100,12 @@ impl Backend for Gated {
     }
 }
 
-fn gated(gate: Gate) -> TestServer<Gated> {
-    let roomy = ConnectionLimits {
+fn gated_server(gate: Gate) -> TestServer<Gated> {
+    let large_limits = ConnectionLimits {
         memory_budget: 1 << 20,
         ..limits()
     };
-    rig_on(roomy, None, |clock| Gated {
+    test_server_with_backend(large_limits, None, |clock| Gated {
         pair: MemoryPair::new(clock, Duration::from_secs(300)),
         gate,
         reached: Semaphore::new(0),
@@ -125,9 +125,9 @@ enum Hangup {
 }
 
 /// Sends a delivery, and disconnects when its processing has reached the gate.
-async fn deliver_and_hang_up(rig: &TestServer<Gated>, mode: Hangup) {
-    let mut stream = TcpStream::connect(rig.address).await.unwrap();
-    let reached = &rig.gateway.backend.reached;
+async fn deliver_and_hang_up(server: &TestServer<Gated>, mode: Hangup) {
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    let gate_reached = &server.gateway.backend.reached;
     if let Hangup::RstStream = mode {
         let handshake =
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
@@ -136,14 +136,14 @@ async fn deliver_and_hang_up(rig: &TestServer<Gated>, mode: Hangup) {
         let body = http_body_util::Full::new(bytes::Bytes::from_static(b"{}"));
         let request = Request::post("http://x/in/t/s").body(body).unwrap();
         let response = tokio::spawn(sender.send_request(request));
-        reached.acquire().await.unwrap().forget();
+        gate_reached.acquire().await.unwrap().forget();
         // Dropping the response future resets the stream but keeps the connection open.
         response.abort();
         let _ = response.await;
         return;
     }
     stream.write_all(REQUEST).await.unwrap();
-    reached.acquire().await.unwrap().forget();
+    gate_reached.acquire().await.unwrap().forget();
     if let Hangup::Rst = mode {
         stream.set_zero_linger().unwrap();
     }
@@ -151,28 +151,28 @@ async fn deliver_and_hang_up(rig: &TestServer<Gated>, mode: Hangup) {
 }
 
 #[tokio::test]
-async fn a_leader_that_hangs_up_at_any_step_in_any_way_leaves_its_event_and_its_followers_alone() {
+async fn a_disconnect_of_the_first_sender_affects_neither_its_event_nor_waiting_duplicates() {
     use Gate::{AfterClaim, AfterSend, BeforeClaim, BeforeSend, BeforeSettle};
     for gate in [BeforeClaim, AfterClaim, BeforeSend, AfterSend, BeforeSettle] {
         for mode in [Hangup::Fin, Hangup::Rst, Hangup::RstStream] {
-            let rig = Arc::new(gated(gate));
-            deliver_and_hang_up(&rig, mode).await;
+            let server = Arc::new(gated_server(gate));
+            deliver_and_hang_up(&server, mode).await;
             let followers: Vec<_> = (0..FOLLOWERS)
                 .map(|_| {
-                    let rig = Arc::clone(&rig);
-                    tokio::spawn(async move { rig.exchange(REQUEST).await })
+                    let server = Arc::clone(&server);
+                    tokio::spawn(async move { server.exchange(REQUEST).await })
                 })
                 .collect();
-            while rig.plugin.calls().len() <= FOLLOWERS {
+            while server.plugin.calls().len() <= FOLLOWERS {
                 tokio::task::yield_now().await;
             }
-            rig.gateway.backend.opened.close();
+            server.gateway.backend.opened.close();
             for follower in followers {
                 let response = follower.await.unwrap();
                 assert_eq!(status(&response), "200", "{gate:?} {mode:?}: {response}");
             }
-            assert!(rig.gateway.drain(Duration::from_secs(30)).await);
-            assert_eq!(rig.messages(), 1, "{gate:?} {mode:?}");
+            assert!(server.gateway.drain(Duration::from_secs(30)).await);
+            assert_eq!(server.message_count(), 1, "{gate:?} {mode:?}");
         }
     }
 }

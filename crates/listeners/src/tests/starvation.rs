@@ -42,56 +42,59 @@ impl Body for Slowly {
 }
 
 /// Opens an HTTP/2 connection. Returns its request sender, and a task that finishes when the connection closes.
-async fn http2_to(
-    rig: &TestServer,
+async fn connect_http2(
+    server: &TestServer,
 ) -> (
     hyper::client::conn::http2::SendRequest<Slowly>,
     tokio::task::JoinHandle<()>,
 ) {
-    let stream = TcpStream::connect(rig.address).await.unwrap();
+    let stream = TcpStream::connect(server.address).await.unwrap();
     let handshake =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
     let (sender, connection) = handshake.await.unwrap();
-    let closed = tokio::spawn(async move {
+    let connection_task = tokio::spawn(async move {
         let _ = connection.await;
     });
-    (sender, closed)
+    (sender, connection_task)
 }
 
-async fn until(description: &str, condition: impl Fn() -> bool) {
+async fn wait_until(description: &str, condition: impl Fn() -> bool) {
     let waiting = async {
         while !condition() {
             tokio::task::yield_now().await;
         }
     };
-    let waited = timeout(DEADLINE, waiting).await;
-    assert!(waited.is_ok(), "never: {description}");
+    let wait_result = timeout(DEADLINE, waiting).await;
+    assert!(wait_result.is_ok(), "never: {description}");
 }
 
 /// Returns the bytes charged to the memory budget, which shows how many request heads and how much body data have
 /// arrived.
-fn heads(rig: &TestServer) -> usize {
-    rig.gateway.pressure.load().bytes()
+fn budget_bytes_used(server: &TestServer) -> usize {
+    server.gateway.pressure.load().bytes()
 }
 
 #[tokio::test]
-async fn bodies_that_were_announced_and_never_sent_take_nothing_from_another_tenant() {
-    let rig = rig(long_timeouts());
-    let ways = ["transfer-encoding: chunked", "content-length: 1048576"];
+async fn announced_but_unsent_bodies_do_not_starve_another_tenant() {
+    let server = test_server(long_timeouts());
+    let cases = ["transfer-encoding: chunked", "content-length: 1048576"];
     let mut open = Vec::new();
     for n in 0..512 {
         let head = format!(
             "POST /in/t/s HTTP/1.1\r\nhost: x\r\n{}\r\n\r\n",
-            ways[n % 2]
+            cases[n % 2]
         );
-        let mut stream = TcpStream::connect(rig.address).await.unwrap();
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(head.as_bytes()).await.unwrap();
         open.push(stream);
     }
     // Each request head is charged more than 20 bytes.
-    until("all heads have come", || heads(&rig) > 512 * 20).await;
+    wait_until("all heads have come", || {
+        budget_bytes_used(&server) > 512 * 20
+    })
+    .await;
     for tenant in ["u", "t"] {
-        let response = rig
+        let response = server
             .request(&format!("POST /in/{tenant}/s HTTP/1.1"), b"{}")
             .await;
         assert_eq!(status(&response), "202", "{response}");
@@ -99,11 +102,11 @@ async fn bodies_that_were_announced_and_never_sent_take_nothing_from_another_ten
 }
 
 #[tokio::test]
-async fn two_http2_connections_with_all_their_streams_open_take_nothing_from_another_tenant() {
-    let rig = rig(long_timeouts());
+async fn two_http2_connections_with_all_streams_open_do_not_starve_another_tenant() {
+    let server = test_server(long_timeouts());
     let mut open = Vec::new();
     for _ in 0..2 {
-        let (mut sender, _) = http2_to(&rig).await;
+        let (mut sender, _) = connect_http2(&server).await;
         for _ in 0..MAX_STREAMS {
             let (never, body) = mpsc::unbounded_channel();
             let request = Request::post("http://x/in/t/s").body(Slowly(body)).unwrap();
@@ -111,9 +114,12 @@ async fn two_http2_connections_with_all_their_streams_open_take_nothing_from_ano
         }
     }
     let streams = 2 * MAX_STREAMS as usize;
-    until("all streams are open", || heads(&rig) >= 7 * streams).await;
+    wait_until("all streams are open", || {
+        budget_bytes_used(&server) >= 7 * streams
+    })
+    .await;
     for tenant in ["u", "t"] {
-        let response = rig
+        let response = server
             .request(&format!("POST /in/{tenant}/s HTTP/1.1"), b"{}")
             .await;
         assert_eq!(status(&response), "202", "{response}");
@@ -121,75 +127,75 @@ async fn two_http2_connections_with_all_their_streams_open_take_nothing_from_ano
 }
 
 #[tokio::test]
-async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_part() {
+async fn a_source_flooded_with_partial_bodies_stays_within_its_memory_share() {
     const SENDERS: usize = 40;
-    const SENT: usize = 3000;
-    let rig = rig(ConnectionLimits {
+    const BYTES_PER_SENDER: usize = 3000;
+    let server = test_server(ConnectionLimits {
         max_body: 4096,
         memory_budget: 256 << 10,
         ..long_timeouts()
     });
-    let refused = Arc::new(AtomicUsize::new(0));
+    let rejected_count = Arc::new(AtomicUsize::new(0));
     let mut floods = Vec::new();
     for _ in 0..SENDERS {
-        let mut stream = TcpStream::connect(rig.address).await.unwrap();
-        let refused = Arc::clone(&refused);
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        let rejected_count = Arc::clone(&rejected_count);
         floods.push(tokio::spawn(async move {
             let head = b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4096\r\n\r\n";
-            stream.write_all(&[head.as_slice(), &[b'x'; SENT]].concat()).await.unwrap();
+            stream.write_all(&[head.as_slice(), &[b'x'; BYTES_PER_SENDER]].concat()).await.unwrap();
             let response = read_all(&mut stream).await;
             assert_eq!(status(&response), "503", "{response}");
-            refused.fetch_add(1, Ordering::SeqCst);
+            rejected_count.fetch_add(1, Ordering::SeqCst);
         }));
     }
-    let held = || heads(&rig);
-    until("all were taken or refused", || {
-        let refused = refused.load(Ordering::SeqCst);
-        refused > 0 && refused + held() / SENT >= SENDERS
+    let used_bytes = || budget_bytes_used(&server);
+    wait_until("all were taken or refused", || {
+        let rejected_count = rejected_count.load(Ordering::SeqCst);
+        rejected_count > 0 && rejected_count + used_bytes() / BYTES_PER_SENDER >= SENDERS
     })
     .await;
-    assert!(held() <= 64 << 10, "{} bytes", held());
-    let full = [b'y'; 4096];
-    let response = rig.request("POST /in/t/s HTTP/1.1", &full).await;
+    assert!(used_bytes() <= 64 << 10, "{} bytes", used_bytes());
+    let full_body = [b'y'; 4096];
+    let response = server.request("POST /in/t/s HTTP/1.1", &full_body).await;
     assert_eq!(status(&response), "503", "{response}");
     assert!(response.contains("retry-after: "), "{response}");
-    let response = rig.request("POST /in/u/s HTTP/1.1", &full).await;
+    let response = server.request("POST /in/u/s HTTP/1.1", &full_body).await;
     assert_eq!(status(&response), "202", "{response}");
     // Aborted requests release their share of the budget.
     floods.iter().for_each(tokio::task::JoinHandle::abort);
-    until("all is given back", || held() == 0).await;
-    let response = rig.request("POST /in/t/s HTTP/1.1", &full).await;
+    wait_until("all is given back", || used_bytes() == 0).await;
+    let response = server.request("POST /in/t/s HTTP/1.1", &full_body).await;
     assert_eq!(status(&response), "202", "{response}");
 }
 
 #[tokio::test]
-async fn requests_in_flight_are_bounded_whatever_they_hold() {
-    let rig = rig(ConnectionLimits {
+async fn the_number_of_requests_in_flight_is_bounded_regardless_of_their_size() {
+    let server = test_server(ConnectionLimits {
         max_requests: 8,
         ..long_timeouts()
     });
     let head = b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n";
     let mut open = Vec::new();
     for _ in 0..2 {
-        let mut stream = TcpStream::connect(rig.address).await.unwrap();
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(head).await.unwrap();
         open.push(stream);
     }
-    until("both have come", || heads(&rig) > 2 * 20).await;
-    let response = rig.request("GET /in/t/s HTTP/1.1", b"").await;
+    wait_until("both have come", || budget_bytes_used(&server) > 2 * 20).await;
+    let response = server.request("GET /in/t/s HTTP/1.1", b"").await;
     assert_eq!(status(&response), "503", "{response}");
-    let response = rig.request("POST /in/u/s HTTP/1.1", b"{}").await;
+    let response = server.request("POST /in/u/s HTTP/1.1", b"{}").await;
     assert_eq!(status(&response), "202", "{response}");
 }
 
 #[tokio::test]
-async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
-    let rig = rig(ConnectionLimits {
+async fn a_trickling_body_is_rejected_long_before_the_body_timeout() {
+    let server = test_server(ConnectionLimits {
         body_grace: Duration::from_millis(200),
         min_body_rate: 1000,
         ..long_timeouts()
     });
-    let stream = TcpStream::connect(rig.address).await.unwrap();
+    let stream = TcpStream::connect(server.address).await.unwrap();
     let (mut from, mut to) = stream.into_split();
     let head =
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4000\r\n\r\n";
@@ -202,26 +208,26 @@ async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
         std::future::pending::<()>().await;
     };
     let mut response = Vec::new();
-    let reading = timeout(DEADLINE, from.read_to_end(&mut response));
+    let read_response = timeout(DEADLINE, from.read_to_end(&mut response));
     tokio::select! {
-        _ = reading => {}
+        _ = read_response => {}
         () = trickle => {}
     }
     let response = String::from_utf8_lossy(&response);
     assert_eq!(status(&response), "408", "{response}");
-    assert_eq!(rig.messages(), 0);
+    assert_eq!(server.message_count(), 0);
 }
 
 #[tokio::test]
 async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_stream_is_not() {
-    let rig = rig(ConnectionLimits {
+    let server = test_server(ConnectionLimits {
         idle_timeout: Duration::from_millis(200),
         // Also the interval at which a connection with a stream is checked for having become idle.
         header_timeout: Duration::from_secs(3),
         ..long_timeouts()
     });
-    let (_idle, closed) = http2_to(&rig).await;
-    let (mut busy, still_open) = http2_to(&rig).await;
+    let (_idle, closed) = connect_http2(&server).await;
+    let (mut busy, still_open) = connect_http2(&server).await;
     let (body, receiver) = mpsc::unbounded_channel();
     let request = Request::post("http://x/in/t/s")
         .body(Slowly(receiver))
@@ -230,14 +236,14 @@ async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_st
     let closed = timeout(DEADLINE, closed).await;
     assert!(closed.is_ok(), "the idle one is kept");
     // Wait for a second idle connection to time out. The busy connection has then outlived two idle timeouts.
-    let (_idle, closed) = http2_to(&rig).await;
+    let (_idle, closed) = connect_http2(&server).await;
     timeout(DEADLINE, closed).await.unwrap().unwrap();
     assert!(!still_open.is_finished());
     body.send(Bytes::from_static(b"{}")).unwrap();
     drop(body);
     assert_eq!(response.await.unwrap().unwrap().status().as_u16(), 202);
-    let closed = timeout(DEADLINE, still_open).await;
-    assert!(closed.is_ok(), "after its last stream it is kept");
+    let close_result = timeout(DEADLINE, still_open).await;
+    assert!(close_result.is_ok(), "after its last stream it is kept");
 }
 
 /// Sends a `HEAD` request and reads the response.
@@ -258,80 +264,81 @@ async fn send_request(stream: &mut TcpStream) -> String {
 }
 
 #[tokio::test]
-async fn a_quiet_connection_is_kept_for_longer_than_a_head_may_take_and_a_slow_head_is_not() {
-    let rig = rig(ConnectionLimits {
+async fn the_header_timeout_closes_a_slow_request_head_but_not_an_idle_connection() {
+    let server = test_server(ConnectionLimits {
         header_timeout: Duration::from_millis(200),
         ..long_timeouts()
     });
-    let mut quiet = TcpStream::connect(rig.address).await.unwrap();
+    let mut quiet_stream = TcpStream::connect(server.address).await.unwrap();
     sleep(Duration::from_millis(500)).await;
-    send_request(&mut quiet).await;
+    send_request(&mut quiet_stream).await;
     sleep(Duration::from_millis(500)).await;
-    send_request(&mut quiet).await;
-    quiet.write_all(b"GET /in").await.unwrap();
-    assert_eq!(read_all(&mut quiet).await, "");
-    let mut first = TcpStream::connect(rig.address).await.unwrap();
+    send_request(&mut quiet_stream).await;
+    quiet_stream.write_all(b"GET /in").await.unwrap();
+    assert_eq!(read_all(&mut quiet_stream).await, "");
+    let mut first = TcpStream::connect(server.address).await.unwrap();
     first.write_all(b"GET /in").await.unwrap();
     assert_eq!(read_all(&mut first).await, "");
 }
 
 #[tokio::test]
 async fn a_connection_without_requests_is_eventually_closed() {
-    let rig = rig(ConnectionLimits {
+    let server = test_server(ConnectionLimits {
         idle_timeout: Duration::from_millis(200),
         ..long_timeouts()
     });
-    let mut unused = TcpStream::connect(rig.address).await.unwrap();
-    let mut used = TcpStream::connect(rig.address).await.unwrap();
+    let mut unused_stream = TcpStream::connect(server.address).await.unwrap();
+    let mut used = TcpStream::connect(server.address).await.unwrap();
     send_request(&mut used).await;
-    for stream in [&mut unused, &mut used] {
+    for stream in [&mut unused_stream, &mut used] {
         assert_eq!(read_all(stream).await, "");
     }
 }
 
 #[tokio::test]
-async fn where_connections_run_out_the_longest_idle_goes_first() {
-    let rig = rig(ConnectionLimits {
+async fn the_longest_idle_connection_is_evicted_at_the_connection_limit() {
+    let server = test_server(ConnectionLimits {
         max_connections: 3,
         ..long_timeouts()
     });
-    let connect = || TcpStream::connect(rig.address);
-    let mut busy = connect().await.unwrap();
-    busy.write_all(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{")
+    let connect = || TcpStream::connect(server.address);
+    let mut busy_stream = connect().await.unwrap();
+    busy_stream
+        .write_all(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{")
         .await
         .unwrap();
     let mut longest = connect().await.unwrap();
     send_request(&mut longest).await;
     let mut idle = connect().await.unwrap();
     send_request(&mut idle).await;
-    let mut new = connect().await.unwrap();
-    send_request(&mut new).await;
+    let mut new_stream = connect().await.unwrap();
+    send_request(&mut new_stream).await;
     assert_eq!(read_all(&mut longest).await, "");
     send_request(&mut idle).await;
-    busy.write_all(b"}").await.unwrap();
+    busy_stream.write_all(b"}").await.unwrap();
     let mut response = [0; 12];
-    busy.read_exact(&mut response).await.unwrap();
+    busy_stream.read_exact(&mut response).await.unwrap();
     assert_eq!(&response, b"HTTP/1.1 202");
 }
 
 #[tokio::test]
-async fn an_address_with_as_many_connections_as_it_may_have_gets_no_more() {
-    let rig = rig(ConnectionLimits {
+async fn an_address_at_its_connection_limit_gets_no_more_connections() {
+    let server = test_server(ConnectionLimits {
         max_connections_per_address: 2,
         ..long_timeouts()
     });
-    let connect = || TcpStream::connect(rig.address);
-    let held = [connect().await.unwrap(), connect().await.unwrap()];
-    until("both are open", || {
-        rig.gateway.telemetry.connections().get() == 2
+    let connect = || TcpStream::connect(server.address);
+    let open_streams = [connect().await.unwrap(), connect().await.unwrap()];
+    wait_until("both are open", || {
+        server.gateway.telemetry.connections().get() == 2
     })
     .await;
     assert_eq!(read_all(&mut connect().await.unwrap()).await, "");
-    drop(held);
-    until("both are closed", || {
-        rig.gateway.telemetry.connections().get() == 0
+    drop(open_streams);
+    wait_until("both are closed", || {
+        server.gateway.telemetry.connections().get() == 0
     })
     .await;
-    let response = rig.request("POST /in/t/s HTTP/1.1", b"{}").await;
+    let response = server.request("POST /in/t/s HTTP/1.1", b"{}").await;
     assert_eq!(status(&response), "202", "{response}");
 }

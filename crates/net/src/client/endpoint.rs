@@ -108,8 +108,8 @@ impl Endpoint {
             None if authority.as_str() != authority.host() => return Err(UrlError::Form),
             port => port.unwrap_or(usual_port),
         };
-        let found = (host(&authority), port).to_socket_addrs();
-        let addresses: Vec<_> = found.into_iter().flatten().collect();
+        let resolved = (host(&authority), port).to_socket_addrs();
+        let addresses: Vec<_> = resolved.into_iter().flatten().collect();
         if addresses.is_empty() {
             return Err(UrlError::Host(authority.host().into()));
         }
@@ -156,9 +156,11 @@ impl Endpoint {
             // Keep an existing `Host` header, because some providers sign it.
             let authority = self.authority.as_str().parse()?;
             request.headers_mut().entry(HOST).or_insert(authority);
-            let unused = || tls::client_config(RootCertStore::empty()).into();
-            let mut connector =
-                HttpsConnector::from((self.clone(), self.tls.clone().unwrap_or_else(unused)));
+            let placeholder_tls = || tls::client_config(RootCertStore::empty()).into();
+            let mut connector = HttpsConnector::from((
+                self.clone(),
+                self.tls.clone().unwrap_or_else(placeholder_tls),
+            ));
             let stream = connector.call(self.to_string().parse()?).await?;
             let (mut sender, connection) = http1::handshake(stream).await?;
             tokio::spawn(connection);
@@ -190,8 +192,8 @@ impl Service<Uri> for Endpoint {
             let stream = TcpStream::connect(&*endpoint.addresses).await;
             let mut stream = stream.map_err(RequestError::Connect)?;
             if endpoint.proxy_protocol {
-                let written = stream.write_all(LOCAL_HEADER).await;
-                written.map_err(BoxError::from)?;
+                let write_result = stream.write_all(LOCAL_HEADER).await;
+                write_result.map_err(BoxError::from)?;
             }
             Ok(TokioIo::new(stream))
         })

@@ -8,7 +8,7 @@
 use http::HeaderName;
 
 /// Headers that describe one connection or the framing of one message.
-const TRANSPORT: &[&str] = &[
+const TRANSPORT_HEADERS: &[&str] = &[
     "connection",
     "content-length",
     "expect",
@@ -26,7 +26,7 @@ const TRANSPORT: &[&str] = &[
 const GATEWAY_HEADERS: &[&str] = &["ce-*", "content-encoding", "idempotency-key", "traceparent"];
 
 /// Other headers that are never forwarded.
-const WITHHELD: &[&str] = &[
+const WITHHELD_HEADERS: &[&str] = &[
     // Credentials.
     "api-key",
     "authorization",
@@ -93,26 +93,30 @@ pub(super) fn is_forwarded(name: &HeaderName, is_transparent: bool) -> bool {
     if name == "user-agent" || name.as_str().starts_with("webhook-") {
         return is_transparent;
     }
-    !is_reserved(name) && !is_among(name, WITHHELD) && !is_among(name, &["user-agent"])
+    !is_reserved(name) && !is_among(name, WITHHELD_HEADERS) && !is_among(name, &["user-agent"])
 }
 
 /// Returns whether only Hookgate may set this header.
 pub fn is_reserved(name: &HeaderName) -> bool {
-    let lists = [TRANSPORT, GATEWAY_HEADERS, &["webhook-*"]];
+    let lists = [TRANSPORT_HEADERS, GATEWAY_HEADERS, &["webhook-*"]];
     lists.iter().any(|list| is_among(name, list))
 }
 
 /// Returns whether an application may see two names as the same. CGI and its successors map `-` and `_` to the same
 /// character, and some map all punctuation to it.
 pub fn is_same_name(first: &str, second: &str) -> bool {
-    let fold = |byte: u8| {
+    let normalize_byte = |byte: u8| {
         if byte.is_ascii_alphanumeric() {
             byte
         } else {
             b'-'
         }
     };
-    first.len() == second.len() && first.bytes().map(fold).eq(second.bytes().map(fold))
+    first.len() == second.len()
+        && first
+            .bytes()
+            .map(normalize_byte)
+            .eq(second.bytes().map(normalize_byte))
 }
 
 fn is_among(name: &HeaderName, list: &[&str]) -> bool {

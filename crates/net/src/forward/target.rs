@@ -6,7 +6,7 @@ use percent_encoding::percent_decode;
 use super::ForwardError;
 
 /// How many times a path is decoded in search of `..`. Each proxy in front of an application may decode it once.
-const DECODINGS: usize = 8;
+const MAX_DECODE_PASSES: usize = 8;
 
 pub(super) struct JoinedTarget {
     pub target: PathAndQuery,
@@ -33,11 +33,14 @@ pub(super) fn join(
         "" => base.path().to_owned(),
         _ => format!("{}{path}", base.path().trim_end_matches('/')),
     };
-    let mut parameters: Vec<_> = pairs(base.query()).collect();
-    let destination_names: Vec<_> = parameters.iter().map(|pair| name(pair)).collect();
+    let mut parameters: Vec<_> = query_pairs(base.query()).collect();
+    let destination_names: Vec<_> = parameters
+        .iter()
+        .map(|pair| normalized_name(pair))
+        .collect();
     let mut has_whole_query = true;
-    for pair in pairs(query) {
-        let name = name(pair);
+    for pair in query_pairs(query) {
+        let name = normalized_name(pair);
         if destination_names.contains(&name) || name == b"_method" {
             has_whole_query = false;
         } else {
@@ -54,38 +57,40 @@ pub(super) fn join(
     })
 }
 
-fn pairs(query: Option<&str>) -> impl Iterator<Item = &str> {
+fn query_pairs(query: Option<&str>) -> impl Iterator<Item = &str> {
     let query = query.filter(|query| !query.is_empty());
     query.into_iter().flat_map(|query| query.split('&'))
 }
 
 /// Returns a parameter's name as a lenient framework reads it: decoded, in lower case, and without surrounding spaces
 /// or an array index. PHP also replaces dots, spaces and unmatched brackets with underscores.
-fn name(pair: &str) -> Vec<u8> {
+fn normalized_name(pair: &str) -> Vec<u8> {
     let name = pair.split('=').next().unwrap_or_default().replace('+', " ");
     let decoded: Vec<_> = percent_decode(name.as_bytes()).collect();
-    let ends: &[u8] = if decoded.contains(&b']') {
+    let terminators: &[u8] = if decoded.contains(&b']') {
         b"[]\0"
     } else {
         b"\0"
     };
-    let mut parts = decoded.trim_ascii().split(|byte| ends.contains(byte));
+    let mut parts = decoded
+        .trim_ascii()
+        .split(|byte| terminators.contains(byte));
     let name = parts.find(|part| !part.is_empty()).unwrap_or_default();
-    let fold = |byte: &u8| {
+    let normalize_byte = |byte: &u8| {
         if b". [".contains(byte) {
             b'_'
         } else {
             byte.to_ascii_lowercase()
         }
     };
-    name.iter().map(fold).collect()
+    name.iter().map(normalize_byte).collect()
 }
 
 /// Returns whether any server might find a `..` segment in the path. Some treat `\` as `/`, ignore what follows `;`,
 /// or remove spaces and control characters.
 fn has_parent_segment(path: &str) -> bool {
     let mut path = path.as_bytes().to_vec();
-    for _ in 0..DECODINGS {
+    for _ in 0..MAX_DECODE_PASSES {
         let decoded: Vec<_> = percent_decode(&path).collect();
         if decoded == path {
             return path.split(|byte| b"/\\".contains(byte)).any(|segment| {

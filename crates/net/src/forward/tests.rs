@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const ORIGINAL: Forwarding = Forwarding {
+const ORIGINAL_MODE: Forwarding = Forwarding {
     mode: RequestMode::Original,
     is_signed: false,
     wrap_cloudevents: false,
@@ -57,7 +57,7 @@ fn by_default_headers_hold_the_method_path_and_query() {
 }
 
 #[test]
-fn headers_that_an_application_may_trust_change_nothing() {
+fn headers_that_an_application_may_trust_are_not_forwarded() {
     let names = "ce-id ce_id CE-Subject ce.hookgatepath webhook_id Idempotency_Key host content-length content_type \
         content-type user_agent transfer-encoding connection cookie authorization proxy-authorization proxy \
         forwarded x-forwarded-for X_Forwarded_Host x-real-ip x_real_ip x-original-url x-rewrite-url \
@@ -65,10 +65,10 @@ fn headers_that_an_application_may_trust_change_nothing() {
         client-cert remote_user api_key";
     let mut headers: Vec<_> = names.split(' ').map(|name| [name, "forged"]).collect();
     headers.extend([["x-a", "1\r\nx-b: 2"], ["x-a\nx-b", "2"], ["x-a", "\0"]]);
-    for forwarding in [Forwarding::default(), ORIGINAL] {
-        let plain = request(forwarding, "/", json!({})).unwrap();
+    for forwarding in [Forwarding::default(), ORIGINAL_MODE] {
+        let default_request = request(forwarding, "/", json!({})).unwrap();
         let forged = request(forwarding, "/", json!({ "headers": headers })).unwrap();
-        assert_eq!(forged.headers, plain.headers);
+        assert_eq!(forged.headers, default_request.headers);
     }
 }
 
@@ -76,10 +76,10 @@ fn headers_that_an_application_may_trust_change_nothing() {
 fn the_providers_agent_and_webhook_headers_pass_only_in_an_unsigned_original_request() {
     let signed = Forwarding {
         is_signed: true,
-        ..ORIGINAL
+        ..ORIGINAL_MODE
     };
     for (forwarding, passes) in [
-        (ORIGINAL, true),
+        (ORIGINAL_MODE, true),
         (signed, false),
         (Forwarding::default(), false),
     ] {
@@ -106,7 +106,7 @@ fn an_original_request_keeps_its_method_and_encoding() {
         ("/h?k=1", "/a", Some("x=2"), "/h/a?k=1&x=2"),
     ] {
         let context = json!({"method": "GET", "path": path, "query": query});
-        let head = request(ORIGINAL, base, context).unwrap();
+        let head = request(ORIGINAL_MODE, base, context).unwrap();
         assert_eq!((head.method, head.target.as_str()), (Method::GET, expected));
         assert!(!head.headers.contains_key(header::QUERY));
     }
@@ -115,20 +115,20 @@ fn an_original_request_keeps_its_method_and_encoding() {
 #[test]
 fn a_parameter_of_the_destination_cannot_be_overridden() {
     let context = json!({"query": "tenant=b&x=1&%54enant[]=c"});
-    let head = request(ORIGINAL, "/h?tenant=a", context).unwrap();
+    let head = request(ORIGINAL_MODE, "/h?tenant=a", context).unwrap();
     assert_eq!(head.target, "/h?tenant=a&x=1");
     assert_eq!(head.headers[header::QUERY], "tenant=b&x=1&%2554enant[]=c");
     let context =
         json!({"query": "a.b=1&a+b=1&%20a_b=1&[a_b]=1&a[b=1&a_b%00x=1&_method=DELETE&a_bc=2"});
     assert_eq!(
-        request(ORIGINAL, "/?a_b=0", context).unwrap().target,
+        request(ORIGINAL_MODE, "/?a_b=0", context).unwrap().target,
         "/?a_b=0&a_bc=2"
     );
 }
 
 #[test]
-fn no_path_leads_out_of_the_destinations_path() {
-    let error = |context| request(ORIGINAL, "/hooks", context).unwrap_err();
+fn a_forwarded_path_cannot_escape_the_destinations_path() {
+    let error = |context| request(ORIGINAL_MODE, "/hooks", context).unwrap_err();
     let paths = r"/.. /a/../../b /%2e%2E/b /.%2e /a%2F..%2F..%2Fb /..%5Cb /a\..\b /..;x/b /%252e%252e/b /.%09./b
         /..%20/b /..%00 /..%3Fx /%25252525252525252e.";
     for path in paths.split_whitespace() {

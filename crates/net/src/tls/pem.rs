@@ -12,9 +12,11 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
 
 /// Returns all certificate revocation lists in a PEM text. Returns [`Error::NoItemsFound`] if there are none.
 pub fn revocation_lists(pem: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, Error> {
-    let all = CertificateRevocationListDer::pem_slice_iter(without_byte_order_mark(pem));
-    let all = all.collect::<Result<Vec<_>, _>>()?;
-    (!all.is_empty()).then_some(all).ok_or(Error::NoItemsFound)
+    let lists = CertificateRevocationListDer::pem_slice_iter(without_byte_order_mark(pem));
+    let lists = lists.collect::<Result<Vec<_>, _>>()?;
+    (!lists.is_empty())
+        .then_some(lists)
+        .ok_or(Error::NoItemsFound)
 }
 
 /// Returns the first private key in a PEM text.

@@ -113,7 +113,7 @@ impl CertificateVerifier {
     }
 
     /// Returns whether to accept a certificate whose alternative names, `presented`, do not include `name`.
-    fn excuses_name(
+    fn allows_name_mismatch(
         &self,
         certificate: &CertificateDer<'_>,
         name: &ServerName<'_>,
@@ -148,12 +148,12 @@ impl CertificateVerifier {
             now,
             &self.algorithms,
         )?;
-        let is_named = match self.name_check {
+        let name_matches = match self.name_check {
             NameCheck::AlternativeName => false,
             NameCheck::OrCommonName => has_common_name(certificate, name),
             NameCheck::Skip => true,
         };
-        is_named
+        name_matches
             .then_some(())
             .ok_or(CertificateError::NotValidForName)
     }
@@ -217,7 +217,7 @@ impl ServerCertVerifier for CertificateVerifier {
             Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
                 presented,
                 ..
-            })) if self.excuses_name(certificate, name, &presented) => {}
+            })) if self.allows_name_mismatch(certificate, name, &presented) => {}
             verified => verified?,
         }
         Ok(ServerCertVerified::assertion())
@@ -237,7 +237,9 @@ impl ServerCertVerifier for CertificateVerifier {
         let is_valid = schemes
             .filter(|(scheme, _)| *scheme == signed.scheme)
             .flat_map(|(_, algorithms)| algorithms.iter())
-            .any(|algorithm| x509::verifies(key, *algorithm, message, signed.signature()));
+            .any(|algorithm| {
+                x509::is_valid_signature(key, *algorithm, message, signed.signature())
+            });
         if is_valid {
             Ok(HandshakeSignatureValid::assertion())
         } else {

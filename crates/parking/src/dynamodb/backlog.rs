@@ -16,17 +16,17 @@ use hookgate_delivery::parking::usage::UsageByTenant;
 use hookgate_delivery::parking::{KEYS_PAGE, ParkingError};
 
 use super::backlog_items::{
-    SEPARATOR, SHARDS, SHARDS_SETTING, entry_part_at, entry_prefix, parked_sort_key,
+    SEPARATOR, SHARDS, SHARDS_SETTING, entry_part_key, entry_prefix, parked_sort_key,
 };
 use super::backlog_writes::{self, Contention};
 use super::record::{
-    Item, as_bytes, as_number, as_text, key_at, key_partition, marker_at, number, primary_key,
-    read, text,
+    Item, as_bytes, as_number, as_text, key_partition, marker_primary_key, number_value,
+    parked_key_primary_key, primary_key, read, text_value,
 };
-use super::{DynamoParking, ROUNDS};
+use super::{DynamoParking, MAX_CONFLICT_ATTEMPTS};
 
 /// The maximum number of totals of zero that one overview deletes.
-const MAX_CLEANED: usize = 25;
+const MAX_DELETED_TOTALS: usize = 25;
 
 /// The number of parked keys per second that an idle worker reads. A key costs at most about one read unit.
 const IDLE_SCAN_RATE: u32 = 25;
@@ -56,16 +56,20 @@ impl DynamoParking {
     /// Writes the marker of every key that is parked for all destinations. Earlier releases write none.
     #[doc(hidden)]
     pub async fn add_markers(&self, mut progress: impl FnMut(usize)) -> Result<(), ParkingError> {
-        let mut after = None::<String>;
+        let mut cursor = None::<String>;
         let mut count = 0;
         loop {
-            let page = self.keys_for_all(after.as_deref(), KEYS_PAGE).await?;
-            for keys in page.chunks(MAX_CLEANED) {
-                try_join_all(keys.iter().map(|(group, _)| self.put(marker_at(group)))).await?;
+            let page = self.keys_for_all(cursor.as_deref(), KEYS_PAGE).await?;
+            for keys in page.chunks(MAX_DELETED_TOTALS) {
+                try_join_all(
+                    keys.iter()
+                        .map(|(group, _)| self.put(marker_primary_key(group))),
+                )
+                .await?;
             }
             count += page.len();
-            after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
-            match after {
+            cursor = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+            match cursor {
                 Some(_) => progress(count),
                 None => return Ok(()),
             }
@@ -75,10 +79,10 @@ impl DynamoParking {
     /// Returns whether a key has a marker, and its records.
     async fn marker_and_records(&self, key: &str) -> Result<(bool, Vec<KeyRecord>), ParkingError> {
         let query = self
-            .partition(&key_partition(key))
+            .partition_query(&key_partition(key))
             .key_condition_expression("pk = :pk AND begins_with(sk, :prefix)")
-            .expression_attribute_values(":prefix", text("k#"));
-        let items = self.items(query, usize::MAX).await?;
+            .expression_attribute_values(":prefix", text_value("k#"));
+        let items = self.query_items(query, usize::MAX).await?;
         let (records, markers): (Vec<_>, Vec<_>) =
             items.iter().partition(|item| item.contains_key("record"));
         Ok((
@@ -88,14 +92,14 @@ impl DynamoParking {
     }
 
     /// Returns the first `limit` items after the sort key `after` from all shards of an index, in order.
-    async fn index(
+    async fn query_index(
         &self,
         partition: impl Fn(u8) -> String,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<Item>, ParkingError> {
         let query = |shard, after: Option<&str>, limit| {
-            self.items(self.partition_after(&partition(shard), after), limit)
+            self.query_items(self.partition_query_after(&partition(shard), after), limit)
         };
         // Keys are spread evenly, so a shard rarely has more than its share and this margin.
         let share = limit.min(limit / usize::from(SHARDS) + limit / 32 + 16);
@@ -111,8 +115,13 @@ impl DynamoParking {
         sort(&mut items);
         let mut remainders = Vec::new();
         for (shard, cursor) in &cursors {
-            let earlier = items.partition_point(|item| sort_key(item) <= Some(cursor.as_str()));
-            remainders.push(query(*shard, Some(cursor), limit.saturating_sub(earlier)));
+            let earlier_count =
+                items.partition_point(|item| sort_key(item) <= Some(cursor.as_str()));
+            remainders.push(query(
+                *shard,
+                Some(cursor),
+                limit.saturating_sub(earlier_count),
+            ));
         }
         items.extend(try_join_all(remainders).await?.into_iter().flatten());
         sort(&mut items);
@@ -120,14 +129,14 @@ impl DynamoParking {
         Ok(items)
     }
 
-    async fn earliest(
+    async fn earliest_keys(
         &self,
         index: &str,
         destination: &str,
         limit: usize,
     ) -> Result<Vec<(u64, String)>, ParkingError> {
         let items = self
-            .index(
+            .query_index(
                 |shard| format!("{index}#{shard}#{destination}"),
                 None,
                 limit,
@@ -141,7 +150,7 @@ impl DynamoParking {
     }
 
     /// Reassembles an entry from its items. Returns `None` if the entry was removed in the meantime.
-    async fn entry(
+    async fn read_entry(
         &self,
         id: &BacklogId,
         head: &Item,
@@ -149,7 +158,7 @@ impl DynamoParking {
         let position = split_sort_key(head)?.1;
         let mut bytes = read(head, "entry", as_bytes)?.to_vec();
         for part in 1..usize::try_from(read(head, "parts", as_number)?).unwrap_or(usize::MAX) {
-            let Some(item) = self.get(entry_part_at(id, position, part)).await? else {
+            let Some(item) = self.get(entry_part_key(id, position, part)).await? else {
                 return Ok(None);
             };
             bytes.extend_from_slice(read(&item, "entry", as_bytes)?);
@@ -169,7 +178,7 @@ impl DynamoParking {
                     .collect(),
             ))
             .condition_expression("events = :zero")
-            .expression_attribute_values(":zero", number(0));
+            .expression_attribute_values(":zero", number_value(0));
         let _ = request.send().await;
     }
 }
@@ -191,9 +200,12 @@ impl BacklogStore for DynamoParking {
 
     /// Skips the earlier records in the query, because reading a large one costs many units.
     async fn latest_change(&self, after: u64) -> Result<Option<u64>, ParkingError> {
-        let after = format!("{after:020}{}", char::MAX);
-        let query = self.partition_after("audit", Some(&after));
-        let newest = self.items(query.scan_index_forward(false), 1).await?.pop();
+        let after_sort_key = format!("{after:020}{}", char::MAX);
+        let query = self.partition_query_after("audit", Some(&after_sort_key));
+        let newest = self
+            .query_items(query.scan_index_forward(false), 1)
+            .await?
+            .pop();
         let time = |value| as_text(value)?.split_once('#')?.0.parse().ok();
         newest
             .as_ref()
@@ -202,8 +214,10 @@ impl BacklogStore for DynamoParking {
     }
 
     async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
-        let without_marker =
-            async { Ok(!self.has_markers.load(Relaxed) && self.get(key_at(key)).await?.is_some()) };
+        let without_marker = async {
+            Ok(!self.has_markers.load(Relaxed)
+                && self.get(parked_key_primary_key(key)).await?.is_some())
+        };
         let ((has_marker, records), is_parked) =
             tokio::try_join!(self.marker_and_records(key), without_marker)?;
         Ok(KeyLookup {
@@ -224,22 +238,22 @@ impl BacklogStore for DynamoParking {
         limit: usize,
     ) -> Result<Vec<PlacedEntry>, ParkingError> {
         let prefix = entry_prefix(id);
-        let query = self.range(
+        let query = self.range_query(
             &id.key,
             &format!("{prefix}{from}"),
             &format!("{prefix}{}", char::MAX),
         );
-        for _ in 0..ROUNDS {
-            let heads = self.items(query.clone(), limit).await?;
+        for _ in 0..MAX_CONFLICT_ATTEMPTS {
+            let heads = self.query_items(query.clone(), limit).await?;
             let mut entries = Vec::new();
             for head in &heads {
-                entries.extend(self.entry(id, head).await?);
+                entries.extend(self.read_entry(id, head).await?);
             }
             if entries.len() == heads.len() {
                 return Ok(entries);
             }
         }
-        Err(self.broken("part of an event was missing on every attempt to read it"))
+        Err(self.table_error("part of an event was missing on every attempt to read it"))
     }
 
     async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
@@ -248,7 +262,7 @@ impl BacklogStore for DynamoParking {
     }
 
     fn batch_partition(&self, write: &BacklogWrite) -> Option<u8> {
-        backlog_writes::partition(write)
+        backlog_writes::batch_shard(write)
     }
 
     async fn write_batch(&self, writes: Vec<BacklogWrite>) -> Vec<BatchResult> {
@@ -265,12 +279,12 @@ impl BacklogStore for DynamoParking {
         destination: &str,
         limit: usize,
     ) -> Result<Vec<(u64, String)>, ParkingError> {
-        self.earliest("due", destination, limit).await
+        self.earliest_keys("due", destination, limit).await
     }
 
     async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
         Ok(self
-            .earliest("oldest", destination, 1)
+            .earliest_keys("oldest", destination, 1)
             .await?
             .pop()
             .map(|(time, _)| time))
@@ -281,17 +295,21 @@ impl BacklogStore for DynamoParking {
         after: &BacklogId,
         limit: usize,
     ) -> Result<Vec<KeyRecord>, ParkingError> {
-        let after = parked_sort_key(after);
+        let after_sort_key = parked_sort_key(after);
         let items = self
-            .index(|shard| format!("parked#{shard}"), Some(&after), limit)
+            .query_index(
+                |shard| format!("parked#{shard}"),
+                Some(&after_sort_key),
+                limit,
+            )
             .await?;
         items.iter().map(record).collect()
     }
 
     async fn overview(&self) -> Result<StoreOverview, ParkingError> {
         let (stored, counters) = tokio::try_join!(
-            self.items(self.partition("settings"), usize::MAX),
-            self.index(|shard| format!("totals#{shard}"), None, usize::MAX)
+            self.query_items(self.partition_query("settings"), usize::MAX),
+            self.query_index(|shard| format!("totals#{shard}"), None, usize::MAX)
         )?;
         let mut settings = BTreeMap::new();
         let mut totals = BTreeMap::new();
@@ -306,7 +324,7 @@ impl BacklogStore for DynamoParking {
         if let Some(shards) = settings.remove(SHARDS_SETTING)
             && shards.parse() != Ok(SHARDS)
         {
-            return Err(self.broken(format!(
+            return Err(self.table_error(format!(
                 "it has {shards} shards, and this release supports only {SHARDS}"
             )));
         }
@@ -321,7 +339,7 @@ impl BacklogStore for DynamoParking {
                 }
             }
         }
-        empty.truncate(MAX_CLEANED);
+        empty.truncate(MAX_DELETED_TOTALS);
         join_all(empty).await;
         let overview = StoreOverview {
             settings: Some(settings),
@@ -342,7 +360,7 @@ impl BacklogStore for DynamoParking {
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
         let mut item = primary_key("settings", name);
-        item.insert("setting".into(), text(value));
+        item.insert("setting".into(), text_value(value));
         self.put(item).await
     }
 
@@ -352,12 +370,12 @@ impl BacklogStore for DynamoParking {
 
     /// The reports are not settings, because every worker would then pay for reading all of them at each poll.
     async fn rate_reports(&self, group: &str) -> Result<Vec<(String, String)>, ParkingError> {
-        let query = self.partition(&format!("rates#{group}"));
+        let query = self.partition_query(&format!("rates#{group}"));
         let report = |item: &Item| {
             let [process, report] = ["sk", "report"].map(|name| read(item, name, as_text));
             Ok((process?.to_owned(), report?.to_owned()))
         };
-        let items = self.items(query, usize::MAX).await?;
+        let items = self.query_items(query, usize::MAX).await?;
         items.iter().map(report).collect()
     }
 
@@ -371,7 +389,7 @@ impl BacklogStore for DynamoParking {
         let Some(report) = report else {
             return self.delete(item).await;
         };
-        item.insert("report".into(), text(report));
+        item.insert("report".into(), text_value(report));
         self.put(item).await
     }
 }

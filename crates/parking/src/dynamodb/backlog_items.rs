@@ -27,8 +27,8 @@ use ring::digest::{SHA256, digest};
 
 use super::DynamoParking;
 use super::record::{
-    Item, PART_BYTES, as_text, key_partition, names, number, primary_key, progress_item,
-    progress_key, text,
+    Item, PART_BYTES, as_text, attribute_names, key_partition, number_value, primary_key,
+    progress_item, progress_key, text_value,
 };
 
 /// The number of shards. It is part of the stored format.
@@ -51,7 +51,7 @@ pub(super) fn entry_prefix(id: &BacklogId) -> String {
     format!("b#{}{SEPARATOR}", id.destination)
 }
 
-pub(super) fn entry_part_at(id: &BacklogId, position: &str, part: usize) -> Item {
+pub(super) fn entry_part_key(id: &BacklogId, position: &str, part: usize) -> Item {
     let sort_key = match part {
         0 => format!("{}{position}", entry_prefix(id)),
         _ => format!(
@@ -116,9 +116,12 @@ impl DynamoParking {
                 .transpose()?;
             bytes += record.as_ref().map_or(0, |record| 2 * record.len());
             items.push(self.record_item(change, record.as_deref())?);
-            let before = index_keys(change.before.as_ref());
-            let after = index_keys(change.after.as_ref());
-            for stale in before.iter().filter(|item| !after.contains(item)) {
+            let old_index_keys = index_keys(change.before.as_ref());
+            let new_index_keys = index_keys(change.after.as_ref());
+            for stale in old_index_keys
+                .iter()
+                .filter(|item| !new_index_keys.contains(item))
+            {
                 items.push(self.delete_request(stale.clone())?);
             }
             let copy = record.filter(|_| {
@@ -127,34 +130,40 @@ impl DynamoParking {
                     .as_ref()
                     .is_some_and(|after| !after.is_waiting())
             });
-            for mut item in after {
-                let measured = change.after.as_ref().filter(|_| is_in_age_index(&item));
-                let has_new_usage = measured
+            for mut item in new_index_keys {
+                let measured_record = change.after.as_ref().filter(|_| is_in_age_index(&item));
+                let has_new_usage = measured_record
                     .zip(change.before.as_ref())
                     .is_some_and(|(after, before)| after.usage != before.usage);
-                if copy.is_none() && !has_new_usage && before.contains(&item) {
+                if copy.is_none() && !has_new_usage && old_index_keys.contains(&item) {
                     continue;
                 }
-                if let Some(record) = measured.filter(|record| !record.usage.is_empty()) {
+                if let Some(record) = measured_record.filter(|record| !record.usage.is_empty()) {
                     let usage = serde_json::to_string(&(&record.route.tenant, record.usage))?;
-                    item.insert("usage".into(), text(usage));
+                    item.insert("usage".into(), text_value(usage));
                 }
-                item.extend(copy.as_ref().map(|copy| ("record".to_owned(), text(copy))));
+                item.extend(
+                    copy.as_ref()
+                        .map(|copy| ("record".to_owned(), text_value(copy))),
+                );
                 items.push(self.put_request(item)?);
             }
             if let Some((position, entry)) = &change.add {
                 bytes += entry.len();
                 for (n, part) in entry.chunks(PART_BYTES).enumerate() {
-                    let mut item = entry_part_at(&change.id, position, n);
+                    let mut item = entry_part_key(&change.id, position, n);
                     item.insert("entry".into(), AttributeValue::B(Blob::new(part)));
-                    item.insert("parts".into(), number(entry.len().div_ceil(PART_BYTES)));
+                    item.insert(
+                        "parts".into(),
+                        number_value(entry.len().div_ceil(PART_BYTES)),
+                    );
                     items.push(self.put_request(item)?);
                 }
             }
             for (position, size) in &change.remove {
                 bytes += size;
                 for part in 0..size.div_ceil(PART_BYTES) {
-                    items.push(self.delete_request(entry_part_at(&change.id, position, part))?);
+                    items.push(self.delete_request(entry_part_key(&change.id, position, part))?);
                 }
             }
         }
@@ -179,8 +188,8 @@ impl DynamoParking {
         let (condition, names, values) = match change.expected_version() {
             Some(version) => (
                 "#version = :version",
-                Some(names(&["#version"])),
-                Some([(":version".to_owned(), number(version))].into()),
+                Some(attribute_names(&["#version"])),
+                Some([(":version".to_owned(), number_value(version))].into()),
             ),
             None => ("attribute_not_exists(pk)", None, None),
         };
@@ -192,17 +201,17 @@ impl DynamoParking {
                 .condition_expression(condition)
                 .set_expression_attribute_names(names)
                 .set_expression_attribute_values(values);
-            return self.item(delete.build(), TransactWriteItemBuilder::delete);
+            return self.transaction_item(delete.build(), TransactWriteItemBuilder::delete);
         };
-        item.insert("version".into(), number(after.version));
-        item.insert("record".into(), text(record));
+        item.insert("version".into(), number_value(after.version));
+        item.insert("record".into(), text_value(record));
         let put = Put::builder()
             .table_name(&self.table)
             .set_item(Some(item))
             .condition_expression(condition)
             .set_expression_attribute_names(names)
             .set_expression_attribute_values(values);
-        self.item(put.build(), TransactWriteItemBuilder::put)
+        self.transaction_item(put.build(), TransactWriteItemBuilder::put)
     }
 
     /// Builds the updates of the totals for changes in one shard.
@@ -227,7 +236,7 @@ impl DynamoParking {
                     total,
                     "ADD events :difference",
                     None,
-                    [(":difference", number(difference))],
+                    [(":difference", number_value(difference))],
                 )
             });
         updates.collect()

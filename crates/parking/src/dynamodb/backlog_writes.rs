@@ -48,12 +48,12 @@ struct PendingWrite<'a> {
 ///
 /// A progress record needs no transaction. A new lease gets its own: another worker may have been quicker, and DynamoDB
 /// bills all items of a cancelled transaction.
-pub(super) fn partition(write: &BacklogWrite) -> Option<u8> {
+pub(super) fn batch_shard(write: &BacklogWrite) -> Option<u8> {
     let change = write.change.as_ref()?;
-    let holder = |record: Option<&KeyRecord>| Some(record?.lease?.token);
+    let lease_token = |record: Option<&KeyRecord>| Some(record?.lease?.token);
     let is_new_lease = change.add.is_none()
-        && holder(change.after.as_ref())
-            .is_some_and(|token| holder(change.before.as_ref()) != Some(token));
+        && lease_token(change.after.as_ref())
+            .is_some_and(|token| lease_token(change.before.as_ref()) != Some(token));
     (!is_new_lease).then(|| shard(&change.id.key))
 }
 
@@ -61,13 +61,13 @@ pub(super) fn partition(write: &BacklogWrite) -> Option<u8> {
 fn next_transaction<'a>(pending: &mut VecDeque<PendingWrite<'a>>) -> Vec<PendingWrite<'a>> {
     let mut items = 0;
     let mut bytes = 0;
-    let fitting = pending.iter().take_while(|write| {
+    let fitting_writes = pending.iter().take_while(|write| {
         // Each write may update two totals.
         items += write.items.items.len() + 2;
         bytes += write.items.bytes;
         items <= MAX_ITEMS && bytes <= MAX_BYTES
     });
-    let count = fitting.count().max(1);
+    let count = fitting_writes.count().max(1);
     pending.drain(..count).collect()
 }
 

@@ -17,8 +17,10 @@ use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
 use tokio::time::Instant;
 
 use super::pacing::MIN_PAUSE;
-use super::record::{self, Item, key_at, key_partition, names, parked_key, text};
-use super::{DynamoParking, ROUNDS};
+use super::record::{
+    self, Item, attribute_names, key_partition, parked_key, parked_key_primary_key, text_value,
+};
+use super::{DynamoParking, MAX_CONFLICT_ATTEMPTS};
 
 /// Returns whether the code of an error, or of the reason for a cancelled transaction, means throttling.
 fn is_throttling(code: &str) -> bool {
@@ -80,7 +82,7 @@ async fn back_off(round: u32) {
 }
 
 impl DynamoParking {
-    fn failed<E, R>(&self, error: &SdkError<E, R>) -> ParkingError
+    fn sdk_error<E, R>(&self, error: &SdkError<E, R>) -> ParkingError
     where
         E: ProvideErrorMetadata + std::error::Error + 'static,
         R: std::fmt::Debug,
@@ -99,10 +101,10 @@ impl DynamoParking {
             ),
             None => chain(error),
         };
-        self.broken(reason)
+        self.table_error(reason)
     }
 
-    pub(super) fn broken(&self, reason: impl Into<String>) -> ParkingError {
+    pub(super) fn table_error(&self, reason: impl Into<String>) -> ParkingError {
         ParkingError::Table {
             table: self.table.clone(),
             reason: reason.into(),
@@ -112,11 +114,11 @@ impl DynamoParking {
     pub(super) async fn get(&self, at: Item) -> Result<Option<Item>, ParkingError> {
         let request = self.client.get_item().table_name(&self.table);
         let response = request.set_key(Some(at)).consistent_read(true).send().await;
-        Ok(response.map_err(|error| self.failed(&error))?.item)
+        Ok(response.map_err(|error| self.sdk_error(&error))?.item)
     }
 
     /// Returns a query builder for all items of a partition.
-    pub(super) fn partition(&self, pk: &str) -> QueryFluentBuilder {
+    pub(super) fn partition_query(&self, pk: &str) -> QueryFluentBuilder {
         let query = self
             .client
             .query()
@@ -124,45 +126,52 @@ impl DynamoParking {
             .consistent_read(true);
         query
             .key_condition_expression("pk = :pk")
-            .expression_attribute_values(":pk", text(pk))
+            .expression_attribute_values(":pk", text_value(pk))
     }
 
-    /// Like [`Self::partition`], for the items whose sort key follows `after`.
-    pub(super) fn partition_after(&self, pk: &str, after: Option<&str>) -> QueryFluentBuilder {
-        let query = self.partition(pk);
+    /// Like [`Self::partition_query`], for the items whose sort key follows `after`.
+    pub(super) fn partition_query_after(
+        &self,
+        pk: &str,
+        after: Option<&str>,
+    ) -> QueryFluentBuilder {
+        let query = self.partition_query(pk);
         match after {
             Some(after) => query
                 .key_condition_expression("pk = :pk AND sk > :after")
-                .expression_attribute_values(":after", text(after)),
+                .expression_attribute_values(":after", text_value(after)),
             None => query,
         }
     }
 
     /// Returns a query builder for an ordering key's items from the sort key `first` to `last`.
-    pub(super) fn range(&self, key: &str, first: &str, last: &str) -> QueryFluentBuilder {
-        self.partition(&key_partition(key))
+    pub(super) fn range_query(&self, key: &str, first: &str, last: &str) -> QueryFluentBuilder {
+        self.partition_query(&key_partition(key))
             .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
-            .expression_attribute_values(":first", text(first))
-            .expression_attribute_values(":last", text(last))
+            .expression_attribute_values(":first", text_value(first))
+            .expression_attribute_values(":last", text_value(last))
     }
 
     /// Runs a query, following pagination, and returns up to `limit` items.
-    pub(super) async fn items(
+    pub(super) async fn query_items(
         &self,
         query: QueryFluentBuilder,
         limit: usize,
     ) -> Result<Vec<Item>, ParkingError> {
         let mut items = Vec::new();
-        let mut from = None;
+        let mut start_key = None;
         while items.len() < limit {
-            let mut request = query.clone().set_exclusive_start_key(from);
+            let mut request = query.clone().set_exclusive_start_key(start_key);
             if let Ok(max) = i32::try_from(limit - items.len()) {
                 request = request.limit(max);
             }
-            let response = request.send().await.map_err(|error| self.failed(&error))?;
+            let response = request
+                .send()
+                .await
+                .map_err(|error| self.sdk_error(&error))?;
             items.extend(response.items.unwrap_or_default());
-            from = response.last_evaluated_key.filter(|key| !key.is_empty());
-            if from.is_none() {
+            start_key = response.last_evaluated_key.filter(|key| !key.is_empty());
+            if start_key.is_none() {
                 break;
             }
         }
@@ -171,43 +180,43 @@ impl DynamoParking {
 
     /// Builds the transaction items that store an event. Their condition fails if the event's position is already
     /// occupied.
-    pub(super) fn puts(
+    pub(super) fn put_requests(
         &self,
         parked: &ParkedEvent,
     ) -> Result<Vec<TransactWriteItem>, ParkingError> {
-        let items = record::items(parked)?.into_iter().enumerate();
+        let items = record::event_items(parked)?.into_iter().enumerate();
         let puts = items.map(|(n, item)| {
             let put = Put::builder().table_name(&self.table).set_item(Some(item));
             let is_new = (n == 0).then(|| "attribute_not_exists(pk)".to_owned());
             let put = put.set_condition_expression(is_new).build();
-            self.item(put, TransactWriteItemBuilder::put)
+            self.transaction_item(put, TransactWriteItemBuilder::put)
         });
         puts.collect()
     }
 
-    pub(super) fn item<T>(
+    pub(super) fn transaction_item<T>(
         &self,
         built: Result<T, BuildError>,
         set_operation: impl FnOnce(TransactWriteItemBuilder, T) -> TransactWriteItemBuilder,
     ) -> Result<TransactWriteItem, ParkingError> {
-        let built = built.map_err(|error| self.broken(error.to_string()))?;
-        Ok(set_operation(TransactWriteItem::builder(), built).build())
+        let operation = built.map_err(|error| self.table_error(error.to_string()))?;
+        Ok(set_operation(TransactWriteItem::builder(), operation).build())
     }
 
     pub(super) fn put_request(&self, item: Item) -> Result<TransactWriteItem, ParkingError> {
         let put = Put::builder().table_name(&self.table).set_item(Some(item));
-        self.item(put.build(), TransactWriteItemBuilder::put)
+        self.transaction_item(put.build(), TransactWriteItemBuilder::put)
     }
 
     pub(super) fn delete_request(&self, at: Item) -> Result<TransactWriteItem, ParkingError> {
         let delete = Delete::builder().table_name(&self.table);
         let delete = delete.set_key(Some(at)).build();
-        self.item(delete, TransactWriteItemBuilder::delete)
+        self.transaction_item(delete, TransactWriteItemBuilder::delete)
     }
 
     /// Runs a transaction. Returns `None` if it committed. If a condition failed, returns one flag per item that says
     /// whether that item's condition failed.
-    pub(super) async fn transaction(
+    pub(super) async fn run_transaction(
         &self,
         items: Vec<TransactWriteItem>,
     ) -> Result<Option<Vec<bool>>, ParkingError> {
@@ -246,7 +255,7 @@ impl DynamoParking {
             .iter()
             .all(|reason| *reason == CancellationReason::None)
         {
-            return Err(self.failed(&error));
+            return Err(self.sdk_error(&error));
         }
         Ok(Some(reasons))
     }
@@ -259,17 +268,17 @@ impl DynamoParking {
     ) -> Result<(), ParkingError> {
         attempts.cancelled += 1;
         let count = attempts.cancelled;
-        if count < ROUNDS {
+        if count < MAX_CONFLICT_ATTEMPTS {
             back_off(count - 1).await;
         } else if reasons.contains(&CancellationReason::Throttled) {
-            return Err(self.broken(format!(
+            return Err(self.table_error(format!(
                 "{THROTTLED}: a transaction was cancelled {count} times"
             )));
         } else if attempts.start.elapsed() < CONFLICT_TIMEOUT {
             // Short delays let the workers that have waited longest take the next pause of a busy one.
             tokio::time::sleep(MIN_PAUSE.mul_f32(fastrand::f32())).await;
         } else {
-            return Err(self.broken(format!(
+            return Err(self.table_error(format!(
                 "a transaction conflicted with another {count} times"
             )));
         }
@@ -290,13 +299,13 @@ impl DynamoParking {
             .client
             .update_item()
             .table_name(&self.table)
-            .set_key(Some(key_at(group)))
+            .set_key(Some(parked_key_primary_key(group)))
             .update_expression(update)
             .condition_expression(condition)
             .return_values(ReturnValue::AllNew)
-            .set_expression_attribute_names(Some(names(&[update, condition])))
+            .set_expression_attribute_names(Some(attribute_names(&[update, condition])))
             .set_expression_attribute_values(Some(values.collect()));
-        for round in 0..ROUNDS {
+        for round in 0..MAX_CONFLICT_ATTEMPTS {
             let error = match request.clone().send().await {
                 Ok(response) => {
                     return parked_key(&response.attributes.unwrap_or_default()).map(Some);
@@ -306,22 +315,22 @@ impl DynamoParking {
             match error.as_service_error() {
                 Some(UpdateItemError::ConditionalCheckFailedException(_)) => return Ok(None),
                 Some(UpdateItemError::TransactionConflictException(_)) => back_off(round).await,
-                _ => return Err(self.failed(&error)),
+                _ => return Err(self.sdk_error(&error)),
             }
         }
-        Err(self.broken("an update of a key conflicted with a transaction on every attempt"))
+        Err(self.table_error("an update of a key conflicted with a transaction on every attempt"))
     }
 
     pub(super) async fn delete(&self, at: Item) -> Result<(), ParkingError> {
         let request = self.client.delete_item().table_name(&self.table);
         let response = request.set_key(Some(at)).send().await;
-        response.map(drop).map_err(|error| self.failed(&error))
+        response.map(drop).map_err(|error| self.sdk_error(&error))
     }
 
     pub(super) async fn put(&self, item: Item) -> Result<(), ParkingError> {
         let request = self.client.put_item().table_name(&self.table);
         let response = request.set_item(Some(item)).send().await;
-        response.map(drop).map_err(|error| self.failed(&error))
+        response.map(drop).map_err(|error| self.sdk_error(&error))
     }
 
     /// Builds a transaction item that updates a key's record or an event's first item.
@@ -336,8 +345,8 @@ impl DynamoParking {
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value))
             .collect();
-        let names = names(&[update, condition.unwrap_or_default()]);
-        let built = Update::builder()
+        let names = attribute_names(&[update, condition.unwrap_or_default()]);
+        let update_request = Update::builder()
             .table_name(&self.table)
             .set_key(Some(at))
             .update_expression(update)
@@ -345,6 +354,6 @@ impl DynamoParking {
             .set_expression_attribute_names((!names.is_empty()).then_some(names))
             .set_expression_attribute_values((!values.is_empty()).then_some(values))
             .build();
-        self.item(built, TransactWriteItemBuilder::update)
+        self.transaction_item(update_request, TransactWriteItemBuilder::update)
     }
 }

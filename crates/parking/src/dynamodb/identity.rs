@@ -11,7 +11,7 @@ use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_delivery::parking::store::ParkedStore as _;
 
 use super::DynamoParking;
-use super::record::{as_text, primary_key, read, text};
+use super::record::{as_text, primary_key, read, text_value};
 
 /// The number of keys that are read concurrently.
 const CONCURRENT_KEYS: usize = 64;
@@ -25,10 +25,10 @@ impl DynamoParking {
         let put = Put::builder()
             .table_name(&self.table)
             .set_item(Some(primary_key("settings", name)))
-            .item("setting", text(value))
+            .item("setting", text_value(value))
             .condition_expression("attribute_not_exists(pk)");
-        let put = self.item(put.build(), TransactWriteItemBuilder::put)?;
-        self.transaction(vec![put]).await?;
+        let put = self.transaction_item(put.build(), TransactWriteItemBuilder::put)?;
+        self.run_transaction(vec![put]).await?;
         let stored = self
             .get(primary_key("settings", name))
             .await?
@@ -64,16 +64,17 @@ impl DynamoParking {
             .await?
             .chunks(CONCURRENT_KEYS)
         {
-            let found = try_join_all(keys.iter().map(|(key, _)| self.last_parked(key))).await?;
-            last = last.max(found.into_iter().flatten().max());
+            let last_positions =
+                try_join_all(keys.iter().map(|(key, _)| self.last_parked_position(key))).await?;
+            last = last.max(last_positions.into_iter().flatten().max());
         }
         Ok(last)
     }
 
     /// Returns the last position of a key that is parked for all destinations.
-    async fn last_parked(&self, key: &str) -> Result<Option<String>, ParkingError> {
-        let query = self.range(key, "e#", "e$").scan_index_forward(false);
-        let Some(item) = self.items(query, 1).await?.pop() else {
+    async fn last_parked_position(&self, key: &str) -> Result<Option<String>, ParkingError> {
+        let query = self.range_query(key, "e#", "e$").scan_index_forward(false);
+        let Some(item) = self.query_items(query, 1).await?.pop() else {
             return Ok(None);
         };
         Ok(read(&item, "sk", as_text)?

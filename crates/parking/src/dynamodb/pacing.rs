@@ -45,8 +45,8 @@ impl ShardPacer {
     pub(super) fn record_commit(&self, start: Instant) {
         let now = Instant::now();
         let mut idle_until = self.idle_until();
-        let earlier = idle_until.map_or(Duration::ZERO, |end| end - start);
-        let pause = earlier + (now - start) / BUSY_PARTS;
+        let earlier_idle_time = idle_until.map_or(Duration::ZERO, |end| end - start);
+        let pause = earlier_idle_time + (now - start) / BUSY_PARTS;
         *idle_until = Some(now + pause.min(MAX_PAUSE));
     }
 }

@@ -6,17 +6,17 @@ use super::DynamoParking;
 use super::record::primary_key;
 
 /// The sort key of the probes, and a partition that has no items.
-const PROBE: &str = "~check";
+const PROBE_KEY: &str = "~check";
 
-const REJECTED: [&str; 1] = ["ConditionalCheckFailedException"];
+const EXPECTED_ERRORS: [&str; 1] = ["ConditionalCheckFailedException"];
 
 #[doc(hidden)]
 impl DynamoParking {
     /// Tries the actions that read.
     pub async fn probe_reads(&self) -> Probes {
         let get = self.client.get_item().table_name(&self.table);
-        let get = get.set_key(Some(primary_key(PROBE, PROBE)));
-        let (get, query) = tokio::join!(get.send(), self.partition(PROBE).send());
+        let get = get.set_key(Some(primary_key(PROBE_KEY, PROBE_KEY)));
+        let (get, query) = tokio::join!(get.send(), self.partition_query(PROBE_KEY).send());
         let mut probes = Probes::new(format!("`{}`", self.table));
         probes.add_call("dynamodb:GetItem", get, &[]);
         probes.add_call("dynamodb:Query", query, &[]);
@@ -26,12 +26,12 @@ impl DynamoParking {
     /// Tries the actions that write.
     pub async fn probe_writes(&self) -> Probes {
         let update = self.client.update_item().table_name(&self.table);
-        let update = update.set_key(Some(primary_key(PROBE, PROBE)));
+        let update = update.set_key(Some(primary_key(PROBE_KEY, PROBE_KEY)));
         let (mut probes, update) = tokio::join!(
-            self.put_and_delete(PROBE, format!("`{}`", self.table)),
+            self.put_and_delete(PROBE_KEY, format!("`{}`", self.table)),
             update.condition_expression(NEVER).send()
         );
-        probes.add_call("dynamodb:UpdateItem", update, &REJECTED);
+        probes.add_call("dynamodb:UpdateItem", update, &EXPECTED_ERRORS);
         probes
     }
 
@@ -43,7 +43,7 @@ impl DynamoParking {
     }
 
     async fn put_and_delete(&self, partition: &str, resource: String) -> Probes {
-        let key = || Some(primary_key(partition, PROBE));
+        let key = || Some(primary_key(partition, PROBE_KEY));
         let put = self.client.put_item().table_name(&self.table);
         let delete = self.client.delete_item().table_name(&self.table);
         let (put, delete) = tokio::join!(
@@ -51,8 +51,8 @@ impl DynamoParking {
             Box::pin(delete.set_key(key()).condition_expression(NEVER).send())
         );
         let mut probes = Probes::new(resource);
-        probes.add_call("dynamodb:PutItem", put, &REJECTED);
-        probes.add_call("dynamodb:DeleteItem", delete, &REJECTED);
+        probes.add_call("dynamodb:PutItem", put, &EXPECTED_ERRORS);
+        probes.add_call("dynamodb:DeleteItem", delete, &EXPECTED_ERRORS);
         probes
     }
 }

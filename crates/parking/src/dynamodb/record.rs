@@ -28,11 +28,11 @@ pub(super) struct EventState {
     pub(super) done: Vec<String>,
 }
 
-pub(super) fn text(text: impl Into<String>) -> AttributeValue {
+pub(super) fn text_value(text: impl Into<String>) -> AttributeValue {
     AttributeValue::S(text.into())
 }
 
-pub(super) fn number(number: impl std::fmt::Display + Copy) -> AttributeValue {
+pub(super) fn number_value(number: impl std::fmt::Display + Copy) -> AttributeValue {
     AttributeValue::N(number.to_string())
 }
 
@@ -40,20 +40,20 @@ pub(super) fn key_partition(key: &str) -> String {
     format!("key#{key}")
 }
 
-pub(super) fn key_at(group: &str) -> Item {
+pub(super) fn parked_key_primary_key(group: &str) -> Item {
     primary_key("keys", group)
 }
 
 /// Returns the key of a parked key's marker. It sorts directly before the key's backlog records.
-pub(super) fn marker_at(group: &str) -> Item {
+pub(super) fn marker_primary_key(group: &str) -> Item {
     primary_key(&key_partition(group), "k#")
 }
 
-pub(super) fn event_at(group: &str, sequence: &str) -> Item {
+pub(super) fn event_primary_key(group: &str, sequence: &str) -> Item {
     primary_key(&key_partition(group), &format!("e#{sequence}"))
 }
 
-pub(super) fn part_at(group: &str, sequence: &str, part: usize) -> Item {
+pub(super) fn part_primary_key(group: &str, sequence: &str, part: usize) -> Item {
     primary_key(&key_partition(group), &format!("p#{sequence}#{part:03}"))
 }
 
@@ -62,11 +62,15 @@ pub(super) fn progress_key(idempotency_key: &str) -> Item {
 }
 
 pub(super) fn primary_key(pk: &str, sk: &str) -> Item {
-    [("pk".to_owned(), text(pk)), ("sk".to_owned(), text(sk))].into()
+    [
+        ("pk".to_owned(), text_value(pk)),
+        ("sk".to_owned(), text_value(sk)),
+    ]
+    .into()
 }
 
 /// Serializes an event as JSON without the body, followed by a newline and the body.
-pub(super) fn packed(event: &Event) -> Result<Vec<u8>, ParkingError> {
+pub(super) fn pack_event(event: &Event) -> Result<Vec<u8>, ParkingError> {
     let head = Event {
         body: String::new(),
         ..event.clone()
@@ -74,7 +78,7 @@ pub(super) fn packed(event: &Event) -> Result<Vec<u8>, ParkingError> {
     checksum::encode(&head, Some(&event.body)).map(String::into_bytes)
 }
 
-pub(super) fn unpacked(packed: &[u8]) -> Result<Event, ParkingError> {
+pub(super) fn unpack_event(packed: &[u8]) -> Result<Event, ParkingError> {
     let (head, body) = split_body(checksum::verified(packed)?)?;
     Ok(Event {
         body: body.to_owned(),
@@ -124,7 +128,7 @@ pub(super) fn parked_key(item: &Item) -> Result<Key, ParkingError> {
 }
 
 /// Returns the expression attribute names for the DynamoDB reserved words that `expressions` use.
-pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
+pub(super) fn attribute_names(expressions: &[&str]) -> HashMap<String, String> {
     let reserved = [
         "#state", "#until", "#worker", "#rate", "#version", "#record",
     ];
@@ -138,8 +142,11 @@ pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
 pub(super) fn progress_item(idempotency_key: &str, done: &[String]) -> Result<Item, ParkingError> {
     let now = hookgate_delivery::clock::wall_ms() / 1000;
     let mut item = progress_key(idempotency_key);
-    item.insert("done".into(), text(serde_json::to_string(done)?));
-    item.insert("expires_at".into(), number(now + PROGRESS_TTL.as_secs()));
+    item.insert("done".into(), text_value(serde_json::to_string(done)?));
+    item.insert(
+        "expires_at".into(),
+        number_value(now + PROGRESS_TTL.as_secs()),
+    );
     Ok(item)
 }
 
@@ -151,27 +158,30 @@ impl EventState {
             failed: parked.failed.clone(),
             done: parked.done.clone(),
         };
-        Ok(text(serde_json::to_string(&state)?))
+        Ok(text_value(serde_json::to_string(&state)?))
     }
 }
 
 /// Splits an event into items. All mutable attributes are in the first item.
-pub(super) fn items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
+pub(super) fn event_items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
     let group = parked.event.group();
     let sequence = parked.event.sequence.as_str();
-    let packed = packed(&parked.event)?;
+    let packed = pack_event(&parked.event)?;
     let parts = packed.len().div_ceil(PART_BYTES);
     let mut items = Vec::new();
     for (n, part) in packed.chunks(PART_BYTES).enumerate() {
         let mut item = match n {
-            0 => event_at(group, sequence),
-            part => part_at(group, sequence, part),
+            0 => event_primary_key(group, sequence),
+            part => part_primary_key(group, sequence, part),
         };
         item.insert("event".into(), AttributeValue::B(Blob::new(part)));
         if n == 0 {
             let acknowledged = AttributeValue::Bool(parked.acknowledged);
-            item.insert("known_by".into(), text(parked.event.idempotency_key()));
-            item.insert("parts".into(), number(parts));
+            item.insert(
+                "known_by".into(),
+                text_value(parked.event.idempotency_key()),
+            );
+            item.insert("parts".into(), number_value(parts));
             item.insert("state".into(), EventState::encode(parked)?);
             item.insert("acknowledged".into(), acknowledged);
         }

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 
 use super::DynamoParking;
 use super::backlog_items::SHARDS;
-use super::record::{Item, as_text, primary_key, read, text};
+use super::record::{Item, as_text, primary_key, read, text_value};
 
 /// Adds an item of the index of parked keys, or of the index by age. A damaged one must not lift the limits of all tenants.
 fn add_item(item: &Item, usage: &mut UsageByTenant) {
@@ -54,10 +54,13 @@ impl DynamoParking {
         partition: &str,
         usage: &Mutex<UsageByTenant>,
     ) -> Result<(), ParkingError> {
-        let mut after = None::<String>;
+        let mut cursor = None::<String>;
         loop {
             let page = self
-                .items(self.partition_after(partition, after.as_deref()), KEYS_PAGE)
+                .query_items(
+                    self.partition_query_after(partition, cursor.as_deref()),
+                    KEYS_PAGE,
+                )
                 .await?;
             let mut usage = usage.lock().await;
             for item in &page {
@@ -66,35 +69,38 @@ impl DynamoParking {
             let Some(last) = page.get(KEYS_PAGE - 1) else {
                 return Ok(());
             };
-            after = Some(read(last, "sk", as_text)?.to_owned());
+            cursor = Some(read(last, "sk", as_text)?.to_owned());
         }
     }
 
     pub(super) async fn erase_from_audit(&self, tenant: &str) -> Result<(), ParkingError> {
         let mut eraser = AuditEraser::new(tenant);
-        let mut before = char::MAX.to_string();
+        let mut before_sort_key = char::MAX.to_string();
         loop {
             let query = self
-                .partition("audit")
+                .partition_query("audit")
                 .key_condition_expression("pk = :pk AND sk < :before")
-                .expression_attribute_values(":before", text(&before))
+                .expression_attribute_values(":before", text_value(&before_sort_key))
                 .scan_index_forward(false);
-            let page = self.items(query, KEYS_PAGE).await?;
+            let page = self.query_items(query, KEYS_PAGE).await?;
             for item in &page {
-                read(item, "sk", as_text)?.clone_into(&mut before);
+                read(item, "sk", as_text)?.clone_into(&mut before_sort_key);
                 let stored = read(item, "record", as_text)?;
                 let Some(record) = eraser.erase(stored.as_bytes()) else {
                     continue;
                 };
                 // The condition keeps the erasure of another tenant from being undone.
                 let update = self.update(
-                    primary_key("audit", &before),
+                    primary_key("audit", &before_sort_key),
                     "SET #record = :erased",
                     Some("#record = :stored"),
-                    [(":erased", text(record)), (":stored", text(stored))],
+                    [
+                        (":erased", text_value(record)),
+                        (":stored", text_value(stored)),
+                    ],
                 )?;
-                if self.transaction(vec![update]).await?.is_some() {
-                    return Err(self.broken("an audit record was modified concurrently"));
+                if self.run_transaction(vec![update]).await?.is_some() {
+                    return Err(self.table_error("an audit record was modified concurrently"));
                 }
             }
             if page.len() < KEYS_PAGE {

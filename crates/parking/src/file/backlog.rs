@@ -21,10 +21,10 @@ use super::backlog_tables::{
     BACKLOG_DUE, BACKLOG_EVENTS, BACKLOG_KEYS, BACKLOG_OLDEST, BACKLOG_PARKED, BACKLOG_SETTINGS,
     BACKLOG_TOTALS, BacklogTables,
 };
-use super::tables::{KEYS, PROGRESS, json};
+use super::tables::{KEYS, PROGRESS, from_json};
 
 /// Opens a table. It is missing if a command reads a file that only an earlier release has written.
-pub(super) fn optional<K: redb::Key, V: redb::Value>(
+pub(super) fn open_optional_table<K: redb::Key, V: redb::Value>(
     transaction: &ReadTransaction,
     table: TableDefinition<'_, K, V>,
 ) -> Result<Option<ReadOnlyTable<K, V>>, ParkingError> {
@@ -35,7 +35,8 @@ pub(super) fn optional<K: redb::Key, V: redb::Value>(
 }
 
 fn records(transaction: &ReadTransaction, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
-    let (mut records, Some(table)) = (Vec::new(), optional(transaction, BACKLOG_KEYS)?) else {
+    let (mut records, Some(table)) = (Vec::new(), open_optional_table(transaction, BACKLOG_KEYS)?)
+    else {
         return Ok(Vec::new());
     };
     for row in table.range((key, "")..)? {
@@ -43,7 +44,7 @@ fn records(transaction: &ReadTransaction, key: &str) -> Result<Vec<KeyRecord>, P
         if id.value().0 != key {
             break;
         }
-        records.push(json(record.value())?);
+        records.push(from_json(record.value())?);
     }
     Ok(records)
 }
@@ -57,7 +58,7 @@ fn lookup(
     Ok(KeyLookup {
         may_be_parked: transaction.open_table(KEYS)?.get(key)?.is_some(),
         records: records(transaction, key)?,
-        done: done.map_or(Ok(Vec::new()), |done| json(done.value()))?,
+        done: done.map_or(Ok(Vec::new()), |done| from_json(done.value()))?,
     })
 }
 
@@ -80,7 +81,7 @@ fn usage(transaction: &ReadTransaction) -> Result<UsageByTenant, ParkingError> {
     for row in transaction.open_table(BACKLOG_KEYS)?.iter()? {
         let (id, stored) = row?;
         // A damaged record is reported when its key is used, and must not lift the limits of all tenants.
-        if let Ok(record) = json::<UsageFields>(stored.value()) {
+        if let Ok(record) = from_json::<UsageFields>(stored.value()) {
             usage.add(
                 &record.route.tenant,
                 record.usage,
@@ -96,7 +97,7 @@ fn usage(transaction: &ReadTransaction) -> Result<UsageByTenant, ParkingError> {
 
 impl FileParking {
     /// Returns the first rows of a destination in an index by time.
-    async fn earliest(
+    async fn earliest_keys(
         &self,
         index: TableDefinition<'static, (&'static str, u64, &'static str), ()>,
         destination: &str,
@@ -161,11 +162,12 @@ impl BacklogStore for FileParking {
         limit: usize,
     ) -> Result<Vec<PlacedEntry>, ParkingError> {
         let BacklogId { key, destination } = id.clone();
-        let from = from.to_owned();
+        let start_position = from.to_owned();
         self.read(move |transaction| {
             let table = transaction.open_table(BACKLOG_EVENTS)?;
             let next = format!("{destination}\0");
-            let rows = table.range((&*key, &*destination, &*from)..(&*key, &*next, ""))?;
+            let rows =
+                table.range((&*key, &*destination, &*start_position)..(&*key, &*next, ""))?;
             let entries = rows.take(limit).map(|row| {
                 let (at, bytes) = row?;
                 Ok(placed_entry(&key, at.value().2, bytes.value()))
@@ -177,20 +179,20 @@ impl BacklogStore for FileParking {
 
     async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
         let count = writes.len();
-        let applied = self.run(move |database| {
+        let applied_flags = self.run(move |database| {
             // The file will hold the only copy of a new entry. The loss of another write only repeats a delivery.
             let adds_entry = writes
                 .iter()
                 .flat_map(|write| &write.change)
                 .any(|change| change.add.is_some());
             if adds_entry {
-                database.expect_named()?;
+                database.ensure_not_unlinked()?;
             }
             database.transact_with(adds_entry, |transaction| {
                 BacklogTables::open(transaction)?.write(&writes)
             })
         });
-        result_per_write(applied.await, count)
+        result_per_write(applied_flags.await, count)
     }
 
     async fn due(
@@ -198,11 +200,14 @@ impl BacklogStore for FileParking {
         destination: &str,
         limit: usize,
     ) -> Result<Vec<(u64, String)>, ParkingError> {
-        self.earliest(BACKLOG_DUE, destination, limit).await
+        self.earliest_keys(BACKLOG_DUE, destination, limit).await
     }
 
     async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
-        let first = self.earliest(BACKLOG_OLDEST, destination, 1).await?.pop();
+        let first = self
+            .earliest_keys(BACKLOG_OLDEST, destination, 1)
+            .await?
+            .pop();
         Ok(first.map(|(time, _)| time))
     }
 
@@ -211,17 +216,19 @@ impl BacklogStore for FileParking {
         after: &BacklogId,
         limit: usize,
     ) -> Result<Vec<KeyRecord>, ParkingError> {
-        let after = after.clone();
+        let start_after = after.clone();
         self.read(move |transaction| {
-            let (mut records, Some(index)) = (Vec::new(), optional(transaction, BACKLOG_PARKED)?)
-            else {
+            let (mut records, Some(index)) = (
+                Vec::new(),
+                open_optional_table(transaction, BACKLOG_PARKED)?,
+            ) else {
                 return Ok(Vec::new());
             };
             let keys = transaction.open_table(BACKLOG_KEYS)?;
-            let after = (&*after.key, &*after.destination);
-            for row in index.range((Excluded(after), Unbounded))?.take(limit) {
+            let start_after = (&*start_after.key, &*start_after.destination);
+            for row in index.range((Excluded(start_after), Unbounded))?.take(limit) {
                 if let Some(record) = keys.get(row?.0.value())? {
-                    records.push(json(record.value())?);
+                    records.push(from_json(record.value())?);
                 }
             }
             Ok(records)
@@ -234,7 +241,7 @@ impl BacklogStore for FileParking {
             // No older worker can use the file at the same time.
             let mut settings = BTreeMap::from([(ENABLED_BY_DEFAULT.to_owned(), true.to_string())]);
             let mut totals = BTreeMap::new();
-            if let Some(table) = optional(transaction, BACKLOG_SETTINGS)? {
+            if let Some(table) = open_optional_table(transaction, BACKLOG_SETTINGS)? {
                 for row in table.iter()? {
                     let (name, value) = row?;
                     settings.insert(name.value().to_owned(), value.value().to_owned());
@@ -266,7 +273,7 @@ impl BacklogStore for FileParking {
         let name = name.to_owned();
         let value = value.to_owned();
         self.run(move |database| {
-            database.expect_named()?;
+            database.ensure_not_unlinked()?;
             database.transact(|transaction| {
                 BacklogTables::open(transaction)?
                     .settings
@@ -280,7 +287,7 @@ impl BacklogStore for FileParking {
     async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
         let name = name.to_owned();
         self.run(move |database| {
-            database.expect_named()?;
+            database.ensure_not_unlinked()?;
             database.transact(|transaction| {
                 BacklogTables::open(transaction)?.settings.remove(&*name)?;
                 Ok(())

@@ -7,7 +7,7 @@ use hookgate_delivery::parking::backlog::record::KeyRecord;
 use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
 use redb::{ReadableTable as _, Table, TableDefinition, WriteTransaction};
 
-use super::tables::{PROGRESS, json};
+use super::tables::{PROGRESS, from_json};
 
 type Pair = (&'static str, &'static str);
 type EntryKey = (&'static str, &'static str, &'static str);
@@ -59,12 +59,12 @@ impl<'a> BacklogTables<'a> {
 
     /// Applies each write whose condition holds, and returns which ones were applied.
     pub fn write(&mut self, writes: &[BacklogWrite]) -> Result<Vec<bool>, ParkingError> {
-        let mut applied = Vec::new();
+        let mut applied_flags = Vec::new();
         let mut differences = BTreeMap::new();
         for write in writes {
             if let Some(change) = &write.change {
-                if !self.change(change)? {
-                    applied.push(false);
+                if !self.apply_change(change)? {
+                    applied_flags.push(false);
                     continue;
                 }
                 change.count(&mut differences);
@@ -79,27 +79,27 @@ impl<'a> BacklogTables<'a> {
                 ),
                 None => {}
             }
-            applied.push(true);
+            applied_flags.push(true);
         }
         for (total, difference) in differences
             .into_iter()
             .filter(|(_, difference)| *difference != 0)
         {
-            let before = self.totals.get(total)?.map_or(0, |events| events.value());
-            match before.saturating_add_signed(difference) {
+            let old_total = self.totals.get(total)?.map_or(0, |events| events.value());
+            match old_total.saturating_add_signed(difference) {
                 0 => self.totals.remove(total)?,
                 events => self.totals.insert(total, events)?,
             };
         }
-        Ok(applied)
+        Ok(applied_flags)
     }
 
-    fn change(&mut self, change: &KeyChange) -> Result<bool, ParkingError> {
+    fn apply_change(&mut self, change: &KeyChange) -> Result<bool, ParkingError> {
         let id @ (key, destination) = (&*change.id.key, &*change.id.destination);
         let stored = self
             .keys
             .get(id)?
-            .map(|found| json::<KeyRecord>(found.value()));
+            .map(|found| from_json::<KeyRecord>(found.value()));
         if stored.transpose()?.map(|record| record.version) != change.expected_version() {
             return Ok(false);
         }

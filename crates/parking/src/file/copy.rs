@@ -63,7 +63,7 @@ mod tests {
     use crate::file::FileParking;
 
     #[test]
-    fn a_rewrite_copies_beside_reads_but_not_during_a_backup() {
+    fn a_rewrite_runs_concurrently_with_reads_but_not_during_a_backup() {
         let directory = tempfile::tempdir().unwrap();
         let parking = FileParking::open(directory.path()).unwrap();
         let file = &*parking.file;

@@ -30,7 +30,7 @@ pub const FILE: &str = "parking.redb";
 pub const UNFINISHED: &str = "UNFINISHED";
 
 /// The extension of the file that is about to replace the database file.
-const REWRITTEN: &str = "rewritten";
+const REWRITE_EXTENSION: &str = "rewritten";
 
 /// The size of the page cache in bytes. The default in redb is 1 GiB.
 const CACHE_BYTES: usize = 6 << 20;
@@ -120,16 +120,16 @@ impl OpenFile {
 impl ParkingFile {
     /// Opens the file and checks its integrity, or creates the file if it is missing.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
-        let unusable = |reason| ParkingError::Unusable {
+        let unusable_error = |reason| ParkingError::Unusable {
             path: directory.to_owned(),
             reason,
         };
         if directory.join(UNFINISHED).exists() {
             let reason =
                 "`hookgate restore` or `hookgate repair` has not finished, and must be run again";
-            return Err(unusable(std::io::Error::other(reason)));
+            return Err(unusable_error(std::io::Error::other(reason)));
         }
-        hookgate_process::directory::create_private_directory(directory).map_err(unusable)?;
+        hookgate_process::directory::create_private_directory(directory).map_err(unusable_error)?;
         let path = directory.join(FILE);
         let database = builder().create(&path).map_err(|error| match error {
             DatabaseError::DatabaseAlreadyOpen => ParkingError::InUse(path.clone()),
@@ -155,17 +155,17 @@ impl ParkingFile {
         // A process may have been killed during a rewrite.
         let _ = path
             .canonicalize()
-            .and_then(|path| fs::remove_file(path.with_extension(REWRITTEN)));
+            .and_then(|path| fs::remove_file(path.with_extension(REWRITE_EXTENSION)));
         // Sync the directory, because a new file survives a power failure only if its directory entry does.
         let synced = fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
         synced
             .and_then(|()| Self::from_handle(path, DatabaseHandle::Writable(database)))
-            .map_err(unusable)
+            .map_err(unusable_error)
     }
 
     /// Returns an empty in-memory database if the file is missing, and otherwise `None`. The in-memory database always
-    /// fails [`Self::expect_named`], so no event can be parked in it.
-    pub fn in_place_of_missing(directory: &Path) -> Result<Option<Self>, ParkingError> {
+    /// fails [`Self::ensure_not_unlinked`], so no event can be parked in it.
+    pub fn in_memory_if_missing(directory: &Path) -> Result<Option<Self>, ParkingError> {
         let path = directory.join(FILE);
         if path.try_exists().unwrap_or(true) {
             return Ok(None);
@@ -206,7 +206,7 @@ impl ParkingFile {
 
     /// Fails if the file was removed or replaced. Data written to an unlinked file would be lost when this process
     /// exits.
-    pub fn expect_named(&self) -> Result<(), ParkingError> {
+    pub fn ensure_not_unlinked(&self) -> Result<(), ParkingError> {
         // A rewrite changes the path's inode and the expected one under this lock.
         let _opening = self.opening.read().unwrap_or_else(PoisonError::into_inner);
         let inode = self.inode.as_ref().map(|inode| inode.load(SeqCst));
@@ -226,12 +226,13 @@ impl ParkingFile {
         &self,
         read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError>,
     ) -> Option<T> {
-        let opening = self.opening.try_read().ok()?;
-        if opening.failure.get().is_some() || !matches!(opening.handle, DatabaseHandle::Writable(_))
+        let open_file = self.opening.try_read().ok()?;
+        if open_file.failure.get().is_some()
+            || !matches!(open_file.handle, DatabaseHandle::Writable(_))
         {
             return None;
         }
-        read(&opening.begin_read().ok()?).ok()
+        read(&open_file.begin_read().ok()?).ok()
     }
 
     pub fn read<T>(
@@ -307,13 +308,13 @@ impl ParkingFile {
     /// Shortens the file as far as possible, while other calls wait. Returns false if a snapshot prevents that.
     pub fn compact(&self) -> Result<bool, ParkingError> {
         let _writing = self.exclude_writes();
-        let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
-        let DatabaseHandle::Writable(database) = &mut opening.handle else {
+        let mut open_file = self.opening.write().unwrap_or_else(PoisonError::into_inner);
+        let DatabaseHandle::Writable(database) = &mut open_file.handle else {
             return Ok(false);
         };
         match database.compact() {
             Err(redb::CompactionError::Storage(error)) => {
-                opening.failure.get_or_init(|| error.to_string());
+                open_file.failure.get_or_init(|| error.to_string());
                 Err(error.into())
             }
             result => Ok(result.is_ok()),
@@ -333,9 +334,9 @@ impl ParkingFile {
         if !is_writable || Arc::strong_count(&self.snapshots) > 1 {
             return Ok(false);
         }
-        let unusable = |reason| self.unusable(reason);
-        let path = self.path.canonicalize().map_err(unusable)?;
-        let temporary = path.with_extension(REWRITTEN);
+        let unusable_error = |reason| self.unusable_error(reason);
+        let path = self.path.canonicalize().map_err(unusable_error)?;
+        let temporary = path.with_extension(REWRITE_EXTENSION);
         let replace = || {
             let file = fs::File::options()
                 .read(true)
@@ -343,7 +344,7 @@ impl ParkingFile {
                 .create(true)
                 .truncate(true)
                 .open(&temporary)
-                .map_err(unusable)?;
+                .map_err(unusable_error)?;
             // Not every file system has permissions.
             let _ = path
                 .metadata()
@@ -354,9 +355,9 @@ impl ParkingFile {
             transaction.commit()?;
             // See `transact_with`.
             database.begin_write()?.commit()?;
-            self.expect_named()?;
+            self.ensure_not_unlinked()?;
             self.switch_to(database, &temporary, &path)
-                .map_err(unusable)
+                .map_err(unusable_error)
         };
         // redb panics at a damaged page, and the partial copy must not stay on the disk.
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(replace))
@@ -373,24 +374,24 @@ impl ParkingFile {
     ) -> std::io::Result<()> {
         let inode = temporary.metadata()?.ino();
         let directory = fs::File::open(path.with_file_name("."))?;
-        let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
+        let mut open_file = self.opening.write().unwrap_or_else(PoisonError::into_inner);
         fs::rename(temporary, path)?;
-        let new = OpenFile::new(DatabaseHandle::Writable(database));
-        let old = std::mem::replace(&mut *opening, new);
+        let new_file = OpenFile::new(DatabaseHandle::Writable(database));
+        let old_file = std::mem::replace(&mut *open_file, new_file);
         if let Some(expected) = &self.inode {
             expected.store(inode, SeqCst);
         }
         let synced = directory
             .sync_all()
-            .inspect_err(|error| _ = opening.failure.set(error.to_string()));
+            .inspect_err(|error| _ = open_file.failure.set(error.to_string()));
         // Closing the old file frees its blocks, for which reads need not wait.
-        drop(opening);
-        drop(old);
+        drop(open_file);
+        drop(old_file);
         synced
     }
 
     /// Converts an error of the file system.
-    pub fn unusable(&self, reason: std::io::Error) -> ParkingError {
+    pub fn unusable_error(&self, reason: std::io::Error) -> ParkingError {
         ParkingError::Unusable {
             path: self.path.clone(),
             reason,
@@ -405,34 +406,34 @@ impl ParkingFile {
         if current().needs_reopening() {
             self.reopen();
         }
-        let opening = current();
+        let open_file = current();
         // A failed commit may still have reached the disk, so reads cannot be trusted either until the file is
         // reopened.
-        if let Some(failure) = opening.failure.get() {
+        if let Some(failure) = open_file.failure.get() {
             return Err(ParkingError::Database(failure.clone()));
         }
-        call(&opening).inspect_err(|error| {
+        call(&open_file).inspect_err(|error| {
             if let ParkingError::Database(failure) = error {
-                opening.failure.get_or_init(|| failure.clone());
+                open_file.failure.get_or_init(|| failure.clone());
             }
         })
     }
 
     fn reopen(&self) {
-        let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
-        if !opening.needs_reopening() {
+        let mut open_file = self.opening.write().unwrap_or_else(PoisonError::into_inner);
+        if !open_file.needs_reopening() {
             return;
         }
-        opening.handle = DatabaseHandle::Closed;
+        open_file.handle = DatabaseHandle::Closed;
         self.is_empty.store(false, SeqCst);
         // Never create the file here. With an empty store, new events would overtake the parked events of their keys.
         match builder().open(&self.path) {
             Ok(database) => {
-                *opening = OpenFile::new(DatabaseHandle::Writable(database));
+                *open_file = OpenFile::new(DatabaseHandle::Writable(database));
                 tracing::warn!(target: LOG_TARGET, "the parking database is open again");
             }
             Err(error) => {
-                (opening.at, opening.failure) = (Instant::now(), error.to_string().into());
+                (open_file.at, open_file.failure) = (Instant::now(), error.to_string().into());
             }
         }
     }

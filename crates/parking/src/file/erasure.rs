@@ -92,17 +92,18 @@ fn rewrite_if_due(file: &ParkingFile) -> Result<(), ParkingError> {
 /// Returns false if a backup has prevented the rewrite.
 fn rewrite(file: &ParkingFile) -> Result<bool, ParkingError> {
     let used = file.read(used_bytes)?;
-    let disk = rustix::fs::statvfs(file.path()).map_err(|error| file.unusable(error.into()))?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    let needed = space_for_copy(used);
-    if disk.f_blocks > 0 && free < needed {
+    let disk =
+        rustix::fs::statvfs(file.path()).map_err(|error| file.unusable_error(error.into()))?;
+    let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let needed_bytes = space_for_copy(used);
+    if disk.f_blocks > 0 && free_bytes < needed_bytes {
         let size = file
             .path()
             .metadata()
             .map_or(0, |metadata| metadata.blocks() * 512);
-        if free.saturating_add(size.saturating_sub(used)) < needed {
-            return Err(file.unusable(io::Error::other(format!(
-                "a copy needs {needed} bytes of free space"
+        if free_bytes.saturating_add(size.saturating_sub(used)) < needed_bytes {
+            return Err(file.unusable_error(io::Error::other(format!(
+                "a copy needs {needed_bytes} bytes of free space"
             ))));
         }
         // A compaction also stops reads, so it runs only to make room.

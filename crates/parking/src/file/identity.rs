@@ -4,7 +4,7 @@ use hookgate_delivery::parking::ParkingError;
 use redb::ReadableTable as _;
 
 use super::FileParking;
-use super::backlog::optional;
+use super::backlog::open_optional_table;
 use super::backlog_tables::{BACKLOG_EVENTS, BACKLOG_SETTINGS};
 use super::tables::EVENTS;
 
@@ -17,7 +17,7 @@ impl FileParking {
         let name = name.to_owned();
         let value = value.to_owned();
         self.run(move |database| {
-            database.expect_named()?;
+            database.ensure_not_unlinked()?;
             database.transact(|transaction| {
                 let mut settings = transaction.open_table(BACKLOG_SETTINGS)?;
                 if let Some(stored) = settings.get(&*name)? {
@@ -41,7 +41,7 @@ impl FileParking {
             for row in transaction.open_table(EVENTS)?.iter()? {
                 include(row?.0.value().1);
             }
-            if let Some(entries) = optional(transaction, BACKLOG_EVENTS)? {
+            if let Some(entries) = open_optional_table(transaction, BACKLOG_EVENTS)? {
                 for row in entries.iter()? {
                     include(row?.0.value().2);
                 }

@@ -70,14 +70,14 @@ pub(crate) fn open_unless_lost<T>(
         return open(directory);
     };
     let _ = marker.lock();
-    let opened = open(directory);
-    if opened.is_ok() && marker.metadata().is_ok_and(|file| file.len() == 0) {
+    let open_result = open(directory);
+    if open_result.is_ok() && marker.metadata().is_ok_and(|file| file.len() == 0) {
         let _ = marker
             .write_all(b"Hookgate parking store\n")
             .and_then(|()| marker.sync_all());
     }
     let _ = marker.unlock();
-    opened
+    open_result
 }
 
 /// Makes a starting worker wait until the result is dropped.

@@ -81,14 +81,14 @@ mod tests {
     )]
     async fn concurrent_reads_are_bounded_and_a_panic_affects_no_other_read() {
         let queue = ReadQueue::default();
-        let running = Arc::new(AtomicUsize::new(0));
+        let running_reads = Arc::new(AtomicUsize::new(0));
         let reads = (0..50).map(|n| {
-            let running = Arc::clone(&running);
+            let running_reads = Arc::clone(&running_reads);
             queue.run(move || {
                 assert!(n % 5 != 0, "a damaged page");
-                let count = running.fetch_add(1, SeqCst) + 1;
+                let count = running_reads.fetch_add(1, SeqCst) + 1;
                 std::thread::sleep(Duration::from_millis(1));
-                running.fetch_sub(1, SeqCst);
+                running_reads.fetch_sub(1, SeqCst);
                 count
             })
         });

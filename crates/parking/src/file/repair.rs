@@ -14,33 +14,33 @@ use hookgate_delivery::parking::{FailureRecord, Key, KeyState, ParkingError};
 use hookgate_message::attribute;
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
-use super::backlog::optional;
+use super::backlog::open_optional_table;
 use super::backlog_tables::{BACKLOG_EVENTS, BACKLOG_KEYS, BacklogTables};
-use super::tables::{EVENTS, KEYS, PROGRESS, Tables, json};
+use super::tables::{EVENTS, KEYS, PROGRESS, Tables, from_json};
 
 /// The error of a key whose entries were found in pages that may be out of date.
-const RECOVERED: &str = "`hookgate repair` recovered this key's events, but some may have been delivered or dropped before";
+const RECOVERED_ERROR: &str = "`hookgate repair` recovered this key's events, but some may have been delivered or dropped before";
 
 /// Checks every event and record, and that the key records count the entries.
 pub fn verify(transaction: &ReadTransaction) -> Result<(), ParkingError> {
-    if let Some(events) = optional(transaction, EVENTS)? {
+    if let Some(events) = open_optional_table(transaction, EVENTS)? {
         for row in events.iter()? {
             decode_parked(row?.1.value())?;
         }
         for row in transaction.open_table(KEYS)?.iter()? {
-            json::<Key>(row?.1.value())?;
+            from_json::<Key>(row?.1.value())?;
         }
         for row in transaction.open_table(PROGRESS)?.iter()? {
-            json::<Vec<String>>(row?.1.value())?;
+            from_json::<Vec<String>>(row?.1.value())?;
         }
     }
-    let Some(entries) = optional(transaction, BACKLOG_EVENTS)? else {
+    let Some(entries) = open_optional_table(transaction, BACKLOG_EVENTS)? else {
         return Ok(());
     };
     let mut entries = entries.iter()?;
     let mismatch = || ParkingError::damaged("a key's record does not match its events");
     for row in transaction.open_table(BACKLOG_KEYS)?.iter()? {
-        let record: KeyRecord = json(row?.1.value())?;
+        let record: KeyRecord = from_json(row?.1.value())?;
         for _ in 0..record.events {
             let (location, stored) = entries.next().ok_or_else(mismatch)??;
             let (key, destination, _) = location.value();
@@ -122,26 +122,26 @@ pub fn adopt(
     {
         let keys = transaction.open_table(BACKLOG_KEYS)?;
         let record = keys.get((key, destination))?;
-        let record = record.and_then(|record| json::<KeyRecord>(record.value()).ok());
-        let is_owed = record.map_or(!has_all_keys, |record| {
+        let record = record.and_then(|record| from_json::<KeyRecord>(record.value()).ok());
+        let is_pending = record.map_or(!has_all_keys, |record| {
             (&*record.first..=&*record.last).contains(&position)
         });
         let mut entries = transaction.open_table(BACKLOG_EVENTS)?;
-        if is_owed && entries.get((key, destination, position))?.is_none() {
+        if is_pending && entries.get((key, destination, position))?.is_none() {
             entries.insert((key, destination, position), stored)?;
         }
-        return Ok(is_owed);
+        return Ok(is_pending);
     }
     let Ok(parked) = decode_parked(stored) else {
         return Ok(false);
     };
     let location = (parked.event.group(), &*parked.event.sequence);
-    let is_owed = !has_all_keys || transaction.open_table(KEYS)?.get(location.0)?.is_some();
+    let is_pending = !has_all_keys || transaction.open_table(KEYS)?.get(location.0)?.is_some();
     let mut events = transaction.open_table(EVENTS)?;
-    if is_owed && events.get(location)?.is_none() {
+    if is_pending && events.get(location)?.is_none() {
         events.insert(location, stored)?;
     }
-    Ok(is_owed)
+    Ok(is_pending)
 }
 
 /// Removes damaged events, corrects the key records, and fills the indexes and totals, which must be empty. Adds a line to
@@ -154,7 +154,7 @@ pub fn rebuild(
     drop(Tables::open(transaction)?);
     transaction
         .open_table(PROGRESS)?
-        .retain(|_, done| json::<Vec<String>>(done).is_ok())?;
+        .retain(|_, done| from_json::<Vec<String>>(done).is_ok())?;
     rebuild_parked(transaction, report)?;
     let mut counted = count_entries(transaction, report)?;
     let mut records = Vec::new();
@@ -162,11 +162,11 @@ pub fn rebuild(
         .open_table(BACKLOG_KEYS)?
         .retain(|(key, destination), stored| {
             let id = BacklogId::new(key, destination);
-            if let Some(record) = json::<KeyRecord>(stored)
+            if let Some(record) = from_json::<KeyRecord>(stored)
                 .ok()
                 .filter(|record| record.id == id)
             {
-                records.extend(corrected(
+                records.extend(corrected_record(
                     record,
                     counted.remove(&id).unwrap_or_default(),
                     report,
@@ -183,7 +183,7 @@ pub fn rebuild(
             record.state = BacklogState::Parked;
             record.parked_at = wall_ms();
             let failure = FailureRecord {
-                error: RECOVERED.to_owned(),
+                error: RECOVERED_ERROR.to_owned(),
                 destination,
                 attempts: 0,
                 first_at: record.parked_at,
@@ -248,7 +248,7 @@ fn count_entries(
 }
 
 /// Returns a stored record as it must be for the entries that `counted` describes.
-fn corrected(
+fn corrected_record(
     mut record: KeyRecord,
     counted: KeyRecord,
     report: &mut Vec<String>,
@@ -304,7 +304,7 @@ fn rebuild_parked(
         })?;
     let mut keys = transaction.open_table(KEYS)?;
     keys.retain(|group, stored| {
-        if let Ok(stored) = json::<Key>(stored) {
+        if let Ok(stored) = from_json::<Key>(stored) {
             let events = counted.get(group).map_or(0, |key| key.events);
             if events < stored.events {
                 report.push(format!(
@@ -341,7 +341,8 @@ mod tests {
             ..KeyRecord::default()
         };
         for (before, after) in [(3, 2), (0, 0)] {
-            let repaired = corrected(record(3, before), record(2, 2), &mut Vec::new()).unwrap();
+            let repaired =
+                corrected_record(record(3, before), record(2, 2), &mut Vec::new()).unwrap();
             assert_eq!(repaired.usage, record(2, after).usage);
         }
     }

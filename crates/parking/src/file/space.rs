@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const PAUSE_FACTOR: u32 = 100;
 
 /// The minimum number of bytes that a compaction must free.
-const MIN_GAIN: u64 = 1 << 20;
+const MIN_FREED_BYTES: u64 = 1 << 20;
 
 /// The used space up to which a compaction is too short to be worth a copy, in bytes.
 const MAX_BRIEF_COMPACTION: u64 = 32 << 20;
@@ -39,9 +39,9 @@ impl FileUsage {
     /// A compaction takes time in proportion to the used space, so it waits for the end of a drain unless the disk is short.
     fn needs_compaction(self, is_draining: bool) -> bool {
         if self.free_on_disk < self.unused.saturating_mul(2) {
-            self.unused >= MIN_GAIN.max(self.used / 8)
+            self.unused >= MIN_FREED_BYTES.max(self.used / 8)
         } else {
-            self.unused >= MIN_GAIN.max(self.used) && !is_draining
+            self.unused >= MIN_FREED_BYTES.max(self.used) && !is_draining
         }
     }
 

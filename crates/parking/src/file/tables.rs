@@ -21,7 +21,7 @@ pub const PROGRESS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("pro
 /// Audit records as JSON, numbered in the order in which they were written.
 pub const AUDIT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("audit");
 
-pub(super) fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ParkingError> {
+pub(super) fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ParkingError> {
     Ok(serde_json::from_slice(bytes)?)
 }
 
@@ -44,8 +44,8 @@ impl<'a> Tables<'a> {
     }
 
     fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let found = self.keys.get(group)?;
-        found.map(|key| json(key.value())).transpose()
+        let stored = self.keys.get(group)?;
+        stored.map(|key| from_json(key.value())).transpose()
     }
 
     fn set_key(&mut self, group: &str, key: &Key) -> Result<(), ParkingError> {
@@ -55,19 +55,19 @@ impl<'a> Tables<'a> {
     }
 
     fn event(&self, group: &str, sequence: &str) -> Result<Option<ParkedEvent>, ParkingError> {
-        let found = self.events.get((group, sequence))?;
-        Ok(found.map(|event| parked_or_placeholder(group, sequence, event.value())))
+        let stored = self.events.get((group, sequence))?;
+        Ok(stored.map(|event| parked_or_placeholder(group, sequence, event.value())))
     }
 
-    fn done(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
-        let found = self.progress.get(idempotency_key)?;
-        found.map_or(Ok(Vec::new()), |done| json(done.value()))
+    fn done_destinations(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
+        let stored = self.progress.get(idempotency_key)?;
+        stored.map_or(Ok(Vec::new()), |done| from_json(done.value()))
     }
 
     fn put(&mut self, parked: &ParkedEvent) -> Result<(), ParkingError> {
-        let at = (parked.event.group(), parked.event.sequence.as_str());
+        let event_key = (parked.event.group(), parked.event.sequence.as_str());
         let record = checksum::encode(parked, None)?;
-        self.events.insert(at, record.as_bytes())?;
+        self.events.insert(event_key, record.as_bytes())?;
         Ok(())
     }
 
@@ -97,42 +97,42 @@ impl<'a> Tables<'a> {
         key.events += 1;
         self.put(&parked)?;
         self.set_key(parked.event.group(), &key)?;
-        self.forget(parked.event.idempotency_key())
+        self.delete_progress(parked.event.idempotency_key())
     }
 
     pub fn park(&mut self, parked: ParkedEvent, now: u64) -> Result<(), ParkingError> {
-        let before = self.key(parked.event.group())?;
+        let old_key = self.key(parked.event.group())?;
         let key = Key {
             state: KeyState::Parked,
-            since: before.as_ref().map_or(now, |key| key.since),
+            since: old_key.as_ref().map_or(now, |key| key.since),
             rate: 0,
             shares_rate: false,
-            events: before.map_or(0, |key| key.events),
+            events: old_key.map_or(0, |key| key.events),
         };
         self.add(parked, key)
     }
 
-    pub fn follow(&mut self, event: Event, now: u64) -> Result<bool, ParkingError> {
+    pub fn append_if_parked(&mut self, event: Event, now: u64) -> Result<bool, ParkingError> {
         let Some(key) = self.key(event.group())? else {
             return Ok(false);
         };
-        let done = self.done(event.idempotency_key())?;
+        let done = self.done_destinations(event.idempotency_key())?;
         let parked = ParkedEvent::waiting(event, done, now);
         self.add(parked, key).map(|()| true)
     }
 
-    pub fn acknowledged(&mut self, event: &Event) -> Result<(), ParkingError> {
+    pub fn mark_acknowledged(&mut self, event: &Event) -> Result<(), ParkingError> {
         match self.find_position(event)?.1 {
             Some(parked) => self.put(&ParkedEvent {
                 acknowledged: true,
                 ..parked
             }),
             // The event was removed in the meantime, so its progress record is no longer needed.
-            None => self.forget(event.idempotency_key()),
+            None => self.delete_progress(event.idempotency_key()),
         }
     }
 
-    pub fn fail_again(&mut self, mut parked: ParkedEvent) -> Result<(), ParkingError> {
+    pub fn record_failure(&mut self, mut parked: ParkedEvent) -> Result<(), ParkingError> {
         let group = parked.event.group();
         let (Some(stored), Some(key)) =
             (self.event(group, &parked.event.sequence)?, self.key(group)?)
@@ -144,37 +144,41 @@ impl<'a> Tables<'a> {
         if !parked.event.is_damaged() {
             self.put(&parked)?;
         }
-        self.forget(parked.event.idempotency_key())?;
-        let earlier = (group, "")..(group, parked.event.sequence.as_str());
-        if self.events.range(earlier)?.next().is_some() {
+        self.delete_progress(parked.event.idempotency_key())?;
+        let earlier_range = (group, "")..(group, parked.event.sequence.as_str());
+        if self.events.range(earlier_range)?.next().is_some() {
             return Ok(());
         }
         let state = KeyState::Parked;
         self.set_key(group, &Key { state, ..key })
     }
 
-    pub fn progress(&mut self, idempotency_key: &str, done: &[String]) -> Result<(), ParkingError> {
+    pub fn write_progress(
+        &mut self,
+        idempotency_key: &str,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
         self.progress
             .insert(idempotency_key, serde_json::to_vec(done)?.as_slice())?;
         Ok(())
     }
 
-    pub fn forget(&mut self, idempotency_key: &str) -> Result<(), ParkingError> {
+    pub fn delete_progress(&mut self, idempotency_key: &str) -> Result<(), ParkingError> {
         self.progress.remove(idempotency_key)?;
         Ok(())
     }
 
     /// Removes an event, and removes its key if no events remain. Returns whether the key is now unparked. If the
     /// event's message may still be redelivered, the event is recorded as finished.
-    pub fn finish(&mut self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+    pub fn remove_event(&mut self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         let Some(parked) = self.event(group, sequence)? else {
             return Ok(self.key(group)?.is_none());
         };
         let idempotency_key = parked.event.idempotency_key();
         if parked.acknowledged {
-            self.forget(idempotency_key)?;
+            self.delete_progress(idempotency_key)?;
         } else {
-            self.progress(idempotency_key, &[FINISHED.to_owned()])?;
+            self.write_progress(idempotency_key, &[FINISHED.to_owned()])?;
         }
         self.events.remove((group, sequence))?;
         match self.key(group)? {
@@ -208,10 +212,10 @@ impl<'a> Tables<'a> {
         Ok(())
     }
 
-    pub fn change(&mut self, change: &Change) -> Result<(), ParkingError> {
+    pub fn apply_change(&mut self, change: &Change) -> Result<(), ParkingError> {
         for step in &change.steps {
             for sequence in &step.remove {
-                self.finish(&step.group, sequence)?;
+                self.remove_event(&step.group, sequence)?;
             }
             if let Some(mut key) = self.key(&step.group)? {
                 (key.state, key.rate, key.shares_rate) =

@@ -21,9 +21,9 @@ impl FileParking {
     }
 
     fn damage_table<K: redb::Key>(&self, table: TableDefinition<'_, K, &'static [u8]>, text: &str) {
-        let before = self.snapshot().unwrap().open_table(table).unwrap();
-        let changed = self.file.transact(|transaction| {
-            for row in before.iter()? {
+        let old_table = self.snapshot().unwrap().open_table(table).unwrap();
+        let write_result = self.file.transact(|transaction| {
+            for row in old_table.iter()? {
                 let (key, value) = row?;
                 let mut bytes = value.value().to_vec();
                 if let Some(start) = str::from_utf8(&bytes).unwrap().find(text) {
@@ -35,6 +35,6 @@ impl FileParking {
             }
             Ok(())
         });
-        changed.unwrap();
+        write_result.unwrap();
     }
 }

@@ -18,7 +18,7 @@ use hookgate_delivery::program;
 use hookgate_postgres::session::{Parameter, Session};
 use tokio_postgres::Row;
 
-use super::{PostgresParking, number};
+use super::{PostgresParking, saturating_i64};
 
 pub(super) const TABLES: [&str; 4] = [
     "backlog_keys",
@@ -30,11 +30,11 @@ pub(super) const TABLES: [&str; 4] = [
 const HAS_TABLES: &str = "SELECT to_regclass('{schema}.backlog_keys') IS NOT NULL";
 
 /// The first key of the locks is `back` in ASCII.
-const LOCK: &str = "
+const LOCK_SQL: &str = "
     SELECT pg_advisory_xact_lock(1650549611, number)
     FROM (SELECT DISTINCT hashtext('{schema}' || name) AS number FROM unnest($1) name ORDER BY 1) sorted";
 
-const VERSIONS: &str = "
+const VERSIONS_SQL: &str = "
     SELECT key, destination, version FROM {schema}.backlog_keys
     WHERE (key, destination) IN (SELECT * FROM unnest($1, $2))";
 
@@ -54,7 +54,7 @@ const ADD_ENTRIES: &str =
 const REMOVE_ENTRIES: &str = "
     DELETE FROM {schema}.backlog_events WHERE (key, destination, position) IN (SELECT * FROM unnest($1, $2, $3))";
 
-const COUNT: &str = "
+const UPDATE_TOTALS_SQL: &str = "
     WITH counted AS (
         SELECT destination, tenant, difference + coalesce(events, 0) AS events
         FROM unnest($1, $2, $3) AS c (destination, tenant, difference)
@@ -73,57 +73,67 @@ const REPLACE_PROGRESS: &str = "
     SELECT effect, ARRAY(SELECT json_array_elements_text(done::json)) FROM changed WHERE done IS NOT NULL
     ON CONFLICT (effect) DO UPDATE SET done = excluded.done";
 
-fn records(rows: &[Row]) -> Result<Vec<KeyRecord>, ParkingError> {
+fn records_from_rows(rows: &[Row]) -> Result<Vec<KeyRecord>, ParkingError> {
     rows.iter()
         .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?))
         .collect()
 }
 
-fn ids<'a>(changes: impl Iterator<Item = &'a KeyChange>) -> (Vec<&'a str>, Vec<&'a str>) {
+fn id_columns<'a>(changes: impl Iterator<Item = &'a KeyChange>) -> (Vec<&'a str>, Vec<&'a str>) {
     changes
         .map(|change| (&*change.id.key, &*change.id.destination))
         .unzip()
 }
 
 /// Locks the destinations of `writes`, and returns for each write whether its condition holds.
-async fn conditions(
+async fn lock_and_check_versions(
     session: &Session<'_>,
     writes: &[BacklogWrite],
 ) -> Result<Vec<bool>, ParkingError> {
-    let (keys, destinations) = ids(writes.iter().flat_map(|write| &write.change));
+    let (keys, destinations) = id_columns(writes.iter().flat_map(|write| &write.change));
     let mut versions = HashMap::new();
     if !keys.is_empty() {
-        session.rows(LOCK, &[&destinations]).await?;
-        for row in session.rows(VERSIONS, &[&keys, &destinations]).await? {
+        session.rows(LOCK_SQL, &[&destinations]).await?;
+        for row in session.rows(VERSIONS_SQL, &[&keys, &destinations]).await? {
             versions.insert(
                 BacklogId::new(row.try_get(0)?, row.try_get(1)?),
                 row.try_get::<_, i64>(2)?,
             );
         }
     }
-    let holds = |change: &KeyChange| versions.get(&change.id).copied() == change.expected_version();
+    let version_matches =
+        |change: &KeyChange| versions.get(&change.id).copied() == change.expected_version();
     Ok(writes
         .iter()
-        .map(|write| write.change.as_ref().is_none_or(holds))
+        .map(|write| write.change.as_ref().is_none_or(version_matches))
         .collect())
 }
 
 async fn replace_keys(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
-    let (keys, destinations) = ids(changes.iter().copied());
-    let after = || changes.iter().map(|change| change.after.as_ref());
-    let waiting = || after().map(|record| record.filter(|record| record.is_waiting()));
-    let versions: Vec<_> = after().map(|record| Some(record?.version)).collect();
-    let due: Vec<_> = waiting().map(|record| Some(number(record?.due))).collect();
-    let oldest: Vec<_> = waiting()
-        .map(|record| Some(number(record?.oldest)))
+    let (keys, destinations) = id_columns(changes.iter().copied());
+    let new_records = || changes.iter().map(|change| change.after.as_ref());
+    let waiting = || new_records().map(|record| record.filter(|record| record.is_waiting()));
+    let versions: Vec<_> = new_records().map(|record| Some(record?.version)).collect();
+    let due_times: Vec<_> = waiting()
+        .map(|record| Some(saturating_i64(record?.due)))
         .collect();
-    let records = after().map(|record| record.map(serde_json::to_string).transpose());
+    let oldest: Vec<_> = waiting()
+        .map(|record| Some(saturating_i64(record?.oldest)))
+        .collect();
+    let records = new_records().map(|record| record.map(serde_json::to_string).transpose());
     let records = records.collect::<Result<Vec<_>, _>>()?;
     if !keys.is_empty() {
         session
             .rows(
                 REPLACE_KEYS,
-                &[&keys, &destinations, &versions, &due, &oldest, &records],
+                &[
+                    &keys,
+                    &destinations,
+                    &versions,
+                    &due_times,
+                    &oldest,
+                    &records,
+                ],
             )
             .await?;
     }
@@ -131,16 +141,16 @@ async fn replace_keys(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(
 }
 
 async fn add_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
-    let adding = || {
+    let adding_changes = || {
         changes
             .iter()
             .copied()
             .filter(|change| change.add.is_some())
     };
-    let (keys, destinations) = ids(adding());
-    let added = adding().flat_map(|change| &change.add);
+    let (keys, destinations) = id_columns(adding_changes());
+    let added_entries = adding_changes().flat_map(|change| &change.add);
     let (positions, entries): (Vec<&str>, Vec<&[u8]>) =
-        added.map(|(at, bytes)| (&**at, &**bytes)).unzip();
+        added_entries.map(|(at, bytes)| (&**at, &**bytes)).unzip();
     if !keys.is_empty() {
         session
             .rows(ADD_ENTRIES, &[&keys, &destinations, &positions, &entries])
@@ -155,7 +165,7 @@ async fn remove_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result
             .iter()
             .flat_map(|change| change.remove.iter().map(move |(at, _)| (*change, &**at)))
     };
-    let (keys, destinations) = ids(removed().map(|(change, _)| change));
+    let (keys, destinations) = id_columns(removed().map(|(change, _)| change));
     let positions: Vec<&str> = removed().map(|(_, position)| position).collect();
     if !keys.is_empty() {
         session
@@ -175,7 +185,7 @@ async fn update_totals(session: &Session<'_>, changes: &[&KeyChange]) -> Result<
     let differences: Vec<_> = differences.into_values().map(Some).collect();
     if !tenants.is_empty() {
         session
-            .rows(COUNT, &[&destinations, &tenants, &differences])
+            .rows(UPDATE_TOTALS_SQL, &[&destinations, &tenants, &differences])
             .await?;
     }
     Ok(())
@@ -240,8 +250,11 @@ impl PostgresParking {
 
     async fn write_batch(&self, writes: &[BacklogWrite]) -> Result<Vec<bool>, ParkingError> {
         let session = self.begin().await?;
-        let applied = conditions(&session, writes).await?;
-        let valid = writes.iter().zip(&applied).filter(|(_, holds)| **holds);
+        let applied_flags = lock_and_check_versions(&session, writes).await?;
+        let valid = writes
+            .iter()
+            .zip(&applied_flags)
+            .filter(|(_, holds)| **holds);
         let valid: Vec<_> = valid.map(|(write, _)| write).collect();
         let changes: Vec<_> = valid.iter().flat_map(|write| &write.change).collect();
         // These statements are independent, so the driver can pipeline them.
@@ -252,7 +265,7 @@ impl PostgresParking {
             update_totals(&session, &changes),
             replace_progress(&session, &valid),
         )?;
-        Ok(session.commit(applied).await?)
+        Ok(session.commit(applied_flags).await?)
     }
 }
 
@@ -267,8 +280,9 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
-        let all = "SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination";
-        records(&self.read_backlog(all, &[&key]).await?)
+        let records_query =
+            "SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination";
+        records_from_rows(&self.read_backlog(records_query, &[&key]).await?)
     }
 
     async fn entries(
@@ -281,7 +295,10 @@ impl BacklogStore for PostgresParking {
             SELECT position, entry FROM {schema}.backlog_events WHERE key = $1 AND destination = $2 AND position >= $3
             ORDER BY position LIMIT $4";
         let rows = self
-            .read_backlog(page, &[&id.key, &id.destination, &from, &number(limit)])
+            .read_backlog(
+                page,
+                &[&id.key, &id.destination, &from, &saturating_i64(limit)],
+            )
             .await?;
         rows.iter()
             .map(|row| Ok(placed_entry(&id.key, row.try_get(0)?, row.try_get(1)?)))
@@ -300,12 +317,12 @@ impl BacklogStore for PostgresParking {
         let page = "
             SELECT due, key FROM {schema}.backlog_keys WHERE destination = $1 AND due IS NOT NULL ORDER BY due LIMIT $2";
         let rows = self
-            .read_backlog(page, &[&destination, &number(limit)])
+            .read_backlog(page, &[&destination, &saturating_i64(limit)])
             .await?;
-        let due = rows
+        let due_keys = rows
             .iter()
             .map(|row| Ok((row.try_get::<_, i64>(0)?.unsigned_abs(), row.try_get(1)?)));
-        due.collect()
+        due_keys.collect()
     }
 
     async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
@@ -325,9 +342,12 @@ impl BacklogStore for PostgresParking {
         let page = "
             SELECT record FROM {schema}.backlog_keys WHERE due IS NULL AND (key, destination) > ($1, $2)
             ORDER BY key, destination LIMIT $3";
-        records(
+        records_from_rows(
             &self
-                .read_backlog(page, &[&after.key, &after.destination, &number(limit)])
+                .read_backlog(
+                    page,
+                    &[&after.key, &after.destination, &saturating_i64(limit)],
+                )
                 .await?,
         )
     }
@@ -336,12 +356,12 @@ impl BacklogStore for PostgresParking {
         if !self.has_backlog().await? {
             return Ok(StoreOverview::default());
         }
-        let all = "
+        let overview_query = "
             SELECT name, value, NULL AS events FROM {schema}.backlog_settings
             UNION ALL SELECT destination, tenant, events FROM {schema}.backlog_totals";
         let mut settings = BTreeMap::new();
         let mut totals = BTreeMap::new();
-        for row in self.read(all, &[]).await? {
+        for row in self.read(overview_query, &[]).await? {
             let first = row.try_get(0)?;
             let second = row.try_get(1)?;
             match row.try_get::<_, Option<i64>>(2)? {

@@ -10,12 +10,12 @@ use tokio_postgres::Row;
 
 use super::PostgresParking;
 
-const LOOKUP: &str = "
+const LOOKUP_SQL: &str = "
     SELECT EXISTS (SELECT FROM {schema}.parked_keys WHERE key = $1),
         (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
         ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination)";
 
-/// [`LOOKUP`] for several events. With `EXISTS`, the planner might read all parked keys into a hash table.
+/// [`LOOKUP_SQL`] for several events. With `EXISTS`, the planner might read all parked keys into a hash table.
 const LOOKUP_ALL: &str = "
     SELECT (SELECT true FROM {schema}.parked_keys WHERE key = e.key) IS NOT NULL,
         (SELECT done FROM {schema}.parking_progress WHERE effect = e.effect),
@@ -61,7 +61,7 @@ impl PostgresParking {
         let input = (key.to_owned(), idempotency_key.to_owned());
         let row = match self.lookups.call(input, |all| self.read_all(all)).await {
             Some(row) => row?,
-            None => self.read_one(LOOKUP, key, idempotency_key).await?,
+            None => self.read_one(LOOKUP_SQL, key, idempotency_key).await?,
         };
         parse(&row, row.try_get(2)?)
     }

@@ -8,7 +8,7 @@ use super::PostgresParking;
 
 /// Cuts the fields out of the records' text. Parsing it as JSON is slower, and fails if an error message contains U+0000. No
 /// string value can match the patterns, because its quotes are escaped.
-const USAGE: &str = r#"
+const USAGE_SQL: &str = r#"
     SELECT tenant, is_waiting, sum(split_part(counts, ',', 1)::bigint)::bigint, sum(split_part(counts, ':', 2)::bigint)::bigint
     FROM (
         SELECT split_part(split_part(record, '"route":{"tenant":"', 2), '"', 1) AS tenant,
@@ -27,7 +27,7 @@ const REPLACE_AUDIT: &str = "UPDATE {schema}.parking_audit SET record = $2::json
 impl PostgresParking {
     pub(super) async fn sum_usage(&self) -> Result<UsageByTenant, ParkingError> {
         let mut usage = UsageByTenant::default();
-        for row in self.read_backlog(USAGE, &[]).await? {
+        for row in self.read_backlog(USAGE_SQL, &[]).await? {
             let sum = KeyUsage {
                 events: row.try_get::<_, i64>(2)?.unsigned_abs(),
                 bytes: row.try_get::<_, i64>(3)?.unsigned_abs(),

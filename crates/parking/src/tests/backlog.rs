@@ -30,10 +30,10 @@ everywhere! {
     concurrent_lookups_get_their_own_results
 }
 
-pub(super) const NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
+pub(super) const DUE_NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
 
 /// Returns the access of a new worker.
-pub(super) fn worker(parking: &impl Parking) -> Backlog {
+pub(super) fn worker_backlog(parking: &impl Parking) -> Backlog {
     Backlog::new(parking.backlog().unwrap().0)
 }
 
@@ -46,7 +46,7 @@ pub(super) fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
     NewEntry::sample(event, NOON + n, route, reason)
 }
 
-fn rejected(destination: &str) -> FailureRecord {
+fn rejection_failure(destination: &str) -> FailureRecord {
     FailureRecord {
         error: "422".into(),
         destination: destination.into(),
@@ -64,7 +64,7 @@ pub(super) async fn add(backlog: &Backlog, destination: &str, mut new: NewEntry)
 }
 
 async fn park(backlog: &Backlog, destination: &str, key: &str, n: u64) {
-    let reason = AddReason::Failed(rejected(destination));
+    let reason = AddReason::Failed(rejection_failure(destination));
     add(backlog, destination, entry(key, n, reason)).await;
 }
 
@@ -94,18 +94,20 @@ async fn totals(backlog: &Backlog) -> Vec<String> {
 }
 
 async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &impl Parking) {
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     let done = ["app".to_owned()];
     let mut key = open(&backlog, "a", "app").await;
     for n in [2, 10, 9, 2] {
-        key.add(&mut entry("a", n, NOW), Some(&done)).await.unwrap();
+        key.add(&mut entry("a", n, DUE_NOW), Some(&done))
+            .await
+            .unwrap();
     }
     let same_position = NewEntry {
-        position: entry("a", 9, NOW).position,
-        ..entry("a", 99, NOW)
+        position: entry("a", 9, DUE_NOW).position,
+        ..entry("a", 99, DUE_NOW)
     };
     add(&backlog, "app", same_position).await;
-    add(&backlog, "app2", entry("a", 1, NOW)).await;
+    add(&backlog, "app2", entry("a", 1, DUE_NOW)).await;
     let lookup = backlog.store.lookup("a", "effect of a9").await.unwrap();
     assert_eq!(
         (lookup.may_be_parked, lookup.records.len(), &lookup.done[..]),
@@ -120,7 +122,7 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
             "app",
             NewEntry {
                 position,
-                ..entry("a", n.into(), NOW)
+                ..entry("a", n.into(), DUE_NOW)
             },
         )
         .await;
@@ -145,93 +147,105 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
 }
 
 async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parking) {
-    let one = worker(parking);
-    let other = worker(parking);
-    add(&one, "app", entry("a", 1, NOW)).await;
-    let mut adder = open(&one, "a", "app").await;
-    let mut drainer = open(&other, "a", "app").await;
+    let first_worker = worker_backlog(parking);
+    let other_worker = worker_backlog(parking);
+    add(&first_worker, "app", entry("a", 1, DUE_NOW)).await;
+    let mut adding_key = open(&first_worker, "a", "app").await;
+    let mut drainer = open(&other_worker, "a", "app").await;
     // The removal of the last entry comes first.
     assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a1");
-    adder.add(&mut entry("a", 2, NOW), None).await.unwrap();
+    adding_key
+        .add(&mut entry("a", 2, DUE_NOW), None)
+        .await
+        .unwrap();
     // The addition comes first.
     drainer.refresh().await.unwrap();
     let first = drainer.first().await.unwrap().unwrap();
-    adder.add(&mut entry("a", 3, NOW), None).await.unwrap();
+    adding_key
+        .add(&mut entry("a", 3, DUE_NOW), None)
+        .await
+        .unwrap();
     for _ in 0..2 {
         remove(&mut drainer, &first).await;
     }
-    assert_eq!(totals(&one).await, ["app a 1"]);
+    assert_eq!(totals(&first_worker).await, ["app a 1"]);
     assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a3");
     assert_eq!(deliver_first(&mut drainer).await, None);
 }
 
 async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
-    let backlog = worker(parking);
-    add(&backlog, "app", entry("a", 0, NOW)).await;
-    let mut leaving = open(&backlog, "a", "app").await;
-    let mut returning = open(&backlog, "a", "app").await;
-    let first = leaving.first().await.unwrap().unwrap();
-    assert!(leaving.lease_for_handover().await.unwrap());
-    let mut copy = entry("a", 0, NOW);
-    assert!(!returning.accept_handover(&mut copy).await.unwrap());
+    let backlog = worker_backlog(parking);
+    add(&backlog, "app", entry("a", 0, DUE_NOW)).await;
+    let mut removing_key = open(&backlog, "a", "app").await;
+    let mut returning_key = open(&backlog, "a", "app").await;
+    let first = removing_key.first().await.unwrap().unwrap();
+    assert!(removing_key.lease_for_handover().await.unwrap());
+    let mut copy = entry("a", 0, DUE_NOW);
+    assert!(!returning_key.accept_handover(&mut copy).await.unwrap());
 
     set_wall_ms(wall_ms() + 60_000);
-    assert!(returning.accept_handover(&mut copy).await.unwrap());
-    leaving
+    assert!(returning_key.accept_handover(&mut copy).await.unwrap());
+    removing_key
         .remove(&first, RemovalReason::HandedOver, None)
         .await
         .unwrap();
-    assert!(!leaving.keep_lease().await.unwrap());
+    assert!(!removing_key.keep_lease().await.unwrap());
     assert_eq!(totals(&backlog).await, ["app a 1"]);
 }
 
 async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
-    let backlog = worker(parking);
-    let mut new = entry("a", 1, AddReason::InAttempt);
-    let mut holder = open(&backlog, "a", "app").await;
-    holder.add(&mut new, None).await.unwrap();
-    let mut other = open(&backlog, "a", "app").await;
-    let lease = async |key: &mut KeyBacklog| lease(key, &new.position).await;
+    let backlog = worker_backlog(parking);
+    let mut new_entry = entry("a", 1, AddReason::InAttempt);
+    let mut lease_holder = open(&backlog, "a", "app").await;
+    lease_holder.add(&mut new_entry, None).await.unwrap();
+    let mut other_task = open(&backlog, "a", "app").await;
+    let lease = async |key: &mut KeyBacklog| lease(key, &new_entry.position).await;
     assert_eq!(
-        (lease(&mut other).await, lease(&mut holder).await),
+        (lease(&mut other_task).await, lease(&mut lease_holder).await),
         (LeaseResult::Denied, LeaseResult::Granted)
     );
     // A second process can exist only with a shared store.
-    let mut elsewhere = open(&worker(parking), "a", "app").await;
+    let mut other_worker_key = open(&worker_backlog(parking), "a", "app").await;
     assert_eq!(
-        elsewhere.is_leased_elsewhere(wall_ms()),
+        other_worker_key.is_leased_elsewhere(wall_ms()),
         backlog.store.is_shared()
     );
-    assert!(!elsewhere.is_leased_elsewhere(wall_ms() + 1_000 * LEASE_DURATION.as_secs()));
-    elsewhere
-        .release(&new.position, &Release::Parked(rejected("app")))
+    assert!(!other_worker_key.is_leased_elsewhere(wall_ms() + 1_000 * LEASE_DURATION.as_secs()));
+    other_worker_key
+        .release(
+            &new_entry.position,
+            &Release::Parked(rejection_failure("app")),
+        )
         .await
         .unwrap();
 
-    holder
-        .release(&new.position, &Release::Unchanged)
+    lease_holder
+        .release(&new_entry.position, &Release::Unchanged)
         .await
         .unwrap();
-    other.refresh().await.unwrap();
+    other_task.refresh().await.unwrap();
     assert_eq!(
-        (lease(&mut other).await, other.record().unwrap().interrupted),
+        (
+            lease(&mut other_task).await,
+            other_task.record().unwrap().interrupted
+        ),
         (LeaseResult::Granted, 0)
     );
 }
 
 #[tokio::test]
 async fn abandoned_leases_park_the_key_and_released_ones_do_not() {
-    let (_directory, parking) = file();
-    let position = entry("a", 1, NOW).position;
-    add(&worker(&parking), "app", entry("a", 1, NOW)).await;
+    let (_directory, parking) = file_store();
+    let position = entry("a", 1, DUE_NOW).position;
+    add(&worker_backlog(&parking), "app", entry("a", 1, DUE_NOW)).await;
     for is_released in [[true; 9].as_slice(), &[false; MAX_INTERRUPTIONS as usize]].concat() {
-        let mut key = open(&worker(&parking), "a", "app").await;
+        let mut key = open(&worker_backlog(&parking), "a", "app").await;
         assert_eq!(lease(&mut key, &position).await, LeaseResult::Granted);
         if is_released {
             key.release(&position, &Release::Unchanged).await.unwrap();
         }
     }
-    let last = open(&worker(&parking), "a", "app")
+    let last = open(&worker_backlog(&parking), "a", "app")
         .await
         .lease(&position, BacklogState::Waiting)
         .await;
@@ -240,7 +254,7 @@ async fn abandoned_leases_park_the_key_and_released_ones_do_not() {
 }
 
 async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking) {
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     for (key, n, minutes) in [("a1", 7, 3), ("a2", 5, 1), ("b1", 6, 2), ("a2", 8, 9)] {
         add(
             &backlog,
@@ -254,10 +268,10 @@ async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking
         .await;
     }
     park(&backlog, "app", "c1", 1).await;
-    add(&backlog, "ap", entry("a1", 1, NOW)).await;
-    let due = backlog.store.due("app", 2).await.unwrap();
+    add(&backlog, "ap", entry("a1", 1, DUE_NOW)).await;
+    let due_keys = backlog.store.due("app", 2).await.unwrap();
     assert_eq!(
-        due.iter().map(|(_, key)| key).collect::<Vec<_>>(),
+        due_keys.iter().map(|(_, key)| key).collect::<Vec<_>>(),
         ["a2", "b1"]
     );
     assert_eq!(backlog.store.oldest("app").await.unwrap(), Some(NOON + 5));
@@ -275,22 +289,22 @@ async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking
 }
 
 async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Parking) {
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     fill(parking, "a", 1).await;
     assert!(backlog.store.lookup("a", "").await.unwrap().may_be_parked);
     for (key, destination) in [("a", "one"), ("a", "two"), ("a!", "one"), ("b", "two")] {
         park(&backlog, destination, key, 1).await;
-        add(&backlog, destination, entry(key, 2, NOW)).await;
+        add(&backlog, destination, entry(key, 2, DUE_NOW)).await;
     }
-    add(&backlog, "three", entry("a", 1, NOW)).await;
+    add(&backlog, "three", entry("a", 1, DUE_NOW)).await;
     assert_eq!(ids(parking, "a").await, ["a0", "a1", "a1", "a2", "a2"]);
-    let mut after = None;
-    let mut listed = Vec::new();
-    while let Some((group, key)) = parking.keys(after.as_deref(), 1).await.unwrap().pop() {
-        listed.push(format!("{group} {}", key.events));
-        after = Some(group);
+    let mut cursor = None;
+    let mut listed_keys = Vec::new();
+    while let Some((group, key)) = parking.keys(cursor.as_deref(), 1).await.unwrap().pop() {
+        listed_keys.push(format!("{group} {}", key.events));
+        cursor = Some(group);
     }
-    assert_eq!(listed, ["a 5", "a! 2", "b 2"]);
+    assert_eq!(listed_keys, ["a 5", "a! 2", "b 2"]);
 
     let dropped = command(CommandKind::Drop, None)
         .page_at(parking, Some("two"), &RelatedStores::default(), NOON)
@@ -306,10 +320,10 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
 }
 
 async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     park(&backlog, "app", "a", 0).await;
     for n in 1..60 {
-        add(&backlog, "app", entry("a", n, NOW)).await;
+        add(&backlog, "app", entry("a", n, DUE_NOW)).await;
     }
     run_command(parking, CommandKind::Retry, None).await;
     let mut key = open(&backlog, "a", "app").await;
@@ -342,37 +356,37 @@ async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
 }
 
 async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parking) {
-    let backlog = worker(parking);
-    let guarded = |n, reason| NewEntry {
+    let backlog = worker_backlog(parking);
+    let guarded_entry = |n, reason| NewEntry {
         is_guarded: true,
         ..entry("a", n, reason)
     };
     let mut key = open(&backlog, "a", "app").await;
-    let mut third = guarded(3, AddReason::InAttempt);
+    let mut third = guarded_entry(3, AddReason::InAttempt);
     key.add(&mut third, None).await.unwrap();
-    add(&backlog, "app", guarded(2, NOW)).await;
-    key.release(&third.position, &Release::Parked(rejected("app")))
+    add(&backlog, "app", guarded_entry(2, DUE_NOW)).await;
+    key.release(&third.position, &Release::Parked(rejection_failure("app")))
         .await
         .unwrap();
     assert_eq!(key.state(), Some(BacklogState::Waiting));
 
     let second = key.first().await.unwrap().unwrap();
     lease(&mut key, &second.position).await;
-    key.release(&second.position, &Release::Parked(rejected("app")))
+    key.release(&second.position, &Release::Parked(rejection_failure("app")))
         .await
         .unwrap();
     for (n, state) in [(4, BacklogState::Parked), (1, BacklogState::Retry)] {
-        key.add(&mut guarded(n, NOW), None).await.unwrap();
+        key.add(&mut guarded_entry(n, DUE_NOW), None).await.unwrap();
         assert_eq!(key.state(), Some(state));
     }
 }
 
 async fn the_largest_entries_round_trip(parking: &impl Parking) {
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     let entries = (0..5).map(|n| {
-        let mut new = entry(&format!("k{n}"), n, NOW);
-        new.entry.event.body = format!("\n\"{n}€\u{0}").repeat((1 << 20) / 7);
-        new
+        let mut new_entry = entry(&format!("k{n}"), n, DUE_NOW);
+        new_entry.entry.event.body = format!("\n\"{n}€\u{0}").repeat((1 << 20) / 7);
+        new_entry
     });
     futures_util::future::join_all(entries.clone().map(|new| add(&backlog, "app", new))).await;
     for new in entries {
@@ -384,7 +398,7 @@ async fn the_largest_entries_round_trip(parking: &impl Parking) {
 }
 
 async fn rate_reports_are_replaced_and_listed_by_group(parking: &impl Parking) {
-    let store = &*worker(parking).store;
+    let store = &*worker_backlog(parking).store;
     for (group, process, report) in [
         ("workers", "a", Some("old")),
         ("workers", "a", Some("new")),
@@ -399,7 +413,7 @@ async fn rate_reports_are_replaced_and_listed_by_group(parking: &impl Parking) {
 }
 
 async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
-    let store = &*worker(parking).store;
+    let store = &*worker_backlog(parking).store;
     for (is_paused, at) in [(true, 10), (true, 12), (false, 15), (false, 17), (true, 20)] {
         let mut settings = BacklogSettings::read(store).await.unwrap();
         settings
@@ -425,7 +439,7 @@ async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
 }
 
 async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &impl Parking) {
-    let store = &*worker(parking).store;
+    let store = &*worker_backlog(parking).store;
     assert_eq!(store.latest_change(0).await.unwrap(), None);
     let newest = NOON + 10;
     for at in [NOON, newest] {
@@ -450,7 +464,7 @@ async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &imp
 /// One worker adds the events of several keys while two others deliver them.
 async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
     const EVENTS: u64 = 60;
-    let adder = worker(parking);
+    let adding_worker = worker_backlog(parking);
     let mut random = fastrand::Rng::with_seed(71);
     let events: Vec<_> = (0..EVENTS)
         .map(|n| (["a", "b", "c"][random.usize(..3)], n))
@@ -463,12 +477,12 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
             .push_back(format!("{key}{n}"));
     }
     let expected = std::cell::RefCell::new(expected);
-    let adding = async {
+    let add_events = async {
         for (key, n) in &events {
-            add(&adder, "app", entry(key, *n, NOW)).await;
+            add(&adding_worker, "app", entry(key, *n, DUE_NOW)).await;
         }
     };
-    let other = worker(parking);
+    let other_worker = worker_backlog(parking);
     let drain = async |backlog: &Backlog| {
         while expected
             .borrow()
@@ -489,15 +503,15 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
         }
     };
     tokio::join!(
-        adding,
-        drain(&adder),
-        drain(if adder.store.is_shared() {
-            &other
+        add_events,
+        drain(&adding_worker),
+        drain(if adding_worker.store.is_shared() {
+            &other_worker
         } else {
-            &adder
+            &adding_worker
         })
     );
-    assert!(totals(&adder).await.is_empty());
+    assert!(totals(&adding_worker).await.is_empty());
 }
 
 #[tokio::test]
@@ -515,10 +529,10 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
     .await;
     let as_role =
         DatabaseSettings::from_url(&sql.url.replace("postgres@", &format!("{role}@"))).unwrap();
-    let running = PostgresParking::new(as_role.clone());
-    let other = PostgresParking::new(as_role);
-    let store = &*worker(&running).store;
-    fill(&running, "old", 2).await;
+    let running_worker = PostgresParking::new(as_role.clone());
+    let other_worker = PostgresParking::new(as_role);
+    let store = &*worker_backlog(&running_worker).store;
+    fill(&running_worker, "old", 2).await;
     assert!(store.lookup("old", "").await.unwrap().may_be_parked);
     assert!(!BacklogSettings::read(store).await.unwrap().is_supported);
 
@@ -527,9 +541,14 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
         .migrate()
         .await
         .unwrap();
-    add(&worker(&other), "app", entry("a", 1, NOW)).await;
+    add(
+        &worker_backlog(&other_worker),
+        "app",
+        entry("a", 1, DUE_NOW),
+    )
+    .await;
     assert_eq!(store.lookup("a", "").await.unwrap().records.len(), 1);
-    assert_eq!(ids(&running, "old").await, ["old0", "old1"]);
+    assert_eq!(ids(&running_worker, "old").await, ["old0", "old1"]);
     assert!(
         !BacklogSettings::read(store).await.unwrap().is_enabled,
         "an older worker may be running"
@@ -537,19 +556,24 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
 }
 
 async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     fill(parking, "a", 1).await;
-    add(&backlog, "app", entry("b", 1, NOW)).await;
+    add(&backlog, "app", entry("b", 1, DUE_NOW)).await;
     parking.progress("c", &["app".to_owned()]).await.unwrap();
     let summary = async |name: &str| {
-        let found = backlog.store.lookup(name, name).await.ok()?;
-        Some((found.may_be_parked, found.records.len(), found.done.len()))
+        let lookup = backlog.store.lookup(name, name).await.ok()?;
+        Some((
+            lookup.may_be_parked,
+            lookup.records.len(),
+            lookup.done.len(),
+        ))
     };
     // PostgreSQL rejects the last name.
     for last in ["e", "\0"] {
-        let found = futures_util::future::join_all(["a", "b", "c", "d", last].map(&summary)).await;
+        let summaries =
+            futures_util::future::join_all(["a", "b", "c", "d", last].map(&summary)).await;
         let expected = [(true, 0, 0), (false, 1, 0), (false, 0, 1), (false, 0, 0)];
-        assert_eq!(found[..4], expected.map(Some));
+        assert_eq!(summaries[..4], expected.map(Some));
     }
 }
 
@@ -563,7 +587,7 @@ async fn concurrent_lookups_in_a_database_share_one_statement() {
          SELECT 'effect', ARRAY[pg_backend_pid()::text, statement_timestamp()::text]",
     )
     .await;
-    let backlog = worker(&PostgresParking::new(settings));
+    let backlog = worker_backlog(&PostgresParking::new(settings));
     let statement = async |key: &str| backlog.store.lookup(key, "effect").await.unwrap().done;
     assert_ne!(statement("a").await, statement("b").await);
     let (first, second) = tokio::join!(statement("a"), statement("b"));

@@ -13,8 +13,8 @@ use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRe
 use hookgate_delivery::parking::backlog::settings::ENABLED;
 use ring::digest::{SHA256, digest};
 
-use super::backlog::{NOW, entry, worker};
-use super::table::{NAME, Table};
+use super::backlog::{DUE_NOW, entry, worker_backlog};
+use super::table::{TABLE_NAME, Table};
 use super::*;
 
 /// Ends a test that would otherwise wait forever.
@@ -34,7 +34,7 @@ fn keys_in_shard(shard: u8, count: usize) -> Vec<String> {
 /// Adds a key's first entry. Nothing is read before the write, so concurrent calls for one shard share a batch.
 async fn add_first(backlog: &Backlog, name: &str) -> Result<(), ParkingError> {
     let mut key = backlog.key(BacklogId::new(name, "app"), None);
-    key.add(&mut entry(name, 1, NOW), None).await
+    key.add(&mut entry(name, 1, DUE_NOW), None).await
 }
 
 async fn add_all(backlog: &Backlog, names: &[String]) {
@@ -56,7 +56,7 @@ async fn waiting_events(backlog: &Backlog) -> u64 {
 #[tokio::test]
 async fn a_throttled_key_delays_no_other_key_and_is_stored_when_the_throttling_ends() {
     let table = Table::new().await;
-    let backlog = worker(&table.parking());
+    let backlog = worker_backlog(&table.parking());
     let keys = keys_in_shard(0, 6);
     table.proxy.throttle(&format!("key#{}", keys[0]));
     let throttled = async {
@@ -64,62 +64,63 @@ async fn a_throttled_key_delays_no_other_key_and_is_stored_when_the_throttling_e
             assert!(error.to_string().contains("throttling"), "{error}");
         }
     };
-    let others = async {
+    let other_writes = async {
         add_all(&backlog, &keys[1..]).await;
         assert_eq!(waiting_events(&backlog).await, 5);
         table.proxy.end_throttling();
     };
-    let both = Box::pin(async { tokio::join!(throttled, others) });
-    tokio::time::timeout(DEADLINE, both).await.unwrap();
+    let all_writes = Box::pin(async { tokio::join!(throttled, other_writes) });
+    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
     assert_eq!(waiting_events(&backlog).await, 6);
 }
 
 #[tokio::test]
 async fn a_stalled_shard_delays_neither_other_shards_nor_progress_records() {
     let table = Table::new().await;
-    let backlog = worker(&table.parking());
+    let backlog = worker_backlog(&table.parking());
     let keys: Vec<String> = (0..8).flat_map(|shard| keys_in_shard(shard, 1)).collect();
     let mut stall = table.proxy.stall("totals#0");
-    let others = async {
-        stall.reached().await;
+    let other_writes = async {
+        stall.until_reached().await;
         add_all(&backlog, &keys[1..]).await;
         backlog.progress("e", &["app".to_owned()]).await.unwrap();
         assert_eq!(waiting_events(&backlog).await, 7);
         drop(stall);
     };
-    let both = Box::pin(async { tokio::join!(add_all(&backlog, &keys[..1]), others) });
-    tokio::time::timeout(DEADLINE, both).await.unwrap();
+    let all_writes = Box::pin(async { tokio::join!(add_all(&backlog, &keys[..1]), other_writes) });
+    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
     assert_eq!(waiting_events(&backlog).await, 8);
 }
 
 #[tokio::test]
 async fn a_transaction_that_conflicts_on_a_total_is_repeated() {
     let table = Table::new().await;
-    let one = worker(&table.parking());
-    let other = worker(&table.parking());
+    let first_worker = worker_backlog(&table.parking());
+    let other_worker = worker_backlog(&table.parking());
     let keys = keys_in_shard(0, 2);
     let mut stall = table.proxy.stall("totals#0");
     let overlapping = async {
-        stall.reached().await;
-        add_all(&other, &keys[1..]).await;
+        stall.until_reached().await;
+        add_all(&other_worker, &keys[1..]).await;
         drop(stall);
     };
-    let both = Box::pin(async { tokio::join!(add_all(&one, &keys[..1]), overlapping) });
-    tokio::time::timeout(DEADLINE, both).await.unwrap();
+    let all_writes =
+        Box::pin(async { tokio::join!(add_all(&first_worker, &keys[..1]), overlapping) });
+    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
     assert_eq!(table.proxy.take_usage().conflicts, 1);
-    assert_eq!(waiting_events(&one).await, 2);
+    assert_eq!(waiting_events(&first_worker).await, 2);
 }
 
 #[tokio::test]
-async fn a_write_outlasts_more_conflicts_than_a_throttled_one_has_attempts() {
+async fn a_write_is_retried_more_often_for_conflicts_than_for_throttling() {
     let table = Table::new().await;
     table.proxy.slow_transactions(Duration::ZERO);
-    let one = worker(&table.parking());
-    let other = worker(&table.parking());
+    let first_worker = worker_backlog(&table.parking());
+    let other_worker = worker_backlog(&table.parking());
     let keys = keys_in_shard(0, 2);
     let mut stall = table.proxy.stall("totals#0");
     let overlapping = async {
-        stall.reached().await;
+        stall.until_reached().await;
         let release = async {
             let mut conflicts = 0;
             while conflicts < 8 {
@@ -128,11 +129,12 @@ async fn a_write_outlasts_more_conflicts_than_a_throttled_one_has_attempts() {
             }
             drop(stall);
         };
-        tokio::join!(add_all(&other, &keys[1..]), release);
+        tokio::join!(add_all(&other_worker, &keys[1..]), release);
     };
-    let both = Box::pin(async { tokio::join!(add_all(&one, &keys[..1]), overlapping) });
-    tokio::time::timeout(DEADLINE, both).await.unwrap();
-    assert_eq!(waiting_events(&one).await, 2);
+    let all_writes =
+        Box::pin(async { tokio::join!(add_all(&first_worker, &keys[..1]), overlapping) });
+    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
+    assert_eq!(waiting_events(&first_worker).await, 2);
 }
 
 /// Each worker writes one shard as fast as it can, which is the worst case for the shard's total. Prints the cost.
@@ -143,14 +145,18 @@ async fn workers_that_saturate_one_total_store_every_event() {
     for workers in [1, 2, 4] {
         let table = Table::new().await;
         table.proxy.slow_transactions(Duration::from_millis(20));
-        let backlogs: Vec<_> = (0..workers).map(|_| worker(&table.parking())).collect();
+        let backlogs: Vec<_> = (0..workers)
+            .map(|_| worker_backlog(&table.parking()))
+            .collect();
         let keys = keys_in_shard(0, workers * KEYS);
         let fill = async |(name, backlog): (&String, &Backlog)| {
             let mut key = backlog.key(BacklogId::new(name, "app"), None);
             let mut longest = Duration::ZERO;
             for number in 1..=EVENTS {
                 let start = std::time::Instant::now();
-                key.add(&mut entry(name, number, NOW), None).await.unwrap();
+                key.add(&mut entry(name, number, DUE_NOW), None)
+                    .await
+                    .unwrap();
                 longest = longest.max(start.elapsed());
             }
             longest
@@ -182,12 +188,12 @@ async fn a_stalled_request_is_sent_again_after_the_attempt_timeout() {
     let credentials = Credentials::new("test", "test", None, None, "tests");
     let loader = hookgate_aws::loader(&settings, limits).credentials_provider(credentials);
     let config = Box::pin(loader.load()).await;
-    let parking = DynamoParking::with_client(Client::new(&config), NAME.to_owned());
+    let parking = DynamoParking::with_client(Client::new(&config), TABLE_NAME.to_owned());
 
     let mut stall = table.proxy.stall("done#e");
     let done = ["app".to_owned()];
     parking.progress("e", &done).await.unwrap();
-    tokio::time::timeout(DEADLINE, stall.reached())
+    tokio::time::timeout(DEADLINE, stall.until_reached())
         .await
         .unwrap();
     assert_eq!(parking.done("e").await.unwrap(), done);
@@ -196,43 +202,46 @@ async fn a_stalled_request_is_sent_again_after_the_attempt_timeout() {
 #[tokio::test]
 async fn a_worker_with_an_old_record_writes_nothing_for_a_key_that_another_has_leased() {
     let table = Table::new().await;
-    let one = worker(&table.parking());
-    let other = worker(&table.parking());
-    add_first(&one, "k").await.unwrap();
-    let mut late = other.open("k", "app").await.unwrap();
-    let mut holder = one.open("k", "app").await.unwrap();
-    assert_eq!(lease_first(&mut holder).await, LeaseResult::Granted);
+    let first_worker = worker_backlog(&table.parking());
+    let other_worker = worker_backlog(&table.parking());
+    add_first(&first_worker, "k").await.unwrap();
+    let mut stale_key = other_worker.open("k", "app").await.unwrap();
+    let mut lease_holder = first_worker.open("k", "app").await.unwrap();
+    assert_eq!(lease_first(&mut lease_holder).await, LeaseResult::Granted);
     tokio::time::pause();
     tokio::time::advance(Duration::from_millis(200)).await;
     tokio::time::resume();
 
     table.proxy.take_usage();
-    assert_eq!(lease_first(&mut late).await, LeaseResult::Denied);
+    assert_eq!(lease_first(&mut stale_key).await, LeaseResult::Denied);
     let usage = table.proxy.take_usage();
     assert_eq!((usage.read_units, usage.write_units), (1, 0), "{usage:?}");
 }
 
 #[tokio::test]
-async fn a_lost_lease_bills_no_items_of_other_keys() {
+async fn a_failed_lease_write_consumes_no_capacity_for_other_keys() {
     let table = Table::new().await;
-    let one = worker(&table.parking());
-    let other = worker(&table.parking());
+    let first_worker = worker_backlog(&table.parking());
+    let other_worker = worker_backlog(&table.parking());
     let keys = keys_in_shard(0, 7);
-    add_first(&one, &keys[0]).await.unwrap();
-    let mut holder = one.open(&keys[0], "app").await.unwrap();
-    let unleased = holder.record().cloned();
-    assert_eq!(lease_first(&mut holder).await, LeaseResult::Granted);
+    add_first(&first_worker, &keys[0]).await.unwrap();
+    let mut lease_holder = first_worker.open(&keys[0], "app").await.unwrap();
+    let unleased = lease_holder.record().cloned();
+    assert_eq!(lease_first(&mut lease_holder).await, LeaseResult::Granted);
     table.proxy.take_usage();
-    add_all(&other, &keys[1..4]).await;
-    let alone = table.proxy.take_usage().write_units;
+    add_all(&other_worker, &keys[1..4]).await;
+    let units_alone = table.proxy.take_usage().write_units;
 
-    let mut loser = other.key(holder.id().clone(), unleased);
-    let (lease, ()) = tokio::join!(lease_first(&mut loser), add_all(&other, &keys[4..]));
+    let mut losing_key = other_worker.key(lease_holder.id().clone(), unleased);
+    let (lease, ()) = tokio::join!(
+        lease_first(&mut losing_key),
+        add_all(&other_worker, &keys[4..])
+    );
     assert_eq!(lease, LeaseResult::Denied);
-    let together = table.proxy.take_usage().write_units;
+    let units_together = table.proxy.take_usage().write_units;
     assert!(
-        together <= alone + LEASE_UNITS,
-        "{together} write units with the lost lease, and {alone} without it"
+        units_together <= units_alone + LEASE_UNITS,
+        "{units_together} write units with the lost lease, and {units_alone} without it"
     );
 }
 
@@ -260,34 +269,35 @@ fn parked_item(id: &BacklogId, shard: usize) -> WriteRequest {
 
 #[tokio::test]
 async fn pages_of_an_index_are_exact_with_an_overfull_shard_and_read_few_other_items() {
-    const PAGE: usize = 256;
+    const PAGE_SIZE: usize = 256;
     let table = Table::new().await;
-    let backlog = worker(&table.parking());
-    let all: Vec<BacklogId> = (0..900)
+    let backlog = worker_backlog(&table.parking());
+    let all_ids: Vec<BacklogId> = (0..900)
         .map(|n| BacklogId::new(&format!("k{n:03}"), "app"))
         .collect();
-    let items: Vec<WriteRequest> = (all.iter().enumerate())
+    let items: Vec<WriteRequest> = (all_ids.iter().enumerate())
         .map(|(n, id)| parked_item(id, if n < 100 { 0 } else { n % 8 }))
         .collect();
     for batch in items.chunks(25) {
         let request = table.client.batch_write_item();
-        Box::pin(request.request_items(NAME, batch.to_vec()).send())
+        Box::pin(request.request_items(TABLE_NAME, batch.to_vec()).send())
             .await
             .unwrap();
     }
 
-    let mut after = BacklogId::default();
+    let mut cursor = BacklogId::default();
     let mut items_read = Vec::new();
-    for expected in all.chunks(PAGE) {
-        let page = backlog.store.parked(&after, PAGE).await.unwrap();
-        let found: Vec<BacklogId> = page.into_iter().map(|record| record.id).collect();
-        assert_eq!(found, expected);
+    for expected in all_ids.chunks(PAGE_SIZE) {
+        let page = backlog.store.parked(&cursor, PAGE_SIZE).await.unwrap();
+        let page_ids: Vec<BacklogId> = page.into_iter().map(|record| record.id).collect();
+        assert_eq!(page_ids, expected);
         items_read.push(table.proxy.take_usage().items_read);
-        after.clone_from(expected.last().unwrap());
+        cursor.clone_from(expected.last().unwrap());
     }
     assert!(
-        items_read[0] < 5 * PAGE / 2 && items_read[1..].iter().all(|count| *count < 2 * PAGE),
-        "items read for pages of {PAGE}: {items_read:?}"
+        items_read[0] < 5 * PAGE_SIZE / 2
+            && items_read[1..].iter().all(|count| *count < 2 * PAGE_SIZE),
+        "items read for pages of {PAGE_SIZE}: {items_read:?}"
     );
 }
 
@@ -299,13 +309,13 @@ async fn backlog_cost(
     name: &str,
     body_size: usize,
 ) -> (usize, usize) {
-    let mut new = entry(name, 1, NOW);
-    new.entry.event.body = "x".repeat(body_size);
-    let idempotency_key = new.entry.event.effect.clone();
+    let mut new_entry = entry(name, 1, DUE_NOW);
+    new_entry.entry.event.body = "x".repeat(body_size);
+    let idempotency_key = new_entry.entry.event.effect.clone();
     let done = ["app".to_owned()];
     backlog.store.lookup(name, &idempotency_key).await.unwrap();
     let mut key = backlog.key(BacklogId::new(name, "app"), None);
-    key.add(&mut new, Some(&done)).await.unwrap();
+    key.add(&mut new_entry, Some(&done)).await.unwrap();
     backlog.progress(&idempotency_key, &[]).await.unwrap();
 
     let mut key = backlog.open(name, "app").await.unwrap();
@@ -325,7 +335,7 @@ async fn backlog_cost(
 async fn deliveries_cost_the_documented_capacity_units() {
     let table = Table::new().await;
     let parking = table.parking();
-    let backlog = worker(&parking);
+    let backlog = worker_backlog(&parking);
     let store = &*backlog.store;
     store.put_setting(ENABLED, "true").await.unwrap();
     table.proxy.take_usage();

@@ -10,7 +10,7 @@ everywhere! {
     replay_filters_on_every_event_and_retry_on_the_first
 }
 
-fn names(report: &Report) -> Vec<&str> {
+fn key_names(report: &Report) -> Vec<&str> {
     report.keys.iter().map(|row| row.key.as_str()).collect()
 }
 
@@ -25,22 +25,29 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
         (CommandKind::Drop, None, &["a1", "a2"]),
     ];
     for (n, (kind, expected, removed)) in steps.into_iter().enumerate() {
-        let before = key(parking, "a").await;
+        let key_before = key(parking, "a").await;
         let now = NOON + n as u64;
         let mut command = Command {
             dry_run: true,
             rate: 5,
             ..command(kind, Some("a"))
         };
-        let dry = command.run(parking, now).await.unwrap();
-        assert_eq!((dry.changed, names(&dry)), (false, vec!["a"]));
-        assert_eq!(key(parking, "a").await, before);
+        let dry_run_report = command.run(parking, now).await.unwrap();
+        assert_eq!(
+            (dry_run_report.changed, key_names(&dry_run_report)),
+            (false, vec!["a"])
+        );
+        assert_eq!(key(parking, "a").await, key_before);
         command.dry_run = false;
         assert!(command.run(parking, now).await.unwrap().changed);
-        let after = key(parking, "a").await;
-        assert_eq!(after.as_ref().map(|key| (key.state, key.events)), expected);
+        let key_after = key(parking, "a").await;
+        assert_eq!(
+            key_after.as_ref().map(|key| (key.state, key.events)),
+            expected
+        );
         assert!(
-            after.is_none_or(|key| (key.rate, key.shares_rate) == (5, kind == CommandKind::Replay))
+            key_after
+                .is_none_or(|key| (key.rate, key.shares_rate) == (5, kind == CommandKind::Replay))
         );
         let audit = parking.audit(9).await.unwrap();
         assert_eq!(
@@ -74,8 +81,8 @@ async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &impl Parki
 }
 
 async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &impl Parking) {
-    let all: Vec<_> = (100..230).map(|n| n.to_string()).collect();
-    for group in &all {
+    let all_ids: Vec<_> = (100..230).map(|n| n.to_string()).collect();
+    for group in &all_ids {
         fill(parking, group, 1).await;
     }
     for (limit, first) in [(None, 100), (Some(65), 65)] {
@@ -87,12 +94,12 @@ async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &imp
         assert_eq!(report.keys.len(), first);
         list.after = report.next.clone();
         report.extend(list.page(parking, NOON).await.unwrap());
-        assert_eq!(names(&report), all);
+        assert_eq!(key_names(&report), all_ids);
         assert_eq!(report.next, None);
     }
     assert_eq!(
-        names(&run_command(parking, CommandKind::Drop, None).await),
-        all
+        key_names(&run_command(parking, CommandKind::Drop, None).await),
+        all_ids
     );
     assert_eq!(amount(parking).await, ParkedTotals::default());
 }
@@ -107,9 +114,11 @@ async fn a_key_with_many_events_is_fully_searched_and_dropped_and_every_id_is_au
             ..command(CommandKind::Show, None)
         };
         let report = show.run(parking, NOON).await.unwrap();
-        let shown = report.keys.iter().flat_map(|row| &row.all);
+        let shown_events = report.keys.iter().flat_map(|row| &row.all);
         assert_eq!(
-            shown.map(|parked| parked.event.id()).collect::<Vec<_>>(),
+            shown_events
+                .map(|parked| parked.event.id())
+                .collect::<Vec<_>>(),
             vec![id; expected]
         );
     }
@@ -125,8 +134,8 @@ async fn replay_filters_on_every_event_and_retry_on_the_first(parking: &impl Par
     fill(parking, "a", 1).await;
     let refund = sample("a", "a1", 1).with("paid", "refunded").received(500);
     parking.follow(&refund, NOON).await.unwrap();
-    let other = sample("b", "b0", 2).with("orders", "shop");
-    parking.park(&failed(other), NOON + 1).await.unwrap();
+    let other_event = sample("b", "b0", 2).with("orders", "shop");
+    parking.park(&failed(other_event), NOON + 1).await.unwrap();
     for (selection, expected_for_retry, expected_for_replay) in [
         (r#"{"source":"acme/shop"}"#, "b", "b"),
         (r#"{"source":"/acme/*"}"#, "ab", "ab"),
@@ -145,7 +154,11 @@ async fn replay_filters_on_every_event_and_retry_on_the_first(parking: &impl Par
                 ..command(kind, None)
             };
             let report = command.run(parking, NOON).await.unwrap();
-            assert_eq!(names(&report).concat(), expected, "{kind:?} {selection}");
+            assert_eq!(
+                key_names(&report).concat(),
+                expected,
+                "{kind:?} {selection}"
+            );
         }
     }
 }

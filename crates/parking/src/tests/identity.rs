@@ -5,7 +5,7 @@ use std::fs;
 use futures_util::future::try_join_all;
 use hookgate_delivery::parking::backlog::key::AddReason;
 
-use super::backlog::{NOW, add, entry, worker};
+use super::backlog::{DUE_NOW, add, entry, worker_backlog};
 use super::table::Table;
 use super::*;
 use crate::any::{AnyParking, ParkingSettings};
@@ -23,10 +23,10 @@ async fn meets_the_contract(store: AnyParking) {
         .await
         .unwrap();
     store.set_generation(3, 7).await.unwrap();
-    let found = store.identity().await.unwrap();
-    assert_eq!(ids, vec![found.id.unwrap(); 4]);
-    assert_eq!(queues, vec![found.queue.unwrap(); 2]);
-    assert_eq!((found.generation, found.sequence), (3, 7));
+    let identity = store.identity().await.unwrap();
+    assert_eq!(ids, vec![identity.id.unwrap(); 4]);
+    assert_eq!(queues, vec![identity.queue.unwrap(); 2]);
+    assert_eq!((identity.generation, identity.sequence), (3, 7));
 
     for (url, is_changed) in [
         ("one", false),
@@ -51,27 +51,27 @@ async fn meets_the_contract(store: AnyParking) {
     fill(&store, "c", 3).await;
     assert_eq!(last().await, Some(2));
     let failed = AddReason::Failed(FailureRecord::default());
-    for (key, sequence, reason) in [("b", 9, NOW), ("b", 10, NOW), ("a", 11, failed)] {
-        add(&worker(&store), "app", entry(key, sequence, reason)).await;
+    for (key, sequence, reason) in [("b", 9, DUE_NOW), ("b", 10, DUE_NOW), ("a", 11, failed)] {
+        add(&worker_backlog(&store), "app", entry(key, sequence, reason)).await;
         assert_eq!(last().await, Some(sequence));
     }
 }
 
 #[tokio::test]
-async fn a_file_keeps_its_first_identity_and_finds_its_last_position() {
-    let (_directory, store) = file();
+async fn a_file_store_keeps_its_first_identity_and_finds_its_last_position() {
+    let (_directory, store) = file_store();
     meets_the_contract(AnyParking::File(store)).await;
 }
 
 #[tokio::test]
-async fn a_table_keeps_its_first_identity_and_finds_its_last_position() {
+async fn a_dynamodb_store_keeps_its_first_identity_and_finds_its_last_position() {
     let table = Table::new().await;
     meets_the_contract(AnyParking::Table(table.parking().into())).await;
 }
 
 #[tokio::test]
 async fn a_missing_table_has_an_empty_identity() {
-    let table = Table::none().await;
+    let table = Table::without_table().await;
     let store = AnyParking::Table(table.parking().into());
     assert_eq!(store.identity().await.unwrap(), ParkingIdentity::default());
 }
@@ -80,7 +80,7 @@ mod in_a_database {
     use super::*;
 
     #[tokio::test]
-    async fn a_schema_keeps_its_first_identity_and_finds_its_last_position() {
+    async fn a_postgres_store_keeps_its_first_identity_and_finds_its_last_position() {
         let store = PostgresParking::new(database().await);
         meets_the_contract(AnyParking::Database(store.into())).await;
     }

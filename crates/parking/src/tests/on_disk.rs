@@ -17,8 +17,8 @@ fn only_its_owner_can_enter_a_new_directory() {
 }
 
 #[test]
-fn a_second_process_is_rejected() {
-    let (directory, _parking) = file();
+fn a_second_process_cannot_open_the_parking_file() {
+    let (directory, _parking) = file_store();
     let second = FileParking::open(directory.path()).err().unwrap();
     assert!(
         second.to_string().contains("in another process"),
@@ -28,7 +28,7 @@ fn a_second_process_is_rejected() {
 
 #[tokio::test]
 async fn keys_and_audit_records_of_earlier_releases_are_read() {
-    let (directory, parking) = file();
+    let (directory, parking) = file_store();
     fill(&parking, "a", 2).await;
     drop(parking);
     let database = redb::Database::open(directory.path().join("parking.redb")).unwrap();
@@ -59,7 +59,7 @@ async fn keys_and_audit_records_of_earlier_releases_are_read() {
 
 #[tokio::test]
 async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
-    let (directory, parking) = file();
+    let (directory, parking) = file_store();
     fill(&parking, "a", 1).await;
     let [original_path, moved_path] =
         ["parking.redb", "away"].map(|name| directory.path().join(name));
@@ -84,7 +84,7 @@ async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
 async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events() {
     use std::time::Duration;
 
-    let (directory, parking) = file();
+    let (directory, parking) = file_store();
     let mut sequences = Vec::new();
     for number in 0..30 {
         let mut event = sample("a", &format!("a{number}"), number);
@@ -116,7 +116,7 @@ async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events(
 
 #[tokio::test]
 async fn damage_to_the_last_commit_before_a_kill_is_reported() {
-    let (directory, parking) = file();
+    let (directory, parking) = file_store();
     parking
         .park(&failed(sample("a", "latest", 1)), NOON)
         .await
@@ -133,7 +133,7 @@ async fn damage_to_the_last_commit_before_a_kill_is_reported() {
 
 #[tokio::test]
 async fn damage_to_the_header_after_a_kill_does_not_roll_back_an_event() {
-    let (directory, parking) = file();
+    let (directory, parking) = file_store();
     parking
         .park(&failed(sample("a", "latest", 1)), NOON)
         .await

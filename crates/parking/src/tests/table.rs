@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::*;
 
-pub(super) const NAME: &str = "parking";
+pub(super) const TABLE_NAME: &str = "parking";
 
 pub(super) struct Table {
     pub(super) client: Client,
@@ -24,9 +24,9 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) async fn new() -> Self {
-        let table = Self::none().await;
+        let table = Self::without_table().await;
         let text = ScalarAttributeType::S;
-        let mut request = table.client.create_table().table_name(NAME);
+        let mut request = table.client.create_table().table_name(TABLE_NAME);
         for (name, kind) in [("pk", KeyType::Hash), ("sk", KeyType::Range)] {
             let attribute = AttributeDefinition::builder().attribute_name(name);
             let attribute = attribute.attribute_type(text.clone()).build().unwrap();
@@ -43,7 +43,7 @@ impl Table {
     }
 
     /// Starts the emulator without creating the table.
-    pub(super) async fn none() -> Self {
+    pub(super) async fn without_table() -> Self {
         let database = dynoxide::Database::memory().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = DynamoProxy::start(listener.local_addr().unwrap())
@@ -51,10 +51,10 @@ impl Table {
             .unwrap();
         let (stop, stopped) = oneshot::channel::<()>();
         tokio::spawn(async move {
-            let stopped = async {
+            let shutdown = async {
                 let _ = stopped.await;
             };
-            dynoxide::server::serve_with_shutdown(listener, database, stopped).await
+            dynoxide::server::serve_with_shutdown(listener, database, shutdown).await
         });
         let config = aws_sdk_dynamodb::Config::builder()
             .behavior_version_latest()
@@ -71,13 +71,13 @@ impl Table {
 
     /// Returns a store for this table. Each returned store acts as a separate worker.
     pub(super) fn parking(&self) -> DynamoParking {
-        DynamoParking::with_client(self.client.clone(), NAME.to_owned())
+        DynamoParking::with_client(self.client.clone(), TABLE_NAME.to_owned())
     }
 }
 
 #[tokio::test]
 async fn the_error_names_a_missing_table() {
-    let table = Table::none().await;
+    let table = Table::without_table().await;
     let error = table.parking().check().await.unwrap_err().to_string();
     assert!(
         error.contains("the parking table parking failed: ResourceNotFoundException"),
@@ -93,7 +93,7 @@ async fn after_the_migration_a_lookup_finds_old_parked_keys_without_reading_thei
     let table = Table::new().await;
     let parking = table.parking();
     let remove = async |pk: &str, sk: &str| {
-        let request = table.client.delete_item().table_name(NAME);
+        let request = table.client.delete_item().table_name(TABLE_NAME);
         let request = request
             .key("pk", AttributeValue::S(pk.into()))
             .key("sk", AttributeValue::S(sk.into()));
@@ -149,14 +149,15 @@ async fn throttling_is_reported_as_throttling() {
             );
         }
     });
-    let config = Table::none()
+    let config = Table::without_table()
         .await
         .client
         .config()
         .to_builder()
         .endpoint_url(endpoint);
     let config = config.retry_config(aws_config::retry::RetryConfig::disabled());
-    let parking = DynamoParking::with_client(Client::from_conf(config.build()), NAME.to_owned());
+    let parking =
+        DynamoParking::with_client(Client::from_conf(config.build()), TABLE_NAME.to_owned());
     let error = parking.check().await.unwrap_err().to_string();
     assert!(
         error.contains("DynamoDB is throttling requests")

@@ -6,7 +6,7 @@ use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
 use hookgate_delivery::parking::erasure::drop_command;
 use hookgate_delivery::parking::usage::{KeyUsage, UsageMeter};
 
-use super::backlog::{NOW, add, entry, worker};
+use super::backlog::{DUE_NOW, add, entry, worker_backlog};
 use super::*;
 
 everywhere! {
@@ -17,24 +17,30 @@ everywhere! {
 
 /// Returns a tenant's number of parked events, and its bytes in units of 10,000.
 async fn usage(meter: &mut UsageMeter, parking: &impl Parking, tenant: &str) -> (u64, u64) {
-    let all = meter.measure(&*worker(parking).store).await.unwrap();
-    let usage = all.0.get(tenant).copied().unwrap_or_default();
+    let usage_by_tenant = meter
+        .measure(&*worker_backlog(parking).store)
+        .await
+        .unwrap();
+    let usage = usage_by_tenant.0.get(tenant).copied().unwrap_or_default();
     (usage.parked_events, usage.bytes / 10_000)
 }
 
 async fn usage_follows_waiting_and_parked_events(parking: &impl Parking) {
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     let meter = &mut UsageMeter::new(NOON);
     let rejected = AddReason::Failed(FailureRecord {
         error: "\0\"usage\":{\"events\":x".into(),
         ..FailureRecord::default()
     });
-    for (destination, key, reason) in [("app", "a", NOW), ("crm", "a", rejected), ("app", "b", NOW)]
-    {
+    for (destination, key, reason) in [
+        ("app", "a", DUE_NOW),
+        ("crm", "a", rejected),
+        ("app", "b", DUE_NOW),
+    ] {
         for n in [1, 2, 2] {
-            let mut new = entry(key, n, reason.clone());
-            new.entry.event.body = "x".repeat(10_000);
-            add(&backlog, destination, new).await;
+            let mut new_entry = entry(key, n, reason.clone());
+            new_entry.entry.event.body = "x".repeat(10_000);
+            add(&backlog, destination, new_entry).await;
         }
     }
     assert_eq!(usage(meter, parking, "a").await, (2, 4));
@@ -73,7 +79,7 @@ async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
     let restarted = &mut UsageMeter::new(NOON + 3);
     assert_eq!(usage(restarted, parking, "acme").await, (1, 0));
 
-    let backlog = worker(parking);
+    let backlog = worker_backlog(parking);
     add(
         &backlog,
         "app",
@@ -98,7 +104,7 @@ async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
             progress: None,
         }])
         .await;
-    add(&backlog, "app", entry("a", 2, NOW)).await;
+    add(&backlog, "app", entry("a", 2, DUE_NOW)).await;
     assert_eq!(usage(restarted, parking, "a").await, (1, 0));
     run_command(parking, CommandKind::Skip, Some("a")).await;
     assert_eq!(usage(restarted, parking, "a").await, (1, 0));
@@ -107,11 +113,15 @@ async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
 async fn a_deleted_tenant_is_erased_from_the_audit_records(parking: &impl Parking) {
     fill(parking, "acme.private", 2).await;
     fill(parking, "~private", 2).await;
-    let other = sample("acme2.key", "other", 1).with("/acme/", "/acme2/");
-    parking.park(&failed(other), NOON).await.unwrap();
+    let other_event = sample("acme2.key", "other", 1).with("/acme/", "/acme2/");
+    parking.park(&failed(other_event), NOON).await.unwrap();
     run_command(parking, CommandKind::Skip, None).await;
     drop_command("acme").run(parking, NOON + 1).await.unwrap();
-    worker(parking).store.erase_traces("acme").await.unwrap();
+    worker_backlog(parking)
+        .store
+        .erase_traces("acme")
+        .await
+        .unwrap();
     let audit = parking.audit(9).await.unwrap();
     assert!(!format!("{audit:?}").contains("private"), "{audit:?}");
     assert_eq!(audit[1].keys, ["acme2.key"]);
@@ -120,7 +130,7 @@ async fn a_deleted_tenant_is_erased_from_the_audit_records(parking: &impl Parkin
 
 #[tokio::test(start_paused = true)]
 async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart() {
-    let (directory, parking) = file();
+    let (directory, parking) = file_store();
     let is_readable = || {
         let bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
         String::from_utf8_lossy(&bytes).contains("private")
@@ -134,17 +144,21 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
     for n in 1..20 {
         assert!(parking.follow(&event(n), NOON).await.unwrap());
     }
-    add(&worker(&parking), "app", entry("b", 1, NOW)).await;
+    add(&worker_backlog(&parking), "app", entry("b", 1, DUE_NOW)).await;
     let backup = parking.snapshot().unwrap();
     drop_command("acme").run(&parking, NOON).await.unwrap();
-    worker(&parking).store.erase_traces("acme").await.unwrap();
+    worker_backlog(&parking)
+        .store
+        .erase_traces("acme")
+        .await
+        .unwrap();
     assert!(is_readable());
     drop((backup, parking));
 
     let parking = FileParking::open(directory.path()).unwrap();
     let _ = tokio::time::timeout(
         Duration::from_secs(3),
-        worker(&parking).store.reclaim_space(),
+        worker_backlog(&parking).store.reclaim_space(),
     )
     .await;
     assert!(!is_readable());
@@ -152,23 +166,27 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
         FileParking::open(directory.path()).is_err(),
         "the new file is locked"
     );
-    add(&worker(&parking), "app", entry("b", 2, NOW)).await;
+    add(&worker_backlog(&parking), "app", entry("b", 2, DUE_NOW)).await;
     drop(parking);
     let parking = FileParking::open(directory.path()).unwrap();
-    let mut key = worker(&parking).open("b", "app").await.unwrap();
+    let mut key = worker_backlog(&parking).open("b", "app").await.unwrap();
     assert_eq!(key.first().await.unwrap().unwrap().entry.event.id(), "b1");
     assert_eq!(key.record().unwrap().events, 2);
 }
 
 #[tokio::test]
 async fn a_kill_during_a_rewrite_loses_no_event_and_leaves_no_copy() {
-    let (directory, parking) = file();
+    let (directory, parking) = file_store();
     fill(&parking, "c", 2).await;
     drop(parking);
     let copy = directory.path().join("parking.rewritten");
     std::fs::write(&copy, "unfinished").unwrap();
     let parking = FileParking::open(directory.path()).unwrap();
     assert!(!copy.exists());
-    worker(&parking).store.erase_traces("other").await.unwrap();
+    worker_backlog(&parking)
+        .store
+        .erase_traces("other")
+        .await
+        .unwrap();
     assert_eq!(amount(&parking).await.events, 2);
 }

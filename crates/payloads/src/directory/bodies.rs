@@ -89,10 +89,10 @@ mod tests {
     #[test]
     fn kept_copies_that_share_a_file_are_listed_once() {
         let root = tempfile::tempdir().unwrap();
-        let kept = root.path().join("kept/store");
-        fs::create_dir_all(&kept).unwrap();
-        fs::write(kept.join("a"), "body").unwrap();
-        fs::hard_link(kept.join("a"), kept.join("b")).unwrap();
+        let kept_directory = root.path().join("kept/store");
+        fs::create_dir_all(&kept_directory).unwrap();
+        fs::write(kept_directory.join("a"), "body").unwrap();
+        fs::hard_link(kept_directory.join("a"), kept_directory.join("b")).unwrap();
         let files = Directory::new(root.path()).kept_files().unwrap();
         assert_eq!(files.len(), 1);
         assert!(files[0].0.starts_with("store/") && files[0].1 == 4);

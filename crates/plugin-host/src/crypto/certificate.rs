@@ -137,10 +137,10 @@ pub fn key_of_chain(
         return Err(CertificateError::Root(digest));
     }
     for (index, extension) in pins.extensions.iter().enumerate() {
-        let has = chain
+        let is_present = chain
             .get(index)
             .is_some_and(|certificate| has_extension(certificate, extension));
-        if !has {
+        if !is_present {
             return Err(CertificateError::Purpose {
                 position: index + 1,
                 extension: extension.clone(),
@@ -149,7 +149,7 @@ pub fn key_of_chain(
     }
     let root = CertificateDer::from(root.as_slice());
     let anchors = [anchor_from_trusted_cert(&root).map_err(chain_error)?];
-    let between: Vec<_> = between
+    let intermediates: Vec<_> = between
         .iter()
         .map(|one| CertificateDer::from(one.as_slice()))
         .collect();
@@ -160,7 +160,7 @@ pub fn key_of_chain(
     // all providers. The usage is only checked if the certificate lists any.
     let usage = KeyUsage::server_auth();
     let algorithms = webpki::ALL_VERIFICATION_ALGS;
-    leaf.verify_for_usage(algorithms, &anchors, &between, now, usage, None, None)
+    leaf.verify_for_usage(algorithms, &anchors, &intermediates, now, usage, None, None)
         .map_err(chain_error)?;
     let (_, leaf) = parse_x509_certificate(first).map_err(|_| CertificateError::NotX509)?;
     Ok(PublicKey::from_der(leaf.public_key().raw)?)
@@ -169,8 +169,8 @@ pub fn key_of_chain(
 fn has_extension(certificate: &[u8], identifier: &str) -> bool {
     let parsed = parse_x509_certificate(certificate);
     parsed.is_ok_and(|(_, certificate)| {
-        let mut all = certificate.extensions().iter();
-        all.any(|extension| extension.oid.to_id_string() == identifier)
+        let mut extensions = certificate.extensions().iter();
+        extensions.any(|extension| extension.oid.to_id_string() == identifier)
     })
 }
 
@@ -184,7 +184,7 @@ fn names(leaf: &X509Certificate<'_>) -> Vec<String> {
             GeneralName::DNSName(name) => Some((*name).to_owned()),
             _ => None,
         });
-    let common = leaf.subject().iter_common_name();
-    let common = common.filter_map(|name| name.as_str().ok().map(str::to_owned));
-    alternative.chain(common).collect()
+    let common_names = leaf.subject().iter_common_name();
+    let common_names = common_names.filter_map(|name| name.as_str().ok().map(str::to_owned));
+    alternative.chain(common_names).collect()
 }

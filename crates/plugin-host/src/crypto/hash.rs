@@ -14,7 +14,7 @@ pub enum Hash {
 }
 
 impl Hash {
-    pub(super) fn digest(self) -> &'static digest::Algorithm {
+    pub(super) fn digest_algorithm(self) -> &'static digest::Algorithm {
         match self {
             Self::Sha1 => &digest::SHA1_FOR_LEGACY_USE_ONLY,
             Self::Sha256 => &digest::SHA256,
@@ -23,7 +23,7 @@ impl Hash {
         }
     }
 
-    pub(super) fn hmac(self) -> hmac::Algorithm {
+    pub(super) fn hmac_algorithm(self) -> hmac::Algorithm {
         match self {
             Self::Sha1 => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
             Self::Sha256 => hmac::HMAC_SHA256,
@@ -46,7 +46,7 @@ impl Hash {
 
     /// Starts an incremental digest computation.
     pub fn begin(self) -> Digest {
-        Digest(digest::Context::new(self.digest()))
+        Digest(digest::Context::new(self.digest_algorithm()))
     }
 }
 

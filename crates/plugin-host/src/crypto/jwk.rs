@@ -37,12 +37,12 @@ impl KeySet {
         let document: JwksDocument = serde_json::from_slice(document).ok()?;
         let keys = document.keys.into_iter().filter_map(|key| {
             let key: Jwk = serde_json::from_value(key).ok()?;
-            let signs = key
+            let is_signing_key = key
                 .purpose
                 .as_deref()
                 .is_none_or(|purpose| purpose == "sig");
             let public = PublicKey::from_der(&key.der()?).ok()?;
-            signs.then_some((key.kid, public))
+            is_signing_key.then_some((key.kid, public))
         });
         Some(Self(keys.collect()))
     }
@@ -52,8 +52,8 @@ impl KeySet {
         match self.0.as_slice() {
             [(_, only)] if id.is_empty() => Some(only),
             keys => {
-                let named = keys.iter().find(|(kid, _)| kid.as_deref() == Some(id));
-                named.map(|(_, key)| key)
+                let key_with_id = keys.iter().find(|(kid, _)| kid.as_deref() == Some(id));
+                key_with_id.map(|(_, key)| key)
             }
         }
     }
@@ -72,7 +72,7 @@ impl Jwk {
                 .ok()
         };
         match (self.kty.as_str(), self.crv.as_deref()) {
-            ("RSA", _) => Some(rsa(&decode(&self.n)?, &decode(&self.e)?)),
+            ("RSA", _) => Some(rsa_public_key_der(&decode(&self.n)?, &decode(&self.e)?)),
             ("EC", Some(curve)) => {
                 let length = match curve {
                     "P-256" => 32,
@@ -97,16 +97,16 @@ fn coordinate(number: &[u8], length: usize) -> Option<Vec<u8>> {
 }
 
 /// Returns the DER encoding of an RSA public key (RFC 8017, A.1.1).
-fn rsa(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
+fn rsa_public_key_der(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
     let numbers = [
-        element(0x02, &unsigned(modulus)),
-        element(0x02, &unsigned(exponent)),
+        der_element(0x02, &der_unsigned_integer(modulus)),
+        der_element(0x02, &der_unsigned_integer(exponent)),
     ];
-    element(0x30, &numbers.concat())
+    der_element(0x30, &numbers.concat())
 }
 
 /// Returns the shortest big-endian encoding of `number` that has a clear sign bit, as a DER INTEGER requires.
-fn unsigned(number: &[u8]) -> Vec<u8> {
+fn der_unsigned_integer(number: &[u8]) -> Vec<u8> {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     let number = &number[zeros..];
     match number.first() {
@@ -115,7 +115,7 @@ fn unsigned(number: &[u8]) -> Vec<u8> {
     }
 }
 
-fn element(tag: u8, contents: &[u8]) -> Vec<u8> {
+fn der_element(tag: u8, contents: &[u8]) -> Vec<u8> {
     let length = contents.len().to_be_bytes();
     let zeros = length.iter().take_while(|byte| **byte == 0).count();
     let length = &length[zeros..];

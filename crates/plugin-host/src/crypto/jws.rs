@@ -30,7 +30,7 @@ pub enum JwsAlgorithm {
 
 impl JwsAlgorithm {
     /// Parses the value of an `alg` header parameter.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "ES256" => Self::Es256,
             "ES384" => Self::Es384,
@@ -44,7 +44,7 @@ impl JwsAlgorithm {
         })
     }
 
-    fn key(self) -> PublicAlgorithm {
+    fn key_algorithm(self) -> PublicAlgorithm {
         match self {
             Self::Es256 => PublicAlgorithm::EcdsaP256,
             Self::Es384 => PublicAlgorithm::EcdsaP384,
@@ -55,7 +55,7 @@ impl JwsAlgorithm {
     }
 
     /// Returns the corresponding algorithm of `jsonwebtoken`, or `None` if that crate does not support it.
-    fn library(self) -> Option<Algorithm> {
+    fn to_jsonwebtoken(self) -> Option<Algorithm> {
         Some(match self {
             Self::Es256 => Algorithm::ES256,
             Self::Es384 => Algorithm::ES384,
@@ -97,8 +97,8 @@ impl<'a> Jws<'a> {
         let signature = parts.next()?;
         let header = BASE64URL_NOPAD.decode(head.as_bytes()).ok()?;
         let header: JwsHeader = serde_json::from_slice(&header).ok()?;
-        let is_one = parts.next().is_none() && header.crit.is_none();
-        is_one.then_some(Self {
+        let is_supported = parts.next().is_none() && header.crit.is_none();
+        is_supported.then_some(Self {
             header,
             head,
             payload,
@@ -112,7 +112,7 @@ impl<'a> Jws<'a> {
     }
 
     /// Returns the number of certificates in the `x5c` header parameter.
-    pub fn certificates(&self) -> usize {
+    pub fn certificate_count(&self) -> usize {
         self.header.x5c.len()
     }
 
@@ -141,8 +141,8 @@ impl<'a> Jws<'a> {
         keys: &[PublicKey],
         detached: Option<&[u8]>,
     ) -> Option<(usize, Vec<u8>)> {
-        let named = JwsAlgorithm::named(&self.header.alg);
-        let algorithm = named.filter(|named| algorithms.contains(named))?;
+        let header_algorithm = JwsAlgorithm::from_name(&self.header.alg);
+        let algorithm = header_algorithm.filter(|named| algorithms.contains(named))?;
         let encoded = match detached {
             Some(payload) if self.payload.is_empty() => BASE64URL_NOPAD.encode(payload),
             None if !self.payload.is_empty() => self.payload.to_owned(),
@@ -150,7 +150,8 @@ impl<'a> Jws<'a> {
         };
         let message = [self.head, ".", &encoded].concat();
         let index = keys.iter().position(|key| {
-            key.algorithm == algorithm.key() && self.verifies(algorithm, key, message.as_bytes())
+            key.algorithm == algorithm.key_algorithm()
+                && self.verifies(algorithm, key, message.as_bytes())
         })?;
         let payload = match detached {
             Some(_) => Vec::new(),
@@ -160,8 +161,8 @@ impl<'a> Jws<'a> {
     }
 
     fn verifies(&self, algorithm: JwsAlgorithm, key: &PublicKey, message: &[u8]) -> bool {
-        let Some(algorithm) = algorithm.library() else {
-            return self.fits_p521(key, message);
+        let Some(algorithm) = algorithm.to_jsonwebtoken() else {
+            return self.verifies_p521(key, message);
         };
         let key = decoding_key(key);
         let matches = |key: &DecodingKey| {
@@ -170,7 +171,7 @@ impl<'a> Jws<'a> {
         key.is_some_and(|key| matches(&key).unwrap_or(false))
     }
 
-    fn fits_p521(&self, key: &PublicKey, message: &[u8]) -> bool {
+    fn verifies_p521(&self, key: &PublicKey, message: &[u8]) -> bool {
         let signature = BASE64URL_NOPAD.decode(self.signature.as_bytes()).ok();
         let signature = signature.and_then(|bytes| p521::ecdsa::Signature::from_slice(&bytes).ok());
         let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(&key.bytes).ok();

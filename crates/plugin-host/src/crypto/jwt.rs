@@ -15,9 +15,9 @@ use super::jws::{Jws, decoding_key};
 use super::{Key, PublicAlgorithm, PublicKey};
 
 /// How many seconds after `exp` a token is still accepted. The providers' own libraries allow the same leeway.
-const AFTER_EXPIRY: f64 = 1.0;
+const EXPIRY_LEEWAY_SECS: f64 = 1.0;
 /// How many seconds before `nbf` a token is already accepted, because the sender's clock may be ahead.
-const BEFORE_START: f64 = 60.0;
+const NOT_BEFORE_LEEWAY_SECS: f64 = 60.0;
 
 /// The signature algorithm of a JSON Web Token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub enum JwtAlgorithm {
 }
 
 impl JwtAlgorithm {
-    fn library(self) -> Algorithm {
+    fn to_jsonwebtoken(self) -> Algorithm {
         match self {
             Self::Hs256 => Algorithm::HS256,
             Self::Hs384 => Algorithm::HS384,
@@ -57,7 +57,7 @@ impl JwtAlgorithm {
     }
 
     /// Returns the type of public key that the algorithm needs, or `None` if it uses a shared secret.
-    pub fn public(self) -> Option<PublicAlgorithm> {
+    pub fn public_key_algorithm(self) -> Option<PublicAlgorithm> {
         match self {
             Self::Hs256 | Self::Hs384 | Self::Hs512 => None,
             Self::Es256 => Some(PublicAlgorithm::EcdsaP256),
@@ -112,19 +112,22 @@ pub fn verify_jwt(
     // `jsonwebtoken` ignores critical extensions (RFC 7515, 4.1.11), so reject them here.
     Jws::read(token).ok_or(JwtError::Malformed)?;
     let token = std::str::from_utf8(token).map_err(|_| JwtError::Malformed)?;
-    let named = decode_header(token).map_err(|_| JwtError::Malformed)?.alg;
-    let algorithm = algorithms.iter().find(|alg| alg.library() == named);
-    let algorithm = *algorithm.ok_or(JwtError::Algorithm(named))?;
+    let header_algorithm = decode_header(token).map_err(|_| JwtError::Malformed)?.alg;
+    let algorithm = algorithms
+        .iter()
+        .find(|alg| alg.to_jsonwebtoken() == header_algorithm);
+    let algorithm = *algorithm.ok_or(JwtError::Algorithm(header_algorithm))?;
     let (index, claims) = match keys {
         JwtKeys::Secret(keys) if algorithm.is_symmetric() => {
             let keys = keys.iter().map(|key| DecodingKey::from_secret(&key.bytes));
-            first_matching(named, keys.enumerate(), token)
+            first_matching_key(header_algorithm, keys.enumerate(), token)
         }
         JwtKeys::Public(keys) => {
             let keys = keys.iter().enumerate();
-            let candidates = keys.filter(|(_, key)| algorithm.public() == Some(key.algorithm));
+            let candidates =
+                keys.filter(|(_, key)| algorithm.public_key_algorithm() == Some(key.algorithm));
             let keys = candidates.filter_map(|(index, key)| Some((index, decoding_key(key)?)));
-            first_matching(named, keys, token)
+            first_matching_key(header_algorithm, keys, token)
         }
         JwtKeys::Secret(_) => None,
     }
@@ -133,7 +136,7 @@ pub fn verify_jwt(
     Ok((index, claims.get().to_owned()))
 }
 
-fn first_matching(
+fn first_matching_key(
     algorithm: Algorithm,
     mut keys: impl Iterator<Item = (usize, DecodingKey)>,
     token: &str,
@@ -163,11 +166,15 @@ fn check_time(claims: &RawValue, now: u64) -> Result<(), JwtError> {
     let bounds = serde_json::from_str::<ValidityPeriod<'_>>(claims.get());
     let ValidityPeriod { exp, nbf, .. } = bounds.map_err(|_| JwtError::Malformed)?;
     let now = Duration::from_millis(now).as_secs_f64();
-    let whole =
+    let whole_seconds =
         |seconds| Duration::try_from_secs_f64(seconds).map_or(u64::MAX, |time| time.as_secs());
     match (exp, nbf) {
-        (Some(exp), _) if now >= exp + AFTER_EXPIRY => Err(JwtError::Expired(whole(now - exp))),
-        (_, Some(nbf)) if now < nbf - BEFORE_START => Err(JwtError::Early(whole(nbf - now))),
+        (Some(exp), _) if now >= exp + EXPIRY_LEEWAY_SECS => {
+            Err(JwtError::Expired(whole_seconds(now - exp)))
+        }
+        (_, Some(nbf)) if now < nbf - NOT_BEFORE_LEEWAY_SECS => {
+            Err(JwtError::Early(whole_seconds(nbf - now)))
+        }
         _ => Ok(()),
     }
 }
@@ -192,7 +199,7 @@ mod tests {
         Key::decode(KeyForm::Raw, value, false).unwrap()
     }
 
-    fn signed(claims: &serde_json::Value) -> String {
+    fn sign_token(claims: &serde_json::Value) -> String {
         encode(
             &Header::new(Algorithm::HS256),
             claims,
@@ -213,45 +220,54 @@ mod tests {
 
     #[test]
     fn a_token_signed_with_any_active_secret_returns_its_claims_verbatim() {
-        let found = claims(&signed(&json!({"jti": "e1", "n": 1.50})));
+        let found = claims(&sign_token(&json!({"jti": "e1", "n": 1.50})));
         assert_eq!(found, Ok((1, r#"{"jti":"e1","n":1.5}"#.into())));
     }
 
     #[test]
     fn a_token_is_accepted_only_in_its_validity_period() {
-        let at = |claims_of: serde_json::Value| claims(&signed(&claims_of)).err();
+        let error_for = |claims_of: serde_json::Value| claims(&sign_token(&claims_of)).err();
         let now = NOW / 1000;
-        assert_eq!(at(json!({"nbf": now, "exp": now + 1})), None);
-        assert_eq!(at(json!({"exp": now})), None, "the last second");
-        assert_eq!(at(json!({"exp": now - 1})), Some(JwtError::Expired(1)));
+        assert_eq!(error_for(json!({"nbf": now, "exp": now + 1})), None);
+        assert_eq!(error_for(json!({"exp": now})), None, "the last second");
         assert_eq!(
-            at(json!({"nbf": now + 60})),
+            error_for(json!({"exp": now - 1})),
+            Some(JwtError::Expired(1))
+        );
+        assert_eq!(
+            error_for(json!({"nbf": now + 60})),
             None,
             "the sender's clock may be ahead"
         );
-        assert_eq!(at(json!({"nbf": now + 61})), Some(JwtError::Early(61)));
-        assert_eq!(at(json!({"nbf": 1e300})), Some(JwtError::Early(u64::MAX)));
-        assert_eq!(at(json!({"exp": "soon"})), Some(JwtError::Malformed));
-        assert_eq!(at(json!({})), None, "not every token ends");
+        assert_eq!(
+            error_for(json!({"nbf": now + 61})),
+            Some(JwtError::Early(61))
+        );
+        assert_eq!(
+            error_for(json!({"nbf": 1e300})),
+            Some(JwtError::Early(u64::MAX))
+        );
+        assert_eq!(error_for(json!({"exp": "soon"})), Some(JwtError::Malformed));
+        assert_eq!(error_for(json!({})), None, "not every token ends");
     }
 
     #[test]
     fn tampered_foreign_and_malformed_tokens_are_rejected() {
-        let good = signed(&json!({"jti": "e1"}));
-        let [head, body, signature] = good.split('.').collect::<Vec<_>>()[..] else {
-            panic!("{good}");
+        let valid_token = sign_token(&json!({"jti": "e1"}));
+        let [head, body, signature] = valid_token.split('.').collect::<Vec<_>>()[..] else {
+            panic!("{valid_token}");
         };
         // The base64url encodings of {"alg":"none"} and {"jti":"e2"}.
-        let none = "eyJhbGciOiJub25lIn0";
+        let alg_none_header = "eyJhbGciOiJub25lIn0";
         let other = "eyJqdGkiOiJlMiJ9";
         for token in [
             format!("{head}.{other}.{signature}"),
-            format!("{none}.{body}.{signature}"),
-            format!("{none}.{body}."),
+            format!("{alg_none_header}.{body}.{signature}"),
+            format!("{alg_none_header}.{body}."),
             format!("{head}.{body}."),
             format!("{head}.{body}"),
-            format!("{good}.x"),
-            format!("{good}="),
+            format!("{valid_token}.x"),
+            format!("{valid_token}="),
             String::new(),
             "..".into(),
         ] {
@@ -261,7 +277,7 @@ mod tests {
             verify_jwt(
                 &[JwtAlgorithm::Hs512],
                 JwtKeys::Secret(&[secret(SECRET)]),
-                good.as_bytes(),
+                valid_token.as_bytes(),
                 NOW
             ),
             Err(JwtError::Algorithm(Algorithm::HS256))
@@ -270,7 +286,7 @@ mod tests {
             verify_jwt(
                 &[],
                 JwtKeys::Secret(&[secret(SECRET)]),
-                good.as_bytes(),
+                valid_token.as_bytes(),
                 NOW
             ),
             Err(JwtError::Algorithm(Algorithm::HS256))
@@ -304,7 +320,7 @@ mod tests {
                 let head =
                     BASE64URL_NOPAD.encode(format!(r#"{{"alg":"{name}"{extra}}}"#).as_bytes());
                 let signed = format!("{head}.{}", BASE64URL_NOPAD.encode(b"{}"));
-                let signature = sign(signed.as_bytes(), &key, algorithm.library()).unwrap();
+                let signature = sign(signed.as_bytes(), &key, algorithm.to_jsonwebtoken()).unwrap();
                 format!("{signed}.{signature}")
             };
             let verify = |token: String| verify_jwt(&[algorithm], keys, token.as_bytes(), NOW);
@@ -330,7 +346,7 @@ mod tests {
             (JwtAlgorithm::Es384, &PKCS_ECDSA_P384_SHA384),
             (JwtAlgorithm::Eddsa, &PKCS_ED25519),
         ];
-        let all = kinds.map(|(algorithm, _)| algorithm);
+        let all_algorithms = kinds.map(|(algorithm, _)| algorithm);
         let pairs =
             kinds.map(|(algorithm, kind)| (algorithm, KeyPair::generate_for(kind).unwrap()));
         let keys: Vec<_> = pairs
@@ -344,19 +360,29 @@ mod tests {
                 _ => EncodingKey::from_ec_der(&der),
             };
             let token = encode(
-                &Header::new(algorithm.library()),
+                &Header::new(algorithm.to_jsonwebtoken()),
                 &json!({"jti": "e"}),
                 &key,
             )
             .unwrap();
-            let found = verify_jwt(&all, JwtKeys::Public(&keys), token.as_bytes(), NOW);
+            let found = verify_jwt(
+                &all_algorithms,
+                JwtKeys::Public(&keys),
+                token.as_bytes(),
+                NOW,
+            );
             assert_eq!(found.map(|(index, _)| index), Ok(index), "{algorithm:?}");
-            let others: Vec<_> = all
+            let other_algorithms: Vec<_> = all_algorithms
                 .iter()
                 .copied()
                 .filter(|other| other != algorithm)
                 .collect();
-            let found = verify_jwt(&others, JwtKeys::Public(&keys), token.as_bytes(), NOW);
+            let found = verify_jwt(
+                &other_algorithms,
+                JwtKeys::Public(&keys),
+                token.as_bytes(),
+                NOW,
+            );
             assert_eq!(found.ok(), None, "{algorithm:?}");
         }
     }

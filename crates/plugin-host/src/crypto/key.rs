@@ -40,20 +40,20 @@ fn key_bytes(form: KeyForm, value: &[u8]) -> Result<Vec<u8>, KeyError> {
         KeyForm::Hex => HEXLOWER_PERMISSIVE
             .decode(value)
             .map_err(|_| KeyError::NotHex),
-        KeyForm::Base64 => base64(value),
+        KeyForm::Base64 => decode_base64(value),
         KeyForm::Whsec => {
             let value = match value.strip_prefix(b"v1,") {
                 Some(rest) if rest.starts_with(b"whsec_") => rest,
                 _ => value,
             };
-            base64(value.strip_prefix(b"whsec_").unwrap_or(value))
+            decode_base64(value.strip_prefix(b"whsec_").unwrap_or(value))
         }
         KeyForm::Nfkd => match std::str::from_utf8(value) {
             Ok(text) => Ok(text.nfkd().collect::<String>().into_bytes()),
             Err(_) => Err(KeyError::NotText),
         },
-        KeyForm::Whpk => base64(value.strip_prefix(b"whpk_").unwrap_or(value)),
-        KeyForm::Pem => pem(value),
+        KeyForm::Whpk => decode_base64(value.strip_prefix(b"whpk_").unwrap_or(value)),
+        KeyForm::Pem => decode_pem(value),
         KeyForm::Jwk => jwk::read(value).ok_or(KeyError::NotJwk),
         KeyForm::Sha1 => Ok(Hash::Sha1.digest_bytes(value)),
         KeyForm::Sha256 => Ok(Hash::Sha256.digest_bytes(value)),
@@ -131,14 +131,14 @@ impl Key {
     }
 
     /// Decodes this key's bytes again as `form`. Returns `None` if decoding fails or produces the same key.
-    pub fn decoded(&self, form: KeyForm) -> Option<Self> {
+    pub fn decoded_as(&self, form: KeyForm) -> Option<Self> {
         let key = Self::decode(form, &self.bytes, true).ok();
         key.filter(|key| key.bytes != self.bytes)
     }
 
     /// Returns a key whose bytes are the hexadecimal, base64 or `whsec_` encoding of this key. Returns `None` for other
     /// formats.
-    pub fn in_form(&self, form: KeyForm) -> Option<Self> {
+    pub fn encoded_as(&self, form: KeyForm) -> Option<Self> {
         let text = Zeroizing::new(match form {
             KeyForm::Hex => HEXLOWER.encode(&self.bytes),
             KeyForm::Base64 => BASE64.encode(&self.bytes),
@@ -149,25 +149,26 @@ impl Key {
     }
 
     pub(super) fn hmac(&self, hash: Hash) -> &hmac::Key {
-        self.hmac[hash as usize].get_or_init(|| Box::new(hmac::Key::new(hash.hmac(), &self.bytes)))
+        self.hmac[hash as usize]
+            .get_or_init(|| Box::new(hmac::Key::new(hash.hmac_algorithm(), &self.bytes)))
     }
 }
 
 /// Decodes base64 as leniently as providers' libraries do: padding is optional, and trailing bits are ignored.
-pub(super) fn base64(value: &[u8]) -> Result<Vec<u8>, KeyError> {
-    let read = |strict: data_encoding::Encoding| {
-        let mut lenient = strict.specification();
-        lenient.check_trailing_bits = false;
-        lenient.encoding().ok()?.decode(value).ok()
+pub(super) fn decode_base64(value: &[u8]) -> Result<Vec<u8>, KeyError> {
+    let decode_leniently = |strict: data_encoding::Encoding| {
+        let mut lenient_spec = strict.specification();
+        lenient_spec.check_trailing_bits = false;
+        lenient_spec.encoding().ok()?.decode(value).ok()
     };
     [BASE64, BASE64_NOPAD]
         .into_iter()
-        .find_map(read)
+        .find_map(decode_leniently)
         .ok_or(KeyError::NotBase64)
 }
 
 /// Returns the DER contents of a PEM public key (RFC 7468).
-pub(super) fn pem(value: &[u8]) -> Result<Vec<u8>, KeyError> {
+pub(super) fn decode_pem(value: &[u8]) -> Result<Vec<u8>, KeyError> {
     use rustls::pki_types::pem::{SectionKind, from_buf};
     if let Ok(Some((SectionKind::PublicKey, der))) = from_buf(&mut &*value) {
         return Ok(der);

@@ -28,8 +28,8 @@ impl<K> Default for KeysByName<K> {
 
 impl<K> KeysByName<K> {
     fn declare(&mut self, name: &str) -> &mut Vec<K> {
-        let known = self.0.iter().position(|(known, _)| known == name);
-        let index = known.unwrap_or_else(|| {
+        let existing_index = self.0.iter().position(|(known, _)| known == name);
+        let index = existing_index.unwrap_or_else(|| {
             self.0.reserve_exact(1);
             self.0.push((name.to_owned(), Vec::new()));
             self.0.len() - 1
@@ -104,7 +104,7 @@ impl Keyring {
     }
 
     /// Returns the active values of a public key, or `None` if no public key has this name.
-    pub fn public(&self, name: &str) -> Option<&[PublicKey]> {
+    pub fn public_keys(&self, name: &str) -> Option<&[PublicKey]> {
         self.public.get(name)
     }
 }

@@ -24,7 +24,7 @@ impl Mac {
     /// Returns the length of the MAC in bytes.
     pub fn length(self) -> usize {
         match self {
-            Self::Hmac(hash) | Self::Plain(hash) => hash.digest().output_len(),
+            Self::Hmac(hash) | Self::Plain(hash) => hash.digest_algorithm().output_len(),
             Self::HmacMd5 => 16,
         }
     }
@@ -53,13 +53,14 @@ pub fn verify_mac(
         (Mac::Hmac(hash), [MessagePart::Bytes(whole)]) if whole.len() <= MAX_MESSAGE => {
             hmac::verify(key.hmac(hash), whole, signature).is_ok()
         }
-        _ => equal(&compute_mac(mac, key, message), signature),
+        _ => constant_time_eq(&compute_mac(mac, key, message), signature),
     })
 }
 
 /// Returns the index of the key that equals `value`, or `None` if no key matches.
 pub fn verify_token(keys: &[Key], value: &[u8]) -> Option<usize> {
-    keys.iter().position(|key| equal(&key.bytes, value))
+    keys.iter()
+        .position(|key| constant_time_eq(&key.bytes, value))
 }
 
 /// Returns the secret itself, as a provider sends it in a token scheme. Used to simulate a provider, never for
@@ -103,7 +104,7 @@ pub(super) fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> V
 /// # Panics
 ///
 /// Panics if the system's random number generator fails.
-pub fn equal(a: &[u8], b: &[u8]) -> bool {
+pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     static KEY: OnceLock<hmac::Key> = OnceLock::new();
     let key = KEY.get_or_init(|| {
         hmac::Key::generate(hmac::HMAC_SHA256, &ring::rand::SystemRandom::new())

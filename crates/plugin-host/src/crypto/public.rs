@@ -172,10 +172,10 @@ fn is_of_small_order(key: &[u8]) -> bool {
         return false;
     };
     let last = last & 0x7f;
-    let all = |byte: u8| middle.iter().all(|b| *b == byte);
+    let middle_is_all = |byte: u8| middle.iter().all(|b| *b == byte);
     // `is_low`: y is 0 or 1. `is_high`: y is -1, or the non-canonical encoding of 0 or 1 (with the field prime added).
-    let is_low = *first <= 1 && last == 0 && all(0);
-    let is_high = (0xec..=0xee).contains(first) && last == 0x7f && all(0xff);
+    let is_low = *first <= 1 && last == 0 && middle_is_all(0);
+    let is_high = (0xec..=0xee).contains(first) && last == 0x7f && middle_is_all(0xff);
     let is_order_8 = |y: &&[u8]| y[..31] == key[..31] && y[31] == last;
     is_low || is_high || ORDER_8.iter().any(is_order_8)
 }

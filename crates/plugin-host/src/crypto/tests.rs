@@ -108,7 +108,7 @@ fn hmac_of_rfc_4231_case_2_verifies() {
 }
 
 #[test]
-fn plain_digests_hash_the_secret_in_its_place() {
+fn plain_digests_hash_the_secret_at_its_position_in_the_message() {
     let message = [MessagePart::Bytes(b"body"), MessagePart::ThisKey];
     let signature = Hash::Sha1.digest_bytes(b"bodysecond");
     let keys = [key("first"), key("second")];
@@ -119,7 +119,7 @@ fn plain_digests_hash_the_secret_in_its_place() {
 }
 
 #[test]
-fn tokens_are_equal_only_in_full() {
+fn a_token_matches_only_if_all_of_its_bytes_are_equal() {
     let keys = [key("token-one"), key("token-two")];
     assert_eq!(verify_token(&keys, b"token-two"), Some(1));
     assert_eq!(verify_token(&keys, b"token-tw"), None);
@@ -135,14 +135,14 @@ proptest! {
         split in any::<prop::sample::Index>(),
     ) {
         let mut keys: Vec<_> = secrets.iter().map(|secret| key(secret)).collect();
-        let chosen = chosen.index(keys.len());
-        let signature = sign(&keys[chosen], &body);
+        let key_index = chosen.index(keys.len());
+        let signature = sign(&keys[key_index], &body);
         let (head, tail) = body.split_at(split.index(body.len() + 1));
         let message = [MessagePart::Bytes(head), MessagePart::Bytes(tail)];
         let mac = Mac::Hmac(Hash::Sha256);
-        prop_assert_eq!(verify_mac(mac, &keys, &message, &signature), Some(chosen));
-        prop_assert_eq!(verify_mac(mac, &keys, &[MessagePart::Bytes(&body)], &signature), Some(chosen));
-        keys.remove(chosen);
+        prop_assert_eq!(verify_mac(mac, &keys, &message, &signature), Some(key_index));
+        prop_assert_eq!(verify_mac(mac, &keys, &[MessagePart::Bytes(&body)], &signature), Some(key_index));
+        keys.remove(key_index);
         prop_assert_eq!(verify_mac(mac, &keys, &message, &signature), None);
     }
 }
@@ -157,7 +157,7 @@ struct Published {
     signature: String,
 }
 
-fn published() -> Vec<Published> {
+fn published_vectors() -> Vec<Published> {
     serde_json::from_str(include_str!("signatures.json")).unwrap()
 }
 
@@ -178,17 +178,20 @@ fn scheme(name: &str) -> Scheme {
     }
 }
 
-fn public(value: &str) -> Result<PublicKey, KeyError> {
+fn decode_public_key(value: &str) -> Result<PublicKey, KeyError> {
     PublicKey::decode(KeyForm::Base64, value.as_bytes(), None)
 }
 
 #[test]
 fn published_signatures_verify_unless_a_bit_is_flipped() {
-    let all = published();
+    let vectors = published_vectors();
     // Put an unrelated key before the matching key.
     let other = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
-    for case in &all {
-        let keys = [public(other).unwrap(), public(&case.key).unwrap()];
+    for case in &vectors {
+        let keys = [
+            decode_public_key(other).unwrap(),
+            decode_public_key(&case.key).unwrap(),
+        ];
         let scheme = scheme(&case.scheme);
         let source = &case.source;
         let mut message = bytes(&case.message);
@@ -205,17 +208,17 @@ fn published_signatures_verify_unless_a_bit_is_flipped() {
         assert_eq!(matches(&message, &signature), None, "{source}");
         assert_eq!(matches(&message, b""), None, "{source}");
     }
-    assert!(all.len() >= 12);
+    assert!(vectors.len() >= 12);
 }
 
 #[test]
 fn a_signature_never_matches_under_another_scheme() {
-    let all = published();
-    for case in &all {
-        let keys = [public(&case.key).unwrap()];
+    let vectors = published_vectors();
+    for case in &vectors {
+        let keys = [decode_public_key(&case.key).unwrap()];
         let message = bytes(&case.message);
         let signature = bytes(&case.signature);
-        for other in all.iter().filter(|other| other.scheme != case.scheme) {
+        for other in vectors.iter().filter(|other| other.scheme != case.scheme) {
             let index = verify_signature(scheme(&other.scheme), &keys, &message, &signature);
             assert_eq!(index, None, "{} as {}", case.scheme, other.scheme);
         }
@@ -253,12 +256,15 @@ fn a_public_key_is_rejected_with_a_reason_that_never_shows_it() {
         KeyError::Public(PublicKeyError::RsaSize { bits: 1024 })
     );
     let found = PublicAlgorithm::Rsa;
-    let wanted = ed25519;
-    let all = published();
-    let rsa = all.iter().find(|case| case.scheme.starts_with("rsa"));
+    let wanted_algorithm = ed25519;
+    let vectors = published_vectors();
+    let rsa = vectors.iter().find(|case| case.scheme.starts_with("rsa"));
     assert_eq!(
-        rejection(KeyForm::Base64, &rsa.unwrap().key, Some(wanted)),
-        KeyError::Public(PublicKeyError::Algorithm { found, wanted })
+        rejection(KeyForm::Base64, &rsa.unwrap().key, Some(wanted_algorithm)),
+        KeyError::Public(PublicKeyError::Algorithm {
+            found,
+            wanted: wanted_algorithm
+        })
     );
 }
 
@@ -269,7 +275,7 @@ const RSA_1024: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQDOUr4jm7R669OnY8Fa
 fn small_order_points_are_rejected_in_every_encoding() {
     // The y coordinates of the points of order 1, 2, 4 and 8. Also the non-canonical encodings of 0 and 1, with the
     // field prime added.
-    let small = [
+    let small_order_points = [
         format!("00{}00", "00".repeat(30)),
         format!("01{}00", "00".repeat(30)),
         format!("ec{}7f", "ff".repeat(30)),
@@ -278,7 +284,7 @@ fn small_order_points_are_rejected_in_every_encoding() {
         "26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05".into(),
         "c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a".into(),
     ];
-    for y in small {
+    for y in small_order_points {
         let sign_of_x = u8::from_str_radix(&y[62..], 16).unwrap() | 0x80;
         let negative = format!("{}{sign_of_x:02x}", &y[..62]);
         for key in [y, negative] {
@@ -295,24 +301,24 @@ fn small_order_points_are_rejected_in_every_encoding() {
 
 #[test]
 fn malformed_der_is_rejected() {
-    for case in published()
+    for case in published_vectors()
         .iter()
         .filter(|case| bytes(&case.key).len() > 65)
     {
-        let whole = bytes(&case.key);
-        let decode = |bytes: &[u8]| public(&BASE64.encode(bytes));
-        assert!(decode(&whole).is_ok());
-        for end in 0..whole.len() {
+        let full_key = bytes(&case.key);
+        let decode = |bytes: &[u8]| decode_public_key(&BASE64.encode(bytes));
+        assert!(decode(&full_key).is_ok());
+        for end in 0..full_key.len() {
             // A truncated key of 32 bytes has the length of a raw Ed25519 key, so it may be valid.
             if end != 32 {
                 assert!(
-                    decode(&whole[..end]).is_err(),
+                    decode(&full_key[..end]).is_err(),
                     "{} cut at {end}",
                     case.source
                 );
             }
         }
-        assert!(decode(&[&whole[..], b"\0"].concat()).is_err());
+        assert!(decode(&[&full_key[..], b"\0"].concat()).is_err());
     }
 }
 
@@ -320,9 +326,9 @@ fn malformed_der_is_rejected() {
 fn public_keys_and_secrets_are_not_interchangeable() {
     let mut keys = Keyring::default();
     keys.add("secret", key("a secret of 20 bytes"));
-    let of = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
-    keys.add_public("key", public(of).unwrap());
+    let public_key_base64 = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
+    keys.add_public("key", decode_public_key(public_key_base64).unwrap());
     assert!(keys.get("key").is_none());
-    assert!(keys.public("secret").is_none());
-    assert!(keys.get("secret").is_some() && keys.public("key").is_some());
+    assert!(keys.public_keys("secret").is_none());
+    assert!(keys.get("secret").is_some() && keys.public_keys("key").is_some());
 }

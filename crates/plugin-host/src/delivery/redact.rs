@@ -44,19 +44,19 @@ pub fn is_withheld(name: &HeaderName) -> bool {
     // Search for all substrings in one pass. A separate search for each would dominate the cost of building a queue
     // message.
     let bytes = name.as_bytes();
-    let begins = |at: usize| {
+    let sensitive_word_at = |at: usize| {
         matches!(bytes[at], b'a' | b'c' | b'h' | b's' | b't')
             && SENSITIVE
                 .iter()
                 .any(|part| bytes[at..].starts_with(part.as_bytes()))
     };
-    HOP_BY_HOP.contains(&name) || (0..bytes.len()).any(begins)
+    HOP_BY_HOP.contains(&name) || (0..bytes.len()).any(sensitive_word_at)
 }
 
 /// Returns whether a header with this name might contain a signature, token or password. This heuristic is broader than
 /// [`is_withheld`].
-pub fn may_prove(name: &HeaderName) -> bool {
-    const PARTS: [&str; 11] = [
+pub fn may_carry_credential(name: &HeaderName) -> bool {
+    const CREDENTIAL_NAME_PARTS: [&str; 11] = [
         "sig",
         "hmac",
         "hash",
@@ -69,11 +69,13 @@ pub fn may_prove(name: &HeaderName) -> bool {
         "credential",
         "jwt",
     ];
-    PARTS.iter().any(|part| name.as_str().contains(part))
+    CREDENTIAL_NAME_PARTS
+        .iter()
+        .any(|part| name.as_str().contains(part))
 }
 
 /// Returns whether a header value contains one of the tokens, either verbatim or in base64.
-pub fn holds_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
+pub fn contains_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
     let has_token = |token: &CarriedSecret| {
         let value = value.as_bytes();
         let token = token.0.as_slice();
@@ -85,7 +87,7 @@ pub fn holds_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
 /// Returns the query without the parameters named in `hidden` and without parameters that contain one of the tokens.
 pub fn query<'a>(query: &'a str, tokens: &[CarriedSecret], hidden: &[String]) -> Cow<'a, str> {
     let is_hidden = |pair: &str| {
-        let (name, _) = url::pair(pair.as_bytes());
+        let (name, _) = url::decode_pair(pair.as_bytes());
         hidden.iter().any(|hidden| hidden.as_bytes() == &*name)
             || pair_contains_token(pair.as_bytes(), tokens)
     };
@@ -93,8 +95,8 @@ pub fn query<'a>(query: &'a str, tokens: &[CarriedSecret], hidden: &[String]) ->
     if (tokens.is_empty() && hidden.is_empty()) || !pairs().any(is_hidden) {
         return query.into();
     }
-    let shown: Vec<_> = pairs().filter(|pair| !is_hidden(pair)).collect();
-    shown.join("&").into()
+    let visible_pairs: Vec<_> = pairs().filter(|pair| !is_hidden(pair)).collect();
+    visible_pairs.join("&").into()
 }
 
 /// Replaces each token in the body with asterisks, keeping the body's length. If a token is JSON-escaped or
@@ -107,21 +109,21 @@ pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
     // Escaping never shortens text, so a value that is shorter than every token cannot contain one.
     let is_long_enough = |at: &Range<usize>| at.len() >= shortest;
     // Mask escaped values first. Masking a verbatim match inside such a value could leave half of an escape sequence.
-    let body = masked(body.clone(), |body| {
+    let body = mask_ranges(body.clone(), |body| {
         let has_token = |at: &Range<usize>| text_contains_token(&body[at.clone()], tokens);
-        json_texts(body)
+        json_string_ranges(body)
             .filter(is_long_enough)
             .filter(has_token)
             .collect()
     });
-    let body = masked(body, |body| {
+    let body = mask_ranges(body, |body| {
         let has_token = |at: &Range<usize>| pair_contains_token(&body[at.clone()], tokens);
-        values(body)
+        encoded_value_ranges(body)
             .filter(is_long_enough)
             .filter(has_token)
             .collect()
     });
-    masked(body, |body| {
+    mask_ranges(body, |body| {
         let tokens = tokens.iter().map(|token| token.0.as_slice());
         let tokens = tokens.filter(|token| !token.is_empty());
         let ranges = tokens.flat_map(|token| {
@@ -133,20 +135,23 @@ pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
 }
 
 /// Decompresses the delivery if its compressed body contains a token, because compressed data cannot be masked.
-pub fn maskable(mut delivery: Arc<Delivery>, verified: &Verification) -> Arc<Delivery> {
+pub fn decompress_for_masking(
+    mut delivery: Arc<Delivery>,
+    verified: &Verification,
+) -> Arc<Delivery> {
     if let Some(decoded) = &verified.decoded
         && !verified.tokens.is_empty()
         && body(decoded, &verified.tokens) != decoded
     {
-        let plain = Arc::make_mut(&mut delivery);
-        plain.body = decoded.clone();
-        plain.headers.remove(CONTENT_ENCODING);
-        plain.headers.remove(CONTENT_LENGTH);
+        let decompressed = Arc::make_mut(&mut delivery);
+        decompressed.body = decoded.clone();
+        decompressed.headers.remove(CONTENT_ENCODING);
+        decompressed.headers.remove(CONTENT_LENGTH);
     }
     delivery
 }
 
-fn masked(body: Bytes, ranges: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Bytes {
+fn mask_ranges(body: Bytes, ranges: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Bytes {
     let ranges = ranges(&body);
     if ranges.is_empty() {
         return body;
@@ -159,11 +164,11 @@ fn masked(body: Bytes, ranges: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Bytes {
 }
 
 /// Returns the byte ranges, excluding the quotes, of the JSON strings that contain escape sequences.
-fn json_texts(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
-    let mut from = 0;
+fn json_string_ranges(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let mut position = 0;
     std::iter::from_fn(move || {
         loop {
-            let start = from + memchr::memchr(b'"', &document[from..])? + 1;
+            let start = position + memchr::memchr(b'"', &document[position..])? + 1;
             let mut end = start;
             let mut has_escape = false;
             while *document.get(end)? != b'"' {
@@ -171,7 +176,7 @@ fn json_texts(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
                 has_escape |= is_escape;
                 end += if is_escape { 2 } else { 1 };
             }
-            from = end + 1;
+            position = end + 1;
             if has_escape {
                 return Some(start..end);
             }
@@ -192,14 +197,14 @@ fn text_contains_token(escaped: &[u8], tokens: &[CarriedSecret]) -> bool {
 
 /// Returns the byte ranges of the URL-encoded values in `text`, which is a form or a document that contains URLs.
 /// Whitespace, `&`, quotes and brackets end a value.
-fn values(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
-    let ends = |byte: &u8| byte.is_ascii_whitespace() || b"&\"{}[]<>".contains(byte);
-    let mut from = 0;
-    let pairs = text.split(ends).map(move |pair| {
+fn encoded_value_ranges(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let is_delimiter = |byte: &u8| byte.is_ascii_whitespace() || b"&\"{}[]<>".contains(byte);
+    let mut position = 0;
+    let pairs = text.split(is_delimiter).map(move |pair| {
         let value = memchr::memchr(b'=', pair).map_or(0, |equals| equals + 1);
-        let at = from + value..from + pair.len();
-        from += pair.len() + 1;
-        at
+        let value_range = position + value..position + pair.len();
+        position += pair.len() + 1;
+        value_range
     });
     pairs.filter(|at| text[at.clone()].iter().any(|byte| b"%+".contains(byte)))
 }
@@ -207,13 +212,14 @@ fn values(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
 /// Returns whether a form or query value contains one of the tokens. A `+` is tried both as a space and literally,
 /// because some senders do not escape it.
 fn pair_contains_token(value: &[u8], tokens: &[CarriedSecret]) -> bool {
-    let spaced: Vec<u8> = value
+    let plus_as_space: Vec<u8> = value
         .iter()
         .map(|byte| if *byte == b'+' { b' ' } else { *byte })
         .collect();
-    let decoded = [value, &spaced].map(|value| percent_decode(value).collect::<Vec<u8>>());
-    let is_in = |token: &CarriedSecret| decoded.iter().any(|value| contains_bytes(value, &token.0));
-    tokens.iter().any(is_in)
+    let decoded = [value, &plus_as_space].map(|value| percent_decode(value).collect::<Vec<u8>>());
+    let contains_value =
+        |token: &CarriedSecret| decoded.iter().any(|value| contains_bytes(value, &token.0));
+    tokens.iter().any(contains_value)
 }
 
 fn contains_bytes(text: &[u8], part: &[u8]) -> bool {
@@ -232,11 +238,14 @@ mod tests {
 
     #[test]
     fn tokens_and_signatures_are_removed_from_a_query_in_any_escaping() {
-        let left = |text: &str, token: &str| query(text, &tokens(token), &[]).into_owned();
-        assert_eq!(left("a=1&secret=k%2Dey-of-16&b=2", "k-ey-of-16"), "a=1&b=2");
-        assert_eq!(left("secret=a+b%20c", "a b c"), "");
-        assert_eq!(left("keyalone&x=1", "keyalone"), "x=1");
-        assert_eq!(left("a=1", "other"), "a=1");
+        let redact_query = |text: &str, token: &str| query(text, &tokens(token), &[]).into_owned();
+        assert_eq!(
+            redact_query("a=1&secret=k%2Dey-of-16&b=2", "k-ey-of-16"),
+            "a=1&b=2"
+        );
+        assert_eq!(redact_query("secret=a+b%20c", "a b c"), "");
+        assert_eq!(redact_query("keyalone&x=1", "keyalone"), "x=1");
+        assert_eq!(redact_query("a=1", "other"), "a=1");
         let hidden = ["signature".to_owned()];
         assert_eq!(query("signature=00ff&a=1&b", &[], &hidden), "a=1&b");
         assert_eq!(query("a=1&secret=k", &[], &[]), "a=1&secret=k");
@@ -269,7 +278,7 @@ mod tests {
         /// A consumer decodes the queue message just as it would decode the delivery, so escaped tokens must be masked
         /// too.
         #[test]
-        fn no_message_holds_a_token_however_its_sender_wrote_it(
+        fn a_token_is_redacted_in_any_encoding_that_the_sender_uses(
             token in "[ -~é]{4,24}",
             escapes in prop::collection::vec(any::<bool>(), 24),
         ) {
@@ -289,14 +298,14 @@ mod tests {
                 byte => char::from(byte).to_string(),
             }).collect();
             let tokens = tokens(&token);
-            let left = body(&Bytes::from(json.clone()), &tokens);
-            let read: serde_json::Value = serde_json::from_slice(&left).unwrap();
-            prop_assert!(!read["key"].as_str().unwrap().contains(&token), "{json}");
-            prop_assert_eq!(left.len(), json.len());
-            let left = body(&Bytes::from(format!("a=1&key={form}&b=2")), &tokens);
-            prop_assert_eq!(left, format!("a=1&key={}&b=2", "*".repeat(form.len())));
-            let left = query(&format!("a=1&key={form}&b=2"), &tokens, &[]).into_owned();
-            prop_assert_eq!(left, "a=1&b=2");
+            let redacted = body(&Bytes::from(json.clone()), &tokens);
+            let parsed: serde_json::Value = serde_json::from_slice(&redacted).unwrap();
+            prop_assert!(!parsed["key"].as_str().unwrap().contains(&token), "{json}");
+            prop_assert_eq!(redacted.len(), json.len());
+            let redacted = body(&Bytes::from(format!("a=1&key={form}&b=2")), &tokens);
+            prop_assert_eq!(redacted, format!("a=1&key={}&b=2", "*".repeat(form.len())));
+            let redacted = query(&format!("a=1&key={form}&b=2"), &tokens, &[]).into_owned();
+            prop_assert_eq!(redacted, "a=1&b=2");
         }
     }
 
@@ -304,8 +313,8 @@ mod tests {
     fn a_header_with_a_token_is_detected_by_its_value() {
         let value = |text: &str| HeaderValue::from_str(text).unwrap();
         let tokens = tokens("user:pass");
-        assert!(holds_token(&value("Bearer user:pass"), &tokens));
-        assert!(holds_token(&value("Basic dXNlcjpwYXNz"), &tokens));
-        assert!(!holds_token(&value("user"), &tokens));
+        assert!(contains_token(&value("Bearer user:pass"), &tokens));
+        assert!(contains_token(&value("Basic dXNlcjpwYXNz"), &tokens));
+        assert!(!contains_token(&value("user"), &tokens));
     }
 }

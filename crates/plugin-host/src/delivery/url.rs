@@ -56,18 +56,18 @@ impl<'a> Url<'a> {
 
     /// Formats the URL for logging. The result is truncated, and the user name, password and query are replaced with
     /// `…` because they may contain secrets.
-    pub fn shown(&self) -> String {
-        let mut shown = Url {
+    pub fn redacted(&self) -> String {
+        let mut redacted_url = Url {
             user: if self.user.is_empty() { "" } else { "…@" },
             query: self.query.map(|_| "…"),
             ..*self
         }
         .text();
-        if shown.len() > MAX_SHOWN {
-            shown.truncate(shown.floor_char_boundary(MAX_SHOWN));
-            shown.push('…');
+        if redacted_url.len() > MAX_SHOWN {
+            redacted_url.truncate(redacted_url.floor_char_boundary(MAX_SHOWN));
+            redacted_url.push('…');
         }
-        shown
+        redacted_url
     }
 }
 
@@ -100,7 +100,7 @@ impl Delivery {
     }
 
     /// Formats the called URL for logging. Returns only the scheme if it is unclear where a password in the URL ends.
-    pub fn shown_url(&self, public_url: &str) -> String {
+    pub fn redacted_url(&self, public_url: &str) -> String {
         let Url {
             scheme, user, host, ..
         } = Url::parse(public_url);
@@ -109,7 +109,7 @@ impl Delivery {
         if authority.contains(':') && remainder.contains('@') {
             return format!("{scheme}…");
         }
-        Url::parse(&self.external_url(public_url)).shown()
+        Url::parse(&self.external_url(public_url)).redacted()
     }
 
     /// Returns `configured`, the path of the public URL, without any suffix that `self.rest` repeats.
@@ -120,14 +120,15 @@ impl Delivery {
         let path = Url::parse(&self.target).path;
         let route = path.strip_suffix(&*self.rest).unwrap_or(path);
         let configured = configured.strip_suffix('/').unwrap_or(configured);
-        let own = configured
+        let route_split = configured
             .rfind(route)
             .map(|at| configured.split_at(at + route.len()));
         let is_repeated = |suffix: &str| {
             let remainder = self.rest.strip_prefix(suffix);
             remainder.is_some_and(|remainder| remainder.starts_with('/'))
         };
-        own.filter(|(_, suffix)| is_repeated(suffix))
+        route_split
+            .filter(|(_, suffix)| is_repeated(suffix))
             .map_or(configured, |(before, _)| before)
     }
 }
@@ -141,7 +142,7 @@ fn called_query<'a>(configured: &'a str, received: &'a str) -> Cow<'a, str> {
     {
         return received.into();
     }
-    match others(configured, received) {
+    match count_extra_parameters(configured, received) {
         // A proxy removed the public URL's parameters, but the provider signed them.
         None => format!("{configured}&{received}").into(),
         // The public URL's parameters were reordered or escaped differently in transit.
@@ -155,30 +156,35 @@ fn called_query<'a>(configured: &'a str, received: &'a str) -> Cow<'a, str> {
 /// and `received` otherwise. All such variants pass verification, so they must count as the same content.
 pub fn in_configured_order<'a>(configured: Option<&'a str>, received: &'a str) -> &'a str {
     configured
-        .filter(|configured| others(configured, received) == Some(0))
+        .filter(|configured| count_extra_parameters(configured, received) == Some(0))
         .unwrap_or(received)
 }
 
 /// Counts the parameters of `received` that are not in `configured`. Returns `None` if a parameter of `configured` is missing from
 /// `received`.
-fn others(configured: &str, received: &str) -> Option<usize> {
-    let mut others: Vec<_> = received.split('&').map(|it| pair(it.as_bytes())).collect();
-    for parameter in configured.split('&').map(|it| pair(it.as_bytes())) {
-        let at = others.iter().position(|other| *other == parameter)?;
-        others.swap_remove(at);
+fn count_extra_parameters(configured: &str, received: &str) -> Option<usize> {
+    let mut extra_parameters: Vec<_> = received
+        .split('&')
+        .map(|it| decode_pair(it.as_bytes()))
+        .collect();
+    for parameter in configured.split('&').map(|it| decode_pair(it.as_bytes())) {
+        let position = extra_parameters
+            .iter()
+            .position(|other| *other == parameter)?;
+        extra_parameters.swap_remove(position);
     }
-    Some(others.len())
+    Some(extra_parameters.len())
 }
 
 /// Decodes the name and value of one query or form parameter.
-pub fn pair(text: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
+pub fn decode_pair(text: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
     let mut halves = text.splitn(2, |byte| *byte == b'=').map(|half| {
         if !half.contains(&b'+') {
             return percent_decode(half).into();
         }
-        let blank = |byte: &u8| if *byte == b'+' { b' ' } else { *byte };
-        let spaced: Vec<_> = half.iter().map(blank).collect();
-        percent_decode(&spaced).collect::<Cow<'_, [u8]>>()
+        let plus_to_space = |byte: &u8| if *byte == b'+' { b' ' } else { *byte };
+        let with_spaces: Vec<_> = half.iter().map(plus_to_space).collect();
+        percent_decode(&with_spaces).collect::<Cow<'_, [u8]>>()
     });
     (
         halves.next().unwrap_or_default(),
@@ -267,25 +273,25 @@ mod tests {
 
     #[test]
     fn a_password_that_is_not_escaped_is_not_shown() {
-        let shown = |configured: &str| delivery("", "").shown_url(configured);
+        let redact = |configured: &str| delivery("", "").redacted_url(configured);
         for password in ["pa/ss", "pa?ss", "pa#ss", "12/ss", "p@a/ss"] {
-            assert_eq!(shown(&format!("https://u:{password}@h/p")), "https://…");
+            assert_eq!(redact(&format!("https://u:{password}@h/p")), "https://…");
         }
-        assert_eq!(shown("https://u:p@h:1/p?k=v"), "https://…@h:1/p?…");
-        assert_eq!(shown("https://h/a@b"), "https://h/a@b");
+        assert_eq!(redact("https://u:p@h:1/p?k=v"), "https://…@h:1/p?…");
+        assert_eq!(redact("https://h/a@b"), "https://h/a@b");
     }
 
     #[test]
     fn a_displayed_url_omits_possible_secrets() {
-        let shown = |url: &str| Url::parse(url).shown();
-        assert_eq!(shown("https://h:1/p/"), "https://h:1/p/");
-        assert_eq!(shown("https://u:p@w@h/a@b?k=v#f"), "https://…@h/a@b?…");
-        assert_eq!(shown("u:p@h/p"), "…@h/p");
-        assert_eq!(shown("/in/t/s/http://a?k"), "/in/t/s/http://a?…");
-        let long = shown(&format!("/{}", "é".repeat(10_000)));
+        let redact = |url: &str| Url::parse(url).redacted();
+        assert_eq!(redact("https://h:1/p/"), "https://h:1/p/");
+        assert_eq!(redact("https://u:p@w@h/a@b?k=v#f"), "https://…@h/a@b?…");
+        assert_eq!(redact("u:p@h/p"), "…@h/p");
+        assert_eq!(redact("/in/t/s/http://a?k"), "/in/t/s/http://a?…");
+        let long_url = redact(&format!("/{}", "é".repeat(10_000)));
         assert!(
-            long.len() <= MAX_SHOWN + 3 && long.ends_with("é…"),
-            "{long}"
+            long_url.len() <= MAX_SHOWN + 3 && long_url.ends_with("é…"),
+            "{long_url}"
         );
     }
 }

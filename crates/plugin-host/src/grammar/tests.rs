@@ -18,8 +18,8 @@ fn assert_grammar(json: &str, good: &[&str], bad: &[(&str, &str)]) {
         let Err(wrong) = grammar.check(value) else {
             panic!("{json} takes {value:?}");
         };
-        let near = wrong.suggestion.iter().map(|(_, _, known)| known.join(" "));
-        let message = format!("{wrong} {}", near.collect::<String>());
+        let suggestions = wrong.suggestion.iter().map(|(_, _, known)| known.join(" "));
+        let message = format!("{wrong} {}", suggestions.collect::<String>());
         assert!(message.contains(expected), "{json}: {value:?}: {message}");
     }
 }
@@ -80,7 +80,7 @@ fn plain_values_are_validated_against_their_grammar() {
 
 #[test]
 fn locators_must_be_of_an_allowed_kind() {
-    let one = r#"{"locator":{"kinds":["header","json","element"],"words":["body"]}}"#;
+    let single_grammar = r#"{"locator":{"kinds":["header","json","element"],"words":["body"]}}"#;
     let good = ["header:X-Id", "json:/a", "element:1", "body"];
     let bad = [
         ("headr:foo", "header json element"),
@@ -93,10 +93,10 @@ fn locators_must_be_of_an_allowed_kind() {
         ("header:X+json:/a", "a second locator"),
         ("bodi", "KIND:NAME"),
     ];
-    assert_grammar(one, &good, &bad[..6]);
-    assert_grammar(one, &[], &bad[6..7]);
-    assert_grammar(one, &[], &bad[8..]);
-    let several = r#"{"locator":{"kinds":["json","json-each"],"several":true}}"#;
+    assert_grammar(single_grammar, &good, &bad[..6]);
+    assert_grammar(single_grammar, &[], &bad[6..7]);
+    assert_grammar(single_grammar, &[], &bad[8..]);
+    let several_grammar = r#"{"locator":{"kinds":["json","json-each"],"several":true}}"#;
     // A name may contain a `+`.
     let good = [
         "json:/a+json:/b",
@@ -110,7 +110,7 @@ fn locators_must_be_of_an_allowed_kind() {
         ("json-each:/a/b", "/LIST/*/FIELD"),
         ("json-each:/a/*/", "/LIST/*/FIELD"),
     ];
-    assert_grammar(several, &good, &bad);
+    assert_grammar(several_grammar, &good, &bad);
     let condition = r#"{"condition":["json"]}"#;
     let good = [
         "json:/type=ping",
@@ -134,7 +134,7 @@ fn locators_must_be_of_an_allowed_kind() {
 
 #[test]
 fn a_pipe_separates_locators_or_is_part_of_a_name() {
-    let either = r#"{"locator":{"kinds":["header","json"],"either":true}}"#;
+    let either_grammar = r#"{"locator":{"kinds":["header","json"],"either":true}}"#;
     let good = [
         "json:/a|header:X-B",
         "json:/a|b",
@@ -146,22 +146,28 @@ fn a_pipe_separates_locators_or_is_part_of_a_name() {
         ("json:/a|query:b", "header json"),
         ("|header:X", "KIND:NAME"),
     ];
-    assert_grammar(either, &good, &bad);
-    let both = r#"{"locator":{"kinds":["header","json"],"several":true,"either":true}}"#;
+    assert_grammar(either_grammar, &good, &bad);
+    let combined_grammar =
+        r#"{"locator":{"kinds":["header","json"],"several":true,"either":true}}"#;
     assert_grammar(
-        both,
+        combined_grammar,
         &["json:/a+json:/b|header:X"],
         &[("json:/a+json:|header:X", "name after")],
     );
-    let one = r#"{"locator":{"kinds":["header","json"]}}"#;
-    assert_grammar(one, &[], &[("header:X|json:/a", "a second locator")]);
-    let all: Vec<_> = split_locators("json:/a+json:/b|header:X|element:1").collect();
-    assert_eq!(all, ["json:/a", "json:/b", "header:X", "element:1"]);
+    let single_grammar = r#"{"locator":{"kinds":["header","json"]}}"#;
+    assert_grammar(
+        single_grammar,
+        &[],
+        &[("header:X|json:/a", "a second locator")],
+    );
+    let locators: Vec<_> = split_locators("json:/a+json:/b|header:X|element:1").collect();
+    assert_eq!(locators, ["json:/a", "json:/b", "header:X", "element:1"]);
 }
 
 #[test]
 fn a_typo_after_the_first_locator_is_not_part_of_its_name() {
-    let both = r#"{"locator":{"kinds":["header","json"],"several":true,"either":true}}"#;
+    let combined_grammar =
+        r#"{"locator":{"kinds":["header","json"],"several":true,"either":true}}"#;
     let good = ["json:/a+xmlns:b", "json:/a b", "json:/a|urn:b"];
     let bad = [
         ("json:/a+jsn:/b", "header json"),
@@ -171,9 +177,9 @@ fn a_typo_after_the_first_locator_is_not_part_of_its_name() {
         ("json:/a |json:/b", "ends with a space"),
         ("json:/a ", "ends with a space"),
     ];
-    assert_grammar(both, &good, &bad);
-    assert!(grammar(both).has_valid_alternative("header:X Y|json:/a"));
-    assert!(!grammar(both).has_valid_alternative("json:/a|jsn:/b"));
+    assert_grammar(combined_grammar, &good, &bad);
+    assert!(grammar(combined_grammar).has_valid_alternative("header:X Y|json:/a"));
+    assert!(!grammar(combined_grammar).has_valid_alternative("json:/a|jsn:/b"));
 }
 
 #[test]
@@ -198,7 +204,7 @@ fn unknown_placeholders_are_rejected() {
 }
 
 #[test]
-fn lists_hold_values_of_one_form() {
+fn all_list_items_must_match_the_item_grammar() {
     let methods = r#"{"list":{"of":{"enum":["GET","HEAD"]}}}"#;
     assert_grammar(methods, &["HEAD", "GET  HEAD"], &[("HEAD PUT", "GET HEAD")]);
     assert_grammar(methods, &[], &[(r#"["GET"]"#, "write one string")]);

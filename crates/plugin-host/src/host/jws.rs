@@ -7,12 +7,12 @@ use wasmtime::component::LinkerInstance;
 
 use super::bindings::hookgate::provider::verification as wit_jws;
 use super::verify::{
-    NamedPublicKey, ResolvedSegment, SegmentInputs, concatenate, covered, key_length, remember,
-    signed_token,
+    NamedPublicKey, ResolvedSegment, SegmentInputs, concatenate, key_length, record_if_verified,
+    record_matching_key, record_signed_token,
 };
 use super::{
-    CallContext, CallState, HostResult, ITEM, SIGNATURE, VerifyRequest, charge, rejection_fault,
-    wit,
+    CallContext, CallState, FUEL_PER_ITEM, FUEL_PER_SIGNATURE, HostResult, VerifyRequest,
+    charge_fuel, rejection_fault, wit,
 };
 use crate::crypto::certificate::{CertificateError, ChainRequirements};
 use crate::crypto::jws::{Jws, JwsAlgorithm};
@@ -22,11 +22,11 @@ use crate::{PluginFault, SourceSetup};
 const LOG_TARGET: &str = "hookgate::plugin::host::jws";
 
 /// Maximum number of certificates in a token's header. Verification fails if there are more.
-const CERTIFICATES: usize = 8;
+const MAX_CERTIFICATES: usize = 8;
 
 /// The cost of a P-521 verification beyond the fuel that is charged. It takes milliseconds, and reporting this cost
 /// makes the gateway move the source's calls to separate threads.
-const P521: u64 = 2_000_000;
+const P521_EXTRA_FUEL: u64 = 2_000_000;
 
 type JwsArguments = (
     Vec<String>,
@@ -35,7 +35,7 @@ type JwsArguments = (
     Option<Vec<wit::Segment>>,
 );
 
-pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
+pub(super) fn add_to_linker(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     to.func_wrap(
         "verify-jws",
         |mut cx: CallContext<'_>, request: JwsArguments| -> HostResult<_> {
@@ -48,7 +48,7 @@ fn verify(
     context: &mut CallContext<'_>,
     (algorithms, key, token, detached): JwsArguments,
 ) -> wasmtime::Result<Option<Vec<u8>>> {
-    let algorithms = named(&algorithms)?;
+    let algorithms = parse_algorithms(&algorithms)?;
     let message = detached.unwrap_or_default();
     let is_detached = !message.is_empty();
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
@@ -57,11 +57,11 @@ fn verify(
         );
     }
     // Charge for parsing the token, re-encoding a detached payload, and hashing it for each key.
-    charge(context, 4 * token.len() + SIGNATURE)?;
+    charge_fuel(context, 4 * token.len() + FUEL_PER_SIGNATURE)?;
     let call = SegmentInputs::new(context, &message);
-    let parts = call.parts(context, &message, None)?;
+    let parts = call.resolve_segments(context, &message, None)?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
-    charge(context, 4 * length)?;
+    charge_fuel(context, 4 * length)?;
     // Record the request before parsing the token, because a sample that is not yet signed has no valid token.
     let make_request = |name: &str| VerifyRequest::PublicKey(name.to_owned(), Vec::new());
     match &key {
@@ -75,7 +75,7 @@ fn verify(
         return Ok(None);
     };
     if algorithms.contains(&JwsAlgorithm::Es512) {
-        context.data_mut().uncharged += P521;
+        context.data_mut().uncharged += P521_EXTRA_FUEL;
     }
     let setup = Arc::clone(&context.data().setup);
     let now = context.data().delivery.received_at;
@@ -89,13 +89,16 @@ fn verify(
                 .chain(&chain.extensions)
                 .map(String::len)
                 .sum();
-            let count = jws.certificates();
-            charge(context, pinned_bytes + count * (SIGNATURE + ITEM))?;
+            let count = jws.certificate_count();
+            charge_fuel(
+                context,
+                pinned_bytes + count * (FUEL_PER_SIGNATURE + FUEL_PER_ITEM),
+            )?;
             let pins = ChainRequirements {
                 roots: chain.roots,
                 extensions: chain.extensions,
             };
-            if count > CERTIFICATES {
+            if count > MAX_CERTIFICATES {
                 return Ok(None);
             }
             match jws.certified_key(&pins, now) {
@@ -107,39 +110,39 @@ fn verify(
             }
         }
         wit_jws::JwsKey::Known(key) => {
-            charge(context, key_length(&key))?;
+            charge_fuel(context, key_length(&key))?;
             let Some(public) = NamedPublicKey::find(&setup, key, &token, now)? else {
                 return Ok(None);
             };
-            charge(context, public.keys().len() * SIGNATURE)?;
+            charge_fuel(context, public.keys().len() * FUEL_PER_SIGNATURE)?;
             let matched = jws.verify(&algorithms, public.keys(), payload);
             (public.name(), matched)
         }
     };
     let (index, payload) = matched.unzip();
-    let matches = remember(context, name, index);
+    let matches = record_matching_key(context, name, index);
     match &payload {
         Some(payload) if !is_detached => {
             let message = vec![wit::Segment::Literal(payload.clone())];
-            signed_token(context, &token, message);
+            record_signed_token(context, &token, message);
         }
-        _ => _ = covered(context, matches, message),
+        _ => _ = record_if_verified(context, matches, message),
     }
     Ok(payload)
 }
 
-fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
-    let one = |name: &String| {
-        JwsAlgorithm::named(name).ok_or_else(|| {
+fn parse_algorithms(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
+    let parse_one = |name: &String| {
+        JwsAlgorithm::from_name(name).ok_or_else(|| {
             rejection_fault(format!("{name:?} is not a supported public-key algorithm"))
         })
     };
-    algorithms.iter().map(one).collect()
+    algorithms.iter().map(parse_one).collect()
 }
 
 /// Logs why a certificate chain was rejected, for example because the issuer changed its root.
 fn log_certificate_error(setup: &SourceSetup, error: &CertificateError) {
-    if let Some(line) = setup.line() {
+    if let Some(line) = setup.acquire_permit() {
         let source = &setup.label;
         let omitted = line.suppressed;
         tracing::info!(target: LOG_TARGET, source, %error, left_out = omitted, "a signature's certificate chain was refused");

@@ -7,25 +7,28 @@ use crate::encoding::Encoding;
 use crate::{PluginFault, SourceSetup};
 
 /// Converts a plugin's verdict. Returns a fault if the verdict breaks the rules of the plugin interface.
-pub(crate) fn verdict(verdict: wit::Verdict, call: &CallState) -> Result<Verdict, PluginFault> {
+pub(crate) fn convert_verdict(
+    verdict: wit::Verdict,
+    call: &CallState,
+) -> Result<Verdict, PluginFault> {
     let setup = &*call.setup;
     match verdict {
         wit::Verdict::Accept(_) if call.confirm.is_some() => Err(rejection_fault(
             "the verdict accepts an event, but `confirm` was called for a handshake".into(),
         )),
         wit::Verdict::Accept(events) => match <[wit::Event; 1]>::try_from(events) {
-            Ok([event]) => event_of(event, setup).map(Verdict::Accept),
+            Ok([event]) => convert_event(event, setup).map(Verdict::Accept),
             Err(events) => Err(rejection_fault(format!(
                 "the verdict accepts {} events, but must accept exactly one",
                 events.len()
             ))),
         },
-        wit::Verdict::Respond(reply) => match forbidden(&reply, setup) {
+        wit::Verdict::Respond(reply) => match signing_denial_reason(&reply, setup) {
             Some(reason) => Ok(Verdict::Reject(Rejection::new(
                 RejectKind::Malformed,
                 reason,
             ))),
-            None => response(reply, setup).map(Verdict::Respond),
+            None => convert_response(reply, setup).map(Verdict::Respond),
         },
         wit::Verdict::Reject(rejection) => Ok(Verdict::Reject(Rejection {
             kind: rejection.kind.into(),
@@ -45,9 +48,9 @@ fn shorten(reason: &str) -> String {
 
 /// Converts an accepted event, and checks that its response has a 2xx status. The event will be queued, and duplicates
 /// get the same response, so any other status would make the provider retry indefinitely.
-fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault> {
+fn convert_event(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault> {
     let reply = event.response.as_ref();
-    if reply.is_some_and(|reply| macs(reply).next().is_some()) {
+    if reply.is_some_and(|reply| mac_requests(reply).next().is_some()) {
         return Err(rejection_fault(
             "the response to an event contains a MAC, which only a handshake response may".into(),
         ));
@@ -67,13 +70,13 @@ fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault
         sequence: event.sequence,
         response: event
             .response
-            .map(|reply| response(reply, setup))
+            .map(|reply| convert_response(reply, setup))
             .transpose()?,
         extra: event.extra,
     })
 }
 
-fn macs(response: &wit::Response) -> impl Iterator<Item = &wit::MacRequest> {
+fn mac_requests(response: &wit::Response) -> impl Iterator<Item = &wit::MacRequest> {
     response.body.iter().filter_map(|part| match part {
         wit::Part::Mac(request) => Some(request),
         wit::Part::Bytes(_) => None,
@@ -82,8 +85,8 @@ fn macs(response: &wit::Response) -> impl Iterator<Item = &wit::MacRequest> {
 
 /// Returns the reason, if any, why the host must not sign this handshake's challenge. The sender chooses the challenge,
 /// so its MAC must be useless for forging a delivery.
-fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
-    let mut macs = macs(response).peekable();
+fn signing_denial_reason(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
+    let mut macs = mac_requests(response).peekable();
     macs.peek()?;
     let Some(challenge) = &setup.challenge else {
         return Some(
@@ -92,8 +95,8 @@ fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
         );
     };
     let is_challenge = |request: &wit::MacRequest| {
-        let chosen = before_secret_and_url(request).unwrap_or(&request.message);
-        let literals = chosen.iter().map(|segment| match segment {
+        let challenge_segments = before_secret_and_url(request).unwrap_or(&request.message);
+        let literals = challenge_segments.iter().map(|segment| match segment {
             wit::Segment::Literal(literal) => Some(literal.as_slice()),
             _ => None,
         });
@@ -102,8 +105,8 @@ fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
             .map(|pieces| pieces.concat());
         message.is_some_and(|message| challenge.matches(&message))
     };
-    let all = macs.all(is_challenge);
-    (!all).then(|| {
+    let all_are_challenges = macs.all(is_challenge);
+    (!all_are_challenges).then(|| {
         let (min, max) = challenge.length;
         let characters = &challenge.characters;
         format!(
@@ -123,12 +126,12 @@ fn before_secret_and_url(request: &wit::MacRequest) -> Option<&[wit::Segment]> {
     else {
         return None;
     };
-    let is_plain = matches!(request.algorithm.into(), Mac::Plain(_));
-    (is_plain && *name == request.secret).then_some(challenge)
+    let is_plain_digest = matches!(request.algorithm.into(), Mac::Plain(_));
+    (is_plain_digest && *name == request.secret).then_some(challenge)
 }
 
 /// Computes and encodes the requested MAC, using the secret's first active value.
-fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, PluginFault> {
+fn compute_mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, PluginFault> {
     let name = &request.secret;
     let mac = Mac::from(request.algorithm);
     let url = before_secret_and_url(request).and(setup.public_url.as_ref());
@@ -153,8 +156,8 @@ fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, Plugin
 
 /// Validates and builds a response. It must be small enough to be stored in the event's deduplication record, and must
 /// not have headers that affect the connection.
-fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, PluginFault> {
-    const MAX: usize = 4096;
+fn convert_response(response: wit::Response, setup: &SourceSetup) -> Result<Response, PluginFault> {
+    const MAX_RESPONSE_BYTES: usize = 4096;
     if !(200..=599).contains(&response.status) {
         return Err(rejection_fault(format!(
             "the response has the status {}, which is not in 200 to 599",
@@ -165,7 +168,7 @@ fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, Pl
     for part in response.body {
         match part {
             wit::Part::Bytes(bytes) => body.extend(bytes),
-            wit::Part::Mac(request) => body.extend(mac(&request, setup)?),
+            wit::Part::Mac(request) => body.extend(compute_mac(&request, setup)?),
         }
     }
     for (name, value) in &response.headers {
@@ -177,8 +180,8 @@ fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, Pl
         .map(|(name, value)| name.len() + value.len())
         .sum();
     match body.len() + headers {
-        size if size > MAX => Err(rejection_fault(format!(
-            "the response has {size} bytes; the limit is {MAX}"
+        size if size > MAX_RESPONSE_BYTES => Err(rejection_fault(format!(
+            "the response has {size} bytes; the limit is {MAX_RESPONSE_BYTES}"
         ))),
         _ => Ok(Response {
             status: Some(response.status),
@@ -229,7 +232,7 @@ mod tests {
     use super::*;
     use crate::manifest::{ChallengeSpec, MAX_CHALLENGE};
 
-    fn accepting(status: u16) -> wit::Verdict {
+    fn accept_verdict(status: u16) -> wit::Verdict {
         wit::Verdict::Accept(vec![wit::Event {
             id: Some("e1".into()),
             ordering_key: None,
@@ -247,17 +250,17 @@ mod tests {
     }
 
     fn verdict(verdict: wit::Verdict) -> Result<Verdict, PluginFault> {
-        let delivery = Arc::new(super::super::no_delivery());
+        let delivery = Arc::new(super::super::empty_delivery());
         let limits = crate::SandboxLimits::default();
         let call = CallState::new(delivery, Arc::default(), &limits);
-        super::verdict(verdict, &call)
+        convert_verdict(verdict, &call)
     }
 
-    fn challenged(message: Vec<wit::Segment>, signs: bool) -> Result<Verdict, PluginFault> {
-        challenged_by(wit::MacAlgorithm::HmacSha256, message, signs)
+    fn challenge_verdict(message: Vec<wit::Segment>, signs: bool) -> Result<Verdict, PluginFault> {
+        challenge_verdict_with(wit::MacAlgorithm::HmacSha256, message, signs)
     }
 
-    fn challenged_by(
+    fn challenge_verdict_with(
         algorithm: wit::MacAlgorithm,
         message: Vec<wit::Segment>,
         signs: bool,
@@ -283,10 +286,10 @@ mod tests {
             headers: vec![],
             body: vec![wit::Part::Bytes(b"<".into()), wit::Part::Mac(request)],
         };
-        let delivery = Arc::new(super::super::no_delivery());
+        let delivery = Arc::new(super::super::empty_delivery());
         let limits = crate::SandboxLimits::default();
         let call = CallState::new(delivery, Arc::new(setup), &limits);
-        super::verdict(wit::Verdict::Respond(response), &call)
+        convert_verdict(wit::Verdict::Respond(response), &call)
     }
 
     fn literal(text: &str) -> Vec<wit::Segment> {
@@ -296,7 +299,7 @@ mod tests {
     /// The challenge comes from Zoom's documentation, and the secret from the tests of a webhook validator.
     #[test]
     fn a_challenge_is_signed_where_the_source_allows_it() {
-        let result = challenged(literal("qgg8vlvZRS6UYooatFL8Aw"), true);
+        let result = challenge_verdict(literal("qgg8vlvZRS6UYooatFL8Aw"), true);
         let Ok(Verdict::Respond(response)) = result else {
             panic!("{result:?}");
         };
@@ -310,10 +313,10 @@ mod tests {
             Ok(Verdict::Reject(rejection)) => rejection.reason,
             other => panic!("{other:?}"),
         };
-        let closed = reason(challenged(literal("abc"), false));
+        let closed = reason(challenge_verdict(literal("abc"), false));
         assert!(closed.contains("has no `sign_challenges`"), "{closed}");
-        let long = "a".repeat(MAX_CHALLENGE + 1);
-        let with_body = [literal("abc"), vec![wit::Segment::Body]].concat();
+        let too_long = "a".repeat(MAX_CHALLENGE + 1);
+        let segments_with_body = [literal("abc"), vec![wit::Segment::Body]].concat();
         let rejected = [
             r#"{"id":1}"#,
             "v0:1:a",
@@ -322,18 +325,21 @@ mod tests {
             "a b",
             "ä",
             "",
-            &long,
+            &too_long,
         ];
-        let rejected = rejected.iter().map(|text| literal(text)).chain([with_body]);
+        let rejected = rejected
+            .iter()
+            .map(|text| literal(text))
+            .chain([segments_with_body]);
         for message in rejected {
-            let reason = reason(challenged(message, true));
+            let reason = reason(challenge_verdict(message, true));
             assert!(reason.contains("the challenge was not signed"), "{reason}");
         }
     }
 
     #[test]
     fn a_plain_digest_covers_only_challenge_secret_and_url() {
-        let is_answered = |words: &str, signs| {
+        let gets_response = |words: &str, signs| {
             let segment = |word: &str| match word {
                 "secret" | "other" => wit::Segment::Secret(word.into()),
                 "url" => wit::Segment::ExternalUrl,
@@ -341,23 +347,23 @@ mod tests {
                 text => wit::Segment::Literal(text.into()),
             };
             let message = words.split(' ').map(segment).collect();
-            let result = challenged_by(wit::MacAlgorithm::Sha256, message, signs);
+            let result = challenge_verdict_with(wit::MacAlgorithm::Sha256, message, signs);
             matches!(result, Ok(Verdict::Respond(_)))
         };
-        assert!(is_answered("c secret url", true) && !is_answered("c secret url", false));
-        let others = "c,c secret,secret c,secret url,c other url,c secret url c,{} secret url,body secret url";
-        for words in others.split(',') {
-            assert!(!is_answered(words, true), "{words}");
+        assert!(gets_response("c secret url", true) && !gets_response("c secret url", false));
+        let rejected_layouts = "c,c secret,secret c,secret url,c other url,c secret url c,{} secret url,body secret url";
+        for words in rejected_layouts.split(',') {
+            assert!(!gets_response(words, true), "{words}");
         }
     }
 
     #[test]
-    fn an_event_is_accepted_with_a_2xx_or_not_at_all() {
+    fn an_accepted_event_must_have_a_2xx_response_status() {
         for status in [200, 204, 299] {
-            assert!(verdict(accepting(status)).is_ok(), "{status}");
+            assert!(verdict(accept_verdict(status)).is_ok(), "{status}");
         }
         for status in [199, 300, 404, 500] {
-            let fault = verdict(accepting(status)).unwrap_err().to_string();
+            let fault = verdict(accept_verdict(status)).unwrap_err().to_string();
             assert!(fault.contains("which is not 2xx"), "{fault}");
         }
     }

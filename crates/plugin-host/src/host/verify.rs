@@ -11,8 +11,8 @@ use std::sync::Arc;
 use wasmtime::component::LinkerInstance;
 
 use super::{
-    CallContext, CallState, HostResult, SET_UP, SIGNATURE, SignedSegment, VerifyRequest, charge,
-    rejection_fault, wit,
+    CallContext, CallState, FUEL_PER_MAC_SETUP, FUEL_PER_SIGNATURE, HostResult, SignedSegment,
+    VerifyRequest, charge_fuel, rejection_fault, wit,
 };
 use crate::crypto::jws::Jws;
 use crate::crypto::jwt::{JwtAlgorithm, JwtKeys};
@@ -28,7 +28,7 @@ pub(crate) use segments::{ResolvedSegment, SegmentInputs};
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::plugin::host::verify";
 
-pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
+pub(super) fn add_to_linker(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type DigestRequest = (wit::DigestAlgorithm, Vec<wit::Segment>);
     type MacRequest = (wit::MacAlgorithm, String, Vec<wit::Segment>, wit::Signature);
     type TokenRequest = (String, Vec<u8>);
@@ -51,7 +51,7 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
         |mut cx: CallContext<'_>, request: MacRequest| -> HostResult<_> {
             let (algorithm, secret, message, signature) = request;
             let matches = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
-            Ok((covered(&mut cx, matches, message),))
+            Ok((record_if_verified(&mut cx, matches, message),))
         },
     )?;
     to.func_wrap(
@@ -66,7 +66,7 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
         |mut cx: CallContext<'_>, request: SignatureRequest| -> HostResult<_> {
             let (scheme, key, message, signature) = request;
             let matches = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
-            Ok((covered(&mut cx, matches, message),))
+            Ok((record_if_verified(&mut cx, matches, message),))
         },
     )?;
     to.func_wrap(
@@ -76,7 +76,7 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
             let claims = verify_jwt(&mut cx, &algorithms, key, &token)?;
             if let Some(claims) = &claims {
                 let message = vec![wit::Segment::Literal(claims.clone().into())];
-                signed_token(&mut cx, &token, message);
+                record_signed_token(&mut cx, &token, message);
             }
             Ok((claims,))
         },
@@ -92,7 +92,7 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
     to.func_wrap(
         "content",
         |mut cx: CallContext<'_>, (message,): (Vec<wit::Segment>,)| -> wasmtime::Result<()> {
-            content(&mut cx, &message)
+            add_verified_content(&mut cx, &message)
         },
     )
 }
@@ -101,7 +101,7 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
 /// be extended.
 fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type Request<K> = (String, K, Vec<wit::Segment>, wit::Signature);
-    fn unknown(name: &str) -> wasmtime::Error {
+    fn unknown_name_error(name: &str) -> wasmtime::Error {
         let name = &name[..name.floor_char_boundary(64)];
         rejection_fault(format!("this gateway has no algorithm named {name:?}")).into()
     }
@@ -111,10 +111,10 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
             let (name, secret, message, signature) = request;
             let mac = match name.as_str() {
                 "hmac-md5" => Mac::HmacMd5,
-                other => return Err(unknown(other)),
+                other => return Err(unknown_name_error(other)),
             };
             let matches = verify_mac(&mut cx, mac, secret, &message, &signature)?;
-            Ok((covered(&mut cx, matches, message),))
+            Ok((record_if_verified(&mut cx, matches, message),))
         },
     )?;
     to.func_wrap(
@@ -123,10 +123,10 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
             let (name, key, message, signature) = request;
             let scheme = match name.as_str() {
                 "ecdsa-p256-sha1-der" => Scheme::EcdsaP256Sha1Der,
-                other => return Err(unknown(other)),
+                other => return Err(unknown_name_error(other)),
             };
             let matches = verify_signature(&mut cx, scheme, key, &message, &signature)?;
-            Ok((covered(&mut cx, matches, message),))
+            Ok((record_if_verified(&mut cx, matches, message),))
         },
     )
 }
@@ -138,13 +138,16 @@ fn verify_token(
 ) -> wasmtime::Result<bool> {
     let setup = Arc::clone(&context.data().setup);
     let keys = keys(&setup, &secret)?;
-    charge(context, secret.len() + keys.len() * (value.len() + SET_UP))?;
+    charge_fuel(
+        context,
+        secret.len() + keys.len() * (value.len() + FUEL_PER_MAC_SETUP),
+    )?;
     context.data_mut().record_request(|| VerifyRequest::Token {
         secret: secret.clone(),
         fitting: keys.first().map(crypto::show_token),
     });
     let index = crypto::verify_token(keys, &value);
-    let matches = remember(context, secret, index);
+    let matches = record_matching_key(context, secret, index);
     if matches {
         context.data_mut().tokens.push(CarriedSecret(value.into()));
     }
@@ -156,7 +159,7 @@ fn is_body(segment: &wit::Segment) -> bool {
 }
 
 /// Records `message` as verified if `matches` is true. Returns `matches`.
-pub(super) fn covered(
+pub(super) fn record_if_verified(
     context: &mut CallContext<'_>,
     matches: bool,
     message: Vec<wit::Segment>,
@@ -170,7 +173,7 @@ pub(super) fn covered(
 }
 
 /// Records the payload of a verified token. The body also counts as verified if it equals the token or its payload.
-pub(super) fn signed_token(
+pub(super) fn record_signed_token(
     context: &mut CallContext<'_>,
     token: &[u8],
     message: Vec<wit::Segment>,
@@ -183,15 +186,18 @@ pub(super) fn signed_token(
 }
 
 /// Adds `message` to the content that is used for deduplication. Fails unless every segment has been verified.
-fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime::Result<()> {
+fn add_verified_content(
+    context: &mut CallContext<'_>,
+    message: &[wit::Segment],
+) -> wasmtime::Result<()> {
     let call = SegmentInputs::new(context, message);
-    let parts = call.parts(context, message, None)?;
-    let named: usize = parts.iter().map(ResolvedSegment::length).sum();
+    let parts = call.resolve_segments(context, message, None)?;
+    let content_length: usize = parts.iter().map(ResolvedSegment::length).sum();
     let literal = |segment: &wit::Segment| match segment {
         wit::Segment::Literal(bytes) => bytes.len(),
         _ => 0,
     };
-    let fitted: usize = context
+    let verified_length: usize = context
         .data()
         .verified_messages
         .iter()
@@ -199,20 +205,25 @@ fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime:
         .map(literal)
         .sum();
     // Each literal is searched for in all verified literals.
-    charge(context, named + message.len().saturating_mul(fitted))?;
+    charge_fuel(
+        context,
+        content_length + message.len().saturating_mul(verified_length),
+    )?;
     let state = context.data_mut();
     let is_verified = |segment: &wit::Segment| {
-        let mut fitted = state.verified_messages.iter().flatten();
+        let mut verified_segments = state.verified_messages.iter().flatten();
         match segment {
-            wit::Segment::Literal(part) => fitted.any(|verified_segment| match verified_segment {
-                wit::Segment::Literal(verified_segment) => {
-                    memchr::memmem::find(verified_segment, part).is_some()
-                }
-                _ => false,
-            }),
+            wit::Segment::Literal(part) => {
+                verified_segments.any(|verified_segment| match verified_segment {
+                    wit::Segment::Literal(verified_segment) => {
+                        memchr::memmem::find(verified_segment, part).is_some()
+                    }
+                    _ => false,
+                })
+            }
             wit::Segment::Secret(_) => false,
-            segment if is_body(segment) => fitted.any(is_body),
-            segment => fitted.any(|verified_segment| {
+            segment if is_body(segment) => verified_segments.any(is_body),
+            segment => verified_segments.any(|verified_segment| {
                 std::mem::discriminant(verified_segment) == std::mem::discriminant(segment)
             }),
         }
@@ -242,7 +253,7 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
         let length: usize = parts.iter().map(ResolvedSegment::length).sum();
         length <= MAX_CHALLENGE && challenge.matches(&concatenate(parts))
     };
-    let could_be = match mac {
+    let could_be_challenge = match mac {
         Mac::Hmac(_) | Mac::HmacMd5 => matches(parts),
         // A length-extension attack turns a plain digest into the digest of a longer message, so a matching prefix is
         // enough.
@@ -255,10 +266,10 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
             })
         }
     };
-    if !could_be {
+    if !could_be_challenge {
         return false;
     }
-    if let Some(line) = setup.line() {
+    if let Some(line) = setup.acquire_permit() {
         tracing::info!(
             target: LOG_TARGET,
              source = setup.label,
@@ -274,7 +285,7 @@ pub(super) fn keys<'a>(setup: &'a SourceSetup, secret: &str) -> Result<&'a [Key]
     setup.keys.get(secret).ok_or_else(unknown)
 }
 
-pub(super) fn remember(
+pub(super) fn record_matching_key(
     context: &mut CallContext<'_>,
     secret: String,
     index: Option<usize>,
@@ -302,11 +313,14 @@ fn verify_mac(
     }
     let call = SegmentInputs::new(context, message);
     let keys = keys(&call.setup, &secret)?;
-    let parts = call.parts(context, message, Some(&secret))?;
+    let parts = call.resolve_segments(context, message, Some(&secret))?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
     let arguments = secret.len() + signature.text.len();
-    charge(context, keys.len() * (length + SET_UP) + arguments)?;
-    let pieces: Vec<_> = parts.iter().map(ResolvedSegment::piece).collect();
+    charge_fuel(
+        context,
+        keys.len() * (length + FUEL_PER_MAC_SETUP) + arguments,
+    )?;
+    let pieces: Vec<_> = parts.iter().map(ResolvedSegment::as_message_part).collect();
     let encoding = Encoding::from(signature.encoding);
     context.data_mut().record_request(|| VerifyRequest::Mac {
         secret: secret.clone(),
@@ -320,7 +334,7 @@ fn verify_mac(
         .decode(&signature.text)
         .filter(|_| !is_challenge(&call.setup, mac, &parts));
     let index = signature.and_then(|signature| crypto::verify_mac(mac, keys, &pieces, &signature));
-    Ok(remember(context, secret, index))
+    Ok(record_matching_key(context, secret, index))
 }
 
 /// Converts a message and its resolved segments into the form that a dry run records.
@@ -337,7 +351,7 @@ fn signed_segments(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> V
 
 fn public_keys<'a>(setup: &'a SourceSetup, name: &str) -> Result<&'a [PublicKey], PluginFault> {
     let unknown = || rejection_fault(format!("the source has no public key named {name:?}"));
-    setup.keys.public(name).ok_or_else(unknown)
+    setup.keys.public_keys(name).ok_or_else(unknown)
 }
 
 /// The public keys that a plugin refers to, either by name or by URL.
@@ -356,15 +370,16 @@ impl<'a> NamedPublicKey<'a> {
         now: u64,
     ) -> Result<Option<Self>, PluginFault> {
         let remote = |look: &dyn Fn(&RemoteKeys) -> Result<KeyRef, KeyLookupError>| {
-            let none = KeyLookupError::Rejected("the source has no `key_hosts`".into());
-            match setup.remote.as_ref().map_or(Err(none), look) {
+            let no_key_hosts_error =
+                KeyLookupError::Rejected("the source has no `key_hosts`".into());
+            match setup.remote.as_ref().map_or(Err(no_key_hosts_error), look) {
                 Ok(key) => Ok(Some(Self::Remote(key))),
                 Err(KeyLookupError::Needed(wanted)) => Err(PluginFault::KeyNeeded(wanted)),
                 Err(KeyLookupError::Unavailable(reason)) => {
                     Err(PluginFault::KeyUnavailable { reason })
                 }
                 Err(KeyLookupError::Rejected(reason)) => {
-                    if let Some(line) = setup.line() {
+                    if let Some(line) = setup.acquire_permit() {
                         let source = &setup.label;
                         let omitted = line.suppressed;
                         tracing::info!(target: LOG_TARGET, source, reason, left_out = omitted, "key by URL refused");
@@ -380,13 +395,17 @@ impl<'a> NamedPublicKey<'a> {
             }
             wit::Key::CertificateUrl(url) => remote(&|remote| remote.certificate(&url, now)),
             wit::Key::Jwks(set) => {
-                let own = || {
+                let token_key_id = || {
                     let token = Jws::read(token);
                     token
                         .and_then(|token| token.key_id().map(str::to_owned))
                         .unwrap_or_default()
                 };
-                let id = if set.id.is_empty() { own() } else { set.id };
+                let id = if set.id.is_empty() {
+                    token_key_id()
+                } else {
+                    set.id
+                };
                 remote(&|remote| remote.key_from_set(&set.url, &id))
             }
         }
@@ -421,17 +440,20 @@ fn verify_signature(
         );
     }
     let call = SegmentInputs::new(context, message);
-    charge(context, key_length(&key))?;
+    charge_fuel(context, key_length(&key))?;
     let Some(public) = NamedPublicKey::find(&call.setup, key, &[], call.delivery.received_at)?
     else {
         return Ok(false);
     };
     let keys = public.keys();
-    let parts = call.parts(context, message, None)?;
+    let parts = call.resolve_segments(context, message, None)?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
     // Charge once for assembling the message, and once per key for hashing it.
-    let each = length + SIGNATURE;
-    charge(context, length + keys.len() * each + signature.text.len())?;
+    let fuel_per_key = length + FUEL_PER_SIGNATURE;
+    charge_fuel(
+        context,
+        length + keys.len() * fuel_per_key + signature.text.len(),
+    )?;
     if let NamedPublicKey::Named(_, name) = &public {
         context
             .data_mut()
@@ -441,7 +463,7 @@ fn verify_signature(
     let signature = Encoding::from(signature.encoding).decode(&signature.text);
     let index = signature
         .and_then(|signature| crypto::verify_signature(scheme, keys, &message, &signature));
-    Ok(remember(context, public.name(), index))
+    Ok(record_matching_key(context, public.name(), index))
 }
 
 pub(super) fn key_length(key: &wit::Key) -> usize {
@@ -465,7 +487,10 @@ fn verify_jwt(
     let symmetric = algorithms.iter().filter(|alg| alg.is_symmetric()).count();
     let setup = Arc::clone(&context.data().setup);
     let now = context.data().delivery.received_at;
-    charge(context, key_length(&key) + 2 * token.len() + SIGNATURE)?;
+    charge_fuel(
+        context,
+        key_length(&key) + 2 * token.len() + FUEL_PER_SIGNATURE,
+    )?;
     let (name, matched) = match key {
         _ if symmetric > 0 && symmetric < algorithms.len() => {
             let message = "`verify-jwt` was given both shared-secret and public-key algorithms";
@@ -484,7 +509,9 @@ fn verify_jwt(
                 return Ok(None);
             };
             if let NamedPublicKey::Named(_, name) = &public {
-                let kinds = algorithms.iter().filter_map(|algorithm| algorithm.public());
+                let kinds = algorithms
+                    .iter()
+                    .filter_map(|algorithm| algorithm.public_key_algorithm());
                 context
                     .data_mut()
                     .record_request(|| VerifyRequest::PublicKey(name.clone(), kinds.collect()));
@@ -496,7 +523,7 @@ fn verify_jwt(
     };
     context.data_mut().token_refused = matched.as_ref().err().copied();
     let (index, claims) = matched.ok().unzip();
-    remember(context, name, index);
+    record_matching_key(context, name, index);
     Ok(claims)
 }
 
@@ -537,8 +564,8 @@ fn public_pieces(
         .into());
     }
     let call = SegmentInputs::new(context, message);
-    let parts = call.parts(context, message, None)?;
-    charge(context, parts.iter().map(ResolvedSegment::length).sum())?;
+    let parts = call.resolve_segments(context, message, None)?;
+    charge_fuel(context, parts.iter().map(ResolvedSegment::length).sum())?;
     for part in &parts {
         if let ResolvedSegment::Bytes(bytes) = part {
             take(bytes);

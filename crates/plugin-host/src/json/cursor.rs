@@ -19,24 +19,24 @@ impl<'d> JsonCursor<'d> {
         self.bytes.get(self.at).copied()
     }
 
-    pub(super) fn take(&mut self, byte: u8) -> Option<()> {
+    pub(super) fn consume_byte(&mut self, byte: u8) -> Option<()> {
         (self.peek()? == byte).then(|| self.at += 1)
     }
 
-    pub(super) fn space(&mut self) {
+    pub(super) fn skip_whitespace(&mut self) {
         while matches!(self.peek(), Some(b' ' | b'\n' | b'\r' | b'\t')) {
             self.at += 1;
         }
     }
 
     /// Consumes a key and its colon, and returns the unescaped key. A key with invalid escapes is returned as written.
-    pub(super) fn key(&mut self) -> Option<Cow<'d, [u8]>> {
+    pub(super) fn read_key(&mut self) -> Option<Cow<'d, [u8]>> {
         let start = self.at;
-        self.string()?;
+        self.skip_string()?;
         let raw = &self.bytes[start..self.at];
         let inner = &raw[1..raw.len() - 1];
-        self.space();
-        self.take(b':')?;
+        self.skip_whitespace();
+        self.consume_byte(b':')?;
         if !inner.contains(&b'\\') {
             return Some(inner.into());
         }
@@ -45,8 +45,8 @@ impl<'d> JsonCursor<'d> {
     }
 
     /// Skips a string without validating its contents.
-    pub(super) fn string(&mut self) -> Option<()> {
-        self.take(b'"')?;
+    pub(super) fn skip_string(&mut self) -> Option<()> {
+        self.consume_byte(b'"')?;
         loop {
             let rest = self.bytes.get(self.at..)?;
             let found = memchr2(b'"', b'\\', rest)?;
@@ -63,15 +63,15 @@ impl<'d> JsonCursor<'d> {
     /// Skips a value of any nesting depth.
     pub(super) fn skip_value(&mut self) -> Option<()> {
         // The closing bracket of each open container.
-        let mut open: Vec<u8> = Vec::new();
+        let mut open_brackets: Vec<u8> = Vec::new();
         loop {
-            self.space();
+            self.skip_whitespace();
             match self.peek()? {
                 b'{' => {
                     self.at += 1;
-                    self.space();
+                    self.skip_whitespace();
                     if self.peek()? != b'}' {
-                        open.push(b'}');
+                        open_brackets.push(b'}');
                         self.skip_key()?;
                         continue;
                     }
@@ -79,37 +79,37 @@ impl<'d> JsonCursor<'d> {
                 }
                 b'[' => {
                     self.at += 1;
-                    self.space();
+                    self.skip_whitespace();
                     if self.peek()? != b']' {
-                        open.push(b']');
+                        open_brackets.push(b']');
                         continue;
                     }
                     self.at += 1;
                 }
-                b'"' => self.string()?,
-                b't' => self.literal(b"true")?,
-                b'f' => self.literal(b"false")?,
-                b'n' => self.literal(b"null")?,
-                _ => self.number()?,
+                b'"' => self.skip_string()?,
+                b't' => self.skip_literal(b"true")?,
+                b'f' => self.skip_literal(b"false")?,
+                b'n' => self.skip_literal(b"null")?,
+                _ => self.skip_number()?,
             }
             // After a value, close any containers that end here, then move on to the next value.
             loop {
-                let Some(close) = open.last() else {
+                let Some(close) = open_brackets.last() else {
                     return Some(());
                 };
-                self.space();
+                self.skip_whitespace();
                 match self.peek()? {
                     b',' => {
                         self.at += 1;
                         if *close == b'}' {
-                            self.space();
+                            self.skip_whitespace();
                             self.skip_key()?;
                         }
                         break;
                     }
                     byte if byte == *close => {
                         self.at += 1;
-                        open.pop();
+                        open_brackets.pop();
                     }
                     _ => return None,
                 }
@@ -118,35 +118,35 @@ impl<'d> JsonCursor<'d> {
     }
 
     pub(super) fn skip_key(&mut self) -> Option<()> {
-        self.string()?;
-        self.space();
-        self.take(b':')
+        self.skip_string()?;
+        self.skip_whitespace();
+        self.consume_byte(b':')
     }
 
-    pub(super) fn literal(&mut self, literal: &[u8]) -> Option<()> {
+    pub(super) fn skip_literal(&mut self, literal: &[u8]) -> Option<()> {
         let is_match = self.bytes[self.at..].starts_with(literal);
         is_match.then(|| self.at += literal.len())
     }
 
-    pub(super) fn number(&mut self) -> Option<()> {
-        let _ = self.take(b'-');
-        if self.take(b'0').is_none() {
-            self.digits()?;
+    pub(super) fn skip_number(&mut self) -> Option<()> {
+        let _ = self.consume_byte(b'-');
+        if self.consume_byte(b'0').is_none() {
+            self.skip_digits()?;
         }
-        if self.take(b'.').is_some() {
-            self.digits()?;
+        if self.consume_byte(b'.').is_some() {
+            self.skip_digits()?;
         }
         if matches!(self.peek(), Some(b'e' | b'E')) {
             self.at += 1;
             if matches!(self.peek(), Some(b'+' | b'-')) {
                 self.at += 1;
             }
-            self.digits()?;
+            self.skip_digits()?;
         }
         Some(())
     }
 
-    pub(super) fn digits(&mut self) -> Option<()> {
+    pub(super) fn skip_digits(&mut self) -> Option<()> {
         let start = self.at;
         while matches!(self.peek(), Some(b'0'..=b'9')) {
             self.at += 1;

@@ -17,13 +17,13 @@ use crate::crypto::certificate::Certificate;
 use crate::crypto::jwk::KeySet;
 
 /// The number of sources below which no cache is removed.
-const MIN_LANES: usize = 64;
+const MIN_SOURCE_CACHES: usize = 64;
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::keys";
 
 /// Maximum number of cache entries per source, including cached failures.
-pub(super) const MAX_KEPT: usize = 256;
+pub(super) const MAX_ENTRIES: usize = 256;
 /// Maximum total size of one source's cache entries and their URLs, in bytes.
 pub(super) const MAX_CACHED_BYTES: usize = 1 << 20;
 /// Maximum number of concurrent fetches per source.
@@ -104,10 +104,10 @@ impl SourceCache {
         if let Some(slot) = self.slots.get(wanted) {
             return Some(Arc::clone(&slot));
         }
-        if self.slots.len() >= MAX_KEPT {
+        if self.slots.len() >= MAX_ENTRIES {
             self.evict(now);
         }
-        if self.slots.len() >= MAX_KEPT {
+        if self.slots.len() >= MAX_ENTRIES {
             return None;
         }
         Some(Arc::clone(&self.slots.entry(wanted.clone()).or_default()))
@@ -116,9 +116,9 @@ impl SourceCache {
     /// Evicts cached failures, which any sender can cause, and documents older than `MAX_STALE_AGE`. Keys that are in use
     /// stay, because they are refreshed before that age.
     fn evict(&self, now: Duration) {
-        let is_of_use =
+        let is_usable =
             |entry: &CacheEntry| entry.document.is_ok() && now < entry.fetched + MAX_STALE_AGE;
-        let should_retain = |slot: &CacheSlot| slot.entry.load().as_deref().is_none_or(is_of_use);
+        let should_retain = |slot: &CacheSlot| slot.entry.load().as_deref().is_none_or(is_usable);
         self.slots.retain(|_, slot| should_retain(slot));
     }
 
@@ -134,8 +134,8 @@ impl SourceCache {
     }
 
     pub(super) fn bytes_excluding(&self, wanted: &DocumentKey) -> usize {
-        let others = self.slots.iter().filter(|slot| slot.key() != wanted);
-        let bytes = others.map(|slot| {
+        let other_slots = self.slots.iter().filter(|slot| slot.key() != wanted);
+        let bytes = other_slots.map(|slot| {
             slot.key().url.len() + slot.entry.load().as_ref().map_or(0, |entry| entry.bytes)
         });
         bytes.sum()
@@ -167,16 +167,16 @@ impl KeyCache {
             clock,
             observer,
             lanes: DashMap::new(),
-            prune_at: AtomicUsize::new(MIN_LANES),
+            prune_at: AtomicUsize::new(MIN_SOURCE_CACHES),
         })
     }
 
-    pub(super) fn lane(&self, source: &str) -> Arc<SourceCache> {
+    pub(super) fn source_cache(&self, source: &str) -> Arc<SourceCache> {
         // The caches of sources that no longer exist are removed each time the number of caches has doubled.
         if !self.lanes.contains_key(source) && self.lanes.len() >= self.prune_at.load(Relaxed) {
             self.lanes.retain(|_, lane| Arc::strong_count(lane) > 1);
             self.prune_at
-                .store(MIN_LANES.max(2 * self.lanes.len()), Relaxed);
+                .store(MIN_SOURCE_CACHES.max(2 * self.lanes.len()), Relaxed);
         }
         Arc::clone(&self.lanes.entry(source.to_owned()).or_default())
     }
@@ -205,7 +205,7 @@ impl KeyCache {
             if let Some(line) = self.observer.permit() {
                 let omitted = line.suppressed;
                 tracing::warn!(
-                    target: LOG_TARGET, url = %wanted, kept = MAX_KEPT, left_out = omitted,
+                    target: LOG_TARGET, url = %wanted, kept = MAX_ENTRIES, left_out = omitted,
                     "the cache of fetched keys is full: a key was not fetched"
                 );
             }
@@ -213,15 +213,17 @@ impl KeyCache {
         };
         let seen = slot.entry.load_full();
         let _guard = slot.fetch_lock.lock().await;
-        let before = slot.entry.load_full();
+        let previous_entry = slot.entry.load_full();
         // Another task fetched the document while this one waited for the lock.
-        if before.as_ref().map(Arc::as_ptr) != seen.as_ref().map(Arc::as_ptr) {
+        if previous_entry.as_ref().map(Arc::as_ptr) != seen.as_ref().map(Arc::as_ptr) {
             return;
         }
         // Any sender can request a new URL, so those fetches are queued. Refreshing a valid document bypasses the
         // queue.
-        let was_good = before.as_ref().is_some_and(|entry| entry.document.is_ok());
-        let read = if was_good {
+        let was_good = previous_entry
+            .as_ref()
+            .is_some_and(|entry| entry.document.is_ok());
+        let fetch_result = if was_good {
             self.read(wanted).await
         } else if let Some(_permit) = lane.acquire_permits().await {
             self.read(wanted).await
@@ -238,17 +240,21 @@ impl KeyCache {
             return;
         };
         let now = self.clock.monotonic();
-        let (result, bytes, keep) = if lane.has_capacity(wanted, read.1, now) {
-            read
+        let (result, bytes, keep) = if lane.has_capacity(wanted, fetch_result.1, now) {
+            fetch_result
         } else {
-            let full = "this source's cache of fetched keys is full".into();
-            (Err(FetchError::Unavailable(full)), 0, FAILURE_TTL)
+            let cache_full_message = "this source's cache of fetched keys is full".into();
+            (
+                Err(FetchError::Unavailable(cache_full_message)),
+                0,
+                FAILURE_TTL,
+            )
         };
-        self.keep(&slot, wanted, before, (result, bytes, keep));
+        self.store_result(&slot, wanted, previous_entry, (result, bytes, keep));
     }
 
     /// Stores the result of a fetch. After a temporary failure, the previous document is kept unless it is too old.
-    fn keep(
+    fn store_result(
         &self,
         slot: &CacheSlot,
         wanted: &DocumentKey,
@@ -274,8 +280,8 @@ impl KeyCache {
         let (document, bytes, fetched) = match (result, before) {
             // Keep using the previous document, so that verification continues while its host is unavailable.
             (Err(FetchError::Unavailable(reason)), Some(before)) => {
-                let is_young = now < before.fetched + MAX_STALE_AGE;
-                match before.document.as_ref().ok().filter(|_| is_young) {
+                let is_recent = now < before.fetched + MAX_STALE_AGE;
+                match before.document.as_ref().ok().filter(|_| is_recent) {
                     Some(document) => (Ok(Arc::clone(document)), before.bytes, before.fetched),
                     None => (Err(FetchError::Unavailable(reason)), bytes, now),
                 }
@@ -299,7 +305,7 @@ impl KeyCache {
             (Err(error), bytes, keep)
         };
         match self.fetch.get(&wanted.url).await {
-            Ok(fetched) => match self.document(&wanted.kind, &fetched.body) {
+            Ok(fetched) => match self.parse_document(&wanted.kind, &fetched.body) {
                 Ok(document) => {
                     let keep = fetched.max_age.unwrap_or(DEFAULT_TTL);
                     let keep = keep.clamp(MIN_TTL, MAX_TTL);
@@ -312,7 +318,7 @@ impl KeyCache {
         }
     }
 
-    fn document(&self, kind: &DocumentKind, body: &[u8]) -> Result<KeyDocument, String> {
+    fn parse_document(&self, kind: &DocumentKind, body: &[u8]) -> Result<KeyDocument, String> {
         match kind {
             DocumentKind::KeySet => KeySet::read(body)
                 .map(KeyDocument::KeySet)
@@ -330,8 +336,8 @@ impl KeyCache {
                 let name = name.ok_or_else(other)?.to_owned();
                 if spec.chain {
                     let now = self.clock.wall_ms();
-                    let checked = certificate.check_chain(&self.roots, &name, now);
-                    checked.map_err(|error| error.to_string())?;
+                    let chain_result = certificate.check_chain(&self.roots, &name, now);
+                    chain_result.map_err(|error| error.to_string())?;
                 }
                 Ok(KeyDocument::Certificate(certificate))
             }

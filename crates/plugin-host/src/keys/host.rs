@@ -30,28 +30,28 @@ impl HostPattern {
         let (host, path) = text.split_at(text.find('/').unwrap_or(text.len()));
         let labels: Vec<_> = host.split('.').map(str::to_ascii_lowercase).collect();
         let is_label = |label: &String| {
-            let is_plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
-            label == "*" || (!label.is_empty() && label.bytes().all(is_plain))
+            let is_label_byte = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
+            label == "*" || (!label.is_empty() && label.bytes().all(is_label_byte))
         };
         let [.., second, top] = labels.as_slice() else {
             return None;
         };
         let is_name = top.bytes().any(|b| b.is_ascii_alphabetic());
-        let is_whole = labels.iter().all(is_label) && second != "*" && top != "*";
+        let is_valid_pattern = labels.iter().all(is_label) && second != "*" && top != "*";
         let is_path = path.bytes().all(|b| b.is_ascii_graphic() && b != b'#');
         let path = Some(path.to_owned()).filter(|path| !path.is_empty());
-        (is_name && is_whole && is_path).then_some(Self { labels, path })
+        (is_name && is_valid_pattern && is_path).then_some(Self { labels, path })
     }
 
     /// Returns whether `host` matches this pattern, ignoring the pattern's path.
     pub fn matches(&self, host: &str) -> bool {
         let mut labels = host.split('.');
-        let fit = self.labels.iter().all(|pattern| {
+        let labels_match = self.labels.iter().all(|pattern| {
             labels.next().is_some_and(|label| {
                 !label.is_empty() && (pattern == "*" || pattern.eq_ignore_ascii_case(label))
             })
         });
-        fit && labels.next().is_none()
+        labels_match && labels.next().is_none()
     }
 
     /// Returns whether a URL's host, path and query match this pattern.
@@ -81,14 +81,14 @@ fn matches_pattern(pattern: &str, text: &str) -> bool {
     let text = text.as_bytes();
     let query = pattern.iter().position(|b| *b == b'?');
     let mut p = 0;
-    let mut t = 0;
+    let mut text_index = 0;
     let mut last: Option<(usize, usize)> = None;
-    while t < text.len() || p < pattern.len() {
+    while text_index < text.len() || p < pattern.len() {
         if p < pattern.len() && pattern[p] == b'*' {
-            last = Some((p, t));
+            last = Some((p, text_index));
             p += 1;
-        } else if p < pattern.len() && t < text.len() && pattern[p] == text[t] {
-            (p, t) = (p + 1, t + 1);
+        } else if p < pattern.len() && text_index < text.len() && pattern[p] == text[text_index] {
+            (p, text_index) = (p + 1, text_index + 1);
         } else {
             // Backtrack: extend the most recent `*` by one byte, if it may match that byte.
             let Some((star, end)) = last.filter(|(_, end)| *end < text.len()) else {
@@ -99,7 +99,7 @@ fn matches_pattern(pattern: &str, text: &str) -> bool {
                 return false;
             }
             last = Some((star, end + 1));
-            (p, t) = (star + 1, end + 1);
+            (p, text_index) = (star + 1, end + 1);
         }
     }
     true
@@ -194,11 +194,14 @@ mod tests {
     #[test]
     fn only_plain_https_urls_are_fetched() {
         let location = |url: &str| parse_url(url).map(|location| (location.host, location.path));
-        let at = |path: &str| Ok(("a.example".to_owned(), path.to_owned()));
-        assert_eq!(location("https://a.example/x.pem?y=1"), at("/x.pem?y=1"));
-        assert_eq!(location("https://a.example:443/"), at("/"));
-        let long = format!("https://a.example/{}", "x".repeat(MAX_URL));
-        assert!(parse_url(&long).is_err());
+        let expected_location = |path: &str| Ok(("a.example".to_owned(), path.to_owned()));
+        assert_eq!(
+            location("https://a.example/x.pem?y=1"),
+            expected_location("/x.pem?y=1")
+        );
+        assert_eq!(location("https://a.example:443/"), expected_location("/"));
+        let long_url = format!("https://a.example/{}", "x".repeat(MAX_URL));
+        assert!(parse_url(&long_url).is_err());
         for url in [
             "http://a.example/",
             "https://a.example:8443/",

@@ -74,7 +74,7 @@ impl HttpsFetcher {
         let response = response.map_err(|error| unavailable(&error))?;
         let status = response.status();
         if !status.is_success() {
-            return Err(no_success(status));
+            return Err(status_error(status));
         }
         let max_age = max_age(response.headers());
         let body = Limited::new(response.into_body(), MAX_DOCUMENT)
@@ -99,16 +99,16 @@ impl HttpsFetcher {
 impl DocumentFetcher for HttpsFetcher {
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
         Box::pin(async move {
-            let late =
+            let timeout_error =
                 |_| FetchError::Unavailable(format!("no response within {REQUEST_TIMEOUT:?}"));
             tokio::time::timeout(REQUEST_TIMEOUT, self.send_request(url))
                 .await
-                .map_err(late)?
+                .map_err(timeout_error)?
         })
     }
 }
 
-fn no_success(status: StatusCode) -> FetchError {
+fn status_error(status: StatusCode) -> FetchError {
     let message = format!("the host responded with {status}");
     match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => {

@@ -46,7 +46,7 @@ impl RemoteKeys {
         named: Vec<HostPattern>,
         certificates: Option<CertificateSpec>,
     ) -> Self {
-        let lane = keys.lane(source);
+        let lane = keys.source_cache(source);
         Self {
             origin: KeyOrigin::Keys(keys, lane),
             approved,
@@ -98,9 +98,9 @@ impl RemoteKeys {
         };
         let url = url.to_owned();
         let kind = DocumentKind::KeySet;
-        let wanted = DocumentKey { url, kind };
+        let document_key = DocumentKey { url, kind };
         let key = KeyRef {
-            document: keys.lookup_cached(lane, &wanted)?,
+            document: keys.lookup_cached(lane, &document_key)?,
             id: id.to_owned(),
         };
         if key.key().is_some() {
@@ -109,15 +109,15 @@ impl RemoteKeys {
         // The key may have been published after the set was fetched. If the set cannot be refreshed, report a temporary
         // failure so that the sender retries.
         let entry = lane
-            .cached_entry(&wanted)
-            .ok_or_else(|| KeyLookupError::Needed(wanted.clone()))?;
-        let again = if entry.failure.is_some() {
+            .cached_entry(&document_key)
+            .ok_or_else(|| KeyLookupError::Needed(document_key.clone()))?;
+        let refetch_after = if entry.failure.is_some() {
             FAILURE_TTL
         } else {
             KEY_SET_REFETCH_INTERVAL
         };
-        if keys.clock.monotonic() >= entry.requested_at + again {
-            return Err(KeyLookupError::Needed(wanted));
+        if keys.clock.monotonic() >= entry.requested_at + refetch_after {
+            return Err(KeyLookupError::Needed(document_key));
         }
         if let Some(reason) = &entry.failure {
             return Err(KeyLookupError::Unavailable(reason.clone()));
@@ -135,12 +135,12 @@ impl RemoteKeys {
     fn check(&self, url: &str) -> Result<(), KeyLookupError> {
         let location =
             host::parse_url(url).map_err(|reason| KeyLookupError::Rejected(reason.into()))?;
-        let has = |patterns: &[HostPattern]| {
+        let matches_any = |patterns: &[HostPattern]| {
             patterns
                 .iter()
                 .any(|pattern| pattern.matches_location(&location))
         };
-        if has(&self.approved) && has(&self.named) {
+        if matches_any(&self.approved) && matches_any(&self.named) {
             return Ok(());
         }
         let message = if self
@@ -175,8 +175,8 @@ impl RemoteKeys {
         match &self.origin {
             KeyOrigin::Keys(keys, lane) => {
                 let Some(_permit) = lane.acquire_permits().await else {
-                    let full = "too many requests are in flight for this source";
-                    return Err(FetchError::Unavailable(full.into()));
+                    let busy_message = "too many requests are in flight for this source";
+                    return Err(FetchError::Unavailable(busy_message.into()));
                 };
                 keys.fetch.get(url).await.map(|_| ())
             }

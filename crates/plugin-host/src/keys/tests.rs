@@ -20,11 +20,11 @@ use tokio_rustls::TlsAcceptor;
 
 use super::cache::{
     DEFAULT_TTL, FAILURE_TTL, KEY_SET_REFETCH_INTERVAL, MAX_CACHED_BYTES, MAX_CONCURRENT_FETCHES,
-    MAX_KEPT, MAX_STALE_AGE, MAX_WAITING, REJECTION_TTL,
+    MAX_ENTRIES, MAX_STALE_AGE, MAX_WAITING, REJECTION_TTL,
 };
 use super::https::HttpsFetcher;
 use super::*;
-use limits::{Large, keys_by};
+use limits::{Large, cache_with_fetcher};
 
 struct Unobserved;
 
@@ -112,7 +112,7 @@ impl KeyServer {
                     let path = head.split(' ').nth(1).unwrap().to_owned();
                     server.request_count.fetch_add(1, Ordering::SeqCst);
                     let response = server.responses.lock().unwrap().get(&path).cloned();
-                    let response = response.unwrap_or_else(answer_404);
+                    let response = response.unwrap_or_else(not_found_response);
                     let _ = stream.write_all(response.as_bytes()).await;
                     let _ = stream.shutdown().await;
                 });
@@ -121,7 +121,7 @@ impl KeyServer {
         server
     }
 
-    fn has(&self, path: &str, response: String) {
+    fn set_response(&self, path: &str, response: String) {
         self.responses.lock().unwrap().insert(path.into(), response);
     }
 
@@ -136,7 +136,7 @@ impl KeyServer {
     }
 }
 
-fn answer_404() -> String {
+fn not_found_response() -> String {
     http_response("404 Not Found", "", "")
 }
 
@@ -159,18 +159,24 @@ fn remote_with(
         chain,
     };
     let approved = vec![HostPattern::new("*.provider.example").unwrap()];
-    (of_source("t", &keys, approved, spec), clock)
+    (remote_keys_for_source("t", &keys, approved, spec), clock)
 }
 
 /// Creates a `RemoteKeys` for a source whose manifest lists exactly the approved hosts.
-fn of_source(
+fn remote_keys_for_source(
     source: &str,
     keys: &Arc<KeyCache>,
     approved: Vec<HostPattern>,
     spec: CertificateSpec,
 ) -> RemoteKeys {
-    let named = approved.clone();
-    RemoteKeys::new(Arc::clone(keys), source, approved, named, Some(spec))
+    let manifest_hosts = approved.clone();
+    RemoteKeys::new(
+        Arc::clone(keys),
+        source,
+        approved,
+        manifest_hosts,
+        Some(spec),
+    )
 }
 
 fn url(path: &str) -> String {
@@ -193,7 +199,7 @@ fn rejection_reason(found: Result<(), KeyLookupError>) -> String {
     }
 }
 
-fn unavailable(found: Result<(), KeyLookupError>) -> String {
+fn unavailable_reason(found: Result<(), KeyLookupError>) -> String {
     match found {
         Err(KeyLookupError::Unavailable(reason)) => reason,
         other => panic!("{other:?}"),
@@ -204,16 +210,16 @@ fn unavailable(found: Result<(), KeyLookupError>) -> String {
 async fn a_certificate_is_fetched_once_and_kept() {
     let server = KeyServer::start().await;
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
-    server.has("/a.pem", http_response("200 OK", "", &pem));
+    server.set_response("/a.pem", http_response("200 OK", "", &pem));
     let (remote, _) = remote(&server, false);
     let remote = Arc::new(remote);
-    let many: Vec<_> = (0..32)
+    let concurrent_lookups: Vec<_> = (0..32)
         .map(|_| {
             let remote = Arc::clone(&remote);
             tokio::spawn(async move { certificate_at(&remote, "/a.pem").await })
         })
         .collect();
-    for one in many {
+    for one in concurrent_lookups {
         assert_eq!(one.await.unwrap(), Ok(()));
     }
     assert_eq!(server.request_count(), 1);
@@ -225,23 +231,23 @@ async fn a_certificate_must_match_be_valid_and_be_trusted_if_the_manifest_requir
     let untrusted_ca = authority("a stranger's");
     let issued_by =
         |issuer, name, years| http_response("200 OK", "", &certificate(issuer, name, years));
-    server.has(
+    server.set_response(
         "/good.pem",
         issued_by(&server.authority, "sign.eu.sender.example", (2020, 2040)),
     );
-    server.has(
+    server.set_response(
         "/stranger.pem",
         issued_by(&untrusted_ca, "sign.eu.sender.example", (2020, 2040)),
     );
-    server.has(
+    server.set_response(
         "/old.pem",
         issued_by(&untrusted_ca, "sign.eu.sender.example", (2010, 2020)),
     );
-    server.has(
+    server.set_response(
         "/other.pem",
         issued_by(&server.authority, "www.eu.sender.example", (2020, 2040)),
     );
-    server.has("/text.pem", http_response("200 OK", "", "hello"));
+    server.set_response("/text.pem", http_response("200 OK", "", "hello"));
     let (vouched, _) = remote(&server, true);
     assert_eq!(certificate_at(&vouched, "/good.pem").await, Ok(()));
     let reason = rejection_reason(certificate_at(&vouched, "/stranger.pem").await);
@@ -265,7 +271,7 @@ async fn a_certificate_must_match_be_valid_and_be_trusted_if_the_manifest_requir
 #[tokio::test]
 async fn rejections_are_cached_longer_than_failures() {
     let server = KeyServer::start().await;
-    server.has(
+    server.set_response(
         "/moved",
         http_response(
             "302 Found",
@@ -273,11 +279,11 @@ async fn rejections_are_cached_longer_than_failures() {
             "",
         ),
     );
-    server.has(
+    server.set_response(
         "/broken",
         http_response("500 Internal Server Error", "", ""),
     );
-    server.has(
+    server.set_response(
         "/large",
         http_response("200 OK", "", &"x".repeat(MAX_DOCUMENT + 1)),
     );
@@ -288,17 +294,17 @@ async fn rejections_are_cached_longer_than_failures() {
     assert_eq!(reason, "the host responded with 302 Found");
     let reason = rejection_reason(certificate_at(&remote, "/large").await);
     assert_eq!(reason, "the document is larger than 262144 bytes");
-    let reason = unavailable(certificate_at(&remote, "/broken").await);
+    let reason = unavailable_reason(certificate_at(&remote, "/broken").await);
     assert_eq!(reason, "the host responded with 500 Internal Server Error");
     assert_eq!(server.request_count(), 4);
     clock.advance(FAILURE_TTL);
     rejection_reason(certificate_at(&remote, "/none").await);
     assert_eq!(server.request_count(), 4, "the refusal was asked for again");
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
-    server.has("/broken", http_response("200 OK", "", &pem));
+    server.set_response("/broken", http_response("200 OK", "", &pem));
     assert_eq!(certificate_at(&remote, "/broken").await, Ok(()));
     clock.advance(REJECTION_TTL);
-    server.has("/none", http_response("200 OK", "", &pem));
+    server.set_response("/none", http_response("200 OK", "", &pem));
     assert_eq!(certificate_at(&remote, "/none").await, Ok(()));
 }
 
@@ -306,7 +312,7 @@ async fn rejections_are_cached_longer_than_failures() {
 async fn a_cached_certificate_is_used_while_its_host_is_unreachable() {
     let server = KeyServer::start().await;
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
-    server.has(
+    server.set_response(
         "/a.pem",
         http_response("200 OK", "cache-control: public, max-age=600\r\n", &pem),
     );
@@ -315,21 +321,21 @@ async fn a_cached_certificate_is_used_while_its_host_is_unreachable() {
     clock.advance(Duration::from_secs(599));
     assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
     assert_eq!(server.request_count(), 1);
-    server.has("/a.pem", http_response("503 Service Unavailable", "", ""));
+    server.set_response("/a.pem", http_response("503 Service Unavailable", "", ""));
     clock.advance(Duration::from_secs(2));
     assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
     assert_eq!(server.request_count(), 2);
     clock.advance(MAX_STALE_AGE);
-    unavailable(certificate_at(&remote, "/a.pem").await);
+    unavailable_reason(certificate_at(&remote, "/a.pem").await);
     // Unlike a 503, a 404 is a permanent failure.
-    server.has("/a.pem", answer_404());
+    server.set_response("/a.pem", not_found_response());
     clock.advance(FAILURE_TTL);
     rejection_reason(certificate_at(&remote, "/a.pem").await);
 }
 
 #[tokio::test]
 async fn only_the_manifest_paths_of_an_approved_host_are_fetched() {
-    let (keys, _) = keys_by(Large);
+    let (keys, _) = cache_with_fetcher(Large);
     let pattern = |text: &str| vec![HostPattern::new(text).unwrap()];
     let remote = |approved, named| {
         RemoteKeys::new(
@@ -341,18 +347,18 @@ async fn only_the_manifest_paths_of_an_approved_host_are_fetched() {
         )
     };
     let certs = "keys.provider.example/certs/*";
-    let narrow = remote("keys.provider.example", certs);
-    assert!(narrow.is_approved(&url("/certs/a")));
-    assert!(!narrow.is_approved(&url("/other")));
-    assert!(!narrow.is_approved(&url("/certs/a?b")));
-    let reason = rejection_reason(narrow.certificate(&url("/other"), NOW).map(|_| ()));
-    let whole = r#"`key_hosts` does not allow "keys.provider.example/other""#;
-    assert_eq!(reason, whole);
-    let narrower = remote("keys.provider.example/certs/a*", certs);
-    assert!(narrower.is_approved(&url("/certs/a1")));
-    assert!(!narrower.is_approved(&url("/certs/b1")));
-    let open = remote("keys.provider.example", "*.provider.example");
-    assert!(open.is_approved(&url("/any/where?at=all")));
+    let path_limited = remote("keys.provider.example", certs);
+    assert!(path_limited.is_approved(&url("/certs/a")));
+    assert!(!path_limited.is_approved(&url("/other")));
+    assert!(!path_limited.is_approved(&url("/certs/a?b")));
+    let reason = rejection_reason(path_limited.certificate(&url("/other"), NOW).map(|_| ()));
+    let expected_reason = r#"`key_hosts` does not allow "keys.provider.example/other""#;
+    assert_eq!(reason, expected_reason);
+    let prefix_limited = remote("keys.provider.example/certs/a*", certs);
+    assert!(prefix_limited.is_approved(&url("/certs/a1")));
+    assert!(!prefix_limited.is_approved(&url("/certs/b1")));
+    let any_path = remote("keys.provider.example", "*.provider.example");
+    assert!(any_path.is_approved(&url("/any/where?at=all")));
 }
 
 #[tokio::test]
@@ -371,22 +377,22 @@ async fn an_unknown_key_refetches_the_key_set_only_after_a_delay() {
         );
         http_response("200 OK", "", &text)
     };
-    server.has("/jwks", set(&["a", "b"]));
+    server.set_response("/jwks", set(&["a", "b"]));
     let (remote, clock) = remote(&server, false);
-    let at = url("/jwks");
-    let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&at, "a") else {
+    let key_set_url = url("/jwks");
+    let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&key_set_url, "a") else {
         panic!("found before it was fetched");
     };
     remote.fetch(wanted.clone()).await;
-    assert!(remote.key_from_set(&at, "a").is_ok());
-    let find = |id: &str| remote.key_from_set(&at, id).map(|_| ());
+    assert!(remote.key_from_set(&key_set_url, "a").is_ok());
+    let find = |id: &str| remote.key_from_set(&key_set_url, id).map(|_| ());
     let unknown = Err(KeyLookupError::Rejected(
         "the key set has no key with that id".into(),
     ));
     assert_eq!(find("c"), unknown);
     assert_eq!(find("s"), unknown, "a symmetric key was taken");
     assert_eq!(find(""), unknown, "one of several was taken without a name");
-    server.has("/jwks", set(&["c"]));
+    server.set_response("/jwks", set(&["c"]));
     clock.advance(KEY_SET_REFETCH_INTERVAL);
     assert_eq!(find("c"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted).await;
@@ -400,16 +406,16 @@ async fn an_unknown_key_is_not_rejected_while_the_key_set_host_is_unreachable() 
     let server = KeyServer::start().await;
     let key = r#"{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#;
     let set = http_response("200 OK", "", &format!(r#"{{"keys":[{key}]}}"#));
-    server.has("/jwks", set);
+    server.set_response("/jwks", set);
     let (remote, clock) = remote(&server, false);
-    let at = url("/jwks");
-    let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&at, "a") else {
+    let key_set_url = url("/jwks");
+    let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&key_set_url, "a") else {
         panic!("found before it was fetched");
     };
     remote.fetch(wanted.clone()).await;
-    server.has("/jwks", http_response("503 Service Unavailable", "", ""));
+    server.set_response("/jwks", http_response("503 Service Unavailable", "", ""));
     clock.advance(KEY_SET_REFETCH_INTERVAL);
-    let find = |id: &str| remote.key_from_set(&at, id).map(|_| ());
+    let find = |id: &str| remote.key_from_set(&key_set_url, id).map(|_| ());
     assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted.clone()).await;
     assert_eq!(server.request_count(), 2);
@@ -457,13 +463,13 @@ async fn unapproved_hosts_are_never_contacted() {
 async fn untrusted_and_unreachable_servers_are_unavailable() {
     let server = KeyServer::start().await;
     let (untrusting, _) = remote_with(authority("another").into_roots(), server.address, false);
-    let reason = unavailable(certificate_at(&untrusting, "/a.pem").await);
+    let reason = unavailable_reason(certificate_at(&untrusting, "/a.pem").await);
     assert!(reason.contains("UnknownIssuer"), "{reason}");
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = closed.local_addr().unwrap();
     drop(closed);
     let (unreachable, _) = remote_with(server.roots(), address, false);
-    let reason = unavailable(certificate_at(&unreachable, "/a.pem").await);
+    let reason = unavailable_reason(certificate_at(&unreachable, "/a.pem").await);
     assert!(reason.contains("Connection refused"), "{reason}");
     assert_eq!(server.request_count(), 0);
 }
@@ -483,7 +489,7 @@ async fn a_name_that_resolves_to_a_private_address_is_not_contacted() {
 #[tokio::test]
 async fn a_proxy_is_used_except_for_hosts_with_a_configured_address() {
     let server = KeyServer::start().await;
-    server.has("/keys", http_response("200 OK", "", "{}"));
+    server.set_response("/keys", http_response("200 OK", "", "{}"));
     let closed = TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
@@ -501,7 +507,7 @@ async fn a_proxy_is_used_except_for_hosts_with_a_configured_address() {
 #[tokio::test]
 async fn a_key_is_fetched_through_the_tunnel_of_a_proxy() {
     let server = KeyServer::start().await;
-    server.has("/keys", http_response("200 OK", "", "{}"));
+    server.set_response("/keys", http_response("200 OK", "", "{}"));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let setting = format!("http://{}", listener.local_addr().unwrap());
     let proxy = hookgate_net::proxy::Proxy::from_setting(&setting, "".as_ref()).unwrap();
@@ -526,7 +532,7 @@ async fn a_key_is_fetched_through_the_tunnel_of_a_proxy() {
 #[tokio::test]
 async fn confirmation_sends_one_request_and_reports_the_result() {
     let server = KeyServer::start().await;
-    server.has("/confirm?Token=1", http_response("200 OK", "", "<xml/>"));
+    server.set_response("/confirm?Token=1", http_response("200 OK", "", "<xml/>"));
     let (remote, _) = remote(&server, false);
     assert_eq!(remote.confirm(&url("/confirm?Token=1")).await, Ok(()));
     assert_eq!(server.request_count(), 1);

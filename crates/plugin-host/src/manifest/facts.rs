@@ -21,8 +21,8 @@ pub struct FactError {
 impl Manifest {
     /// Checks that `varying` contains JSON pointers and that `content_headers` contains header names.
     pub(super) fn check_facts(&self) -> Result<(), FactError> {
-        let is_part = |at: &&String| !at.is_empty() && json::is_pointer(at);
-        if let Some(at) = self.varying.iter().find(|at| !is_part(at)) {
+        let is_valid_pointer = |at: &&String| !at.is_empty() && json::is_pointer(at);
+        if let Some(at) = self.varying.iter().find(|at| !is_valid_pointer(at)) {
             return Err(FactError {
                 field: "varying",
                 problem: format!(
@@ -54,7 +54,7 @@ pub struct ChallengeSpec {
 impl ChallengeSpec {
     /// Returns the most permissive format that is allowed. It applies to manifests that only set `signs_challenges`, as
     /// those of version 0.1.0 do.
-    pub fn widest() -> Self {
+    pub fn most_permissive() -> Self {
         Self {
             length: (1, MAX_CHALLENGE),
             characters: "A-Za-z0-9+/=_-".into(),
@@ -64,10 +64,10 @@ impl ChallengeSpec {
     /// Returns whether `text` is a valid challenge in this format.
     pub fn matches(&self, text: &[u8]) -> bool {
         let (min, max) = self.length;
-        (min..=max).contains(&text.len()) && text.iter().all(|byte| self.has(*byte))
+        (min..=max).contains(&text.len()) && text.iter().all(|byte| self.allows_byte(*byte))
     }
 
-    fn has(&self, byte: u8) -> bool {
+    fn allows_byte(&self, byte: u8) -> bool {
         let mut rest = self.characters.as_bytes();
         loop {
             rest = match rest {
@@ -92,9 +92,15 @@ impl ChallengeSpec {
     /// forged delivery signed as a challenge.
     pub(super) fn check(&self) -> Result<(), ManifestError> {
         let (min, max) = self.length;
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=_-".contains(&byte);
-        let plain = (0..=u8::MAX).all(|byte| !self.has(byte) || is_plain(byte));
-        if min == 0 || min > max || max > MAX_CHALLENGE || self.characters.is_empty() || !plain {
+        let is_safe_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=_-".contains(&byte);
+        let has_only_safe_bytes =
+            (0..=u8::MAX).all(|byte| !self.allows_byte(byte) || is_safe_byte(byte));
+        if min == 0
+            || min > max
+            || max > MAX_CHALLENGE
+            || self.characters.is_empty()
+            || !has_only_safe_bytes
+        {
             return Err(ManifestError::Challenge);
         }
         Ok(())
@@ -107,18 +113,18 @@ pub const MAX_CHALLENGE: usize = 256;
 impl Manifest {
     /// Returns the parts of an event (id, type, ordering key, body) that the signature does not cover with these
     /// options.
-    pub fn unsigned(&self, options: &BTreeMap<String, String>) -> BTreeSet<EventPart> {
+    pub fn unsigned_parts(&self, options: &BTreeMap<String, String>) -> BTreeSet<EventPart> {
         let labels = [
             (EventPart::Id, "id"),
             (EventPart::Type, "type"),
             (EventPart::Ordering, "ordering_key"),
         ];
-        let located = labels.into_iter().filter_map(|(label, option)| {
+        let part_locators = labels.into_iter().filter_map(|(label, option)| {
             let is_known = self.options.iter().any(|known| known.name == option);
             let locator = options.get(option).filter(|_| is_known)?;
             (!self.covers(options, locator)).then_some(label)
         });
-        located
+        part_locators
             .chain(self.unsigned.iter().copied())
             // For a generic plugin, the options determine whether the id is signed.
             .chain(
@@ -130,11 +136,12 @@ impl Manifest {
     }
 
     /// Returns whether the signature is known to cover the value at a locator that the host reads.
-    pub fn signs(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
+    pub fn signs_locator(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
         if self.options_define_verification() {
             return self.covers(options, locator);
         }
-        !self.unsigned.contains(&EventPart::Body) && is_in("{body}", locator, None, None)
+        !self.unsigned.contains(&EventPart::Body)
+            && template_includes("{body}", locator, None, None)
     }
 
     /// Describes the ordering key with the default options. Returns `None` if the manifest does not declare it.
@@ -153,8 +160,9 @@ impl Manifest {
 
     /// Returns whether the provider's events have ids with the default options.
     pub fn has_id(&self) -> bool {
-        let named = |option: &OptionSpec| option.name == "id" && option.default.is_some();
-        self.every_delivery_has_id || self.id_stable || self.options.iter().any(named)
+        let is_id_with_default =
+            |option: &OptionSpec| option.name == "id" && option.default.is_some();
+        self.every_delivery_has_id || self.id_stable || self.options.iter().any(is_id_with_default)
     }
 
     /// Returns a short description of what identifies an event with the default options.
@@ -168,17 +176,17 @@ impl Manifest {
     }
 
     /// Returns the names of the event parts that are not signed with the default options.
-    pub fn not_signed(&self) -> Vec<&'static str> {
+    pub fn unsigned_part_names(&self) -> Vec<&'static str> {
         let defaults = self.options.iter();
         let defaults =
             defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
-        let unsigned = self.unsigned(&defaults.collect());
+        let unsigned = self.unsigned_parts(&defaults.collect());
         unsigned.into_iter().map(EventPart::name).collect()
     }
 
-    /// Combines [`Self::identity`] and [`Self::not_signed`] into one description.
+    /// Combines [`Self::identity`] and [`Self::unsigned_part_names`] into one description.
     pub fn describe_event_id(&self) -> String {
-        match self.not_signed().join(", ").as_str() {
+        match self.unsigned_part_names().join(", ").as_str() {
             "" => self.identity().into(),
             names => format!("{} (not signed: {names})", self.identity()),
         }
@@ -192,8 +200,8 @@ impl Manifest {
     /// Returns whether the options define what is verified, as they do for generic plugins and their presets.
     pub(crate) fn options_define_verification(&self) -> bool {
         let options = ["signed", "algorithms", "token"];
-        let mut known = self.options.iter();
-        known.any(|option| options.contains(&option.name.as_str()))
+        let mut declared_options = self.options.iter();
+        declared_options.any(|option| options.contains(&option.name.as_str()))
     }
 
     /// Returns whether the signature that a generic plugin's options describe covers the value at `locator`.
@@ -204,8 +212,12 @@ impl Manifest {
                 .map(String::as_str)
                 .filter(|text| !text.is_empty())
         };
-        let has = |name: &str| self.options.iter().any(|option| option.name == name);
-        let template = match (has("signed"), has("algorithms"), has("token")) {
+        let declares_option = |name: &str| self.options.iter().any(|option| option.name == name);
+        let template = match (
+            declares_option("signed"),
+            declares_option("algorithms"),
+            declares_option("token"),
+        ) {
             (true, ..) => option("signed").unwrap_or("{body}"),
             // A JSON Web Token signs its claims. It covers the body only if a claim contains the body's digest, or if
             // the body is the token or its detached payload.
@@ -222,12 +234,17 @@ impl Manifest {
         };
         // Any of several locators may supply the value, so the signature must cover all of them.
         let mut parts = split_locators(locator);
-        parts.all(|part| is_in(template, part, option("timestamp"), option("id")))
+        parts.all(|part| template_includes(template, part, option("timestamp"), option("id")))
     }
 }
 
 /// Returns whether `template`, which describes the signed message, includes the value at `locator`.
-fn is_in(template: &str, locator: &str, timestamp: Option<&str>, id: Option<&str>) -> bool {
+fn template_includes(
+    template: &str,
+    locator: &str,
+    timestamp: Option<&str>,
+    id: Option<&str>,
+) -> bool {
     let has_placeholder = |name: &str| template.contains(&format!("{{{name}}}"));
     let (kind, _) = locator.split_once(':').unwrap_or((locator, ""));
     let by_kind = match kind {
@@ -282,8 +299,8 @@ mod tests {
         );
         let old = old.unwrap();
         assert!(old.id_stable && old.body_stable && old.unknown.is_empty());
-        assert_eq!(old.unsigned(&BTreeMap::new()), [EventPart::Id].into());
-        assert_eq!(old.challenge, Some(ChallengeSpec::widest()));
+        assert_eq!(old.unsigned_parts(&BTreeMap::new()), [EventPart::Id].into());
+        assert_eq!(old.challenge, Some(ChallengeSpec::most_permissive()));
     }
 
     #[test]
@@ -293,14 +310,14 @@ mod tests {
                 r#","challenge":{{"length":{length},"characters":"{characters}"}}"#
             ))
         };
-        let good = spec("[4,8]", "a-f0-9_-").unwrap().challenge.unwrap();
+        let valid_format = spec("[4,8]", "a-f0-9_-").unwrap().challenge.unwrap();
         for (text, matches) in [
             ("ab_-", true),
             ("abc", false),
             ("abcdefabc", false),
             ("abgh", false),
         ] {
-            assert_eq!(good.matches(text.as_bytes()), matches, "{text}");
+            assert_eq!(valid_format.matches(text.as_bytes()), matches, "{text}");
         }
         for (length, characters) in [
             ("[0,8]", "a"),
@@ -320,49 +337,49 @@ mod tests {
             .map(option)
             .join(",");
         let hmac = manifest(&format!(r#","options":[{options}]"#)).unwrap();
-        let with = |pairs: &[(&str, &str)]| {
+        let with_options = |pairs: &[(&str, &str)]| {
             let pairs = pairs
                 .iter()
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-            hmac.unsigned(&pairs.collect())
+            hmac.unsigned_parts(&pairs.collect())
         };
-        let all = |labels: &[EventPart]| labels.iter().copied().collect::<BTreeSet<_>>();
+        let set_of = |labels: &[EventPart]| labels.iter().copied().collect::<BTreeSet<_>>();
         assert_eq!(
-            with(&[("id", "json:/id"), ("type", "json:/type")]),
-            all(&[])
+            with_options(&[("id", "json:/id"), ("type", "json:/type")]),
+            set_of(&[])
         );
         assert_eq!(
-            with(&[("id", "header:X-Id"), ("type", "json:/type")]),
-            all(&[EventPart::Id])
+            with_options(&[("id", "header:X-Id"), ("type", "json:/type")]),
+            set_of(&[EventPart::Id])
         );
-        let in_template = [
+        let template_options = [
             ("signed", "{id}.{body}"),
             ("id", "header:X-Id"),
             ("type", "header:X-Type"),
         ];
-        assert_eq!(with(&in_template), all(&[EventPart::Type]));
+        assert_eq!(with_options(&template_options), set_of(&[EventPart::Type]));
         assert_eq!(
-            with(&[("signed", "{url}{body}"), ("ordering_key", "query:k")]),
-            all(&[])
+            with_options(&[("signed", "{url}{body}"), ("ordering_key", "query:k")]),
+            set_of(&[])
         );
         assert_eq!(
-            with(&[("ordering_key", "query:k")]),
-            all(&[EventPart::Ordering])
+            with_options(&[("ordering_key", "query:k")]),
+            set_of(&[EventPart::Ordering])
         );
         assert_eq!(
-            with(&[("id", "json:/id+header:X-State")]),
-            all(&[EventPart::Id])
+            with_options(&[("id", "json:/id+header:X-State")]),
+            set_of(&[EventPart::Id])
         );
         assert_eq!(
-            with(&[("id", "json:/id|header:X-Id"), ("type", "json:/t|json:/u")]),
-            all(&[EventPart::Id])
+            with_options(&[("id", "json:/id|header:X-Id"), ("type", "json:/t|json:/u")]),
+            set_of(&[EventPart::Id])
         );
         let token = manifest(
             &format!(r#","options":[{options},{{"name":"token"}}]"#)
                 .replace(r#"{"name":"signed"},"#, ""),
         );
         let options = [("id".to_owned(), "json:/id".to_owned())].into();
-        let all = all(&[EventPart::Id, EventPart::Body]);
-        assert_eq!(token.unwrap().unsigned(&options), all);
+        let id_and_body = set_of(&[EventPart::Id, EventPart::Body]);
+        assert_eq!(token.unwrap().unsigned_parts(&options), id_and_body);
     }
 }

@@ -7,17 +7,17 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use super::variants::{BODIES, MacRequest, pieces};
+use super::variants::{BODY_TRANSFORMS, MacRequest, to_message_parts};
 use crate::crypto::{self, Key, KeyForm, Mac};
 use crate::delivery::Delivery;
 use crate::delivery::url::Url;
 use crate::{Explanation, SignedBody, SignedSegment, SourceSetup, VerifyRequest, host};
 
 /// Fuel budget for one diagnosis. Hashing or copying a byte costs one unit.
-const FUEL: u64 = 300_000;
+const FUEL_BUDGET: u64 = 300_000;
 /// Time limit for one diagnosis. The sender is waiting, and a CPU without SHA instructions needs 2.6 ms to use all the
 /// fuel. Debug builds get more time, because running the plugin again would already exceed the limit.
-const TIME: Duration = if cfg!(debug_assertions) {
+const TIME_LIMIT: Duration = if cfg!(debug_assertions) {
     Duration::from_secs(1)
 } else {
     Duration::from_micros(700)
@@ -35,10 +35,10 @@ pub(crate) fn explain(
     fuel: u64,
     rehearse: impl FnOnce() -> Option<Vec<VerifyRequest>>,
 ) -> Explanation {
-    let until = Instant::now() + TIME;
+    let until = Instant::now() + TIME_LIMIT;
     // The dry run computes each MAC twice.
-    let left = FUEL.checked_sub(fuel.saturating_mul(2));
-    let Some(left) = left.filter(|_| delivery.body.len() <= MAX_BODY) else {
+    let remaining_fuel = FUEL_BUDGET.checked_sub(fuel.saturating_mul(2));
+    let Some(left) = remaining_fuel.filter(|_| delivery.body.len() <= MAX_BODY) else {
         return Explanation::default();
     };
     let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_BODY);
@@ -48,8 +48,8 @@ pub(crate) fn explain(
         return Explanation::default();
     }
     let verify_requests = rehearse().unwrap_or_default();
-    let plain = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
-    let (body, other_body) = match (setup.signed_body, plain) {
+    let decompressed = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
+    let (body, other_body) = match (setup.signed_body, decompressed) {
         (SignedBody::Decoded, Some(plain)) => {
             let description = "with `signed_body = \"wire\"`: over the bytes as sent";
             (plain, Some((description, &*delivery.body)))
@@ -68,11 +68,11 @@ pub(crate) fn explain(
         remaining: Cell::new(left),
         until,
     };
-    let tried = || verify_requests.iter().filter_map(MacRequest::from_request);
+    let mac_requests = || verify_requests.iter().filter_map(MacRequest::from_request);
     let path = Url::parse(&delivery.target).path;
     Explanation {
-        would_match: tried().find_map(|tried| search.find_match(&tried)),
-        signs_path: tried().any(|tried| tried.find(path).is_some()),
+        would_match: mac_requests().find_map(|tried| search.find_match(&tried)),
+        signs_path: mac_requests().any(|tried| tried.find(path).is_some()),
         encoding: decoded
             .as_ref()
             .and_then(|decoded| Some(decoded.as_ref().err()?.to_string())),
@@ -96,9 +96,9 @@ struct MismatchSearch<'a> {
 impl MismatchSearch<'_> {
     /// Charges fuel for `bytes` bytes. Returns `false` if the fuel or the time has run out.
     fn try_charge(&self, bytes: usize) -> bool {
-        let left = self.remaining.get().checked_sub(bytes as u64);
-        self.remaining.set(left.unwrap_or(0));
-        left.is_some() && Instant::now() < self.until
+        let remaining_fuel = self.remaining.get().checked_sub(bytes as u64);
+        self.remaining.set(remaining_fuel.unwrap_or(0));
+        remaining_fuel.is_some() && Instant::now() < self.until
     }
 
     /// Returns a description of the change that makes this MAC match, if one is found.
@@ -106,27 +106,27 @@ impl MismatchSearch<'_> {
         self.try_charge(FUEL_PER_MAC + 8 * tried.text.len())
             .then_some(())?;
         let keys = self.setup.keys.get(tried.secret)?;
-        let macs = tried.macs();
+        let macs = tried.mac_variants();
         tried
-            .signatures()
+            .signature_variants()
             .into_iter()
             .find_map(|(read, signature)| {
                 let (computed, mac) = macs
                     .iter()
                     .find(|(_, mac)| mac.length() == signature.len())?;
                 let matches = |keys: &[Key], message: &[SignedSegment], body: &[u8]| {
-                    self.is_of(*mac, keys, (message, body), &signature)
+                    self.signature_matches(*mac, keys, (message, body), &signature)
                 };
                 let changes: Vec<_> = computed.iter().cloned().chain(read).collect();
                 if changes.is_empty() {
-                    self.by_one_change(tried, keys, matches)
+                    self.try_single_changes(tried, keys, matches)
                 } else {
                     matches(keys, tried.message, self.body).then(|| changes.join(", "))
                 }
             })
     }
 
-    fn is_of(
+    fn signature_matches(
         &self,
         mac: Mac,
         keys: &[Key],
@@ -134,12 +134,12 @@ impl MismatchSearch<'_> {
         signature: &[u8],
     ) -> bool {
         self.try_charge(keys.len() * (length(message, body) + FUEL_PER_MAC))
-            && crypto::verify_mac(mac, keys, &pieces(message, body), signature).is_some()
+            && crypto::verify_mac(mac, keys, &to_message_parts(message, body), signature).is_some()
     }
 
     /// Tries other URLs, bodies, key formats and message layouts one at a time. Returns a description of the first
     /// change that makes the signature match.
-    fn by_one_change(
+    fn try_single_changes(
         &self,
         tried: &MacRequest<'_>,
         keys: &[Key],
@@ -155,33 +155,33 @@ impl MismatchSearch<'_> {
         };
         let by_url = || {
             self.try_charge(length(message, b"")).then_some(())?;
-            let urls = tried.urls(self.delivery, self.setup.public_url.as_deref());
+            let urls = tried.url_variants(self.delivery, self.setup.public_url.as_deref());
             urls.into_iter().find_map(try_message)
         };
         let by_key = || {
-            let mut forms = keys.iter().flat_map(forms);
+            let mut forms = keys.iter().flat_map(keys_in_other_forms);
             let (form, _) =
                 forms.find(|(_, key)| matches(std::slice::from_ref(key), message, body))?;
             Some(format!("with the key's form \"{form}\""))
         };
-        let by_bodies = |transforms: &[(&str, super::variants::BodyTransform)]| {
+        let try_body_transforms = |transforms: &[(&str, super::variants::BodyTransform)]| {
             let transforms = transforms
                 .iter()
                 .filter(|_| message.contains(&SignedSegment::Body));
             let mut transforms = transforms.take_while(|_| self.try_charge(body.len() / 2));
             transforms.find_map(|(description, before)| try_body((description, &before(body)?)))
         };
-        let by_shape = || {
+        let try_layouts = || {
             self.try_charge(length(message, b"")).then_some(())?;
-            tried.shapes().into_iter().find_map(try_message)
+            tried.layout_variants().into_iter().find_map(try_message)
         };
-        let (common, rare) = BODIES.split_at(3);
+        let (common, rare) = BODY_TRANSFORMS.split_at(3);
         (self.other_body.and_then(try_body))
             .or_else(by_url)
-            .or_else(|| by_bodies(common))
+            .or_else(|| try_body_transforms(common))
             .or_else(by_key)
-            .or_else(|| by_bodies(rare))
-            .or_else(by_shape)
+            .or_else(|| try_body_transforms(rare))
+            .or_else(try_layouts)
     }
 }
 
@@ -196,15 +196,15 @@ fn length(message: &[SignedSegment], body: &[u8]) -> usize {
 }
 
 /// Returns the keys that the configured secret would produce in other formats, each with the format's name.
-fn forms(key: &Key) -> impl Iterator<Item = (&'static str, Key)> {
+fn keys_in_other_forms(key: &Key) -> impl Iterator<Item = (&'static str, Key)> {
     let forms = [
-        ("hex", key.decoded(KeyForm::Hex)),
-        ("base64", key.decoded(KeyForm::Base64)),
-        ("whsec", key.decoded(KeyForm::Whsec)),
-        ("nfkd", key.decoded(KeyForm::Nfkd)),
-        ("raw", key.in_form(KeyForm::Hex)),
-        ("raw", key.in_form(KeyForm::Base64)),
-        ("raw", key.in_form(KeyForm::Whsec)),
+        ("hex", key.decoded_as(KeyForm::Hex)),
+        ("base64", key.decoded_as(KeyForm::Base64)),
+        ("whsec", key.decoded_as(KeyForm::Whsec)),
+        ("nfkd", key.decoded_as(KeyForm::Nfkd)),
+        ("raw", key.encoded_as(KeyForm::Hex)),
+        ("raw", key.encoded_as(KeyForm::Base64)),
+        ("raw", key.encoded_as(KeyForm::Whsec)),
     ];
     forms
         .into_iter()
@@ -221,30 +221,30 @@ mod tests {
     fn a_signature_over_another_content_coding_is_diagnosed() {
         use std::io::Write as _;
         let text = b"{\"a\":1}";
-        let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        coded.write_all(text).unwrap();
-        let coded = coded.finish().unwrap();
-        let with = |signed_body, signed_content: &[u8]| {
-            let mut request = delivery(&coded);
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(text).unwrap();
+        let compressed = encoder.finish().unwrap();
+        let diagnose_with = |signed_body, signed_content: &[u8]| {
+            let mut request = delivery(&compressed);
             let gzip = http::HeaderValue::from_static("gzip");
             request.headers.insert(http::header::CONTENT_ENCODING, gzip);
             let mut setup = setup(KeyForm::Raw, TEXT);
             setup.signed_body = signed_body;
             find_match(verify_request(signed_content, TEXT), &request, &setup).unwrap_or_default()
         };
-        assert!(with(SignedBody::Wire, text).contains("\"decoded\""));
-        assert!(with(SignedBody::Decoded, &coded).contains("\"wire\""));
-        assert_eq!(with(SignedBody::Wire, b"another"), "");
+        assert!(diagnose_with(SignedBody::Wire, text).contains("\"decoded\""));
+        assert!(diagnose_with(SignedBody::Decoded, &compressed).contains("\"wire\""));
+        assert_eq!(diagnose_with(SignedBody::Wire, b"another"), "");
     }
 
     #[test]
-    fn a_secret_whose_normal_form_is_the_key_is_named() {
-        let typed = "s\u{e9}cret of sixteen".as_bytes();
-        let normal = "se\u{301}cret of sixteen".as_bytes();
+    fn a_secret_that_differs_only_in_unicode_normalization_is_diagnosed() {
+        let composed_secret = "s\u{e9}cret of sixteen".as_bytes();
+        let decomposed_secret = "se\u{301}cret of sixteen".as_bytes();
         let found = find_match(
-            verify_request(b"{}", normal),
+            verify_request(b"{}", decomposed_secret),
             &delivery(b"{}"),
-            &setup(KeyForm::Raw, typed),
+            &setup(KeyForm::Raw, composed_secret),
         );
         assert_eq!(found.as_deref(), Some("with the key's form \"nfkd\""));
     }
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn the_search_stops_when_out_of_fuel() {
+    fn the_diagnosis_stops_when_out_of_fuel() {
         let setup = setup(KeyForm::Raw, TEXT);
         let body = vec![b'x'; 40_000];
         // The empty body is the last body variant to be tried.
@@ -346,27 +346,30 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "it is time that has to pass")]
-    fn the_search_stops_at_its_deadline() {
+    fn the_diagnosis_stops_at_its_deadline() {
         let delivery = delivery(b"{}");
         let setup = setup(KeyForm::Raw, TEXT);
         assert!(find_match(verify_request(b"{}\n", TEXT), &delivery, &setup).is_some());
-        let slowly = || {
-            std::thread::sleep(TIME);
+        let slow_rehearsal = || {
+            std::thread::sleep(TIME_LIMIT);
             Some(vec![verify_request(b"{}\n", TEXT)])
         };
-        assert_eq!(explain(&delivery, &setup, 0, slowly).would_match, None);
+        assert_eq!(
+            explain(&delivery, &setup, 0, slow_rehearsal).would_match,
+            None
+        );
     }
 
     #[test]
-    fn a_costly_delivery_is_not_run_again() {
+    fn an_expensive_delivery_is_not_rerun_for_diagnosis() {
         use std::io::Write as _;
-        let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        coded.write_all(&vec![b'x'; 2 * MAX_BODY]).unwrap();
-        let mut bomb = delivery(&coded.finish().unwrap());
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(&vec![b'x'; 2 * MAX_BODY]).unwrap();
+        let mut bomb = delivery(&encoder.finish().unwrap());
         let gzip = http::HeaderValue::from_static("gzip");
         bomb.headers.insert(http::header::CONTENT_ENCODING, gzip);
         let large = delivery(&vec![b'x'; MAX_BODY + 1]);
-        for (delivery, fuel) in [(delivery(b""), FUEL / 2 + 1), (large, 0), (bomb, 0)] {
+        for (delivery, fuel) in [(delivery(b""), FUEL_BUDGET / 2 + 1), (large, 0), (bomb, 0)] {
             let found = explain(&delivery, &SourceSetup::default(), fuel, || {
                 panic!("it is run again")
             });

@@ -64,63 +64,65 @@ impl<'a> MacRequest<'a> {
     }
 
     /// Returns the candidate MAC algorithms, starting with the one that the plugin uses.
-    pub fn macs(&self) -> Vec<Variant<Mac>> {
+    pub fn mac_variants(&self) -> Vec<Variant<Mac>> {
         let hashes = [
             (Hash::Sha256, "hmac-sha256"),
             (Hash::Sha1, "hmac-sha1"),
             (Hash::Sha512, "hmac-sha512"),
             (Hash::Sha384, "hmac-sha384"),
         ];
-        let others = hashes
+        let other_macs = hashes
             .into_iter()
             .filter(|(hash, _)| Mac::Hmac(*hash) != self.mac);
-        let others = others.map(|(hash, name)| (Some(format!("as {name}")), Mac::Hmac(hash)));
+        let other_macs =
+            other_macs.map(|(hash, name)| (Some(format!("as {name}")), Mac::Hmac(hash)));
         // The message of a plain digest includes the secret, so it cannot be reused for an HMAC.
         let is_hmac = !matches!(self.mac, Mac::Plain(_));
         std::iter::once((None, self.mac))
-            .chain(others.filter(|_| is_hmac))
+            .chain(other_macs.filter(|_| is_hmac))
             .collect()
     }
 
     /// Returns the possible decodings of the signature text, starting with the one that the plugin uses.
-    pub fn signatures(&self) -> Vec<Variant<Vec<u8>>> {
+    pub fn signature_variants(&self) -> Vec<Variant<Vec<u8>>> {
         let encodings = [
             (Encoding::Hex, "hexadecimal"),
             (Encoding::Base64, "base64"),
             (Encoding::Base64Url, "URL-safe base64"),
         ];
-        let own = self.encoding.decode(self.text).map(|bytes| (None, bytes));
+        let own_decoding = self.encoding.decode(self.text).map(|bytes| (None, bytes));
         let text = String::from_utf8_lossy(self.text);
         let parts = text.split([',', ';', ' ']).map(str::trim);
         let parts = parts.flat_map(|part| {
-            let named = part
+            let name_and_value = part
                 .split_once('=')
                 .filter(|(name, _)| name.len() <= MAX_NAME);
-            let behind = named.map(|(name, rest)| (Some(name), rest));
-            [Some((None, part)), behind].into_iter().flatten()
+            let value_after_name = name_and_value.map(|(name, rest)| (Some(name), rest));
+            [Some((None, part)), value_after_name].into_iter().flatten()
         });
-        let others = parts.flat_map(|(name, part)| {
+        let other_decodings = parts.flat_map(|(name, part)| {
             encodings.iter().filter_map(move |(encoding, called)| {
                 let bytes = encoding
                     .decode(part.as_bytes())
                     .filter(|bytes| bytes.len() >= 16)?;
-                let behind = name.map_or(String::new(), |name| format!(" after \"{name}=\""));
+                let name_suffix = name.map_or(String::new(), |name| format!(" after \"{name}=\""));
                 Some((
-                    Some(format!("with the signature as {called}{behind}")),
+                    Some(format!("with the signature as {called}{name_suffix}")),
                     bytes,
                 ))
             })
         });
-        let own_bytes = own.as_ref().map(|(_, bytes)| bytes.clone());
-        let others = others.filter(|(_, bytes)| Some(bytes) != own_bytes.as_ref());
-        own.into_iter().chain(others).collect()
+        let own_bytes = own_decoding.as_ref().map(|(_, bytes)| bytes.clone());
+        let other_decodings =
+            other_decodings.filter(|(_, bytes)| Some(bytes) != own_bytes.as_ref());
+        own_decoding.into_iter().chain(other_decodings).collect()
     }
 
     /// Returns the candidate layouts of the message (order of the parts, unit of the timestamp), starting with the one
     /// that the plugin uses.
-    pub fn shapes(&self) -> Vec<Variant<Vec<SignedSegment>>> {
+    pub fn layout_variants(&self) -> Vec<Variant<Vec<SignedSegment>>> {
         let mut shapes = vec![(None, self.message.to_vec())];
-        shapes.extend(in_another_unit(self.message));
+        shapes.extend(timestamp_unit_variant(self.message));
         let rest: Vec<_> = self
             .message
             .iter()
@@ -132,10 +134,10 @@ impl<'a> MacRequest<'a> {
                 Some("over the body alone".into()),
                 vec![SignedSegment::Body],
             ));
-            let behind = [vec![SignedSegment::Body], rest.clone()].concat();
-            shapes.push((Some("with the body first".into()), behind));
-            let before = [rest.clone(), vec![SignedSegment::Body]].concat();
-            shapes.push((Some("with the body last".into()), before));
+            let body_first = [vec![SignedSegment::Body], rest.clone()].concat();
+            shapes.push((Some("with the body first".into()), body_first));
+            let body_last = [rest.clone(), vec![SignedSegment::Body]].concat();
+            shapes.push((Some("with the body last".into()), body_last));
             shapes.push((Some("without the body".into()), rest));
         }
         let mut distinct = Vec::<Variant<Vec<SignedSegment>>>::new();
@@ -149,30 +151,30 @@ impl<'a> MacRequest<'a> {
 
     /// Returns a copy of the message for each other URL that the provider may have called. The result is empty if the
     /// message does not contain the URL.
-    pub fn urls(
+    pub fn url_variants(
         &self,
         delivery: &Delivery,
         public_url: Option<&str>,
     ) -> Vec<Variant<Vec<SignedSegment>>> {
-        let tried = public_url.map_or_else(
+        let tried_url = public_url.map_or_else(
             || delivery.target.clone(),
             |configured| delivery.external_url(configured),
         );
-        let Some((index, bytes, at)) = self.find(&tried) else {
+        let Some((index, bytes, at)) = self.find(&tried_url) else {
             return Vec::new();
         };
-        let with = |url: String| {
+        let message_with_url = |url: String| {
             let mut message = self.message.to_vec();
-            let changed = [&bytes[..at], url.as_bytes(), &bytes[at + tried.len()..]];
+            let changed = [&bytes[..at], url.as_bytes(), &bytes[at + tried_url.len()..]];
             message[index] = SignedSegment::Bytes(changed.concat());
             (
-                Some(format!("with the URL {}", Url::parse(&url).shown())),
+                Some(format!("with the URL {}", Url::parse(&url).redacted())),
                 message,
             )
         };
-        other_urls(&tried, public_url, delivery)
+        other_urls(&tried_url, public_url, delivery)
             .into_iter()
-            .map(with)
+            .map(message_with_url)
             .collect()
     }
 
@@ -194,9 +196,9 @@ impl<'a> MacRequest<'a> {
 /// Returns variations of the URL `tried` that a proxy or a typo in `public_url` commonly causes.
 fn other_urls(tried: &str, configured: Option<&str>, delivery: &Delivery) -> Vec<String> {
     let url = Url::parse(tried);
-    let slashed = format!("{}/", url.path);
-    let path = url.path.strip_suffix('/').unwrap_or(&slashed);
-    let mut all = vec![Url { path, ..url }, Url { query: None, ..url }];
+    let path_with_slash = format!("{}/", url.path);
+    let path = url.path.strip_suffix('/').unwrap_or(&path_with_slash);
+    let mut candidates = vec![Url { path, ..url }, Url { query: None, ..url }];
     let (other_scheme, port) = match url.scheme {
         "https://" => ("http://", ":443"),
         _ => ("https://", ":80"),
@@ -208,14 +210,14 @@ fn other_urls(tried: &str, configured: Option<&str>, delivery: &Delivery) -> Vec
         .filter(|_| !url.host.ends_with(']'));
     if !url.scheme.is_empty() {
         let host = without_port.map_or(&*with_port, |(host, _)| host);
-        all.insert(
+        candidates.insert(
             0,
             Url {
                 scheme: other_scheme,
                 ..url
             },
         );
-        all.extend([Url { host, ..url }, Url { user: "", ..url }]);
+        candidates.extend([Url { host, ..url }, Url { user: "", ..url }]);
         // Also try the host and target from the request itself.
         let headers = &delivery.headers;
         let host = headers
@@ -227,11 +229,11 @@ fn other_urls(tried: &str, configured: Option<&str>, delivery: &Delivery) -> Vec
             host,
             ..Url::parse(&delivery.target)
         };
-        all.extend([Url { host, ..url }, received]);
+        candidates.extend([Url { host, ..url }, received]);
     }
-    all.extend(configured.map(Url::parse));
+    candidates.extend(configured.map(Url::parse));
     let mut texts = Vec::new();
-    for text in all.iter().map(Url::text) {
+    for text in candidates.iter().map(Url::text) {
         if text != tried && !texts.contains(&text) {
             texts.push(text);
         }
@@ -240,7 +242,7 @@ fn other_urls(tried: &str, configured: Option<&str>, delivery: &Delivery) -> Vec
 }
 
 /// Returns the message with its timestamp converted from seconds to milliseconds, or vice versa.
-fn in_another_unit(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegment>>> {
+fn timestamp_unit_variant(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegment>>> {
     let (index, text) = message.iter().enumerate().find_map(|(index, segment)| {
         let SignedSegment::Bytes(bytes) = segment else {
             return None;
@@ -261,7 +263,7 @@ fn in_another_unit(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegmen
 }
 
 /// Converts `message` into MAC input, substituting `body` for the body segment.
-pub fn pieces<'a>(message: &'a [SignedSegment], body: &'a [u8]) -> Vec<MessagePart<'a>> {
+pub fn to_message_parts<'a>(message: &'a [SignedSegment], body: &'a [u8]) -> Vec<MessagePart<'a>> {
     let piece = |segment: &'a SignedSegment| match segment {
         SignedSegment::Bytes(bytes) => MessagePart::Bytes(bytes),
         SignedSegment::Body => MessagePart::Bytes(body),
@@ -276,43 +278,46 @@ pub type BodyTransform = fn(&[u8]) -> Option<Vec<u8>>;
 
 /// Transformations that undo the changes that tools between a provider and the gateway make to a body. The most common
 /// come first.
-pub const BODIES: [(&str, BodyTransform); 15] = [
+pub const BODY_TRANSFORMS: [(&str, BodyTransform); 15] = [
     ("without the body's last line break", |body| {
-        let without = body.strip_suffix(b"\r\n").or(body.strip_suffix(b"\n"));
-        without.map(<[u8]>::to_vec)
+        let without_newline = body.strip_suffix(b"\r\n").or(body.strip_suffix(b"\n"));
+        without_newline.map(<[u8]>::to_vec)
     }),
     ("with a line break after the body", |body| {
         Some([body, b"\n"].concat())
     }),
     ("with the body's JSON without spaces", |body| {
-        spaced(body, JsonSpacing::None)
+        reformat_whitespace(body, JsonSpacing::None)
     }),
     (
         "with a space after each , and : of the body's JSON",
-        |body| spaced(body, JsonSpacing::OneLine),
+        |body| reformat_whitespace(body, JsonSpacing::OneLine),
     ),
     ("with the body's JSON indented by two spaces", |body| {
-        spaced(body, JsonSpacing::Indented)
+        reformat_whitespace(body, JsonSpacing::Indented)
     }),
     (
         "with the body decompressed as gzip, although no Content-Encoding declares it",
-        gunzipped,
+        gunzip_body,
     ),
     ("with the body's base64 decoded", |body| {
         BASE64.decode(body.trim_ascii()).ok()
     }),
-    ("with the body's non-ASCII characters as \\uXXXX", escaped),
+    (
+        "with the body's non-ASCII characters as \\uXXXX",
+        escape_non_ascii,
+    ),
     ("with / as \\/ in the body", |body| {
-        replaced(body, "/", "\\/")
+        replace_text(body, "/", "\\/")
     }),
     ("with \\/ as / in the body", |body| {
-        replaced(body, "\\/", "/")
+        replace_text(body, "\\/", "/")
     }),
     ("with CR LF as LF in the body", |body| {
-        replaced(body, "\r\n", "\n")
+        replace_text(body, "\r\n", "\n")
     }),
     ("with LF as CR LF in the body", |body| {
-        replaced(body, "\n", "\r\n")
+        replace_text(body, "\n", "\r\n")
     }),
     ("without the white space around the body", |body| {
         Some(body.trim_ascii().to_vec())
@@ -328,21 +333,21 @@ pub const BODIES: [(&str, BodyTransform); 15] = [
 ];
 
 /// Limit in bytes on how much a transformation may expand a body.
-const MAX_GROWN: usize = 256 << 10;
+const MAX_EXPANSION_BYTES: usize = 256 << 10;
 
-fn replaced(body: &[u8], old: &str, new: &str) -> Option<Vec<u8>> {
+fn replace_text(body: &[u8], old: &str, new: &str) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(body)
         .ok()
         .filter(|text| text.contains(old))?;
     Some(text.replace(old, new).into_bytes())
 }
 
-fn gunzipped(body: &[u8]) -> Option<Vec<u8>> {
+fn gunzip_body(body: &[u8]) -> Option<Vec<u8>> {
     body.starts_with(&[0x1f, 0x8b]).then_some(())?;
-    host::gunzipped(body, MAX_GROWN).map(Vec::from)
+    host::gunzipped(body, MAX_EXPANSION_BYTES).map(Vec::from)
 }
 
-fn escaped(body: &[u8]) -> Option<Vec<u8>> {
+fn escape_non_ascii(body: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(body)
         .ok()
         .filter(|text| !text.is_ascii())?;
@@ -371,25 +376,25 @@ enum JsonSpacing {
 
 /// Reformats the whitespace between JSON tokens. The tokens stay byte for byte the same, which parsing and serializing
 /// would not guarantee.
-fn spaced(json: &[u8], spaces: JsonSpacing) -> Option<Vec<u8>> {
+fn reformat_whitespace(json: &[u8], spaces: JsonSpacing) -> Option<Vec<u8>> {
     matches!(json.trim_ascii_start().first(), Some(b'{' | b'[')).then_some(())?;
-    let mut spaced = Vec::with_capacity(json.len());
+    let mut reformatted = Vec::with_capacity(json.len());
     let mut end = 0;
     for (whitespace, token) in json_tokens(json) {
         if let (JsonSpacing::Indented, Whitespace::Line(depth)) = (spaces, whitespace) {
-            spaced.push(b'\n');
-            spaced.resize(spaced.len() + 2 * depth, b' ');
-        } else if spaces != JsonSpacing::None && matches!(spaced.last(), Some(b',' | b':')) {
-            spaced.push(b' ');
+            reformatted.push(b'\n');
+            reformatted.resize(reformatted.len() + 2 * depth, b' ');
+        } else if spaces != JsonSpacing::None && matches!(reformatted.last(), Some(b',' | b':')) {
+            reformatted.push(b' ');
         }
         end = token.end;
-        spaced.extend_from_slice(&json[token]);
+        reformatted.extend_from_slice(&json[token]);
         // The total indentation grows quadratically with the nesting depth.
-        if spaced.len() > json.len() + MAX_GROWN {
+        if reformatted.len() > json.len() + MAX_EXPANSION_BYTES {
             return None;
         }
     }
-    json[end..].trim_ascii().is_empty().then_some(spaced)
+    json[end..].trim_ascii().is_empty().then_some(reformatted)
 }
 
 #[cfg(test)]
@@ -399,29 +404,30 @@ mod tests {
     #[test]
     fn json_is_changed_only_between_tokens() {
         let json = b"{ \"a b\" : [1.50, {}],\n \"c\\\",d e\": \"\\\\\" }\n";
-        let with = |spaces| String::from_utf8(spaced(json, spaces).unwrap()).unwrap();
+        let reformat =
+            |spaces| String::from_utf8(reformat_whitespace(json, spaces).unwrap()).unwrap();
         assert_eq!(
-            with(JsonSpacing::None),
+            reformat(JsonSpacing::None),
             r#"{"a b":[1.50,{}],"c\",d e":"\\"}"#
         );
         assert_eq!(
-            with(JsonSpacing::OneLine),
+            reformat(JsonSpacing::OneLine),
             r#"{"a b": [1.50, {}], "c\",d e": "\\"}"#
         );
         let indented = "{\n  \"a b\": [\n    1.50,\n    {}\n  ],\n  \"c\\\",d e\": \"\\\\\"\n}";
-        assert_eq!(with(JsonSpacing::Indented), indented);
+        assert_eq!(reformat(JsonSpacing::Indented), indented);
     }
 
     #[test]
     fn invalid_or_excessively_growing_json_is_not_reformatted() {
         for body in [b"a=1".as_slice(), b"", b"{\"a", b"{\"a\\", &[b'['; 10_000]] {
-            assert_eq!(spaced(body, JsonSpacing::Indented), None);
+            assert_eq!(reformat_whitespace(body, JsonSpacing::Indented), None);
         }
     }
 
     #[test]
     fn letters_beyond_ascii_are_escaped_as_json_does() {
-        let escaped = escaped("aé😀".as_bytes());
+        let escaped = escape_non_ascii("aé😀".as_bytes());
         assert_eq!(escaped.unwrap(), b"a\\u00e9\\ud83d\\ude00");
     }
 }

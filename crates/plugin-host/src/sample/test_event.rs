@@ -9,7 +9,7 @@ use super::{SampleError, SampleRequest, SampleValues, named_headers, sign};
 use crate::{Plugin as _, SourceSetup, WasmPlugin, grammar};
 
 /// The substitute need not be secret, because no request from outside is verified with it.
-const SUBSTITUTE: &str = "the-substitute-secret-of-a-test-event";
+const SUBSTITUTE_SECRET: &str = "the-substitute-secret-of-a-test-event";
 
 /// Returns the locator and the template of the token, for a generic plugin whose sample has none.
 fn token(plugin: &WasmPlugin, setup: &SourceSetup) -> Option<(String, String)> {
@@ -21,7 +21,7 @@ fn token(plugin: &WasmPlugin, setup: &SourceSetup) -> Option<(String, String)> {
     {
         return None;
     }
-    let locator = *grammar::alternatives(setup.options.get("token")?).first()?;
+    let locator = *grammar::split_alternatives(setup.options.get("token")?).first()?;
     let is_base64 = setup
         .options
         .get("encoding")
@@ -43,7 +43,7 @@ pub fn sign_test_event(
 ) -> Result<(SampleRequest, Arc<SourceSetup>), SampleError> {
     let setup = Arc::new(SourceSetup {
         label: source.label.clone(),
-        keys: source.keys.with_every_secret(SUBSTITUTE),
+        keys: source.keys.with_every_secret(SUBSTITUTE_SECRET),
         options: source.options.clone(),
         public_url: source.public_url.clone(),
         signed_body: source.signed_body,

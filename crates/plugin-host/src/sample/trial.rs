@@ -5,13 +5,13 @@ use std::sync::Arc;
 use http::{HeaderMap, Method};
 
 use super::{
-    PlaceholderSignature, SampleBuilder, SampleError, SampleRequest, SampleValues, UNSIGNED,
-    named_headers, sign,
+    PlaceholderSignature, SampleBuilder, SampleError, SampleRequest, SampleValues,
+    UNSIGNED_SAMPLE_LABEL, named_headers, sign,
 };
 use crate::crypto::Keyring;
 use crate::delivery::Verdict;
 use crate::{
-    HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, WasmPlugin, grammar, misconfigured,
+    HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, WasmPlugin, configuration_error, grammar,
 };
 
 /// The fixed time at which the sample is signed and verified, as Unix time in milliseconds.
@@ -36,7 +36,7 @@ pub(crate) fn run_trial(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialR
     };
     let handled = plugin.handle(&empty.delivery(&draft), setup);
     if let Ok(Verdict::Reject(rejection)) = handled.map(|handled| handled.verdict)
-        && let Some(wrong) = misconfigured(&rejection.reason)
+        && let Some(wrong) = configuration_error(&rejection.reason)
     {
         return TrialResult::Misconfigured(wrong.to_owned());
     }
@@ -48,15 +48,15 @@ pub(crate) fn run_trial(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialR
         .any(|name| name.starts_with("algorithm"));
     let signed = sign(plugin, setup, &draft);
     let handshake = mistaken_for_handshake(plugin, setup, &draft, signed.as_ref().ok());
-    let tried = match signed {
+    let trial_result = match signed {
         Ok(_) => TrialResult::Passed,
         Err(SampleError::Rejected {
             what: subject,
             reason,
-        }) => match misconfigured(&reason) {
+        }) => match configuration_error(&reason) {
             Some(wrong) => TrialResult::Misconfigured(wrong.to_owned()),
             // The plugin requested no signature that the host can produce, because the host does not have its keys.
-            None if subject == UNSIGNED => TrialResult::Unknown,
+            None if subject == UNSIGNED_SAMPLE_LABEL => TrialResult::Unknown,
             // A generic plugin's options may require data other than headers, which its sample lacks.
             None if manifest.is_generic() => TrialResult::Unknown,
             None => TrialResult::Rejected(reason),
@@ -65,12 +65,12 @@ pub(crate) fn run_trial(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialR
         // Report a missing key only if the options specify the algorithm. Otherwise a real delivery might be verified
         // with a different key.
         Err(obstacle) if manifest.options_define_verification() && names_algorithm => {
-            lacks_key(&obstacle, &setup.keys)
+            describe_missing_key(&obstacle, &setup.keys)
                 .map_or(TrialResult::Unknown, TrialResult::Misconfigured)
         }
         Err(_) => TrialResult::Unknown,
     };
-    match (tried, handshake) {
+    match (trial_result, handshake) {
         (TrialResult::Passed | TrialResult::Unknown, Some(option)) => {
             TrialResult::Handshake(option)
         }
@@ -98,43 +98,43 @@ fn mistaken_for_handshake(
         option_value("header"),
         option_value("token"),
     ];
-    let is_proof = |locator: &str| proofs.iter().any(|it| it.eq_ignore_ascii_case(locator));
-    let mut lacked =
-        grammar::conditions(option_value("challenge_if")).filter_map(|it| it.strip_prefix('!'));
+    let is_credential = |locator: &str| proofs.iter().any(|it| it.eq_ignore_ascii_case(locator));
+    let mut negated_conditions = grammar::split_conditions(option_value("challenge_if"))
+        .filter_map(|it| it.strip_prefix('!'));
     // If `challenge_if` tests for the absence of anything but the signature, a generic sample proves nothing: real
     // events may have that value.
-    if manifest.is_generic() && !lacked.all(is_proof) {
+    if manifest.is_generic() && !negated_conditions.all(is_credential) {
         return None;
     }
-    let mut bare = SampleBuilder::new(manifest, setup, draft)
+    let mut unsigned_request = SampleBuilder::new(manifest, setup, draft)
         .ok()?
         .request(&PlaceholderSignature)
         .ok()?;
     for header in manifest.signature_headers(&setup.options) {
-        bare.headers.remove(header);
+        unsigned_request.headers.remove(header);
     }
     let is_handshake = |request: &SampleRequest| {
         let handled = plugin.handle(&request.delivery(draft), setup);
         handled.is_ok_and(|handled| matches!(handled.verdict, Verdict::Respond(_)))
     };
-    (is_handshake(&bare) || signed.is_some_and(is_handshake)).then_some(option)
+    (is_handshake(&unsigned_request) || signed.is_some_and(is_handshake)).then_some(option)
 }
 
 /// Describes the problem if the source lacks the key that the plugin needs, or has a key of the wrong type.
-fn lacks_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
+fn describe_missing_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
     let missing = |name: &str| format!("these options need `secrets.{name}`, which is missing");
     match obstacle {
         SampleError::Token(name) => keyring.get(name)?.is_empty().then(|| missing(name)),
         SampleError::PublicKey(name, kinds) => {
-            let keys = keyring.public(name)?;
+            let keys = keyring.public_keys(name)?;
             let Some(first) = keys.first() else {
                 return Some(missing(name));
             };
-            let has = first.algorithm();
-            let needs = kinds.first()?;
+            let actual_algorithm = first.algorithm();
+            let needed_algorithm = kinds.first()?;
             let matches = keys.iter().any(|key| kinds.contains(&key.algorithm()));
             (!matches).then(|| {
-                format!("these options need an {needs} key, but `secrets.{name}` is an {has} key")
+                format!("these options need an {needed_algorithm} key, but `secrets.{name}` is an {actual_algorithm} key")
             })
         }
         _ => None,

@@ -37,7 +37,7 @@ fn load(sandbox: &Sandbox, guest: Guest) -> WasmPlugin {
 }
 
 fn delivery(id: &str, body: Vec<u8>) -> Arc<Delivery> {
-    let mut delivery = host::no_delivery();
+    let mut delivery = host::empty_delivery();
     delivery.headers.insert("x-id", id.parse().unwrap());
     delivery.body = Bytes::from(body);
     Arc::new(delivery)
@@ -126,13 +126,13 @@ const SCANS: [(&str, &str); 14] = [
 ];
 
 /// Returns this thread's CPU time, which does not depend on other load on the machine.
-fn computed() -> Duration {
+fn cpu_time() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
 }
 
 #[test]
-fn endless_calls_of_the_host_use_up_the_fuel_before_they_cost_seconds() {
+fn endless_host_calls_run_out_of_fuel_before_using_seconds_of_cpu_time() {
     let sandbox = sandbox();
     let mut setup = SourceSetup::default();
     for value in ["an active key of 24 bytes", "another one, just as long"] {
@@ -147,9 +147,9 @@ fn endless_calls_of_the_host_use_up_the_fuel_before_they_cost_seconds() {
     body.extend(b"0]}");
     for (name, call) in SCANS {
         let plugin = load(&sandbox, Guest::new(SCAN).mark("CALL", call));
-        let before = computed();
+        let cpu_time_before = cpu_time();
         let result = plugin.handle(&delivery("none", body.clone()), &setup);
-        let elapsed = computed().saturating_sub(before);
+        let elapsed = cpu_time().saturating_sub(cpu_time_before);
         println!("{name}: {elapsed:?}");
         assert!(
             matches!(result, Err(PluginFault::OutOfFuel { .. })),
@@ -202,7 +202,7 @@ fn the_verdict_of_a_plugin_that_survives_a_denied_allocation_is_used() {
 }
 
 #[test]
-fn the_elements_of_all_tables_count_together() {
+fn the_table_element_limit_applies_to_all_tables_together() {
     let fault = fault(Guest::new(TABLES));
     assert_eq!(
         fault.to_string(),
@@ -243,9 +243,9 @@ fn misbehaving_guests() -> Vec<(&'static str, Guest)> {
         let n = name.len();
         let v = value.len();
         let strings = hookgate_test_guests::string(format!("{name}{value}").as_bytes());
-        let at = 0x2028 + n;
+        let address = 0x2028 + n;
         lie(
-            &format!("(i32 1 200 0x2018 1 0 0) (i32 0x2028 {n} {at} {v}) {strings}"),
+            &format!("(i32 1 200 0x2018 1 0 0) (i32 0x2028 {n} {address} {v}) {strings}"),
             0,
         )
     };
@@ -289,7 +289,7 @@ fn every_misbehaving_guest_is_rejected_with_a_reason() {
     insta::assert_snapshot!(messages);
 }
 
-fn harmful() -> Vec<Guest> {
+fn harmful_guests() -> Vec<Guest> {
     let mut guests = vec![
         Guest::new(SPIN),
         Guest::new(SCAN).mark("CALL", SCANS[0].1),
@@ -305,36 +305,36 @@ fn harmful() -> Vec<Guest> {
 #[test]
 fn a_plugin_call_does_not_affect_the_next_delivery() {
     let sandbox = sandbox();
-    let good = load(&sandbox, Guest::new(ACCEPT));
-    for (n, guest) in harmful().into_iter().enumerate() {
-        let harmful = load(&sandbox, guest);
+    let good_plugin = load(&sandbox, Guest::new(ACCEPT));
+    for (n, guest) in harmful_guests().into_iter().enumerate() {
+        let harmful_plugin = load(&sandbox, guest);
         // Fail more often than there are sandboxes, to show that no sandbox is leaked.
         for _ in 0..5 {
-            verdict(&harmful).unwrap_err();
+            verdict(&harmful_plugin).unwrap_err();
         }
-        assert_accepts(&good, &format!("evt_{n}"));
+        assert_accepts(&good_plugin, &format!("evt_{n}"));
     }
 }
 
 #[test]
 fn a_plugin_call_does_not_affect_concurrent_deliveries() {
     let sandbox = sandbox();
-    let good = load(&sandbox, Guest::new(ACCEPT));
-    let harmful: Vec<_> = harmful()
+    let good_plugin = load(&sandbox, Guest::new(ACCEPT));
+    let harmful_plugins: Vec<_> = harmful_guests()
         .into_iter()
         .map(|guest| load(&sandbox, guest))
         .collect();
     thread::scope(|scope| {
         scope.spawn(|| {
-            for plugin in &harmful {
+            for plugin in &harmful_plugins {
                 verdict(plugin).unwrap_err();
             }
         });
         for thread in 0..2 {
-            let good = &good;
+            let good_plugin = &good_plugin;
             scope.spawn(move || {
                 for n in 0..500 {
-                    assert_accepts(good, &format!("evt_{thread}_{n}"));
+                    assert_accepts(good_plugin, &format!("evt_{thread}_{n}"));
                 }
             });
         }
@@ -372,12 +372,12 @@ fn for_a_large_body_fuel_exhaustion_is_not_a_plugin_fault_and_a_timeout_is_retry
             .to_string()
             .ends_with("with a body of 100000 bytes")
     );
-    let slow = fault(SandboxLimits {
+    let timeout_fault = fault(SandboxLimits {
         fuel: u64::MAX,
         wall_clock: Duration::from_millis(50),
         ..limits()
     });
-    assert!(slow.is_temporary(), "{slow}");
+    assert!(timeout_fault.is_temporary(), "{timeout_fault}");
 }
 
 #[test]
@@ -406,7 +406,7 @@ fn a_delivery_without_a_free_slot_is_rejected_temporarily() {
 fn plugins_load_while_every_slot_is_in_use() {
     let sandbox = sandbox();
     let plugin = load(&sandbox, Guest::new(ACCEPT));
-    let busy: Vec<_> = (0..4)
+    let occupied_slots: Vec<_> = (0..4)
         .map(|_| {
             let call = CallState::new(
                 delivery("none", Vec::new()),
@@ -419,7 +419,7 @@ fn plugins_load_while_every_slot_is_in_use() {
         })
         .collect();
     load(&sandbox, Guest::new(SPIN));
-    drop(busy);
+    drop(occupied_slots);
 }
 
 #[test]
@@ -441,11 +441,11 @@ fn too_many_sandboxes_for_the_machine_give_one_clear_error() {
 
 /// Returns files that are not valid plugins.
 fn files() -> Vec<(&'static str, Vec<u8>)> {
-    let good = || Guest::new(ACCEPT);
-    let mut truncated = good().wasm();
+    let valid_guest = || Guest::new(ACCEPT);
+    let mut truncated = valid_guest().wasm();
     truncated.truncate(truncated.len() / 2);
     let engine = sandbox().engine;
-    let precompiled = engine.precompile_component(&good().wasm()).unwrap();
+    let precompiled = engine.precompile_component(&valid_guest().wasm()).unwrap();
     let exported = r#"(func (export "handle") (result $verdict)"#;
     vec![
         ("nothing", Vec::new()),
@@ -461,25 +461,25 @@ fn files() -> Vec<(&'static str, Vec<u8>)> {
         ("an empty component", binary("(component)")),
         (
             "no handle",
-            good()
+            valid_guest()
                 .replace(exported, r#"(func (export "other") (result $verdict)"#)
                 .wasm(),
         ),
         (
             "a handle of another type",
-            good()
+            valid_guest()
                 .replace(exported, r#"(func (export "handle") (result string)"#)
                 .wasm(),
         ),
         (
             "another interface's version",
-            good()
+            valid_guest()
                 .replace("provider/delivery@1.0.0", "provider/delivery@2.0.0")
                 .wasm(),
         ),
         (
             "a function of a later version",
-            good()
+            valid_guest()
                 .replace(
                     r#"(export "now" (func (result u64)))"#,
                     r#"(export "now" (func (result u64))) (export "later" (func))"#,
@@ -488,7 +488,7 @@ fn files() -> Vec<(&'static str, Vec<u8>)> {
         ),
         (
             "too much memory from the start",
-            good()
+            valid_guest()
                 .replace(
                     "(memory (export \"memory\") 2)",
                     "(memory (export \"memory\") 257)",
@@ -503,35 +503,39 @@ fn files() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 fn bad_manifests() -> Vec<(&'static str, Vec<u8>)> {
-    let good = || Guest::new(ACCEPT);
+    let valid_guest = || Guest::new(ACCEPT);
     vec![
         (
             "a manifest that is not JSON",
-            good().manifest("guest").wasm(),
+            valid_guest().manifest("guest").wasm(),
         ),
         (
             "a manifest without a name",
-            good().manifest(r#"{"v":1,"version":"1"}"#).wasm(),
+            valid_guest().manifest(r#"{"v":1,"version":"1"}"#).wasm(),
         ),
         (
             "a manifest of version 2",
-            good()
+            valid_guest()
                 .manifest(r#"{"v":2,"name":"guest","version":"1"}"#)
                 .wasm(),
         ),
         (
             "a manifest with a bad name",
-            good()
+            valid_guest()
                 .manifest(r#"{"v":1,"name":"Gu est","version":"1"}"#)
                 .wasm(),
         ),
         (
             "a manifest that traps",
-            good().mark("BEFORE_MANIFEST", "(unreachable)").wasm(),
+            valid_guest()
+                .mark("BEFORE_MANIFEST", "(unreachable)")
+                .wasm(),
         ),
         (
             "a manifest without end",
-            good().mark("BEFORE_MANIFEST", "(loop $l (br $l))").wasm(),
+            valid_guest()
+                .mark("BEFORE_MANIFEST", "(loop $l (br $l))")
+                .wasm(),
         ),
     ]
 }

@@ -21,7 +21,7 @@ const MAX_ITEMS: usize = 10_000;
 const MAX_ERROR: usize = 1024;
 
 /// The limits of a call on a thread of the async runtime. The fuel lasts about a millisecond.
-const BRIEF_LIMITS: CallLimits = CallLimits {
+const BRIEF_RUN_LIMITS: CallLimits = CallLimits {
     body: 0,
     fuel: 4_000_000,
     memory: 4 << 20,
@@ -38,7 +38,7 @@ pub(super) struct SandboxedProgram {
     options: String,
     /// False for a template that never names the variable. Passing a header takes two calls into the instance.
     reads_headers: bool,
-    /// Whether the previous call failed or needed more than the fuel of [`BRIEF_LIMITS`].
+    /// Whether the previous call failed or needed more than the fuel of [`BRIEF_RUN_LIMITS`].
     is_slow: AtomicBool,
 }
 
@@ -78,7 +78,7 @@ fn describe(error: &wasmtime::Error, limits: &CallLimits, limiter: &GrowthLimite
     }
 }
 
-fn checked(items: Vec<bindings::Item>, limit: usize) -> Result<Vec<Item>, String> {
+fn validate_items(items: Vec<bindings::Item>, limit: usize) -> Result<Vec<Item>, String> {
     if items.len() > MAX_ITEMS {
         return Err(format!("the output exceeds the limit of {MAX_ITEMS} items"));
     }
@@ -123,7 +123,7 @@ impl SandboxedProgram {
         }
     }
 
-    fn compiled(&self) -> Result<&Arc<TransformCode>, ProgramError> {
+    fn compiled_code(&self) -> Result<&Arc<TransformCode>, ProgramError> {
         let code = self
             .code
             .as_ref()
@@ -158,11 +158,11 @@ impl SandboxedProgram {
         store.limiter(|limiter| limiter);
         store.data_mut().set_memory_limit(limits.memory);
         limit_time_and_output(&mut store, limits);
-        let called = store.set_fuel(limits.fuel).and_then(|()| {
+        let call_result = store.set_fuel(limits.fuel).and_then(|()| {
             let exports = exports.map_or_else(|| code.pre.instantiate(&mut store), Ok)?;
             Ok((function(&exports, &mut store)?, exports))
         });
-        match called.map_err(|error| describe(&error, limits, store.data()))? {
+        match call_result.map_err(|error| describe(&error, limits, store.data()))? {
             (Ok(result), exports) => Ok((
                 result,
                 TransformInstance {
@@ -179,7 +179,7 @@ impl SandboxedProgram {
 
     pub fn check(&self) -> Result<(), ProgramError> {
         self.call(
-            self.compiled()?,
+            self.compiled_code()?,
             &self.runtime.limits.for_body(0),
             |exports, store| exports.call_check(store, &self.options),
         )
@@ -206,29 +206,29 @@ impl SandboxedProgram {
             headers: &headers,
             body: &event.body,
         };
-        let called = self.call(code, limits, |exports, store| {
+        let call_result = self.call(code, limits, |exports, store| {
             exports.call_apply(store, event, &self.options)
         });
-        let (items, instance) = called.inspect_err(|_| self.is_slow.store(true, Relaxed))?;
+        let (items, instance) = call_result.inspect_err(|_| self.is_slow.store(true, Relaxed))?;
         self.is_slow.store(
-            limits.fuel - instance.store.get_fuel().unwrap_or(0) > BRIEF_LIMITS.fuel,
+            limits.fuel - instance.store.get_fuel().unwrap_or(0) > BRIEF_RUN_LIMITS.fuel,
             Relaxed,
         );
         if code.is_built_in {
             self.runtime.keep_idle(instance);
         }
-        Ok(checked(items, input.max_output())?)
+        Ok(validate_items(items, input.max_output())?)
     }
 }
 
 impl Program for SandboxedProgram {
     fn prepare(&self) {
         // After an error, `run` tries again and reports it.
-        let _ = self.compiled();
+        let _ = self.compiled_code();
     }
 
     fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
-        let code = self.compiled()?;
+        let code = self.compiled_code()?;
         let mut limits = self.runtime.limits.for_body(input.event().body.len());
         // The template engine's wrappers around operators and filters take about as much fuel as the operations.
         if self.code.is_none() {
@@ -243,6 +243,6 @@ impl Program for SandboxedProgram {
             .as_ref()
             .or(self.runtime.template_engine.get())
             .filter(|_| !self.is_slow.load(Relaxed))?;
-        self.apply(code, &BRIEF_LIMITS, input).ok()
+        self.apply(code, &BRIEF_RUN_LIMITS, input).ok()
     }
 }

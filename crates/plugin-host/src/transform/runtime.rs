@@ -10,7 +10,7 @@ use wasmtime::component::Linker;
 
 use crate::crypto::sha256;
 use crate::limits::{GrowthLimiter, SandboxLimits};
-use crate::sandbox::{Sandbox, SandboxError, mismatch};
+use crate::sandbox::{Sandbox, SandboxError, interface_mismatch_error};
 
 /// Generated from `wit/transform`.
 #[allow(missing_docs, clippy::pedantic, reason = "generated")]
@@ -127,7 +127,8 @@ impl TransformRuntime {
                 .map_err(|error| error.to_string())
         })?;
         let linked = sandbox.link(bytes, "hookgate:transform/", &Linker::new(&sandbox.engine));
-        let reason = match linked.and_then(|pre| bindings::TransformPre::new(pre).map_err(mismatch))
+        let reason = match linked
+            .and_then(|pre| bindings::TransformPre::new(pre).map_err(interface_mismatch_error))
         {
             Ok(pre) => {
                 return Ok(Arc::new(TransformCode {
@@ -171,8 +172,8 @@ impl TransformRuntime {
     }
 
     pub fn file(&self, path: &Path, bytes: &[u8]) -> Result<Arc<TransformCode>, String> {
-        let known = lock(&self.files).get(path).cloned();
-        let code = known
+        let cached = lock(&self.files).get(path).cloned();
+        let code = cached
             .filter(|code| code.digest == sha256(bytes))
             .map_or_else(|| self.compile(bytes, false), Ok)?;
         lock(&self.files).insert(path.to_owned(), Arc::clone(&code));

@@ -7,10 +7,10 @@ use hookgate_plugin_host::file::json_text;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{CapturedRequest, MacScheme, Proof, is_common};
+use super::{CapturedRequest, MacScheme, Proof, is_common_header};
 
-/// Common names of the JSON fields that contain the event id. `TYPES` lists those for the event type.
-const IDS: [&str; 8] = [
+/// Common names of the JSON fields that contain the event id. `TYPE_FIELDS` lists those for the event type.
+const ID_FIELDS: [&str; 8] = [
     "event_id",
     "eventId",
     "webhook_id",
@@ -20,7 +20,7 @@ const IDS: [&str; 8] = [
     "uuid",
     "id",
 ];
-const TYPES: [&str; 7] = [
+const TYPE_FIELDS: [&str; 7] = [
     "type",
     "event_type",
     "eventType",
@@ -75,9 +75,9 @@ impl FieldLocation {
 }
 
 /// Returns the JSON of a preset called `name` that verifies requests like `request`.
-pub fn write(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
-    let id = find_field(request, &IDS, &ID_HEADERS);
-    let kind = find_field(request, &TYPES, &TYPE_HEADERS);
+pub fn render_preset(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
+    let id = find_field(request, &ID_FIELDS, &ID_HEADERS);
+    let kind = find_field(request, &TYPE_FIELDS, &TYPE_HEADERS);
     let mut options = BTreeMap::new();
     for (option, location) in [("id", &id), ("type", &kind)] {
         options.extend(
@@ -88,7 +88,7 @@ pub fn write(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
     }
     let (of, form) = match proof {
         Proof::Signature(scheme) => {
-            options.extend(signature(scheme));
+            options.extend(signature_options(scheme));
             ("hmac", scheme.form)
         }
         Proof::Token { locator, prefix } => {
@@ -115,18 +115,18 @@ pub fn write(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
     text
 }
 
-fn signature(scheme: &MacScheme) -> Vec<(&'static str, String)> {
-    let written = &scheme.written;
+fn signature_options(scheme: &MacScheme) -> Vec<(&'static str, String)> {
+    let candidate = &scheme.written;
     let mut options = vec![
         ("header", scheme.header.clone()),
         ("algorithm", scheme.algorithm.to_owned()),
-        ("encoding", written.encoding.to_owned()),
+        ("encoding", candidate.encoding.to_owned()),
         ("signed", scheme.signed.clone()),
     ];
-    if !written.prefix.is_empty() {
-        options.push(("prefix", written.prefix.clone()));
+    if !candidate.prefix.is_empty() {
+        options.push(("prefix", candidate.prefix.clone()));
     }
-    options.extend(written.separator.map(|c| ("separator", c.to_string())));
+    options.extend(candidate.separator.map(|c| ("separator", c.to_string())));
     if let Some(time) = &scheme.time {
         options.push(("timestamp", time.locator.clone()));
         options.push(("timestamp_unit", time.unit.to_owned()));
@@ -149,7 +149,7 @@ fn find_field(
     // identifies a resource.
     let header = request.headers.iter().map(|(name, _)| name).find(|name| {
         let name = name.to_ascii_lowercase();
-        !is_common(&name) && endings.iter().any(|ending| name.ends_with(ending))
+        !is_common_header(&name) && endings.iter().any(|ending| name.ends_with(ending))
     });
     match member {
         Some(name) if *name != "id" => Some(FieldLocation::Member((*name).to_owned())),
@@ -183,7 +183,7 @@ fn sample(
                 let name = name.split('}').next().unwrap_or_default();
                 headers.entry(name.to_owned()).or_insert_with(|| "1".into());
             }
-            headers.extend(proved(scheme));
+            headers.extend(sample_signature_fields(scheme));
         }
         Proof::Token { locator, prefix } => {
             let location = locator.strip_prefix("header:").unwrap_or(locator);
@@ -198,7 +198,7 @@ fn sample(
 }
 
 /// Returns the sample's headers and query parameters (`query:NAME`) that contain the signature and the timestamp.
-fn proved(scheme: &MacScheme) -> Vec<(String, String)> {
+fn sample_signature_fields(scheme: &MacScheme) -> Vec<(String, String)> {
     let prefix = &scheme.written.prefix;
     let mut elements = vec![format!("{prefix}{{signature}}")];
     let mut headers = Vec::new();
@@ -214,7 +214,7 @@ fn proved(scheme: &MacScheme) -> Vec<(String, String)> {
             None => {}
         }
     }
-    let between = scheme.written.separator.unwrap_or(',').to_string();
-    headers.push((scheme.header.clone(), elements.join(&between)));
+    let separator = scheme.written.separator.unwrap_or(',').to_string();
+    headers.push((scheme.header.clone(), elements.join(&separator)));
     headers
 }

@@ -16,7 +16,7 @@ fn hmac(hash: Hash, key: &[u8], message: &str) -> Vec<u8> {
     )
 }
 
-fn text(encoding: Encoding, bytes: &[u8]) -> String {
+fn encode_bytes(encoding: Encoding, bytes: &[u8]) -> String {
     String::from_utf8(encoding.encode(bytes)).unwrap()
 }
 
@@ -30,8 +30,8 @@ fn request(headers: &[(&str, &str)]) -> CapturedRequest {
     CapturedRequest::parse(format!("{text}\r\n{BODY}").as_bytes()).unwrap()
 }
 
-fn found(headers: &[(&str, &str)]) -> MacScheme {
-    match find(&request(headers), SECRET.as_bytes()) {
+fn discovered_scheme(headers: &[(&str, &str)]) -> MacScheme {
+    match discover_proof(&request(headers), SECRET.as_bytes()) {
         Some(Proof::Signature(scheme)) => scheme,
         other => panic!("{headers:?}: {other:?}"),
     }
@@ -46,8 +46,8 @@ fn a_plain_mac_of_the_body_is_found_in_each_hash_and_encoding() {
         (Hash::Sha512, "hmac-sha512"),
     ] {
         for (encoding, written) in [(Encoding::Hex, "hex"), (Encoding::Base64, "base64")] {
-            let signature = text(encoding, &hmac(hash, SECRET.as_bytes(), BODY));
-            let scheme = found(&[("X-Acme-Signature", &format!("sig={signature}"))]);
+            let signature = encode_bytes(encoding, &hmac(hash, SECRET.as_bytes(), BODY));
+            let scheme = discovered_scheme(&[("X-Acme-Signature", &format!("sig={signature}"))]);
             assert_eq!((scheme.algorithm, scheme.written.encoding), (name, written));
             assert_eq!(
                 (scheme.written.prefix.as_str(), scheme.form),
@@ -59,15 +59,15 @@ fn a_plain_mac_of_the_body_is_found_in_each_hash_and_encoding() {
 }
 
 #[test]
-fn the_time_is_found_beside_the_signature_and_in_a_header_of_its_own() {
+fn a_timestamp_is_discovered_in_the_signature_header_or_in_a_separate_header() {
     let sign = |message: &str| {
-        text(
+        encode_bytes(
             Encoding::Hex,
             &hmac(Hash::Sha256, SECRET.as_bytes(), message),
         )
     };
     let value = format!("t=1700000000,v1={}", sign(&format!("1700000000.{BODY}")));
-    let scheme = found(&[("X-Sig", &value)]);
+    let scheme = discovered_scheme(&[("X-Sig", &value)]);
     assert_eq!(scheme.signed, "{timestamp}.{body}");
     assert_eq!(scheme.written.separator, Some(','));
     assert_eq!(scheme.written.prefix, "v1=");
@@ -80,7 +80,7 @@ fn the_time_is_found_beside_the_signature_and_in_a_header_of_its_own() {
         ("2023-11-14T22:13:20Z", "rfc3339"),
         ("Tue, 14 Nov 2023 22:13:20 GMT", "http-date"),
     ] {
-        let scheme = found(&[
+        let scheme = discovered_scheme(&[
             ("X-Request-Id", "7"),
             ("X-Time", value),
             ("X-Sig", &sign(&format!("v0:{value}:{BODY}"))),
@@ -101,14 +101,15 @@ fn ids_targets_digests_and_other_key_forms_are_found() {
         b"0123456789abcdef",
         &format!("{id}.{time}.{BODY}"),
     );
-    let value = format!("v1,{}", text(Encoding::Base64, &signed));
+    let value = format!("v1,{}", encode_bytes(Encoding::Base64, &signed));
     let headers = [
         ("webhook-id", id),
         ("webhook-timestamp", time),
         ("webhook-signature", &value),
     ];
     let secret = format!("whsec_{encoded}");
-    let Some(Proof::Signature(scheme)) = find(&request(&headers), secret.as_bytes()) else {
+    let Some(Proof::Signature(scheme)) = discover_proof(&request(&headers), secret.as_bytes())
+    else {
         panic!("nothing fits");
     };
     assert_eq!(scheme.signed, "{header:webhook-id}.{timestamp}.{body}");
@@ -118,30 +119,32 @@ fn ids_targets_digests_and_other_key_forms_are_found() {
     );
 
     let sign = |message: &str| {
-        text(
+        encode_bytes(
             Encoding::Hex,
             &hmac(Hash::Sha256, SECRET.as_bytes(), message),
         )
     };
-    let called = found(&[("X-Sig", &sign(&format!("POST\n/hooks/acme?a=1\n{BODY}")))]);
-    assert_eq!(called.signed, "{method}\n{target}\n{body}");
+    let request_line_scheme =
+        discovered_scheme(&[("X-Sig", &sign(&format!("POST\n/hooks/acme?a=1\n{BODY}")))]);
+    assert_eq!(request_line_scheme.signed, "{method}\n{target}\n{body}");
     let digest = data_encoding::HEXLOWER.encode(&crypto::sha256(BODY.as_bytes()));
-    let hashed = found(&[
+    let hashed = discovered_scheme(&[
         ("X-Time", time),
         ("X-Sig", &sign(&format!("{time}.{digest}"))),
     ]);
     assert_eq!(hashed.signed, "{timestamp}.{body-sha256}");
-    let plain = Hash::Sha256.digest_bytes(format!("{BODY}{SECRET}").as_bytes());
-    let plain = found(&[("X-Sig", &text(Encoding::Hex, &plain))]);
+    let plain_digest = Hash::Sha256.digest_bytes(format!("{BODY}{SECRET}").as_bytes());
+    let digest_scheme =
+        discovered_scheme(&[("X-Sig", &encode_bytes(Encoding::Hex, &plain_digest))]);
     assert_eq!(
-        (plain.algorithm, plain.signed.as_str()),
+        (digest_scheme.algorithm, digest_scheme.signed.as_str()),
         ("sha256", "{body}{secret}")
     );
 }
 
 #[test]
 fn a_token_is_found_with_its_prefix() {
-    let proof = find(
+    let proof = discover_proof(
         &request(&[("Authorization", &format!("Bearer {SECRET}"))]),
         SECRET.as_bytes(),
     );
@@ -155,28 +158,31 @@ fn a_token_is_found_with_its_prefix() {
 }
 
 #[test]
-fn nothing_is_found_under_another_secret_or_of_another_body() {
-    let signature = text(Encoding::Hex, &hmac(Hash::Sha256, SECRET.as_bytes(), BODY));
+fn no_scheme_is_discovered_with_a_wrong_secret_or_a_changed_body() {
+    let signature = encode_bytes(Encoding::Hex, &hmac(Hash::Sha256, SECRET.as_bytes(), BODY));
     let signed = request(&[("X-Sig", &signature)]);
-    assert_eq!(find(&signed, b"another secret of the tests"), None);
+    assert_eq!(
+        discover_proof(&signed, b"another secret of the tests"),
+        None
+    );
     let changed = CapturedRequest {
         body: BODY.replace("evt_1", "evt_2").into(),
         ..signed
     };
-    assert_eq!(find(&changed, SECRET.as_bytes()), None);
+    assert_eq!(discover_proof(&changed, SECRET.as_bytes()), None);
 }
 
 #[test]
-fn a_preset_repeats_nothing_of_the_request_but_names() {
-    let signature = text(Encoding::Hex, &hmac(Hash::Sha256, SECRET.as_bytes(), BODY));
+fn a_generated_preset_contains_the_requests_field_names_but_no_values() {
+    let signature = encode_bytes(Encoding::Hex, &hmac(Hash::Sha256, SECRET.as_bytes(), BODY));
     let request = request(&[("X-Acme-Signature", &signature)]);
-    let proof = find(&request, SECRET.as_bytes()).unwrap();
-    let preset = write("acme", &request, &proof);
-    let marked = CapturedRequest {
+    let proof = discover_proof(&request, SECRET.as_bytes()).unwrap();
+    let preset = render_preset("acme", &request, &proof);
+    let request_with_bom = CapturedRequest {
         body: format!("\u{feff}{BODY}").into(),
         ..request
     };
-    assert_eq!(write("acme", &marked, &proof), preset);
+    assert_eq!(render_preset("acme", &request_with_bom, &proof), preset);
     for secret in [SECRET, &signature, "ann@example.com", "evt_1", "order.paid"] {
         assert!(!preset.contains(secret), "{secret}: {preset}");
     }
@@ -212,21 +218,24 @@ fn a_malformed_request_is_rejected_with_a_reason() {
         (lines.target.as_str(), &lines.body[..]),
         ("/a", &b"body\n"[..])
     );
-    let without = lines.without_last_line_break().unwrap();
+    let trimmed_request = lines.without_last_line_break().unwrap();
     assert_eq!(
-        (&without.body[..], without.without_last_line_break()),
+        (
+            &trimmed_request.body[..],
+            trimmed_request.without_last_line_break()
+        ),
         (&b"body"[..], None)
     );
 }
 
 #[test]
-fn signature_time_and_token_are_found_in_the_query_and_kept_there_in_the_sample() {
+fn signatures_timestamps_and_tokens_in_the_query_are_discovered_and_used_in_the_sample() {
     let mac = hmac(
         Hash::Sha256,
         SECRET.as_bytes(),
         &format!("1700000000.{BODY}"),
     );
-    let escaped = text(Encoding::Base64, &mac).replace('=', "%3D");
+    let escaped = encode_bytes(Encoding::Base64, &mac).replace('=', "%3D");
     for (query, secret, option, last) in [
         (
             format!("t=1700000000&s={escaped}"),
@@ -245,11 +254,11 @@ fn signature_time_and_token_are_found_in_the_query_and_kept_there_in_the_sample(
             target: format!("/hooks?{query}"),
             ..request(&[])
         };
-        let proof = find(&request, secret.as_bytes()).unwrap();
-        let preset: serde_json::Value = write("acme", &request, &proof).parse().unwrap();
+        let proof = discover_proof(&request, secret.as_bytes()).unwrap();
+        let preset: serde_json::Value = render_preset("acme", &request, &proof).parse().unwrap();
         assert_eq!(preset["options"][option], "query:s");
-        let places = preset["sample"]["headers"].as_array().unwrap();
-        assert_eq!(places.last(), Some(&last.into()));
+        let sample_headers = preset["sample"]["headers"].as_array().unwrap();
+        assert_eq!(sample_headers.last(), Some(&last.into()));
     }
 }
 
@@ -260,7 +269,7 @@ fn an_hmac_with_md5_is_found() {
         body: "what do ya want for nothing?".into(),
         ..request(&[("X-Sig", "750c783e6ab0b503eaa86e310a5db738")])
     };
-    let Some(Proof::Signature(scheme)) = find(&request, b"Jefe") else {
+    let Some(Proof::Signature(scheme)) = discover_proof(&request, b"Jefe") else {
         panic!("nothing fits");
     };
     assert_eq!(scheme.algorithm, "hmac-md5");

@@ -16,7 +16,7 @@ pub(super) fn apply_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
     };
     let now = now.saturating_mul(1000);
     let signed = event.signed_at.unwrap_or(now);
-    let source = vector.configured();
+    let source = vector.configured_source();
     let (max, direction) = if signed > now {
         (source.map(|it| it.max_future), "ahead")
     } else {
@@ -46,21 +46,25 @@ pub(super) fn describe(verdict: &Verdict) -> String {
 }
 
 /// Describes how the verdict differs from the vector's expectation. Returns `None` if they match.
-pub(super) fn objection(vector: &Vector, verdict: &Verdict, is_batch: bool) -> Option<String> {
+pub(super) fn describe_mismatch(
+    vector: &Vector,
+    verdict: &Verdict,
+    is_batch: bool,
+) -> Option<String> {
     match (vector.expect, verdict) {
         (Expectation::Invalid, Verdict::Reject(_)) => None,
         (Expectation::Invalid, _) => Some("the request should have been rejected".into()),
         (Expectation::Valid, Verdict::Reject(_)) => {
             Some("the request should have been accepted".into())
         }
-        (Expectation::Valid, Verdict::Accept(event)) => accept_objection(vector, event, is_batch),
-        (Expectation::Valid, Verdict::Respond(response)) => respond_objection(vector, response),
+        (Expectation::Valid, Verdict::Accept(event)) => accept_mismatch(vector, event, is_batch),
+        (Expectation::Valid, Verdict::Respond(response)) => response_mismatch(vector, response),
     }
 }
 
 /// Describes how an accepted event differs from the vector's expectation. The id of a batch is a comma-separated list
 /// of its items' ids, and the vector may specify any one of them.
-fn accept_objection(vector: &Vector, event: &Event, is_batch: bool) -> Option<String> {
+fn accept_mismatch(vector: &Vector, event: &Event, is_batch: bool) -> Option<String> {
     if vector.kind == VectorKind::Handshake {
         return Some("the request should have been treated as a handshake".into());
     }
@@ -71,7 +75,7 @@ fn accept_objection(vector: &Vector, event: &Event, is_batch: bool) -> Option<St
         .then(|| format!("the id should have been {expected}"))
 }
 
-fn respond_objection(vector: &Vector, response: &Response) -> Option<String> {
+fn response_mismatch(vector: &Vector, response: &Response) -> Option<String> {
     if let Some(id) = &vector.event_id {
         return Some(format!("the event {id} should have been accepted"));
     }

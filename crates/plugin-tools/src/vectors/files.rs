@@ -38,11 +38,11 @@ pub enum VectorsError {
 
 /// Reads a file of vectors, which is a JSON array, or a directory of such files.
 pub fn read(path: &Path) -> Result<Vec<Vector>, VectorsError> {
-    let mut all = Vec::new();
+    let mut vectors = Vec::new();
     for file in files(path)? {
-        all.extend(read_json::<Vec<Vector>>(&file, "an array of vectors")?);
+        vectors.extend(read_json::<Vec<Vector>>(&file, "an array of vectors")?);
     }
-    Ok(all)
+    Ok(vectors)
 }
 
 /// If `path` is a directory, returns its `.json` files sorted by name, excluding hidden files. Otherwise returns `path`
@@ -58,10 +58,10 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, VectorsError> {
         path: path.into(),
         source,
     })?;
-    let shown = entries
+    let visible_entries = entries
         .iter()
         .filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
-    let mut files: Vec<_> = shown.map(std::fs::DirEntry::path).collect();
+    let mut files: Vec<_> = visible_entries.map(std::fs::DirEntry::path).collect();
     files.retain(|file| {
         file.extension()
             .is_some_and(|it| it.eq_ignore_ascii_case("json"))

@@ -84,7 +84,7 @@ pub struct ConfiguredSource {
 }
 
 impl Vector {
-    pub(super) fn configured(&self) -> Option<&ConfiguredSource> {
+    pub(super) fn configured_source(&self) -> Option<&ConfiguredSource> {
         self.recorded.as_ref()?.source.as_deref()
     }
 }
@@ -171,12 +171,15 @@ impl TryFrom<RawVector> for Vector {
             expect: fields.expect,
             event_id: fields.event_id,
             expected_response: fields.expected_response,
-            recorded: fields.hookgate_target.map(recorded).transpose()?,
+            recorded: fields
+                .hookgate_target
+                .map(parse_recorded_target)
+                .transpose()?,
         })
     }
 }
 
-pub(super) fn recorded(target: String) -> Result<RecordedTarget, &'static str> {
+pub(super) fn parse_recorded_target(target: String) -> Result<RecordedTarget, &'static str> {
     let is_path = target.parse::<http::uri::PathAndQuery>().is_ok() && route(&target).is_some();
     let source = None;
     let recorded = is_path.then_some(RecordedTarget { target, source });
@@ -242,10 +245,10 @@ pub struct OptionsFile(BTreeMap<String, VectorOptions>);
 
 impl OptionsFile {
     pub(super) fn find(&self, vector: &Vector) -> Option<&VectorOptions> {
-        let of_provider = self
+        let provider_options = self
             .0
             .get(&format!("{}/{}", vector.scheme, vector.provider));
-        of_provider.or_else(|| self.0.get(&vector.scheme))
+        provider_options.or_else(|| self.0.get(&vector.scheme))
     }
 }
 

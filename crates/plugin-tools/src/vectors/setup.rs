@@ -14,19 +14,19 @@ use super::format::{OptionsFile, Vector, VectorKind, VectorOptions};
 
 /// The arrival time for vectors without `timestamp_now`, as Unix time in milliseconds. The signature's age is not
 /// checked for these vectors.
-const SOME_TIME_MS: u64 = 1_700_000_000_000;
+const DEFAULT_TIME_MS: u64 = 1_700_000_000_000;
 /// The URL for vectors that do not specify one.
-const SOME_URL: &str = "https://example.test/";
+const DEFAULT_URL: &str = "https://example.test/";
 
 /// Returns the setup of the configured source if the vector is a recording with one. Otherwise builds a setup from the
 /// vector.
-pub(super) fn any_setup(
+pub(super) fn setup_for_vector(
     manifest: &Manifest,
     vector: &Vector,
     presets: &OptionsFile,
     notes: &mut Vec<String>,
 ) -> Result<Arc<SourceSetup>, String> {
-    match vector.configured() {
+    match vector.configured_source() {
         Some(source) => Ok(Arc::clone(&source.setup)),
         None => setup(manifest, vector, presets.find(vector), notes).map(Arc::new),
     }
@@ -92,7 +92,7 @@ pub(super) fn setup(
         keys,
         options,
         signed_body: manifest.signed_body,
-        public_url: Some(address(vector).0.to_owned()),
+        public_url: Some(split_url(vector).0.to_owned()),
         remote: remote.transpose()?,
         // Enable challenge signing only for handshakes, because it makes the host reject any delivery that could be a
         // challenge.
@@ -113,16 +113,16 @@ fn keyring(
     notes: &mut Vec<String>,
 ) -> Result<Keyring, String> {
     let is_public = |spec: &&SecretSpec| spec.kind == SecretKind::PublicKey;
-    let named = |spec: &SecretSpec| preset?.key_forms.get(&spec.name).copied();
-    let form = |spec: &SecretSpec| named(spec).unwrap_or(spec.form);
+    let preset_key_form = |spec: &SecretSpec| preset?.key_forms.get(&spec.name).copied();
+    let form = |spec: &SecretSpec| preset_key_form(spec).unwrap_or(spec.form);
     let missing = "the vector has a secret or public key that the manifest does not declare";
     let mut keys = manifest.keyring();
     for value in secrets {
         let spec = manifest.secrets.first().ok_or(missing)?;
         for one in form(spec).split(value.as_bytes()) {
-            keys.add(&spec.name, key(form(spec), one, notes)?);
+            keys.add(&spec.name, decode_key(form(spec), one, notes)?);
         }
-        if let (Some(other), None) = (spec.other_form, named(spec))
+        if let (Some(other), None) = (spec.other_form, preset_key_form(spec))
             && let Ok(key) = Key::decode(other, value.as_bytes(), false)
         {
             keys.add(&spec.name, key);
@@ -137,7 +137,11 @@ fn keyring(
     Ok(keys)
 }
 
-pub(super) fn key(form: KeyForm, value: &[u8], notes: &mut Vec<String>) -> Result<Key, String> {
+pub(super) fn decode_key(
+    form: KeyForm,
+    value: &[u8],
+    notes: &mut Vec<String>,
+) -> Result<Key, String> {
     let decode = |value: &[u8], weak| Key::decode(form, value, weak);
     let key = match decode(value, false) {
         Err(error @ KeyError::TooShort { length }) => {
@@ -176,14 +180,14 @@ pub(super) fn options(
 }
 
 pub(super) fn delivery(vector: &Vector) -> Delivery {
-    let (_, path, query) = address(vector);
+    let (_, path, query) = split_url(vector);
     let query = query.map(|query| format!("?{query}")).unwrap_or_default();
     let recorded = vector.recorded.as_ref().map(|it| it.target.as_str());
     Delivery {
         id: uuid::Uuid::now_v7(),
         received_at: vector
             .timestamp_now
-            .map_or(SOME_TIME_MS, |s| s.saturating_mul(1000)),
+            .map_or(DEFAULT_TIME_MS, |s| s.saturating_mul(1000)),
         method: vector.method.clone(),
         target: recorded.map_or_else(|| format!("{path}{query}"), String::from),
         rest: recorded.and_then(route).map_or("", |(_, rest)| rest).into(),
@@ -193,8 +197,8 @@ pub(super) fn delivery(vector: &Vector) -> Delivery {
 }
 
 /// Returns the vector's URL without the query, the URL's path, and the query.
-fn address(vector: &Vector) -> (&str, &str, Option<&str>) {
-    let url = vector.url.as_deref().unwrap_or(SOME_URL);
+fn split_url(vector: &Vector) -> (&str, &str, Option<&str>) {
+    let url = vector.url.as_deref().unwrap_or(DEFAULT_URL);
     let (base, query) = match url.split_once('?') {
         Some((base, query)) => (base, Some(query)),
         None => (url, None),

@@ -9,7 +9,7 @@ use hookgate_plugin_host::PluginFault;
 use super::*;
 
 /// Returns a plugin that produces the same result for every delivery.
-fn fixed(verdict: Result<Verdict, PluginFault>) -> FakePlugin {
+fn plugin_returning(verdict: Result<Verdict, PluginFault>) -> FakePlugin {
     let json = r#"{"v":1,"name":"fixed","version":"1","schemes":["fixed"],"secrets":[
             {"name":"first","kind":"mac","form":"hex"},
             {"name":"second","kind":"mac"},
@@ -54,7 +54,7 @@ fn outcome(verdict: Verdict, expect: &str, extra: &str) -> (bool, String) {
 }
 
 fn outcome_of(verdict: Result<Verdict, PluginFault>, expect: &str, extra: &str) -> (bool, String) {
-    let line = run_one(&fixed(verdict), &vector(expect, extra), "{}");
+    let line = run_one(&plugin_returning(verdict), &vector(expect, extra), "{}");
     (line.passed, line.description)
 }
 
@@ -81,7 +81,7 @@ fn a_valid_delivery_passes_when_it_is_accepted_with_its_id() {
 }
 
 #[test]
-fn an_invalid_delivery_passes_when_it_is_rejected_and_never_by_a_fault() {
+fn an_invalid_vector_passes_on_a_rejection_but_not_on_a_plugin_fault() {
     assert_eq!(
         outcome(reject(), "invalid", ""),
         passed("rejected as bad-signature: no")
@@ -99,18 +99,21 @@ fn an_invalid_delivery_passes_when_it_is_rejected_and_never_by_a_fault() {
 
 #[test]
 fn signed_times_are_checked_only_against_the_vector_clock() {
-    let at = |signed_at| {
+    let outcome_at = |signed_at| {
         outcome(
             accept("e1", signed_at),
             "invalid",
             r#","timestamp_now":1000"#,
         )
     };
-    assert!(!at(700_000).0);
-    assert_eq!(at(699_999), passed("rejected as stale: signed 300 s ago"));
-    assert!(!at(1_300_000).0);
+    assert!(!outcome_at(700_000).0);
     assert_eq!(
-        at(1_300_001),
+        outcome_at(699_999),
+        passed("rejected as stale: signed 300 s ago")
+    );
+    assert!(!outcome_at(1_300_000).0);
+    assert_eq!(
+        outcome_at(1_300_001),
         passed("rejected as stale: signed 300 s ahead")
     );
     assert_eq!(outcome(accept("e1", 0), "valid", ""), passed("accepted e1"));
@@ -133,17 +136,17 @@ fn a_handshake_passes_when_the_response_matches_exactly() {
 }
 
 #[test]
-fn the_source_is_made_of_the_vector_and_the_nearest_preset() {
-    let plugin = fixed(Ok(accept("e1", 0)));
-    let extra = r#","method":"GET","url":"https://h.example/a/b?c=d?e","timestamp_now":7,
+fn the_source_setup_combines_the_vector_with_the_most_specific_preset() {
+    let plugin = plugin_returning(Ok(accept("e1", 0)));
+    let extra_fields = r#","method":"GET","url":"https://h.example/a/b?c=d?e","timestamp_now":7,
         "headers":{"X-A":"1","x-a":"2"},"sig_header":"X-Sig","body":"{}",
         "secrets":["first key of the source","second key of the source"],"public_key":"PUBLIC"}"#;
-    let extra = extra.replace("PUBLIC", "an Ed25519 key that is 32 bytes!");
+    let extra_fields = extra_fields.replace("PUBLIC", "an Ed25519 key that is 32 bytes!");
     let presets = r#"{"fixed/p":{"options":{"id":"json:/id","depth":2},"key_forms":{"first":"raw"}},
         "fixed":{"options":{"id":"wrong"}}}"#;
     let line = run_one(
         &plugin,
-        &vector("valid", extra.trim_end_matches('}')),
+        &vector("valid", extra_fields.trim_end_matches('}')),
         presets,
     );
     assert!(line.passed, "{line}");
@@ -167,7 +170,7 @@ fn the_source_is_made_of_the_vector_and_the_nearest_preset() {
         .collect();
     assert_eq!(options, ["depth=2", "header=X-Sig", "id=json:/id"]);
     assert_eq!(setup.keys.get("first").unwrap().len(), 2);
-    assert_eq!(setup.keys.public("key").unwrap().len(), 1);
+    assert_eq!(setup.keys.public_keys("key").unwrap().len(), 1);
     assert_eq!(setup.keys.get("second").map(<[_]>::len), Some(0));
 }
 
@@ -187,8 +190,8 @@ fn weak_and_empty_keys_are_noted_and_a_secret_that_is_not_a_key_fails() {
 }
 
 #[test]
-fn a_rejection_for_a_missing_option_proves_nothing() {
-    let mut plugin = fixed(Ok(reject()));
+fn an_invalid_vector_does_not_pass_if_it_is_rejected_for_a_missing_option() {
+    let mut plugin = plugin_returning(Ok(reject()));
     let option = r#"{"name":"header","required":true}"#;
     plugin.manifest.options = vec![serde_json::from_str(option).unwrap()];
     let line = run_one(&plugin, &vector("invalid", ""), "{}");
@@ -206,7 +209,7 @@ fn a_rejection_for_a_missing_option_proves_nothing() {
 }
 
 #[test]
-fn bodies_are_text_base64_or_repeated_text() {
+fn a_vector_body_can_be_text_base64_or_repeated_text() {
     let body = |extra: &str| {
         let vector = serde_json::from_str::<Vector>(&vector("valid", extra));
         vector
@@ -237,9 +240,14 @@ fn bodies_are_text_base64_or_repeated_text() {
 
 #[test]
 fn vectors_of_other_schemes_are_counted_and_an_empty_run_fails() {
-    let other = r#"{"provider":"p","scheme":"other","expect":"valid"}"#;
-    let vectors: Vec<Vector> = serde_json::from_str(&format!("[{other},{other}]")).unwrap();
-    let report = run(&fixed(Ok(reject())), &vectors, &OptionsFile::default());
+    let other_scheme_vector = r#"{"provider":"p","scheme":"other","expect":"valid"}"#;
+    let vectors: Vec<Vector> =
+        serde_json::from_str(&format!("[{other_scheme_vector},{other_scheme_vector}]")).unwrap();
+    let report = run(
+        &plugin_returning(Ok(reject())),
+        &vectors,
+        &OptionsFile::default(),
+    );
     assert_eq!(report.skipped, BTreeMap::from([("other".to_owned(), 2)]));
     assert!(report.lines.is_empty() && !report.is_success());
 }

@@ -31,7 +31,7 @@ impl EncodedMessage {
         Self {
             id: message.deduplication_id.clone(),
             group: message.group_id.clone(),
-            tenant: TenantId::name_of(message).to_owned(),
+            tenant: TenantId::tenant_name_of(message).to_owned(),
             checksum: crc32fast::hash(&content).into(),
             content,
         }

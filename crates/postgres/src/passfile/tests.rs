@@ -42,11 +42,11 @@ fn each_host_gets_the_password_of_its_first_matching_line() {
         let hosts = DatabaseSettings::from_url_relative_to(&url, directory.path())
             .unwrap()
             .hosts;
-        let found: Vec<_> = hosts
+        let passwords: Vec<_> = hosts
             .iter()
             .map(|host| str::from_utf8(host.get_password().unwrap_or(b"-")).unwrap())
             .collect();
-        assert_eq!(found.join(" "), expected, "{url}");
+        assert_eq!(passwords.join(" "), expected, "{url}");
     }
 }
 

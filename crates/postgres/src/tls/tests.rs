@@ -39,7 +39,7 @@ fn server(identity: &Identity, settings: &str, extra: &[(&str, &str)]) -> Postgr
 }
 
 /// Returns whether the worker connects. Relative paths start in `directory`.
-async fn connects(url: &str, directory: &Path) -> bool {
+async fn can_connect(url: &str, directory: &Path) -> bool {
     DatabaseSettings::from_url_relative_to(url, directory)
         .unwrap()
         .migrate()
@@ -106,7 +106,7 @@ async fn each_sslmode_accepts_the_certificates_that_psql_accepts() {
             let url = format!("{base}?{query}");
             let by_psql = psql_connects(&url, directory.path()).await;
             assert_eq!(
-                (by_psql, connects(&url, directory.path()).await),
+                (by_psql, can_connect(&url, directory.path()).await),
                 (expected, expected),
                 "{url}"
             );
@@ -173,7 +173,7 @@ async fn a_direct_connection_starts_with_tls_and_names_its_protocol() {
         .await
     });
     assert!(
-        connects(
+        can_connect(
             &(url + "?sslmode=require&sslnegotiation=direct"),
             Path::new("")
         )
@@ -186,6 +186,6 @@ async fn the_bounds_on_the_tls_version_are_enforced() {
     let settings = "ssl_max_protocol_version = 'TLSv1.2'";
     let server = server(&identity("localhost", &[], None), settings, &[]);
     let url = server.url("postgres") + "?sslmode=require&ssl_min_protocol_version=";
-    assert!(connects(&format!("{url}TLSv1"), Path::new("")).await);
-    assert!(!connects(&format!("{url}TLSv1.3"), Path::new("")).await);
+    assert!(can_connect(&format!("{url}TLSv1"), Path::new("")).await);
+    assert!(!can_connect(&format!("{url}TLSv1.3"), Path::new("")).await);
 }

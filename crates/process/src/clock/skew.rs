@@ -33,11 +33,11 @@ impl ClockSkew {
     /// sent at `sent_at` and the response arrived at `received_at`. All times are in milliseconds since the Unix epoch.
     pub fn observe(&self, sent_at: u64, received_at: u64, stamp: u64, resolution: Duration) {
         let resolution = u64::try_from(resolution.as_millis()).unwrap_or(u64::MAX);
-        let ahead = stamp.saturating_sub(received_at);
-        let behind = sent_at.saturating_sub(stamp.saturating_add(resolution));
+        let ahead_ms = stamp.saturating_sub(received_at);
+        let behind_ms = sent_at.saturating_sub(stamp.saturating_add(resolution));
         let ms = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
         self.ahead_ms
-            .store(ms(ahead) - ms(behind), Ordering::Relaxed);
+            .store(ms(ahead_ms) - ms(behind_ms), Ordering::Relaxed);
     }
 
     /// Returns the absolute skew that was measured at the last response.
@@ -61,13 +61,13 @@ mod tests {
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
-    const EXACT: Duration = Duration::ZERO;
+    const EXACT_RESOLUTION: Duration = Duration::ZERO;
 
     #[test]
     fn a_timestamp_within_the_call_does_not_count_as_skew() {
         let skew = ClockSkew::new("redis");
         for stamp in [10_000, 10_900, 11_000] {
-            skew.observe(10_000, 11_000, stamp, EXACT);
+            skew.observe(10_000, 11_000, stamp, EXACT_RESOLUTION);
             assert_eq!(skew.magnitude(), Duration::ZERO);
         }
     }
@@ -87,9 +87,9 @@ mod tests {
     #[test]
     fn a_fast_clock_is_distinguished_from_a_slow_one() {
         let skew = ClockSkew::new("redis");
-        skew.observe(10_000, 10_010, 13_010, EXACT);
+        skew.observe(10_000, 10_010, 13_010, EXACT_RESOLUTION);
         assert_eq!((skew.magnitude(), skew.ahead_seconds()), (3 * SECOND, 3.0));
-        skew.observe(10_000, 10_010, 7_000, EXACT);
+        skew.observe(10_000, 10_010, 7_000, EXACT_RESOLUTION);
         assert_eq!((skew.magnitude(), skew.ahead_seconds()), (3 * SECOND, -3.0));
     }
 }

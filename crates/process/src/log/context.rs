@@ -23,37 +23,37 @@ pub struct LogContext {
 }
 
 tokio::task_local! {
-    static ABOUT: LogContext;
+    static LOG_CONTEXT: LogContext;
 }
 
 impl LogContext {
     /// Runs the future `work` with this context attached to its log lines.
     pub fn during<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
-        ABOUT.scope(self, work)
+        LOG_CONTEXT.scope(self, work)
     }
 
     /// Wraps a closure so that it keeps the calling task's context when it runs on another thread.
     pub fn followed<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
         let context = Self::current();
         move || match context {
-            Some(context) => ABOUT.sync_scope(context, work),
+            Some(context) => LOG_CONTEXT.sync_scope(context, work),
             None => work(),
         }
     }
 
     /// Returns the context of the current task, if it has one.
     pub fn current() -> Option<Self> {
-        ABOUT.try_with(Clone::clone).ok()
+        LOG_CONTEXT.try_with(Clone::clone).ok()
     }
 
     /// Returns the id of the current task's delivery.
     pub fn current_delivery() -> Option<Uuid> {
-        ABOUT.try_with(|context| context.delivery).ok()
+        LOG_CONTEXT.try_with(|context| context.delivery).ok()
     }
 
     /// Returns the sender of the current task's delivery.
     pub fn current_sender() -> Option<IpAddr> {
-        ABOUT.try_with(|context| context.sender).ok()?
+        LOG_CONTEXT.try_with(|context| context.sender).ok()?
     }
 
     /// Returns the context as pairs of log field name and value.

@@ -12,11 +12,11 @@ pub(super) fn read(
     default: &str,
     lookup: impl Fn(&str) -> Option<OsString>,
 ) -> (EnvFilter, Option<String>) {
-    let found = variables.into_iter().find_map(|name| {
+    let first_variable = variables.into_iter().find_map(|name| {
         let value = lookup(name).filter(|value| !value.to_string_lossy().trim().is_empty())?;
         Some((name, value))
     });
-    let Some((name, value)) = found else {
+    let Some((name, value)) = first_variable else {
         return (EnvFilter::new(default), None);
     };
     match parse(value) {
@@ -30,7 +30,10 @@ pub(super) fn read(
 
 fn parse(value: OsString) -> Result<EnvFilter, String> {
     let text = value.into_string().or(Err("the value is not UTF-8"))?;
-    if let Some((word, level)) = text.split(',').find_map(|word| misspelt(word.trim())) {
+    if let Some((word, level)) = text
+        .split(',')
+        .find_map(|word| find_misspelt_level(word.trim()))
+    {
         return Err(format!("did you mean `{level}` instead of `{word}`?"));
     }
     EnvFilter::try_new(&text).map_err(|error| {
@@ -39,16 +42,17 @@ fn parse(value: OsString) -> Result<EnvFilter, String> {
 }
 
 /// Returns the level that `word` resembles. [`EnvFilter`] would read a misspelt level as a target, and log nothing.
-fn misspelt(word: &str) -> Option<(&str, &'static str)> {
+fn find_misspelt_level(word: &str) -> Option<(&str, &'static str)> {
     let is_level = |word: &str| LEVELS.iter().any(|level| level.eq_ignore_ascii_case(word));
     if word.contains(['=', '[', ':']) || is_level(word) {
         return None;
     }
-    let lower = word.to_ascii_lowercase();
-    let near = LEVELS.into_iter().find(|level| {
-        strsim::damerau_levenshtein(&lower, level) <= level.len() / 2 || lower.starts_with(level)
+    let lowercase = word.to_ascii_lowercase();
+    let nearest_level = LEVELS.into_iter().find(|level| {
+        strsim::damerau_levenshtein(&lowercase, level) <= level.len() / 2
+            || lowercase.starts_with(level)
     });
-    near.map(|level| (word, level))
+    nearest_level.map(|level| (word, level))
 }
 
 #[cfg(test)]

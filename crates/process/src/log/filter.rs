@@ -52,11 +52,11 @@ impl LogFilter {
     /// Returns whether a line is logged, or `None` if no directive names its module.
     fn module_enables(&self, line: &Metadata<'_>) -> Option<bool> {
         let module = line.module_path()?;
-        let is_named = self
+        let has_directive = self
             .by_module
             .iter()
             .any(|(path, _)| module.starts_with(path));
-        is_named.then(|| self.by_module.would_enable(module, line.level()))
+        has_directive.then(|| self.by_module.would_enable(module, line.level()))
     }
 }
 

@@ -88,12 +88,12 @@ where
 /// Escapes characters that HTTP allows but a terminal would interpret: DEL, non-ASCII control characters, line
 /// separators and bidirectional text controls. Uses JSON's `\uXXXX` notation.
 fn escape_controls(line: &str) -> Cow<'_, str> {
-    let is_obeyed = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    if !line.contains(is_obeyed) {
+    let is_terminal_control = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if !line.contains(is_terminal_control) {
         return line.into();
     }
     let escaped = |c: char| {
-        if is_obeyed(c) {
+        if is_terminal_control(c) {
             format!("\\u{:04x}", u32::from(c))
         } else {
             c.to_string()
@@ -165,7 +165,7 @@ mod tests {
     const DELIVERY: Uuid = Uuid::from_u128(7);
 
     /// Logs one line within the context of a delivery, and returns the output.
-    async fn line(log: impl FnOnce(CapturedLog) -> Dispatch) -> String {
+    async fn log_line(log: impl FnOnce(CapturedLog) -> Dispatch) -> String {
         let lines = CapturedLog::default();
         let _log = tracing::dispatcher::set_default(&log(lines.clone()));
         let context = LogContext {
@@ -182,7 +182,7 @@ mod tests {
 
     #[tokio::test]
     async fn delivery_identifiers_are_fields_of_each_line() {
-        let line = line(|to| {
+        let line = log_line(|to| {
             let log = tracing_subscriber::fmt().json().event_format(JsonFormat);
             log.with_writer(move || to.clone()).finish().into()
         });
@@ -200,7 +200,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_text_format_ends_a_line_with_the_delivery_identifiers() {
-        let line = line(|to| {
+        let line = log_line(|to| {
             let log = tracing_subscriber::fmt().with_ansi(false);
             let log = log
                 .event_format(TextFormat { show_target: true })
@@ -208,8 +208,8 @@ mod tests {
             log.finish().into()
         });
         let names = format!("tenant=acme source=gh delivery={DELIVERY}\n");
-        let ends = format!(": rejected count=2 key=\"a\\\"b\" {names}");
+        let expected_suffix = format!(": rejected count=2 key=\"a\\\"b\" {names}");
         let line = line.await;
-        assert!(line.ends_with(&ends), "{line}");
+        assert!(line.ends_with(&expected_suffix), "{line}");
     }
 }

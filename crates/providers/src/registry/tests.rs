@@ -16,7 +16,7 @@ static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
 
 /// A registry with `meta` already compiled. The presets `instagram`, `messenger` and `whatsapp` are based on that
 /// plugin.
-static BEFORE: LazyLock<Registry> = LazyLock::new(|| {
+static PREVIOUS_REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
     let loader = Loader {
         sandbox: &SANDBOX,
         pins: &PinnedDigests::new(),
@@ -25,21 +25,21 @@ static BEFORE: LazyLock<Registry> = LazyLock::new(|| {
     Registry::load(loader, None, ["meta"]).unwrap()
 });
 
-fn pinned(files: &[(&str, &[u8])], pins: &PinnedDigests, wanted: &[&str]) -> Registry {
-    let at = tempfile::tempdir().unwrap();
+fn load_with_pins(files: &[(&str, &[u8])], pins: &PinnedDigests, wanted: &[&str]) -> Registry {
+    let temp_dir = tempfile::tempdir().unwrap();
     for (name, bytes) in files {
-        fs::write(at.path().join(name), bytes).unwrap();
+        fs::write(temp_dir.path().join(name), bytes).unwrap();
     }
     let loader = Loader {
         sandbox: &SANDBOX,
         pins,
-        before: &BEFORE,
+        before: &PREVIOUS_REGISTRY,
     };
-    Registry::load(loader, Some(at.path()), wanted.iter().copied()).unwrap()
+    Registry::load(loader, Some(temp_dir.path()), wanted.iter().copied()).unwrap()
 }
 
 fn load(files: &[(&str, &[u8])], wanted: &[&str]) -> Registry {
-    pinned(files, &PinnedDigests::new(), wanted)
+    load_with_pins(files, &PinnedDigests::new(), wanted)
 }
 
 fn plugin(name: &str) -> Vec<u8> {
@@ -61,9 +61,10 @@ fn shipped_providers_are_compiled_on_demand_and_only_once() {
     let names: Vec<_> = registry.names().collect();
     assert_eq!(names, ["instagram", "meta", "whatsapp"]);
     assert_eq!(registry.compiled.len(), 1);
-    let [now, before] = [&registry, &BEFORE].map(|registry| registry.get("meta").unwrap());
+    let [now, before] =
+        [&registry, &PREVIOUS_REGISTRY].map(|registry| registry.get("meta").unwrap());
     assert!(Arc::ptr_eq(now, before));
-    assert!(registry.withheld("no-such").is_none());
+    assert!(registry.unavailable_reason("no-such").is_none());
 }
 
 #[test]
@@ -76,12 +77,15 @@ fn a_file_overrides_the_shipped_provider_named_in_its_manifest() {
     let registry = load(&files, &["stripe", "github", "meta"]);
     for (name, file) in [("stripe", "a.WASM"), ("github", "b.Json")] {
         assert_eq!(version(&registry, name), Some("own"), "{name}");
-        assert!(registry.instead_of_shipped(name).unwrap().ends_with(file));
+        assert!(registry.overriding_file(name).unwrap().ends_with(file));
     }
-    assert_eq!(version(&registry, "meta"), version(&BEFORE, "meta"));
-    let listed = registry.manifests();
-    assert_eq!(listed.len(), shipped::all().count() + 1);
-    assert_eq!(listed.iter().filter(|of| of.version == "own").count(), 3);
+    assert_eq!(
+        version(&registry, "meta"),
+        version(&PREVIOUS_REGISTRY, "meta")
+    );
+    let manifests = registry.manifests();
+    assert_eq!(manifests.len(), shipped::all().count() + 1);
+    assert_eq!(manifests.iter().filter(|of| of.version == "own").count(), 3);
 }
 
 #[test]
@@ -89,7 +93,7 @@ fn a_copy_of_a_shipped_provider_replaces_nothing() {
     let copy = shipped::find("meta").unwrap().bytes();
     let registry = load(&[("meta.wasm", copy)], &["meta"]);
     assert!(registry.file("meta").is_some() && registry.rejected.is_empty());
-    assert_eq!(registry.instead_of_shipped("meta"), None);
+    assert_eq!(registry.overriding_file("meta"), None);
 }
 
 #[test]
@@ -109,12 +113,18 @@ fn a_preset_can_extend_a_shipped_provider_even_of_the_same_name() {
 #[test]
 fn a_manifest_may_have_a_byte_order_mark_and_a_utf16_preset_is_reported() {
     let manifest = concat!("\u{feff}", r#"{"v":1,"name":"marked","version":"own"}"#);
-    let marked = Guest::new(ACCEPT).manifest(manifest).wasm();
-    let wide: Vec<_> = preset("wide", "meta")
+    let plugin_with_bom = Guest::new(ACCEPT).manifest(manifest).wasm();
+    let utf16_preset: Vec<_> = preset("wide", "meta")
         .iter()
         .flat_map(|byte| [*byte, 0])
         .collect();
-    let registry = load(&[("marked.wasm", &marked), ("wide.json", &wide)], &[]);
+    let registry = load(
+        &[
+            ("marked.wasm", &plugin_with_bom),
+            ("wide.json", &utf16_preset),
+        ],
+        &[],
+    );
     assert_eq!(version(&registry, "marked"), Some("own"));
     let reason = registry.rejected[0].reason.to_string();
     assert!(reason.ends_with("save the file as UTF-8"), "{reason}");
@@ -141,11 +151,11 @@ fn a_rejected_file_does_not_fall_back_to_a_shipped_provider() {
     ] {
         let registry = load(&[(file, bytes)], &["meta", "whatsapp"]);
         assert_eq!(registry.names().count(), 0, "{file}");
-        let reason = registry.withheld("meta");
+        let reason = registry.unavailable_reason("meta");
         assert!(
             matches!(reason, Some(UnavailableReason::File(refused)) if refused.path.ends_with(file))
         );
-        let reason = registry.withheld("whatsapp");
+        let reason = registry.unavailable_reason("whatsapp");
         let Some(UnavailableReason::Unusable(LoadError::BaseNotLoaded(path))) = reason else {
             panic!("{file}: {reason:?}");
         };
@@ -157,20 +167,24 @@ fn a_rejected_file_does_not_fall_back_to_a_shipped_provider() {
 #[test]
 fn pins_apply_to_shipped_providers_and_files() {
     let shipped = crypto::sha256(shipped::find("meta").unwrap().bytes());
-    let own = plugin("meta");
+    let plugin_bytes = plugin("meta");
     let pin = |digest| PinnedDigests::from([("meta".to_owned(), digest)]);
     let names = |registry: Registry| registry.names().count();
-    assert_eq!(names(pinned(&[], &pin(shipped), &["whatsapp"])), 2);
+    assert_eq!(names(load_with_pins(&[], &pin(shipped), &["whatsapp"])), 2);
     // The pin refers to a file that no longer exists.
-    let registry = pinned(&[], &pin(crypto::sha256(&own)), &["meta", "whatsapp"]);
+    let registry = load_with_pins(
+        &[],
+        &pin(crypto::sha256(&plugin_bytes)),
+        &["meta", "whatsapp"],
+    );
     assert!(matches!(
-        registry.withheld("meta"),
+        registry.unavailable_reason("meta"),
         Some(UnavailableReason::Unusable(LoadError::Pinned { .. }))
     ));
     assert_eq!(names(registry), 0);
-    let registry = pinned(&[("a.wasm", &own)], &pin(shipped), &["meta"]);
+    let registry = load_with_pins(&[("a.wasm", &plugin_bytes)], &pin(shipped), &["meta"]);
     assert!(matches!(
-        registry.withheld("meta"),
+        registry.unavailable_reason("meta"),
         Some(UnavailableReason::File(_))
     ));
     assert_eq!(names(registry), 0);
@@ -178,20 +192,20 @@ fn pins_apply_to_shipped_providers_and_files() {
 
 #[test]
 fn a_reload_keeps_a_preset_until_it_or_its_plugin_changes() {
-    let at = tempfile::tempdir().unwrap();
+    let temp_dir = tempfile::tempdir().unwrap();
     let mut registry = Registry::default();
     let mut is_kept_after = |file: &str, bytes: &[u8]| {
-        fs::write(at.path().join(file), bytes).unwrap();
+        fs::write(temp_dir.path().join(file), bytes).unwrap();
         let loader = Loader {
             sandbox: &SANDBOX,
             pins: &PinnedDigests::new(),
             before: &registry,
         };
-        let next = Registry::load(loader, Some(at.path()), []).unwrap();
-        let both = next.get("mine").zip(registry.get("mine"));
-        let is_kept = both.map(|(now, before)| Arc::ptr_eq(now, before));
+        let next = Registry::load(loader, Some(temp_dir.path()), []).unwrap();
+        let new_and_old = next.get("mine").zip(registry.get("mine"));
+        let is_reused = new_and_old.map(|(now, before)| Arc::ptr_eq(now, before));
         registry = next;
-        is_kept
+        is_reused
     };
     is_kept_after("base.wasm", &plugin("base"));
     is_kept_after("mine.json", &preset("mine", "base"));

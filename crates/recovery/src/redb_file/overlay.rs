@@ -38,7 +38,7 @@ impl Overlay {
 }
 
 /// Returns the index of `position` in `length` bytes that begin at `start`, or the nearer of their ends.
-fn index(position: u64, start: u64, length: usize) -> usize {
+fn clamped_index(position: u64, start: u64, length: usize) -> usize {
     usize::try_from(position.saturating_sub(start)).map_or(length, |index| index.min(length))
 }
 
@@ -53,14 +53,14 @@ impl redb::StorageBackend for Overlay {
         if offset + length as u64 > changes.size {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let (stored, added) = out.split_at_mut(index(self.file_size, offset, length));
+        let (stored, added) = out.split_at_mut(clamped_index(self.file_size, offset, length));
         self.file.read_exact_at(stored, offset)?;
         added.fill(0);
         for (start, bytes) in &changes.writes {
-            let from = &bytes[index(offset, *start, bytes.len())..];
-            let to = &mut out[index(*start, offset, length)..];
-            let shared = from.len().min(to.len());
-            to[..shared].copy_from_slice(&from[..shared]);
+            let source = &bytes[clamped_index(offset, *start, bytes.len())..];
+            let target = &mut out[clamped_index(*start, offset, length)..];
+            let shared = source.len().min(target.len());
+            target[..shared].copy_from_slice(&source[..shared]);
         }
         Ok(())
     }

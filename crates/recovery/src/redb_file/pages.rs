@@ -12,22 +12,22 @@ use hookgate_embedded::repair::read_or_zero;
 use hookgate_parking::file::layout::is_intact;
 use xxhash_rust::xxh3::xxh3_128;
 
-const PAGE: usize = 4096;
-const REGION: u64 = 1 << 32;
-const LEAF: u8 = 1;
-const BRANCH: u8 = 2;
+const PAGE_SIZE: usize = 4096;
+const REGION_SIZE: u64 = 1 << 32;
+const LEAF_PAGE: u8 = 1;
+const BRANCH_PAGE: u8 = 2;
 
 /// The offsets of the commit slots, and of a slot's fields.
-const SLOTS: [u64; 2] = [64, 192];
-const SLOT_ROOT: usize = 8;
-const SLOT_TRANSACTION: usize = 104;
-const SLOT_CHECKSUM: usize = 112;
+const COMMIT_SLOT_OFFSETS: [u64; 2] = [64, 192];
+const SLOT_ROOT_OFFSET: usize = 8;
+const SLOT_TRANSACTION_OFFSET: usize = 104;
+const SLOT_CHECKSUM_OFFSET: usize = 112;
 
 /// An upper bound on the size of a page.
-const MAX_PAGE: usize = 32 << 20;
+const MAX_PAGE_SIZE: usize = 32 << 20;
 
 /// The number of bytes that may be hashed in search of one changed bit, which is enough for every bit of a small page.
-const SEARCH_BUDGET: usize = 8 * PAGE * PAGE;
+const SEARCH_BUDGET: usize = 8 * PAGE_SIZE * PAGE_SIZE;
 
 /// A key and a value, as redb encodes them.
 pub(super) type RawRow<'a> = [&'a [u8]; 2];
@@ -56,7 +56,11 @@ fn size_at(bytes: &[u8], at: usize) -> Option<usize> {
     Some(u32::from_le_bytes(field(bytes, at)?) as usize)
 }
 
-fn reference(bytes: &[u8], number_at: usize, checksum_at: usize) -> Option<PageReference> {
+fn read_page_reference(
+    bytes: &[u8],
+    number_at: usize,
+    checksum_at: usize,
+) -> Option<PageReference> {
     Some(PageReference {
         number: u64::from_le_bytes(field(bytes, number_at)?),
         checksum: u128::from_le_bytes(field(bytes, checksum_at)?),
@@ -68,7 +72,7 @@ impl TableTree {
     fn decode(bytes: &[u8]) -> Option<Self> {
         Some(Self {
             rows: u64::from_le_bytes(field(bytes, 1)?),
-            root: reference(bytes, 10, 18).filter(|_| bytes[9] != 0),
+            root: read_page_reference(bytes, 10, 18).filter(|_| bytes[9] != 0),
             widths: [43, 48].map(|at| size_at(bytes, at).filter(|_| bytes[at - 1] != 0)),
         })
     }
@@ -83,7 +87,7 @@ fn key_count(page: &[u8], kind: u8) -> Option<usize> {
 /// Returns where the first `index` items of a leaf end. A leaf has the ends of its items of variable size, then all keys, and
 /// then all values.
 fn leaf_offset(page: &[u8], widths: Widths, index: usize) -> Option<usize> {
-    let count = key_count(page, LEAF)?;
+    let count = key_count(page, LEAF_PAGE)?;
     let [key_ends, value_ends] = widths.map(|width| width.map_or(4 * count, |_| 0));
     match widths {
         [None, _] if (1..=count).contains(&index) => size_at(page, 4 * index),
@@ -96,7 +100,7 @@ fn leaf_offset(page: &[u8], widths: Widths, index: usize) -> Option<usize> {
 }
 
 fn leaf_rows(page: &[u8], widths: Widths) -> impl Iterator<Item = RawRow<'_>> {
-    let count = key_count(page, LEAF).unwrap_or(0);
+    let count = key_count(page, LEAF_PAGE).unwrap_or(0);
     let item = move |index| {
         page.get(leaf_offset(page, widths, index)?..leaf_offset(page, widths, index + 1)?)
     };
@@ -105,16 +109,18 @@ fn leaf_rows(page: &[u8], widths: Widths) -> impl Iterator<Item = RawRow<'_>> {
 
 /// A branch has the checksums of its children, their numbers, the ends of its keys of variable size, and the keys.
 fn children(page: &[u8]) -> impl DoubleEndedIterator<Item = PageReference> {
-    let count = key_count(page, BRANCH).map_or(0, |keys| keys + 1);
-    (0..count).filter_map(move |child| reference(page, 8 + 16 * count + 8 * child, 8 + 16 * child))
+    let count = key_count(page, BRANCH_PAGE).map_or(0, |keys| keys + 1);
+    (0..count).filter_map(move |child| {
+        read_page_reference(page, 8 + 16 * count + 8 * child, 8 + 16 * child)
+    })
 }
 
 /// Returns the number of bytes that a page's checksum covers.
 fn used_length(page: &[u8], widths: Widths) -> Option<usize> {
-    if let Some(count) = key_count(page, LEAF) {
+    if let Some(count) = key_count(page, LEAF_PAGE) {
         return leaf_offset(page, widths, 2 * count);
     }
-    let count = key_count(page, BRANCH)?;
+    let count = key_count(page, BRANCH_PAGE)?;
     let keys = 8 + 24 * (count + 1);
     match widths[0] {
         Some(width) => Some(keys + count * width),
@@ -123,7 +129,7 @@ fn used_length(page: &[u8], widths: Widths) -> Option<usize> {
 }
 
 /// Changes the one bit that makes `bytes` valid, and returns whether there is one.
-fn correct_bit(bytes: &mut [u8], is_valid: impl Fn(&[u8]) -> bool) -> bool {
+fn repair_flipped_bit(bytes: &mut [u8], is_valid: impl Fn(&[u8]) -> bool) -> bool {
     for bit in 0..(8 * bytes.len()).min(SEARCH_BUDGET / bytes.len()) {
         bytes[bit / 8] ^= 1 << (bit % 8);
         if is_valid(bytes) {
@@ -159,30 +165,32 @@ impl PageReader {
 
     /// Returns the valid commit slot with the latest transaction.
     pub fn latest_commit(&self) -> Option<Vec<u8>> {
-        let is_valid =
-            |slot: &[u8]| slot[SLOT_CHECKSUM..] == xxh3_128(&slot[..SLOT_CHECKSUM]).to_le_bytes();
-        let slots = SLOTS.into_iter().filter_map(|offset| {
-            let mut slot = read_or_zero(&self.file, offset, SLOT_CHECKSUM + 16);
-            (is_valid(&slot) || correct_bit(&mut slot, is_valid)).then_some(slot)
+        let is_valid = |slot: &[u8]| {
+            slot[SLOT_CHECKSUM_OFFSET..] == xxh3_128(&slot[..SLOT_CHECKSUM_OFFSET]).to_le_bytes()
+        };
+        let slots = COMMIT_SLOT_OFFSETS.into_iter().filter_map(|offset| {
+            let mut slot = read_or_zero(&self.file, offset, SLOT_CHECKSUM_OFFSET + 16);
+            (is_valid(&slot) || repair_flipped_bit(&mut slot, is_valid)).then_some(slot)
         });
-        slots.max_by_key(|slot| field(slot, SLOT_TRANSACTION).map(u64::from_le_bytes))
+        slots.max_by_key(|slot| field(slot, SLOT_TRANSACTION_OFFSET).map(u64::from_le_bytes))
     }
 
     /// Returns the tables by name, or `None` if their list is lost.
     pub fn tables(&mut self) -> Option<Vec<(String, TableTree)>> {
         let slot = self.latest_commit()?;
         let list = TableTree {
-            rows: u64::from_le_bytes(field(&slot, SLOT_ROOT + 24)?),
-            root: reference(&slot, SLOT_ROOT, SLOT_ROOT + 8).filter(|_| slot[1] != 0),
+            rows: u64::from_le_bytes(field(&slot, SLOT_ROOT_OFFSET + 24)?),
+            root: read_page_reference(&slot, SLOT_ROOT_OFFSET, SLOT_ROOT_OFFSET + 8)
+                .filter(|_| slot[1] != 0),
             widths: Widths::default(),
         };
         let mut tables = Vec::new();
-        let read = self.walk::<()>(list, |[name, value], is_verified| {
+        let walk_result = self.walk::<()>(list, |[name, value], is_verified| {
             let tree = TableTree::decode(value).filter(|_| is_verified).ok_or(())?;
             tables.push((String::from_utf8_lossy(name).into_owned(), tree));
             Ok(())
         });
-        (read.is_ok() && tables.len() as u64 == list.rows).then_some(tables)
+        (walk_result.is_ok() && tables.len() as u64 == list.rows).then_some(tables)
     }
 
     /// Calls `visit` with each row that can be reached, and with whether its page matches its checksum.
@@ -195,11 +203,11 @@ impl PageReader {
         while let Some((PageReference { number, checksum }, is_parent_verified)) = pending.pop() {
             // A page number has the index in 20 bits, the region in the next 20, and the order in the top 5.
             let order = number >> 59;
-            let length = PAGE << order;
-            let offset = PAGE as u64
-                + ((number >> 20) & 0xf_ffff) * REGION
+            let length = PAGE_SIZE << order;
+            let offset = PAGE_SIZE as u64
+                + ((number >> 20) & 0xf_ffff) * REGION_SIZE
                 + (number & (0xf_ffff >> order)) * length as u64;
-            if length > MAX_PAGE || self.visited.contains(&offset) {
+            if length > MAX_PAGE_SIZE || self.visited.contains(&offset) {
                 continue;
             }
             let mut page = read_or_zero(&self.file, offset, length);
@@ -221,7 +229,7 @@ impl PageReader {
                         .filter(|[_, value]| !is_intact(value))
                         .count()
                         != 1
-                    && correct_bit(&mut page, is_valid);
+                    && repair_flipped_bit(&mut page, is_valid);
             }
             self.visited.insert(offset);
             pending.extend(children(&page).rev().map(|child| (child, is_verified)));
@@ -236,11 +244,11 @@ impl PageReader {
         mut visit: impl FnMut(RawRow<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         for offset in (0..self.size)
-            .step_by(PAGE)
+            .step_by(PAGE_SIZE)
             .filter(|offset| !self.visited.contains(offset))
         {
-            let start = read_or_zero(&self.file, offset, PAGE);
-            if let Some(length @ ..=MAX_PAGE) = used_length(&start, Widths::default()) {
+            let start = read_or_zero(&self.file, offset, PAGE_SIZE);
+            if let Some(length @ ..=MAX_PAGE_SIZE) = used_length(&start, Widths::default()) {
                 leaf_rows(&read_or_zero(&self.file, offset, length), Widths::default())
                     .try_for_each(&mut visit)?;
             }

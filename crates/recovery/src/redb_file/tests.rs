@@ -16,7 +16,7 @@ fn fixture(path: &str) -> Vec<u8> {
 }
 
 /// Returns the number of events in the repaired file, and the report.
-fn repaired(store: BackupStore, bytes: &[u8]) -> (u64, Vec<String>) {
+fn repair_bytes(store: BackupStore, bytes: &[u8]) -> (u64, Vec<String>) {
     let directory = tempfile::tempdir().unwrap();
     let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
     fs::write(&from, bytes).unwrap();
@@ -28,7 +28,7 @@ fn repaired(store: BackupStore, bytes: &[u8]) -> (u64, Vec<String>) {
         "the original has changed"
     );
     assert_eq!(find_damage(store, &to).unwrap(), None);
-    let database = builder().open_read_only(&to).unwrap();
+    let database = database_builder().open_read_only(&to).unwrap();
     let rows = database.begin_read().unwrap();
     let tables = rows
         .list_tables()
@@ -50,20 +50,20 @@ fn used_pages(bytes: &[u8]) -> impl Iterator<Item = usize> {
 }
 
 #[test]
-fn a_changed_bit_in_the_structure_of_a_file_costs_nothing() {
+fn repair_loses_no_event_after_a_bit_flip_in_the_file_structure() {
     for (store, path) in [
         (BackupStore::Parking, "75e5b73/file/parking/parking.redb"),
         (BackupStore::Parking, "af32e6d/file/parking/parking.redb"),
         (BackupStore::Data, "0.1.0/killed/data/hookgate.redb"),
     ] {
         let original = fixture(path);
-        let (events, report) = repaired(store, &original);
+        let (events, report) = repair_bytes(store, &original);
         assert!(events > 0 && report.is_empty(), "{path}: {report:?}");
         for offset in [0, 2, 9] {
             let mut bytes = original.clone();
             used_pages(&original).for_each(|page| bytes[page + offset] ^= 4);
             assert_eq!(
-                repaired(store, &bytes),
+                repair_bytes(store, &bytes),
                 (events, Vec::new()),
                 "{path} {offset}"
             );
@@ -72,18 +72,18 @@ fn a_changed_bit_in_the_structure_of_a_file_costs_nothing() {
 }
 
 #[test]
-fn an_erased_page_costs_only_its_own_events_and_those_are_reported() {
+fn repair_loses_only_the_events_of_an_erased_page_and_reports_them() {
     let original = fixture("75e5b73/file/parking/parking.redb");
-    let (all, _) = repaired(BackupStore::Parking, &original);
+    let (all, _) = repair_bytes(BackupStore::Parking, &original);
     for page in used_pages(&original) {
         let mut bytes = original.clone();
         let erased = &mut bytes[page..page + 4096];
-        let own = String::from_utf8_lossy(erased)
+        let erased_events = String::from_utf8_lossy(erased)
             .matches(r#"{"event":"#)
             .count() as u64;
         erased.fill(0);
-        let (events, report) = repaired(BackupStore::Parking, &bytes);
-        assert!(events + own >= all, "{page}: {report:?}");
+        let (events, report) = repair_bytes(BackupStore::Parking, &bytes);
+        assert!(events + erased_events >= all, "{page}: {report:?}");
         assert!(
             events >= all || report.iter().any(|line| line.contains("keeps")),
             "{page}: {report:?}"

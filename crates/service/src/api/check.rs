@@ -10,7 +10,7 @@ use super::records::expected_control_store;
 
 /// Returns the problems with the store, and with its tenants' names and keys. This function blocks.
 pub(crate) fn problems(control: &ControlSettings) -> Vec<Problem> {
-    inspect(control).unwrap_or_else(|error| unusable(&error))
+    inspect(control).unwrap_or_else(|error| unusable_store_warning(&error))
 }
 
 /// Like [`problems`], but first compares the store with its records.
@@ -22,14 +22,14 @@ pub(crate) fn all_problems(loaded: &LoadedConfig, control: &ControlSettings) -> 
             unshared_sources(control),
         ]
         .concat(),
-        Ok(Err(error)) => unusable(&error),
-        Err(error) => unusable(&error),
+        Ok(Err(error)) => unusable_store_warning(&error),
+        Err(error) => unusable_store_warning(&error),
     }
 }
 
 /// Warns of each tenant whose separate queue is not in the configuration.
 fn missing_queues(loaded: &LoadedConfig, control: &ControlSettings) -> Vec<Problem> {
-    let configured = loaded.settings.worker_queue.separate();
+    let configured = loaded.settings.worker_queue.separate_queues();
     // `problems` reports an unusable store.
     let store = ControlStore::open_existing(&control.location)
         .ok()
@@ -61,7 +61,7 @@ fn unshared_sources(control: &ControlSettings) -> Vec<Problem> {
 }
 
 /// Returns only a warning, because a gateway starts without its store.
-fn unusable(error: &dyn std::error::Error) -> Vec<Problem> {
+fn unusable_store_warning(error: &dyn std::error::Error) -> Vec<Problem> {
     vec![Problem::warning(
         KeyPath::new(&["api"]),
         format!("the control store cannot be used: {error}"),
@@ -106,16 +106,16 @@ fn inspect(control: &ControlSettings) -> Result<Vec<Problem>, ControlError> {
         return Ok(Vec::new());
     };
     let mut problems = Vec::new();
-    let at = || KeyPath::new(&["api", "encryption_keys"]);
+    let keys_path = || KeyPath::new(&["api", "encryption_keys"]);
     for (id, tenants) in store.tenants_by_key()? {
         match control.keys.ids().position(|known| known == id) {
             Some(0) => {}
             Some(_) => problems.push(
-                Problem::note(at(), format!("the key {id} is not the first, and still encrypts tenants: {tenants}"))
+                Problem::note(keys_path(), format!("the key {id} is not the first, and still encrypts tenants: {tenants}"))
                     .hint("once all processes have the new key, call POST /api/v1/encryption-keys/reencrypt"),
             ),
             None => problems.push(
-                Problem::error(at(), format!("the key {id} is missing, but encrypts tenants: {tenants}")).hint("add that key again"),
+                Problem::error(keys_path(), format!("the key {id} is missing, but encrypts tenants: {tenants}")).hint("add that key again"),
             ),
         }
     }
@@ -130,12 +130,12 @@ fn inspect(control: &ControlSettings) -> Result<Vec<Problem>, ControlError> {
         );
         problems.push(problem.hint("choose another name"));
     }
-    problems.extend(taken_accounts(control, &store)?);
+    problems.extend(account_conflicts(control, &store)?);
     Ok(problems)
 }
 
 /// Returns an error for each tenant of the file that has an account of one of the API's tenants.
-fn taken_accounts(
+fn account_conflicts(
     control: &ControlSettings,
     store: &ControlStore,
 ) -> Result<Vec<Problem>, ControlError> {
@@ -143,19 +143,19 @@ fn taken_accounts(
     if tenants.all(|document| document.all_accounts().next().is_none()) {
         return Ok(Vec::new());
     }
-    let bound = store.bound_accounts()?;
-    let taken = control
+    let bound_accounts = store.bound_accounts()?;
+    let conflicts = control
         .file_tenants
         .iter()
         .filter_map(|(tenant, document)| {
             document.all_accounts().find_map(|(source, account)| {
-                let other = bound.get(&account_key(source, account))?;
+                let other = bound_accounts.get(&account_key(source, account))?;
                 let message = format!(
                     "the management API has bound the account {account:?} to the tenant `{other}`"
                 );
-                let at = KeyPath::new(&["tenants", tenant, "accounts", source]);
-                Some(Problem::error(at, message).hint("unbind it there first"))
+                let key_path = KeyPath::new(&["tenants", tenant, "accounts", source]);
+                Some(Problem::error(key_path, message).hint("unbind it there first"))
             })
         });
-    Ok(taken.collect())
+    Ok(conflicts.collect())
 }

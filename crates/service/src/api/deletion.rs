@@ -21,22 +21,22 @@ use super::{ApiService, TICK};
 use crate::backends::Backends;
 
 /// The time after a deletion from which no gateway accepts the tenant's events any more, in milliseconds.
-const SETTLE: u64 = 3000;
+const DELETION_SETTLE_MS: u64 = 3000;
 
 /// The monotonic times at which recent deletions were first seen, by tenant and time of deletion.
 #[derive(Default)]
 struct RecentDeletions(HashMap<(String, u64), Duration>);
 
 impl RecentDeletions {
-    /// Returns whether [`SETTLE`] has passed on either clock. The wall clock may have been set back.
+    /// Returns whether [`DELETION_SETTLE_MS`] has passed on either clock. The wall clock may have been set back.
     fn has_settled(&mut self, tenant: &str, deleted_at: u64, clock: &dyn Clock) -> bool {
         let id = (tenant.to_owned(), deleted_at);
-        if deleted_at + SETTLE <= clock.wall_ms() {
+        if deleted_at + DELETION_SETTLE_MS <= clock.wall_ms() {
             self.0.remove(&id);
             return true;
         }
         let now = clock.monotonic();
-        *self.0.entry(id).or_insert(now) + Duration::from_millis(SETTLE) <= now
+        *self.0.entry(id).or_insert(now) + Duration::from_millis(DELETION_SETTLE_MS) <= now
     }
 }
 
@@ -149,11 +149,14 @@ async fn purge(
         }
         let name = tenant.clone();
         // Records from before the deletion are in the future if the clock was set back since.
-        let now = gateway.clock.wall_ms().max(deletion.updated_at + SETTLE);
+        let now = gateway
+            .clock
+            .wall_ms()
+            .max(deletion.updated_at + DELETION_SETTLE_MS);
         let history = StoreThread::spawn(gateway.log.history.clone())?;
-        let former = Arc::clone(&deletion.former);
+        let former_accounts = Arc::clone(&deletion.former);
         let erased = history.call(move |store| {
-            for events in events_at_owners(&former) {
+            for events in events_at_owners(&former_accounts) {
                 store.erase_account(&events, now)?;
             }
             store.erase_tenant(&name, now, drop)
@@ -181,7 +184,7 @@ mod tests {
         let clock = ManualClock::at(NOON - 3_600_000);
         let mut recent = RecentDeletions::default();
         assert!(!recent.has_settled("acme", NOON, &*clock));
-        clock.advance(Duration::from_millis(SETTLE));
+        clock.advance(Duration::from_millis(DELETION_SETTLE_MS));
         assert!(recent.has_settled("acme", NOON, &*clock));
     }
 }

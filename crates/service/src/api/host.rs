@@ -116,12 +116,12 @@ impl TenantHost {
     }
 
     pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
-        let before = self.context.load_full();
+        let old_context = self.context.load_full();
         let context = TenantContext::new(
             active,
             control,
-            Arc::clone(&before.sandbox),
-            &before.plugins(),
+            Arc::clone(&old_context.sandbox),
+            &old_context.plugins(),
         );
         self.context.store(Arc::new(context));
     }
@@ -166,7 +166,7 @@ impl TenantHost {
             tracing::error!(target: target::RELOAD, tenant, queue = name, "a tenant's queue is not configured, so the shared queue is used");
         }
         // The embedded queue continues after the stored positions by itself.
-        let is_embedded = gateway.backend.consumed().is_some();
+        let is_embedded = gateway.backend.embedded_queues().is_some();
         queues.assign(tenant, queue.filter(|_| !is_embedded));
         let mut moves = self.moves.lock().unwrap_or_else(PoisonError::into_inner);
         match queue.filter(|queue| queue.previous.is_some()) {
@@ -181,7 +181,7 @@ impl TenantHost {
             Some(quota) => drop(
                 quotas
                     .insert(tenant.clone(), Arc::clone(quota))
-                    .inspect(|before| quota.follow(before)),
+                    .inspect(|before| quota.inherit_state(before)),
             ),
             None if !exists => drop(quotas.remove(tenant)),
             None => {}
@@ -196,10 +196,10 @@ fn with_kept_sources(
     config: &TenantConfig,
     built: Vec<Source>,
 ) -> Vec<Arc<Source>> {
-    let kept = running
-        .managed(tenant)
+    let kept_sources = running
+        .managed_sources(tenant)
         .filter(|source| config.skips_source(source.name.as_str()));
-    let mut sources: Vec<_> = kept.cloned().collect();
+    let mut sources: Vec<_> = kept_sources.cloned().collect();
     for mut source in built {
         if let Some(first) = sources.first() {
             source.quota = Arc::clone(&first.quota);
@@ -210,7 +210,7 @@ fn with_kept_sources(
 }
 
 /// Replaces a tenant's sources and accounts.
-fn serve(
+fn replace_tenant(
     gateway: &Gateway<Backends>,
     tenant: &Name,
     sources: &[Arc<Source>],
@@ -224,13 +224,13 @@ fn serve(
         .iter()
         .cloned()
         .collect::<Tenants>()
-        .follow(&gateway.tenants.load());
-    let before = gateway
+        .inherit_state(&gateway.tenants.load());
+    let old_tenants = gateway
         .tenants
         .rcu(|tenants| tenants.with_managed(tenant, sources, accounts.cloned()));
     let now = gateway.tenants.load();
-    for removed in before
-        .managed(tenant)
+    for removed in old_tenants
+        .managed_sources(tenant)
         .filter(|old| now.find(tenant.as_str(), old.name.as_str()).is_none())
     {
         gateway.telemetry.remove_source(&removed.metrics);
@@ -253,18 +253,18 @@ impl Host for TenantHost {
     fn providers(&self) -> Vec<Provider> {
         let TenantPlugins { context, uploads } = self.plugins();
         let installed =
-            (context.providers).get_or_init(|| providers::all(&context.active.registry));
+            (context.providers).get_or_init(|| providers::describe_all(&context.active.registry));
         let uploaded = uploads
             .0
             .keys()
             .filter_map(|name| uploads.provider(name, &*context)?.ok());
-        let mut all: Vec<_> = uploaded
+        let mut all_providers: Vec<_> = uploaded
             .map(|plugin| providers::describe(plugin.manifest().clone()))
             .collect();
-        all.extend_from_slice(installed);
-        all.sort_by(|a, b| a.name.cmp(&b.name));
-        all.dedup_by(|a, b| a.name == b.name);
-        all
+        all_providers.extend_from_slice(installed);
+        all_providers.sort_by(|a, b| a.name.cmp(&b.name));
+        all_providers.dedup_by(|a, b| a.name == b.name);
+        all_providers
     }
 
     fn provider_names(&self) -> Vec<String> {
@@ -304,7 +304,7 @@ impl Host for TenantHost {
         let context = self.context.load();
         QueueChoices {
             separate: queues.names().to_vec(),
-            in_file: queues.in_file(tenant).map(str::to_owned),
+            in_file: queues.queue_in_file(tenant).map(str::to_owned),
             has_worker: context.active.loaded.settings.worker.sections.delivers(),
         }
     }
@@ -323,14 +323,14 @@ impl Host for TenantHost {
         if let Some(retention) = queue.retention {
             tenant
                 .problems
-                .extend(loaded.outlives_for(&tenant.sources, retention).0);
+                .extend(loaded.check_claim_ttls_for(&tenant.sources, retention).0);
         }
-        let own = sources
+        let source_ttls = sources
             .iter()
             .flat_map(|source| [source.policy.claim_ttl, source.policy.content_ttl]);
         Validation {
             problems: tenant.problems.iter().cloned().collect(),
-            claim_ttl: own
+            claim_ttl: source_ttls
                 .chain(loaded.settings.claim_ttl)
                 .fold(queue.claims_live, Duration::max),
         }
@@ -347,7 +347,7 @@ impl Host for TenantHost {
         };
         let role = self.context.load().active.loaded.settings.role;
         let tenants = gateway.tenants.load();
-        let sources = tenants.managed(&name).filter(|source| {
+        let sources = tenants.managed_sources(&name).filter(|source| {
             source.state.is_ok() && objects.sources.contains(source.name.as_str())
         });
         let has_destinations = match worker.get() {
@@ -413,8 +413,8 @@ impl Host for TenantHost {
             let mut sources = Vec::new();
             if state.is_some_and(TenantState::is_enabled) {
                 tenant.sources = settings;
-                let built = plugins.sources(&config, &mut tenant, &gateway.telemetry);
-                sources = with_kept_sources(&gateway.tenants.load(), &name, &config, built);
+                let built_sources = plugins.sources(&config, &mut tenant, &gateway.telemetry);
+                sources = with_kept_sources(&gateway.tenants.load(), &name, &config, built_sources);
             }
             // A disabled tenant keeps its accounts, so that their events wait for it.
             let quota = sources.first().map(|source| &source.quota);
@@ -425,7 +425,7 @@ impl Host for TenantHost {
                 quota.or(accounts.as_ref().map(|bound| &bound.quota)),
                 state.is_some_and(|state| !state.is_deleted()),
             );
-            serve(&gateway, &name, &sources, accounts.as_ref(), version);
+            replace_tenant(&gateway, &name, &sources, accounts.as_ref(), version);
         }
         let errors = tenant
             .problems

@@ -11,13 +11,13 @@ use super::{ApiService, TICK};
 use crate::backends::Backends;
 
 /// Returns the tenant and the epoch of each move that has nothing more to wait for.
-fn finished(api: &ApiService, gateway: &Gateway<Backends>) -> Vec<(String, u64)> {
+fn finished_moves(api: &ApiService, gateway: &Gateway<Backends>) -> Vec<(String, u64)> {
     let moves = api
         .host
         .moves
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
-    gateway.telemetry.tenants_moving(moves.len());
+    gateway.telemetry.set_tenants_moving(moves.len());
     let context = api.host.context.load();
     let slot = api.host.worker.upgrade();
     match slot.as_deref().and_then(OnceLock::get) {
@@ -39,7 +39,7 @@ pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
     loop {
         sleep(TICK).await;
         // The follower reports an unreachable store, and the workers deliver without this record.
-        for (tenant, epoch) in finished(api, gateway) {
+        for (tenant, epoch) in finished_moves(api, gateway) {
             let handler = Arc::clone(&api.handler);
             let name = tenant.clone();
             if !api.follower.is_unreachable()

@@ -5,7 +5,7 @@ use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_providers::registry::Registry;
 
-pub(super) fn all(registry: &Registry) -> Vec<Provider> {
+pub(super) fn describe_all(registry: &Registry) -> Vec<Provider> {
     registry.manifests().into_iter().map(describe).collect()
 }
 

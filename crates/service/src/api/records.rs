@@ -20,7 +20,7 @@ pub(super) const WORKER_SNAPSHOT: &str = "worker-snapshot.sqlite";
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The delay after a failure.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The stores of this process that record the control store.
 pub(super) struct ControlRecords {
@@ -84,7 +84,7 @@ impl ControlRecords {
                 if let Ok(Ok(record)) = timeout(TIMEOUT, parking.control_id()).await {
                     break record;
                 }
-                sleep(RETRY).await;
+                sleep(RETRY_DELAY).await;
             };
             follower.add_parking_record(record).await;
         }
@@ -111,7 +111,7 @@ async fn write_changes(
             if !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!(target: target::SERVE, store, %error, "the id of the control store cannot be recorded yet");
             }
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         } else if records.changed().await.is_err() {
             return;
         }
@@ -122,7 +122,7 @@ async fn write_changes(
 pub fn expected_control_store(loaded: &LoadedConfig) -> std::io::Result<ExpectedStore> {
     let settings = &loaded.settings;
     let sections = &settings.worker.sections;
-    let parking = sections.parking(&AwsEnvironment::secrets_of(
+    let parking = sections.parking(&AwsEnvironment::with_secrets(
         settings,
         &sections.parking_references(),
     ));
@@ -131,13 +131,13 @@ pub fn expected_control_store(loaded: &LoadedConfig) -> std::io::Result<Expected
         .build()?;
     let mut expected = runtime.block_on(Box::pin(async {
         let proxy = settings.secrets_at.proxy.clone();
-        let read = async |parking: &ParkingHandle| {
+        let read_records = async |parking: &ParkingHandle| {
             ControlRecords::read(settings, Some(parking.clone()))
                 .await
                 .1
         };
         if let Ok(parking) = &parking
-            && let Ok(expected) = ParkingHandle::inspect(parking, proxy, read).await
+            && let Ok(expected) = ParkingHandle::inspect(parking, proxy, read_records).await
         {
             return expected;
         }

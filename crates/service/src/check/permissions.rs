@@ -32,12 +32,12 @@ pub(super) fn check(
     let calls = async {
         let mut found = Vec::new();
         if settings.role != Role::Worker {
-            found.extend(claim_store(settings, fetched).await);
-            found.extend(payloads(settings).await);
+            found.extend(check_claim_store(settings, fetched).await);
+            found.extend(check_payload_store(settings).await);
         }
         found.extend(match worker {
             Some(WorkerParts { plan, queues, .. }) => plan.check_permissions(queues.as_ref()).await,
-            None => parking_of_gateway(settings, fetched).await,
+            None => check_gateway_parking(settings, fetched).await,
         });
         found
     };
@@ -48,10 +48,10 @@ pub(super) fn check(
         Ok(runtime) => problems.add_all(runtime.block_on(calls)),
         Err(error) => problems.add(Problem::error(KeyPath::new(&[]), error.to_string())),
     }
-    loaded.located(problems)
+    loaded.with_line_numbers(problems)
 }
 
-async fn claim_store(settings: &Settings, fetched: &AwsEnvironment) -> Vec<Problem> {
+async fn check_claim_store(settings: &Settings, fetched: &AwsEnvironment) -> Vec<Problem> {
     let mut probes = Probes::new("Redis");
     let backends = Backends::open_remote(settings, fetched).await;
     match backends.as_ref().map(Backends::store) {
@@ -72,49 +72,49 @@ async fn claim_store(settings: &Settings, fetched: &AwsEnvironment) -> Vec<Probl
     probes.problems(&KeyPath::new(&["store"]))
 }
 
-async fn payloads(settings: &Settings) -> Vec<Problem> {
+async fn check_payload_store(settings: &Settings) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Some(payloads) = &settings.payloads {
-        let at = KeyPath::new(&["payloads"]);
+        let key_path = KeyPath::new(&["payloads"]);
         for (area, access) in [(LARGE, AreaAccess::Write), (SPILL, AreaAccess::Manage)] {
-            problems.extend(payloads.probe(area, access).await.problems(&at));
+            problems.extend(payloads.probe(area, access).await.problems(&key_path));
         }
     }
     problems
 }
 
 /// Checks the parking store of a gateway whose workers are other processes.
-async fn parking_of_gateway(settings: &Settings, fetched: &AwsEnvironment) -> Vec<Problem> {
+async fn check_gateway_parking(settings: &Settings, fetched: &AwsEnvironment) -> Vec<Problem> {
     let parking = match settings.worker.sections.parking(fetched) {
         Ok(parking) if parking.directory().is_some() => return Vec::new(),
         Ok(parking) => parking,
         Err(problems) => return problems,
     };
     let result = match AnyParking::open(&parking, settings.secrets_at.proxy.clone()).await {
-        Ok(AnyParking::Table(table)) => return table_of_gateway(settings, &table).await,
+        Ok(AnyParking::Table(table)) => return check_gateway_table(settings, &table).await,
         Ok(AnyParking::Database(database)) => database.check().await,
         Ok(AnyParking::File(_)) => Ok(()),
         Err(error) => Err(error),
     };
-    let at = KeyPath::new(&["parking", "database"]);
+    let key_path = KeyPath::new(&["parking", "database"]);
     Vec::from_iter(
         result
             .err()
-            .map(|error| Problem::error(at, error.to_string())),
+            .map(|error| Problem::error(key_path, error.to_string())),
     )
 }
 
-async fn table_of_gateway(settings: &Settings, table: &DynamoParking) -> Vec<Problem> {
-    let at = KeyPath::new(&["parking", "table"]);
-    let mut problems = Box::pin(table.probe_reads()).await.problems(&at);
+async fn check_gateway_table(settings: &Settings, table: &DynamoParking) -> Vec<Problem> {
+    let key_path = KeyPath::new(&["parking", "table"]);
+    let mut problems = Box::pin(table.probe_reads()).await.problems(&key_path);
     if settings.worker.sections.limit_scope() == LimitScope::Fleet {
-        problems.extend(table.probe_rate_reports().await.problems(&at));
+        problems.extend(table.probe_rate_reports().await.problems(&key_path));
     }
     let must_write = settings
         .sources
         .iter()
         .any(|source| source.expect_every.is_some() || source.recovery.is_some());
-    for mut problem in Box::pin(table.probe_writes()).await.problems(&at) {
+    for mut problem in Box::pin(table.probe_writes()).await.problems(&key_path) {
         // Only the workers' routes show whether anybody subscribes to the notification.
         if settings.api.is_none() && !must_write && problem.severity == Severity::Error {
             problem.severity = Severity::Warning;

@@ -35,13 +35,13 @@ async fn rig(text: &str) -> TestMonitor {
     let gateway = Gateway::new(backends, clock, Arc::new(Telemetry::default()), timing);
     let readiness = Arc::new(Readiness::default());
     readiness.set(true);
-    let live = ActiveConfig {
+    let live_config = ActiveConfig {
         loaded,
         registry: Registry::default(),
         keys: None,
     };
     TestMonitor {
-        live: Arc::new(ArcSwap::from_pointee(live)),
+        live: Arc::new(ArcSwap::from_pointee(live_config)),
         gateway: Arc::new(gateway),
         readiness,
         skew,
@@ -57,7 +57,7 @@ impl TestMonitor {
         )
     }
 
-    fn metric(&self, line: &str) -> bool {
+    fn has_metric(&self, line: &str) -> bool {
         let encoded = self.gateway.telemetry.encode();
         encoded.lines().any(|found| found == line)
     }
@@ -70,21 +70,21 @@ fn healthy_findings() -> BackendFindings {
     }
 }
 
-fn failing() -> BackendFindings {
+fn failing_findings() -> BackendFindings {
     BackendFindings {
-        findings: vec![("store", Finding::error("no answer").passing())],
+        findings: vec![("store", Finding::error("no answer").mark_temporary())],
         queue: None,
     }
 }
 
 #[tokio::test]
-async fn a_gateway_that_never_had_its_backends_is_not_ready() {
+async fn a_gateway_that_never_reached_its_backends_is_not_ready() {
     let rig = rig("").await;
     let monitor = rig.monitor();
-    assert!(!monitor.take(&failing()));
+    assert!(!monitor.apply_inspection(&failing_findings()));
     assert!(!rig.readiness.get());
     assert_eq!(rig.readiness.problems().all, ["store: no answer"]);
-    assert!(monitor.take(&healthy_findings()));
+    assert!(monitor.apply_inspection(&healthy_findings()));
     assert!(rig.readiness.get());
 }
 
@@ -92,8 +92,8 @@ async fn a_gateway_that_never_had_its_backends_is_not_ready() {
 async fn a_backend_that_fails_later_is_reported_and_the_gateway_stays_ready() {
     let rig = rig("").await;
     let monitor = rig.monitor();
-    monitor.take(&healthy_findings());
-    assert!(!monitor.take(&failing()));
+    monitor.apply_inspection(&healthy_findings());
+    assert!(!monitor.apply_inspection(&failing_findings()));
     assert!(rig.readiness.get());
     assert_eq!(rig.readiness.problems().all, ["store: no answer"]);
 }
@@ -104,7 +104,7 @@ async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
     let monitor = rig.monitor();
     for (ahead, ready) in [(9_999, true), (10_000, false), (0, true)] {
         rig.skew.observe(0, 0, ahead, Duration::ZERO);
-        monitor.take(&healthy_findings());
+        monitor.apply_inspection(&healthy_findings());
         assert_eq!(rig.readiness.get(), ready, "{ahead} ms");
         let is_wrong = rig
             .gateway
@@ -117,19 +117,19 @@ async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
         );
     }
     rig.skew.observe(12_500, 12_500, 0, Duration::ZERO);
-    monitor.take(&healthy_findings());
+    monitor.apply_inspection(&healthy_findings());
     assert!(!rig.readiness.get());
     let problems = rig.readiness.problems();
     let reported = "the clocks of this machine and of sqs are 12.5 s apart";
     assert_eq!(problems.all, [reported]);
-    assert!(rig.metric("hookgate_clock_skew_seconds{backend=\"sqs\"} -12.5"));
+    assert!(rig.has_metric("hookgate_clock_skew_seconds{backend=\"sqs\"} -12.5"));
 }
 
 #[tokio::test]
 async fn the_queues_size_limit_is_tracked_while_the_gateway_runs() {
     let rig = rig("").await;
     let monitor = rig.monitor();
-    let takes = |max_message| BackendFindings {
+    let findings_with_limit = |max_message| BackendFindings {
         findings: Vec::new(),
         queue: Some(QueueFacts {
             retention: Retention {
@@ -139,22 +139,22 @@ async fn the_queues_size_limit_is_tracked_while_the_gateway_runs() {
             max_message,
         }),
     };
-    let holds = || rig.gateway.messages.queue_limits.load().max_message;
-    monitor.take(&takes(256 << 10));
+    let current_limit = || rig.gateway.messages.queue_limits.load().max_message;
+    monitor.apply_inspection(&findings_with_limit(256 << 10));
     assert_eq!(
-        holds(),
+        current_limit(),
         256 << 10,
         "the queue's, where that is less than the configuration's"
     );
-    monitor.take(&takes(4 << 20));
-    assert_eq!(holds(), 1 << 20);
+    monitor.apply_inspection(&findings_with_limit(4 << 20));
+    assert_eq!(current_limit(), 1 << 20);
 }
 
 #[tokio::test]
 async fn a_ttl_found_too_short_later_is_reported_and_the_gateway_stays_ready() {
     let rig = rig("[tenants.a.sources.s]\nplugin = \"github\"\nclaim_ttl = \"10days\"\n").await;
     let monitor = rig.monitor();
-    let kept = |queue: u32, dead: u32| BackendFindings {
+    let with_retention = |queue: u32, dead: u32| BackendFindings {
         findings: Vec::new(),
         queue: Some(QueueFacts {
             retention: Retention {
@@ -170,12 +170,12 @@ async fn a_ttl_found_too_short_later_is_reported_and_the_gateway_stays_ready() {
         15 * DAY,
         "before a queue says how long it keeps messages"
     );
-    monitor.take(&kept(4, 4));
+    monitor.apply_inspection(&with_retention(4, 4));
     assert_eq!(retained(), 10 * DAY);
-    assert!(rig.metric("hookgate_claim_ttl_missing_seconds 0"));
-    monitor.take(&kept(4, 14));
+    assert!(rig.has_metric("hookgate_claim_ttl_missing_seconds 0"));
+    monitor.apply_inspection(&with_retention(4, 14));
     assert_eq!(retained(), 20 * DAY, "those that follow it do so at once");
     let shortfall = 9 * DAY.as_secs();
-    assert!(rig.metric(&format!("hookgate_claim_ttl_missing_seconds {shortfall}")));
+    assert!(rig.has_metric(&format!("hookgate_claim_ttl_missing_seconds {shortfall}")));
     assert!(rig.readiness.get());
 }

@@ -210,7 +210,7 @@ impl Webhook<'_, '_> {
 
     /// Returns `false` if GitHub refuses, because the event is too old or there have been too many requests.
     async fn redeliver(&mut self, attempt: &Attempt) -> Result<bool, RecoveryError> {
-        self.run.wait_for_room().await?;
+        self.run.wait_for_capacity().await?;
         let target = format!("{}/{}/attempts", self.path, attempt.id);
         match self
             .api
@@ -283,13 +283,13 @@ pub(super) async fn recover(
         missed[..=index].rotate_right(1);
     }
     let has_failed_redelivery = missed.iter().any(|event| event.requests.count > 0);
-    let mut searched = Searched::default();
+    let mut search_result = Searched::default();
     for mut event in missed {
         let is_due = run.is_requested || event.requests.due_at(every) <= run.now();
         if event.requests.count >= MAX_REQUESTS && !run.is_requested {
             run.count(|counts| counts.abandoned += 1);
             continue;
-        } else if !is_due || searched.problem.is_some() {
+        } else if !is_due || search_result.problem.is_some() {
             // It is left to a later run.
         } else if webhook.has_arrived(&event.first).await? {
             run.count(|counts| counts.known += 1);
@@ -311,7 +311,7 @@ pub(super) async fn recover(
                 run.count(|counts| counts.abandoned += 1);
             }
             if is_granted && !std::mem::replace(&mut is_reachable, true) {
-                searched.problem = webhook.check_reachable(&event, requested_at).await?;
+                search_result.problem = webhook.check_reachable(&event, requested_at).await?;
             }
             event.requests = requests;
         }
@@ -319,14 +319,14 @@ pub(super) async fn recover(
             since: event.first.delivered_at.0,
             due_at: event.requests.due_at(every),
         };
-        searched.unfinished = Unfinished::merge(searched.unfinished, Some(unfinished));
+        search_result.unfinished = Unfinished::merge(search_result.unfinished, Some(unfinished));
     }
     if !is_reachable && has_failed_redelivery && !run.only_counts {
-        searched.problem = Some(format!(
+        search_result.problem = Some(format!(
             "a redelivery has failed, and no delivery has succeeded since{UNREACHABLE_HINT}"
         ));
     }
-    Ok(searched)
+    Ok(search_result)
 }
 
 #[cfg(test)]
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn the_requests_for_an_event_span_more_than_a_day_and_less_than_three() {
+    fn redelivery_requests_for_an_event_span_between_one_and_three_days() {
         let mut requests = Requests::default();
         while requests.count < MAX_REQUESTS {
             requests = Requests {

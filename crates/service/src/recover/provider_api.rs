@@ -56,14 +56,15 @@ fn rate_limit(response: &Response<Bytes>, now: u64, retries: u32) -> Option<Dura
             .ok()
     };
     let reset = number("x-ratelimit-reset").filter(|_| number("x-ratelimit-remaining") == Some(0));
-    let named = number("retry-after").or(reset.map(|reset| reset.saturating_sub(now) + 1));
+    let requested_delay =
+        number("retry-after").or(reset.map(|reset| reset.saturating_sub(now) + 1));
     let is_secondary = || String::from_utf8_lossy(response.body()).contains("secondary rate limit");
     let seconds = match response.status() {
         StatusCode::FORBIDDEN | StatusCode::TOO_MANY_REQUESTS if is_secondary() => {
-            named.unwrap_or(60 << retries)
+            requested_delay.unwrap_or(60 << retries)
         }
-        StatusCode::TOO_MANY_REQUESTS => named.unwrap_or(1 << retries),
-        StatusCode::FORBIDDEN => named?,
+        StatusCode::TOO_MANY_REQUESTS => requested_delay.unwrap_or(1 << retries),
+        StatusCode::FORBIDDEN => requested_delay?,
         _ => return None,
     };
     Some(Duration::from_secs(seconds.clamp(1, MAX_WAIT)))
@@ -237,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_limit_is_told_from_a_missing_permission() {
+    fn a_rate_limit_is_distinguished_from_a_missing_permission() {
         let exhausted = [
             ("x-ratelimit-remaining", "0"),
             ("x-ratelimit-reset", "1100"),

@@ -85,7 +85,7 @@ impl<'a> Run<'a> {
     pub fn count_recovered(&self) {
         self.count(|counts| counts.recovered += 1);
         if !self.only_counts {
-            self.gateway.telemetry.recovered(&self.source.metrics);
+            self.gateway.telemetry.count_recovered(&self.source.metrics);
         }
     }
 
@@ -104,7 +104,7 @@ impl<'a> Run<'a> {
     }
 
     /// Waits until the tenant's limits should allow one more delivery.
-    pub async fn wait_for_room(&self) -> Result<(), RecoveryError> {
+    pub async fn wait_for_capacity(&self) -> Result<(), RecoveryError> {
         if self.current_source().quota.is_backlog_full() {
             return Err("the tenant's backlog is full".into());
         }
@@ -147,7 +147,7 @@ impl<'a> Run<'a> {
         }
         let mut tries = 0;
         loop {
-            self.wait_for_room().await?;
+            self.wait_for_capacity().await?;
             // After a long wait, the event may have had a claim that has expired.
             if event.occurred_at
                 < Some(
@@ -158,7 +158,7 @@ impl<'a> Run<'a> {
                 self.count(|counts| counts.abandoned += 1);
                 return Ok(());
             }
-            match self.offer(event.clone(), json.clone()).await {
+            match self.submit_event(event.clone(), json.clone()).await {
                 Outcome::Accepted(_) => self.count_recovered(),
                 Outcome::Duplicate(_) => self.count(|counts| counts.known += 1),
                 Outcome::TooLarge | Outcome::Rejected(_) => {
@@ -182,7 +182,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn offer(&self, event: Event, body: Bytes) -> Outcome {
+    async fn submit_event(&self, event: Event, body: Bytes) -> Outcome {
         let source = self.current_source();
         if body.len() > source.max_body(usize::MAX) {
             return Outcome::TooLarge;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::backends::Backends;
 
 /// The time that each scheduled run searches again, because a provider may list an event late.
-const OVERLAP: u64 = 10 * 60_000;
+const OVERLAP_MS: u64 = 10 * 60_000;
 
 /// The missed events that a later run must look at again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,11 +79,11 @@ impl RecoveryState {
             let record = SourceRecords::of_recovery(&*store)
                 .read::<Self>(name)
                 .await?;
-            let known = record
+            let stored_state = record
                 .value
                 .clone()
                 .filter(|state| state.webhook == webhook);
-            let mut state = known.unwrap_or_else(|| Self::new(webhook, now));
+            let mut state = stored_state.unwrap_or_else(|| Self::new(webhook, now));
             let result = change(&mut state);
             if record.value.as_ref() == Some(&state) || record.replace(Some(&state)).await? {
                 return Ok((state, result));
@@ -104,7 +104,7 @@ impl RecoveryState {
 
     /// Returns whether no gateway has started a run for long after it was due.
     pub(super) fn is_unattended(&self, now: u64) -> bool {
-        self.next_at.max(self.lease.map_or(0, |(_, end)| end)) + OVERLAP < now
+        self.next_at.max(self.lease.map_or(0, |(_, end)| end)) + OVERLAP_MS < now
     }
 
     pub(super) fn open_request(&self) -> Option<&RecoveryRun> {
@@ -127,12 +127,12 @@ impl RecoveryState {
     pub(super) fn schedule(&mut self, oldest_claim: u64, now: u64) -> RecoveryRun {
         let time = |time: Option<Timestamp>| time.map_or(0, |time| time.0);
         let cursor = time(self.status.checked_until)
-            .saturating_sub(OVERLAP)
+            .saturating_sub(OVERLAP_MS)
             .max(time(self.status.enabled_at));
-        let due = self
+        let due_retry = self
             .unfinished
             .filter(|unfinished| unfinished.due_at <= now);
-        let since = due.map_or(cursor, |unfinished| cursor.min(unfinished.since));
+        let since = due_retry.map_or(cursor, |unfinished| cursor.min(unfinished.since));
         let run = RecoveryRun {
             error: self.status.scheduled.take().and_then(|run| run.error),
             ..new_run(since.max(oldest_claim), false, now)
@@ -156,10 +156,10 @@ impl RecoveryState {
 mod tests {
     use super::*;
 
-    const HOUR: u64 = 6 * OVERLAP;
+    const HOUR: u64 = 6 * OVERLAP_MS;
 
     #[test]
-    fn a_scheduled_run_reaches_back_only_as_far_as_it_must_and_may() {
+    fn a_scheduled_run_searches_back_only_as_far_as_needed_and_allowed() {
         let mut state = RecoveryState::new("we_1", 10 * HOUR);
         let mut run = |oldest_claim: u64, now: u64, unfinished: Option<(u64, u64)>| {
             let run = state.schedule(oldest_claim * HOUR, now * HOUR);
@@ -172,9 +172,9 @@ mod tests {
         };
         assert_eq!(run(0, 10, None), 10 * HOUR);
         assert_eq!(run(0, 20, Some((12, 30))), 10 * HOUR);
-        assert_eq!(run(0, 25, None), 20 * HOUR - OVERLAP);
+        assert_eq!(run(0, 25, None), 20 * HOUR - OVERLAP_MS);
         assert_eq!(run(0, 30, None), 12 * HOUR);
-        assert_eq!(run(0, 31, None), 30 * HOUR - OVERLAP);
+        assert_eq!(run(0, 31, None), 30 * HOUR - OVERLAP_MS);
         assert_eq!(run(90, 100, None), 90 * HOUR);
     }
 }

@@ -22,13 +22,13 @@ use super::stripe;
 use crate::backends::Backends;
 
 /// The time between two renewals of the lease, each of which also stores the progress.
-const RENEWAL: Duration = Duration::from_secs(1);
+const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The length of a lease in milliseconds.
-const LEASE: u64 = 6000;
+const LEASE_MS: u64 = 6000;
 
 /// The pause after a failure of the parking store.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The longest time for which a run leaves the newest events to their own deliveries.
 const MAX_LAG: Duration = Duration::from_mins(1);
@@ -49,7 +49,7 @@ impl Drop for SourceTask {
     fn drop(&mut self) {
         self.gateway
             .telemetry
-            .recovery_failing(&self.source.metrics, None);
+            .set_recovery_failing(&self.source.metrics, None);
     }
 }
 
@@ -79,7 +79,7 @@ impl SourceTask {
     fn report(&self, is_failing: bool) {
         self.gateway
             .telemetry
-            .recovery_failing(&self.source.metrics, Some(is_failing));
+            .set_recovery_failing(&self.source.metrics, Some(is_failing));
     }
 
     async fn update<T>(
@@ -117,7 +117,7 @@ impl SourceTask {
                 if let Some(line) = outage.failed("recovery") {
                     tracing::warn!(target: target::MONITOR, source = self.name, %error, left_out = line.suppressed, "nothing is recovered until the parking store can be used");
                 }
-                RETRY
+                RETRY_DELAY
             });
             let _ = timeout(pause, requests.changed()).await;
         }
@@ -130,7 +130,7 @@ impl SourceTask {
         log: &mut RequestLog,
     ) -> Result<Duration, ParkingError> {
         let now = self.now();
-        let every = millis(self.recovery.settings.every);
+        let interval_ms = millis(self.recovery.settings.every);
         let source = self
             .gateway
             .tenants
@@ -148,11 +148,11 @@ impl SourceTask {
                 if let Some(wait) = state
                     .lease
                     .filter(|(id, _)| *id != self.id)
-                    .and_then(|(_, end)| wait_for(end, LEASE))
+                    .and_then(|(_, end)| wait_for(end, LEASE_MS))
                 {
                     return Err(wait);
                 }
-                let taken = match (state.open_request(), wait_for(state.next_at, every)) {
+                let next_run = match (state.open_request(), wait_for(state.next_at, interval_ms)) {
                     (Some(run), _) => (run.clone(), true),
                     (None, Some(wait)) if !*is_first => return Err(wait),
                     (None, _) => (
@@ -160,8 +160,8 @@ impl SourceTask {
                         false,
                     ),
                 };
-                state.lease = Some((self.id, now + LEASE));
-                Ok(taken)
+                state.lease = Some((self.id, now + LEASE_MS));
+                Ok(next_run)
             })
             .await?;
         let (stored, is_requested) = match taken {
@@ -169,11 +169,11 @@ impl SourceTask {
             Err(wait) => return Ok(Duration::from_millis(wait)),
         };
         *is_first &= is_requested;
-        let until = now.saturating_sub(every.min(millis(MAX_LAG)));
+        let until = now.saturating_sub(interval_ms.min(millis(MAX_LAG)));
         let run = Run::new(&self.gateway, &source, &stored, until, is_requested);
         let result = tokio::select! {
             result = self.search(&run, log) => result,
-            lost = self.keep_lease(&run) => return lost.map(|()| RENEWAL),
+            lost = self.renew_lease(&run) => return lost.map(|()| LEASE_RENEWAL_INTERVAL),
         };
         self.finish(&run, stored, result).await?;
         Ok(Duration::ZERO)
@@ -195,7 +195,11 @@ impl SourceTask {
     }
 
     /// Returns the stored form of a run, unless another task has the lease.
-    fn own<'a>(&self, state: &'a mut RecoveryState, run: &Run<'_>) -> Option<&'a mut RecoveryRun> {
+    fn leased_run_mut<'a>(
+        &self,
+        state: &'a mut RecoveryState,
+        run: &Run<'_>,
+    ) -> Option<&'a mut RecoveryRun> {
         state.lease.filter(|(id, _)| *id == self.id)?;
         if run.is_requested {
             state.status.requested.as_mut()
@@ -205,16 +209,19 @@ impl SourceTask {
     }
 
     /// Renews the lease until it is lost.
-    async fn keep_lease(&self, run: &Run<'_>) -> Result<(), ParkingError> {
+    async fn renew_lease(&self, run: &Run<'_>) -> Result<(), ParkingError> {
         loop {
-            sleep(RENEWAL).await;
+            sleep(LEASE_RENEWAL_INTERVAL).await;
             let renew = self.update(|state| {
-                self.own(state, run)?.counts = run.counts();
-                state.lease = Some((self.id, self.now() + LEASE));
+                self.leased_run_mut(state, run)?.counts = run.counts();
+                state.lease = Some((self.id, self.now() + LEASE_MS));
                 Some(())
             });
-            let Ok(renewed) =
-                timeout(Duration::from_millis(LEASE).saturating_sub(RENEWAL), renew).await
+            let Ok(renewed) = timeout(
+                Duration::from_millis(LEASE_MS).saturating_sub(LEASE_RENEWAL_INTERVAL),
+                renew,
+            )
+            .await
             else {
                 return Ok(());
             };
@@ -250,16 +257,16 @@ impl SourceTask {
             ..stored
         };
         let finish = self.update(|state| {
-            self.own(state, run)?.clone_from(&finished);
+            self.leased_run_mut(state, run)?.clone_from(&finished);
             state.lease = None;
             if !run.is_requested {
                 state.next_at = now + millis(self.recovery.settings.every);
             }
-            let searched = result.as_ref().ok()?;
+            let search_result = result.as_ref().ok()?;
             if !run.is_requested {
                 state.advance(&finished, run.until);
             }
-            state.add_unfinished(searched.unfinished);
+            state.add_unfinished(search_result.unfinished);
             Some(())
         });
         finish.await.map(drop)

@@ -58,14 +58,14 @@ mod tests {
 
     /// Returns a directory with a configuration, a plugin and a secret.
     fn directory() -> tempfile::TempDir {
-        let at = tempfile::tempdir().unwrap();
-        fs::create_dir(at.path().join("plugins")).unwrap();
-        fs::write(at.path().join("plugins/a.wasm"), "a").unwrap();
-        fs::write(at.path().join("plugins/notes.txt"), "a").unwrap();
-        fs::write(at.path().join("key"), "secret").unwrap();
+        let temp_dir = tempfile::tempdir().unwrap();
+        fs::create_dir(temp_dir.path().join("plugins")).unwrap();
+        fs::write(temp_dir.path().join("plugins/a.wasm"), "a").unwrap();
+        fs::write(temp_dir.path().join("plugins/notes.txt"), "a").unwrap();
+        fs::write(temp_dir.path().join("key"), "secret").unwrap();
         let text = "[tenants.t.sources.s]\nplugin = \"a\"\nsecrets.secret = [\"file:key\"]\n";
-        fs::write(at.path().join("hookgate.toml"), text).unwrap();
-        at
+        fs::write(temp_dir.path().join("hookgate.toml"), text).unwrap();
+        temp_dir
     }
 
     fn scan_files(at: &tempfile::TempDir, before: &WatchedFiles) -> WatchedFiles {
@@ -76,12 +76,12 @@ mod tests {
 
     #[test]
     fn new_changed_replaced_and_removed_files_are_seen_and_touched_ones_are_not() {
-        let at = directory();
-        let path = |name: &str| at.path().join(name);
-        let mut last = scan_files(&at, &WatchedFiles::default());
+        let temp_dir = directory();
+        let path = |name: &str| temp_dir.path().join(name);
+        let mut last = scan_files(&temp_dir, &WatchedFiles::default());
         assert_eq!(last.paths().count(), 3, "{last:?}");
         let mut is_seen = |message: &str, expected: bool| {
-            let now = scan_files(&at, &last);
+            let now = scan_files(&temp_dir, &last);
             assert_eq!(now != last, expected, "{message}");
             last = now;
         };
@@ -108,21 +108,21 @@ mod tests {
     /// Kubernetes mounts a ConfigMap this way: each file is a link through the link `..data`, and an update replaces
     /// only `..data`.
     #[test]
-    fn links_that_lead_elsewhere_are_seen() {
-        let at = directory();
-        let path = |name: &str| at.path().join(name);
+    fn a_symlink_with_a_changed_target_is_detected() {
+        let temp_dir = directory();
+        let path = |name: &str| temp_dir.path().join(name);
         for (version, content) in [("v1", "one"), ("v2", "two")] {
             fs::create_dir(path(version)).unwrap();
             fs::write(path(version).join("c.wasm"), content).unwrap();
         }
         symlink("../v1", path("plugins/..data")).unwrap();
         symlink("..data/c.wasm", path("plugins/c.wasm")).unwrap();
-        let before = scan_files(&at, &WatchedFiles::default());
-        assert_eq!(before.paths().count(), 4, "{before:?}");
+        let first_scan = scan_files(&temp_dir, &WatchedFiles::default());
+        assert_eq!(first_scan.paths().count(), 4, "{first_scan:?}");
         symlink("../v2", path("plugins/..new")).unwrap();
         fs::rename(path("plugins/..new"), path("plugins/..data")).unwrap();
-        let now = scan_files(&at, &before);
-        assert_ne!(now, before);
-        assert_eq!(scan_files(&at, &now), now);
+        let now = scan_files(&temp_dir, &first_scan);
+        assert_ne!(now, first_scan);
+        assert_eq!(scan_files(&temp_dir, &now), now);
     }
 }

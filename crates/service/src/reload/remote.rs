@@ -52,7 +52,7 @@ impl AwsRefresher {
     }
 
     /// Records that a reload has applied all fetched values, and saves a copy of a configuration from S3.
-    pub(super) fn taken(&mut self, to: &Reloader) {
+    pub(super) fn mark_applied(&mut self, to: &Reloader) {
         self.unusable.clear();
         // The reload has already applied the secrets. This call logs which sources have a new secret.
         self.rotate(to);
@@ -83,16 +83,17 @@ impl AwsRefresher {
     /// Applies the secrets whose values have changed, and returns whether there were any.
     pub(super) fn rotate(&mut self, to: &Reloader) -> bool {
         let changed = self.fetched.secrets.take_changed();
-        let live = to.live.load_full();
+        let live_config = to.live.load_full();
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
-        let settings = &live.loaded.settings;
+        let settings = &live_config.loaded.settings;
         let users = settings.sources.iter();
         let users = users.filter(|source| source.references().any(is_changed));
         let users = users.map(|source| (source.tenant.as_str(), source.name.as_str()));
-        self.renew_sources(&users.collect(), &live, to);
+        self.renew_sources(&users.collect(), &live_config, to);
         if settings.access_keys().any(is_changed) {
-            let (consumers, found) = ConsumerListenerConfig::read(&live.loaded, &self.fetched);
-            if self.takes(
+            let (consumers, found) =
+                ConsumerListenerConfig::read(&live_config.loaded, &self.fetched);
+            if self.record_rotation_result(
                 "[queue.listen]".into(),
                 found.has_errors().then(|| found.to_string()),
             ) {
@@ -100,10 +101,10 @@ impl AwsRefresher {
             }
         }
         if settings.worker.secrets.iter().any(is_changed) {
-            self.renew_destinations(&live, to);
+            self.renew_destinations(&live_config, to);
         }
         if settings.worker.history_secrets.iter().any(is_changed) {
-            history::configure(&to.gateway.log.history, &live.loaded, &self.fetched);
+            history::configure(&to.gateway.log.history, &live_config.loaded, &self.fetched);
         }
         if let Some(api) = &to.api
             && settings
@@ -112,11 +113,11 @@ impl AwsRefresher {
                 .flat_map(ApiSettings::secrets)
                 .any(is_changed)
         {
-            let (control, found) = live.loaded.control(&self.fetched);
+            let (control, found) = live_config.loaded.control(&self.fetched);
             let control = control
                 .ok_or_else(|| found.to_string())
                 .and_then(|control| api.validate(&control).map(|()| control));
-            self.takes(
+            self.record_rotation_result(
                 "[api]".into(),
                 control.map(|control| to.configure_api(api, control)).err(),
             );
@@ -137,10 +138,10 @@ impl AwsRefresher {
             return;
         }
         let telemetry = &to.gateway.telemetry;
-        let before = to.gateway.tenants.load().of_file();
+        let old_tenants = to.gateway.tenants.load().only_file_tenants();
         let loaded = &live.loaded;
         let keys = live.keys.as_ref();
-        let previous = PreviousSources::new(&loaded.settings.sources, &before);
+        let previous = PreviousSources::new(&loaded.settings.sources, &old_tenants);
         let context = SourceContext { keys, telemetry };
         let (renewed, _) = loaded.tenants_after(&previous, &live.registry, &self.fetched, &context);
         let choose = |old: &Arc<Source>| {
@@ -148,12 +149,13 @@ impl AwsRefresher {
             let new = renewed.find(tenant, name).filter(|new| {
                 let error = || new.state.as_ref().err().map(|reason| reason.reason.clone());
                 users.contains(&(tenant, name))
-                    && (self.takes(format!("/{tenant}/{name}"), error()) || old.state.is_err())
+                    && (self.record_rotation_result(format!("/{tenant}/{name}"), error())
+                        || old.state.is_err())
             });
             Arc::clone(new.unwrap_or(old))
         };
-        let sources: Tenants = before.sources().map(choose).collect();
-        to.serve(&sources.with_file_bindings(before.file_bindings()));
+        let sources: Tenants = old_tenants.sources().map(choose).collect();
+        to.replace_file_sources(&sources.with_file_bindings(old_tenants.file_bindings()));
     }
 
     /// Rebuilds the destinations. The worker keeps each one that is unchanged, or whose new secret is unusable.
@@ -164,17 +166,17 @@ impl AwsRefresher {
         let (parts, found) = live.loaded.worker(&self.fetched);
         let error = match parts {
             Some(parts) => {
-                let broken = parts.plan.newly_unavailable(Some(worker));
-                let error = (!broken.is_empty()).then(|| broken.join("\n"));
+                let newly_unavailable = parts.plan.newly_unavailable(Some(worker));
+                let error = (!newly_unavailable.is_empty()).then(|| newly_unavailable.join("\n"));
                 to.worker.apply(parts).err().or(error)
             }
             None => Some(found.to_string()),
         };
-        self.takes("a destination".into(), error);
+        self.record_rotation_result("a destination".into(), error);
     }
 
     /// Records whether `user`, a source, destination or listener, can use its new secrets. Returns `true` if it can.
-    fn takes(&mut self, user: String, error: Option<String>) -> bool {
+    fn record_rotation_result(&mut self, user: String, error: Option<String>) -> bool {
         let Some(reason) = error else {
             tracing::info!(target: target::RELOAD, "{user} now uses a new secret");
             self.unusable.remove(&user);
@@ -190,31 +192,38 @@ impl AwsRefresher {
     pub(super) fn report_problems(&mut self, to: &Reloader) {
         let unsaved = self.unsaved.iter().map(|(_, reason)| reason);
         let local_problems = unsaved.chain(self.unusable.values()).cloned();
-        let mut all: Vec<_> = local_problems
+        let mut all_problems: Vec<_> = local_problems
             .chain(self.fetched.problems(&to.file))
             .collect();
-        to.gateway.telemetry.refresh_problems(all.len());
-        if let Some(omitted @ 1..) = all.len().checked_sub(MAX_REPORTED) {
-            all.truncate(MAX_REPORTED);
-            all.push(format!(
+        to.gateway
+            .telemetry
+            .set_refresh_problems(all_problems.len());
+        if let Some(omitted @ 1..) = all_problems.len().checked_sub(MAX_REPORTED) {
+            all_problems.truncate(MAX_REPORTED);
+            all_problems.push(format!(
                 "{omitted} more secrets have problems: `hookgate check` lists all of them"
             ));
         }
         let reported = to.readiness.refresh_problems();
-        for problem in all.iter().filter(|problem| !reported.all.contains(problem)) {
+        for problem in all_problems
+            .iter()
+            .filter(|problem| !reported.all.contains(problem))
+        {
             tracing::error!(target: target::RELOAD, "{problem}");
         }
-        if all.is_empty() && !reported.all.is_empty() {
+        if all_problems.is_empty() && !reported.all.is_empty() {
             tracing::info!(target: target::RELOAD, "all problems with the configuration and secrets from AWS are resolved");
         }
-        let live = to.live.load();
+        let live_config = to.live.load();
         self.is_starting = self.is_starting
             && self
                 .fetched
                 .secrets
-                .is_cut_off(live.loaded.settings.secrets_for_readiness());
+                .is_cut_off(live_config.loaded.settings.secrets_for_readiness());
         let is_severe = self.is_starting;
-        to.readiness
-            .set_refresh_problems(HealthProblems { all, is_severe });
+        to.readiness.set_refresh_problems(HealthProblems {
+            all: all_problems,
+            is_severe,
+        });
     }
 }

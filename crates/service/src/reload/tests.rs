@@ -24,12 +24,12 @@ fn a_reload_replaces_only_the_source_whose_secret_has_changed() {
     write("rotated.key", "8d2b6f0a4c9e13577b1f9d3a6e0c4825");
     let service = Service::start(&directory.path().join("hookgate.toml")).unwrap();
     let source = |name| Arc::clone(service.gateway.tenants.load().find("acme", name).unwrap());
-    let kept = source("kept");
+    let kept_source = source("kept");
     let rotated = source("rotated");
 
     write("rotated.key", "c5e1a9d37f0b6248d4a8c2e60f7b3915");
     let _context = service.runtime.enter();
     assert_eq!(service.reload.reload(), Ok(2));
-    assert!(Arc::ptr_eq(&kept, &source("kept")));
+    assert!(Arc::ptr_eq(&kept_source, &source("kept")));
     assert!(!Arc::ptr_eq(&rotated, &source("rotated")));
 }

@@ -36,7 +36,7 @@ pub(super) struct StoreComparison {
 
 impl StoreComparison {
     /// Returns the queue's record, unless the configuration has since selected another kind of store, table or schema.
-    pub fn recorded(&self) -> Option<&RecordedParking> {
+    pub fn recorded_parking(&self) -> Option<&RecordedParking> {
         let recorded = self.queue.as_ref()?.parking.as_ref();
         recorded.filter(|recorded| recorded.location == self.location)
     }
@@ -47,7 +47,7 @@ impl StoreComparison {
             (Some(id), Some(queue)) if *id != queue.id => return Some(StoreMismatch::OtherQueue),
             _ => {}
         }
-        let recorded = self.recorded()?;
+        let recorded = self.recorded_parking()?;
         match &self.parking.id {
             Some(id) => (*id != recorded.id).then_some(StoreMismatch::OtherParking),
             None => (!self.is_early_copy()).then_some(StoreMismatch::ParkingLost),
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sequence_numbers_of_sqs_are_reported_and_not_followed() {
+    fn sqs_sequence_numbers_are_reported_but_not_continued() {
         let mut found = after_writes(4);
         found.stored_sequence = Some(18_000_000_000_000_000_000);
         assert_eq!(found.used_sequence(), 0);

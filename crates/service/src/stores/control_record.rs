@@ -51,12 +51,12 @@ impl ControlRecord {
             && self.replace(Some(recorded), Some(leased.clone())).await?
         {
             write.await?;
-            let advanced = ParkingRecord {
+            let advanced_record = ParkingRecord {
                 generation,
                 leased_at: 0,
                 ..leased.clone()
             };
-            self.replace(Some(leased), Some(advanced)).await?;
+            self.replace(Some(leased), Some(advanced_record)).await?;
         }
         Ok(())
     }

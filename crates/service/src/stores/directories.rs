@@ -33,7 +33,7 @@ pub(super) fn problems(settings: &Settings) -> Vec<Problem> {
     let directories = directories(settings);
     let losses = match settings.embedded_queue() {
         Some(queue) => {
-            QueueIdentity::stored(queue).map(|queue| directories.losses(&queue.directories))
+            QueueIdentity::read_file_only(queue).map(|queue| directories.losses(&queue.directories))
         }
         None => record_holder(settings).map(|holder| directories.losses_recorded_in(&holder)),
     };

@@ -23,7 +23,7 @@ use super::comparison::{OLDER_PARKING, StoreComparison, StoreMismatch};
 use super::pair::{IdentityError, QUEUE_MARKER, StorePair, TIMEOUT};
 
 /// The time between attempts at the first comparison.
-const RETRY: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The time between later comparisons.
 const INTERVAL: Duration = Duration::from_mins(1);
@@ -124,7 +124,7 @@ impl StoreGuard {
     /// Continues after the sequence number that a worker in another process has found in its file.
     async fn follow_worker(&self) -> Result<(), IdentityError> {
         let pair = self.pair.as_ref().filter(|pair| pair.role == Role::Gateway);
-        let identity = pair.and_then(|pair| QueueIdentity::stored(pair.queue.as_ref()?));
+        let identity = pair.and_then(|pair| QueueIdentity::read_file_only(pair.queue.as_ref()?));
         if let Some((queue, identity)) = self.embedded.as_ref().zip(identity) {
             queue.continue_after(identity.used_sequence).await?;
         }
@@ -185,7 +185,7 @@ impl StoreGuard {
         *compared_at = Some(Instant::now());
         let is_current = found.parking.sequence == found.sequence
             && found
-                .recorded()
+                .recorded_parking()
                 .is_some_and(|recorded| recorded.generation == found.parking.generation);
         // Each record has one writer, which for a shared store is the gateway.
         let is_writer = pair.role != Role::Worker || pair.parking_directory().is_some();
@@ -199,7 +199,7 @@ impl StoreGuard {
     /// Returns only if the first comparison finds a foreign store, with which the start would have failed.
     pub async fn watch(&self, readiness: &Readiness) -> IdentityError {
         loop {
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
             // The queue and the worker log their own failures.
             let _ = self.follow_worker().await;
             let mut slot = self.attached.lock().await;
@@ -265,17 +265,22 @@ async fn record(
         return Err(pair.error(StoreMismatch::OtherQueue));
     }
     // A copy from before the upgrade gets the id that the queue expects.
-    let known = found.recorded().map(|recorded| recorded.id.clone());
+    let recorded_id = found.recorded_parking().map(|recorded| recorded.id.clone());
     let id = match &found.parking.id {
         Some(id) => id.clone(),
-        None => pair.with_timeout(TIMEOUT, store.assign_id(known)).await?,
+        None => {
+            pair.with_timeout(TIMEOUT, store.assign_id(recorded_id))
+                .await?
+        }
     };
-    let recorded = found.recorded().map_or(0, |recorded| recorded.generation);
+    let recorded = found
+        .recorded_parking()
+        .map_or(0, |recorded| recorded.generation);
     let generation = recorded.max(found.parking.generation) + 1;
     let sequence = found.used_sequence();
     pair.with_timeout(TIMEOUT, store.set_generation(generation, sequence))
         .await?;
-    let is_adopted = found.recorded().is_none();
+    let is_adopted = found.recorded_parking().is_none();
     let is_shared = pair.parking_directory().is_none();
     let marker = pair
         .parking_directory()

@@ -377,8 +377,8 @@ impl StorePair {
         {
             return Ok(None);
         }
-        let read = async |store: &ParkingHandle| self.read(store, scans).await;
-        let found = ParkingHandle::inspect(&self.parking, self.proxy.clone(), read).await??;
+        let read_store = async |store: &ParkingHandle| self.read(store, scans).await;
+        let found = ParkingHandle::inspect(&self.parking, self.proxy.clone(), read_store).await??;
         match found.as_ref().and_then(StoreComparison::mismatch) {
             // A gateway does not depend on the file of a separate worker.
             Some(StoreMismatch::ParkingLost | StoreMismatch::OtherParking)

@@ -37,7 +37,7 @@ const IDLE_PAUSE_PER_RECORD: Duration = Duration::from_millis(100);
 const MAX_IDLE_PAUSE: Duration = Duration::from_mins(5);
 
 /// The factor by which a pause is shorter while events arrive near a limit.
-const SPEED_UP: u32 = 5;
+const SPEED_UP_FACTOR: u32 = 5;
 
 /// The time that an admitted event gets to reach the queue before a measurement looks for it.
 const COMMIT_TIME: Duration = Duration::from_millis(200);
@@ -101,7 +101,7 @@ async fn pause(
     let elapsed = elapsed.min(std::mem::replace(previous, elapsed));
     let longest = (elapsed * PAUSE_FACTOR).clamp(usual, MAX_PAUSE);
     let _ = tokio::join!(
-        sleep(elapsed.max(longest / SPEED_UP)),
+        sleep(elapsed.max(longest / SPEED_UP_FACTOR)),
         timeout(longest, ledger.near_limit.notified())
     );
 }
@@ -127,7 +127,7 @@ pub(super) async fn record_start(sources: UsageSources) {
 }
 
 /// Measures a parking store in DynamoDB or PostgreSQL. Never returns.
-pub(super) async fn shared_parking(sources: UsageSources) {
+pub(super) async fn measure_shared_parking(sources: UsageSources) {
     let mut previous = Duration::ZERO;
     let mut reader = ParkingReader::new(&sources);
     loop {
@@ -152,7 +152,7 @@ pub(super) async fn shared_parking(sources: UsageSources) {
 }
 
 /// Measures the other stores in the order in which events pass through them, so that none is missed. Never returns.
-pub(super) async fn local_stores(sources: UsageSources, live: Arc<ArcSwap<ActiveConfig>>) {
+pub(super) async fn measure_local_stores(sources: UsageSources, live: Arc<ArcSwap<ActiveConfig>>) {
     let ledger = sources.ledger();
     let mut reader = ParkingReader::new(&sources);
     let mut previous = Duration::ZERO;
@@ -188,25 +188,32 @@ pub(super) async fn local_stores(sources: UsageSources, live: Arc<ArcSwap<Active
 
 /// This function blocks.
 fn local_usage(UsageSources { gateway, .. }: &UsageSources) -> HashMap<TenantId, LocalUsage> {
-    let mut all = HashMap::<_, LocalUsage>::new();
+    let mut usage_by_tenant = HashMap::<_, LocalUsage>::new();
     for (tenant, bytes) in gateway.spill_by_tenant() {
-        all.entry(TenantId::named(tenant.as_str()))
+        usage_by_tenant
+            .entry(TenantId::from_name(tenant.as_str()))
             .or_default()
             .spilled = bytes;
     }
-    if let Some(queue) = gateway.backend.consumed() {
+    if let Some(queue) = gateway.backend.embedded_queues() {
         for (tenant, bytes) in queue.bytes_by_tenant() {
-            all.entry(tenant).or_default().queued = bytes;
+            usage_by_tenant.entry(tenant).or_default().queued = bytes;
         }
     }
     if let Some(database) = gateway.backend.embedded() {
         for (tenant, bytes) in database.claim_bytes_by_tenant() {
             let parts = tenant.map_or_else(
-                || gateway.pressure.storage.hashed_claims.divide(bytes),
+                || {
+                    gateway
+                        .pressure
+                        .storage
+                        .hashed_claims
+                        .divide_among_tenants(bytes)
+                },
                 |tenant| vec![(tenant, bytes)],
             );
             for (tenant, bytes) in parts {
-                all.entry(tenant).or_default().claims += bytes;
+                usage_by_tenant.entry(tenant).or_default().claims += bytes;
             }
         }
     }
@@ -218,7 +225,9 @@ fn local_usage(UsageSources { gateway, .. }: &UsageSources) -> HashMap<TenantId,
             .unshared_bodies()
             .unwrap_or_default()
         {
-            let usage = all.entry(TenantId::named(body.tenant())).or_default();
+            let usage = usage_by_tenant
+                .entry(TenantId::from_name(body.tenant()))
+                .or_default();
             if body.is_fetched {
                 usage.fetched_bodies += body.size;
             } else {
@@ -226,16 +235,19 @@ fn local_usage(UsageSources { gateway, .. }: &UsageSources) -> HashMap<TenantId,
             }
         }
     }
-    all
+    usage_by_tenant
 }
 
 /// Adds kept copies to their tenants' usage, and returns the size of those whose tenant is unknown.
-fn attribute_kept(files: &[(String, u64)], local: &mut HashMap<TenantId, LocalUsage>) -> u64 {
+fn attribute_kept_copies(
+    files: &[(String, u64)],
+    local: &mut HashMap<TenantId, LocalUsage>,
+) -> u64 {
     let mut unattributed = 0;
     for (name, size) in files {
         if let Some(tenant) = tenant_of_copy(name) {
             local
-                .entry(TenantId::named(&tenant))
+                .entry(TenantId::from_name(&tenant))
                 .or_default()
                 .kept_bodies += size;
         } else {
@@ -275,7 +287,7 @@ fn disks(
         if let Some(directory) = payloads.filter(|_| !disk.has_parking) {
             disk.unattributed_kept_bytes = Directory::new(directory)
                 .kept_files()
-                .map_or(u64::MAX, |files| attribute_kept(&files, local));
+                .map_or(u64::MAX, |files| attribute_kept_copies(&files, local));
         }
     }
     disks.into_values().collect()
@@ -316,9 +328,9 @@ mod tests {
             ("store/fng.1.0".to_owned(), 7),
         ];
         let mut local = HashMap::new();
-        assert_eq!(attribute_kept(&files, &mut local), 7);
+        assert_eq!(attribute_kept_copies(&files, &mut local), 7);
         assert_eq!(local.len(), 1);
-        assert_eq!(local[&TenantId::named("acme")].kept_bodies, 5);
+        assert_eq!(local[&TenantId::from_name("acme")].kept_bodies, 5);
     }
 
     #[tokio::test(start_paused = true)]

@@ -11,12 +11,12 @@ use hookgate_telemetry::target;
 use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
 use tokio::time::{Instant, sleep};
 
-use super::{UsageSources, of_tenant};
+use super::{UsageSources, tenant_usage};
 
-const POLL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The delay before a report that the store has not taken is repeated.
-const RETRY: Duration = Duration::from_mins(1);
+const RETRY_DELAY: Duration = Duration::from_mins(1);
 
 /// The percentage below which an incident ends. The gap to its start keeps a steady usage from repeating it.
 const RECOVERY_PERCENT: u64 = 70;
@@ -66,7 +66,7 @@ impl LimitState {
         }
         match result {
             Ok(true) => self.is_reported = Some(self.is_near),
-            _ => self.retry_at = Some(Instant::now() + RETRY),
+            _ => self.retry_at = Some(Instant::now() + RETRY_DELAY),
         }
         result.is_ok()
     }
@@ -80,12 +80,12 @@ fn read_usage(sources: &UsageSources, states: &mut LimitStates) {
         state.usage.used = 0;
     }
     for (tenant, quota) in sources.gateway.tenants.load().quotas() {
-        let all = of_tenant(sources.ledger(), tenant.as_str(), &quota.limits);
+        let all_usage = tenant_usage(sources.ledger(), tenant.as_str(), &quota.limits);
         for (limit, usage) in [
-            ("max_backlog", all.backlog),
-            ("max_stored", all.stored),
-            ("max_spill", all.spill),
-            ("disk", all.disk.unwrap_or_default()),
+            ("max_backlog", all_usage.backlog),
+            ("max_stored", all_usage.stored),
+            ("max_spill", all_usage.spill),
+            ("disk", all_usage.disk.unwrap_or_default()),
         ] {
             if usage.used > 0 {
                 states.entry((tenant.clone(), limit)).or_default().usage = usage;
@@ -99,7 +99,7 @@ pub(super) async fn watch(sources: UsageSources) {
     let metrics = &sources.gateway.telemetry.usage;
     let mut states = LimitStates::new();
     loop {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
         read_usage(&sources, &mut states);
         let mut parking = sources.parking().filter(|_| {
             !states.is_empty()

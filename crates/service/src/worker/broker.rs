@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 /// How long a pull waits for a message.
-const WAIT: Duration = Duration::from_secs(20);
+const LONG_POLL_WAIT: Duration = Duration::from_secs(20);
 
 /// Each pull costs a commit, so it may return more messages than in SQS.
 const MAX_BATCH_SIZE: usize = 64;
@@ -59,37 +59,44 @@ impl LocalBroker {
             skipped,
             capacity: Some(self.limits.max_in_flight),
             visibility: self.limits.visibility,
-            wait: if may_wait { WAIT } else { Duration::ZERO },
+            wait: if may_wait {
+                LONG_POLL_WAIT
+            } else {
+                Duration::ZERO
+            },
             attempt: None,
             stop: self.interrupt.clone(),
         };
         let received = self.queues.receive(self.queue, &request).await;
         self.is_working.store(received.is_ok(), Relaxed);
         let received = received.map_err(|error| BrokerError::Unavailable(error.to_string()))?;
-        Ok(received.into_iter().map(pulled).collect())
+        Ok(received.into_iter().map(to_pulled).collect())
     }
 
-    fn handle(&self, receipt: &str) -> Result<ReceiptHandle, BrokerError> {
-        ReceiptHandle::parse(receipt, self.queue).ok_or_else(|| lost(HandleError::Unknown))
+    fn parse_receipt(&self, receipt: &str) -> Result<ReceiptHandle, BrokerError> {
+        ReceiptHandle::parse(receipt, self.queue)
+            .ok_or_else(|| lost_message_error(HandleError::Unknown))
     }
 }
 
-fn lost(error: HandleError) -> BrokerError {
+fn lost_message_error(error: HandleError) -> BrokerError {
     BrokerError::Lost(error.to_string())
 }
 
 /// Converts the result of an operation on one message.
-fn single(result: Result<Vec<Result<(), HandleError>>, QueueError>) -> Result<(), BrokerError> {
+fn single_result(
+    result: Result<Vec<Result<(), HandleError>>, QueueError>,
+) -> Result<(), BrokerError> {
     match result
         .map_err(|error| BrokerError::Unavailable(error.to_string()))?
         .pop()
     {
-        Some(result) => result.map_err(lost),
+        Some(result) => result.map_err(lost_message_error),
         None => Err(BrokerError::Unavailable("no response".into())),
     }
 }
 
-fn pulled(ReceivedMessage { handle, stored, .. }: ReceivedMessage) -> Pulled {
+fn to_pulled(ReceivedMessage { handle, stored, .. }: ReceivedMessage) -> Pulled {
     let body = stored.message.body_text().into_owned();
     Pulled {
         event: Event::new(
@@ -126,20 +133,23 @@ impl Broker for LocalBroker {
         max: usize,
         tenants: &[String],
     ) -> Result<Vec<Pulled>, BrokerError> {
-        let skipped = tenants.iter().map(|name| TenantId::named(name)).collect();
+        let skipped = tenants
+            .iter()
+            .map(|name| TenantId::from_name(name))
+            .collect();
         self.receive(max, false, skipped).await
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
-        single(
+        single_result(
             self.queues
-                .hide(self.queue, vec![(self.handle(receipt)?, hidden)])
+                .hide(self.queue, vec![(self.parse_receipt(receipt)?, hidden)])
                 .await,
         )
     }
 
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
-        single(self.queues.delete_once(self.handle(receipt)?).await)
+        single_result(self.queues.delete_once(self.parse_receipt(receipt)?).await)
     }
 
     async fn max_receives(&self) -> Option<u64> {

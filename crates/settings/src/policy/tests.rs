@@ -2,7 +2,7 @@
 
 use super::*;
 
-const S: Duration = Duration::from_secs(1);
+const SECOND: Duration = Duration::from_secs(1);
 
 fn provider(manifest_fields: &str) -> ProviderFacts {
     let comma = if manifest_fields.is_empty() { "" } else { "," };
@@ -17,12 +17,12 @@ fn source() -> SourceSettings {
     settings.sources[0].clone()
 }
 
-fn resolved(manifest_fields: &str) -> SourcePolicy {
+fn resolved_policy(manifest_fields: &str) -> SourcePolicy {
     policy(&source(), &provider(manifest_fields), &Timing::default())
 }
 
 /// Returns the severity and key of each problem.
-fn found(source: &SourceSettings, manifest_fields: &str) -> Vec<String> {
+fn problem_messages(source: &SourceSettings, manifest_fields: &str) -> Vec<String> {
     let provider = provider(manifest_fields);
     let timing = Timing::default();
     let policy = policy(source, &provider, &timing);
@@ -40,9 +40,9 @@ fn found(source: &SourceSettings, manifest_fields: &str) -> Vec<String> {
 }
 
 #[test]
-fn leases_and_take_over_are_the_protocols_examples() {
+fn leases_and_takeover_match_the_examples_of_the_claim_protocol() {
     use InFlightPolicy::{TakeOver, Wait};
-    assert_eq!(Timing::default().lease_floor(), 4 * S);
+    assert_eq!(Timing::default().lease_floor(), 4 * SECOND);
     for (provider_name, manifest_fields, lease, in_flight) in [
         ("GitHub", r#""max_attempts": 1"#, 30, TakeOver),
         (
@@ -72,10 +72,10 @@ fn leases_and_take_over_are_the_protocols_examples() {
             Wait,
         ),
     ] {
-        let policy = resolved(manifest_fields);
+        let policy = resolved_policy(manifest_fields);
         assert_eq!(
             (policy.lease, policy.in_flight),
-            (lease * S, in_flight),
+            (lease * SECOND, in_flight),
             "{provider_name}"
         );
     }
@@ -83,9 +83,9 @@ fn leases_and_take_over_are_the_protocols_examples() {
 
 #[test]
 fn responses_arrive_within_seven_tenths_of_the_providers_timeout() {
-    let deadline = |manifest_fields| resolved(manifest_fields).answer_deadline;
-    assert_eq!(deadline(""), 5 * S);
-    assert_eq!(deadline(r#""timeout_ms": 10000"#), 5 * S);
+    let deadline = |manifest_fields| resolved_policy(manifest_fields).answer_deadline;
+    assert_eq!(deadline(""), 5 * SECOND);
+    assert_eq!(deadline(r#""timeout_ms": 10000"#), 5 * SECOND);
     assert_eq!(
         deadline(r#""timeout_ms": 3000"#),
         Duration::from_millis(2100)
@@ -94,18 +94,18 @@ fn responses_arrive_within_seven_tenths_of_the_providers_timeout() {
 
 #[test]
 fn identity_follows_the_plugin_manifest() {
-    let sameness = |manifest_fields| {
-        let policy = resolved(manifest_fields);
+    let identity_policies = |manifest_fields| {
+        let policy = resolved_policy(manifest_fields);
         (policy.no_event_id, policy.same_id, policy.repeat)
     };
-    let usual = (
+    let defaults = (
         NoEventId::Hash,
         SameIdPolicy::Compared,
         RepeatPolicy::Duplicate,
     );
-    assert_eq!(sameness(""), usual);
+    assert_eq!(identity_policies(""), defaults);
     assert_eq!(
-        sameness(r#""every_delivery_has_id": true, "body_stable": true"#),
+        identity_policies(r#""every_delivery_has_id": true, "body_stable": true"#),
         (
             NoEventId::Reject,
             SameIdPolicy::Distinct,
@@ -113,7 +113,7 @@ fn identity_follows_the_plugin_manifest() {
         )
     );
     assert_eq!(
-        sameness(r#""thin": true"#),
+        identity_policies(r#""thin": true"#),
         (
             NoEventId::Hash,
             SameIdPolicy::Compared,
@@ -125,107 +125,150 @@ fn identity_follows_the_plugin_manifest() {
 #[test]
 fn claims_outlive_the_providers_retries() {
     let day = Duration::from_secs(DAY);
-    assert_eq!(resolved("").claim_ttl, day);
-    let policy = resolved(r#""retry_window_s": 2592000"#);
+    assert_eq!(resolved_policy("").claim_ttl, day);
+    let policy = resolved_policy(r#""retry_window_s": 2592000"#);
     assert_eq!(policy.claim_ttl, 31 * day);
     assert!(policy.claim_ttl_follows_queue);
-    let with = |ttl| SourceSettings {
+    let with_claim_ttl = |ttl| SourceSettings {
         claim_ttl: Some(ttl),
         ..source()
     };
-    let fixed = super::policy(&with(day), &ProviderFacts::default(), &Timing::default());
+    let fixed_ttl_policy = super::policy(
+        &with_claim_ttl(day),
+        &ProviderFacts::default(),
+        &Timing::default(),
+    );
     assert_eq!(
-        (fixed.claim_ttl, fixed.claim_ttl_follows_queue),
+        (
+            fixed_ttl_policy.claim_ttl,
+            fixed_ttl_policy.claim_ttl_follows_queue
+        ),
         (day, false)
     );
     let manifest_fields = r#""retry_window_s": 3600"#;
-    assert_eq!(found(&with(3600 * S), manifest_fields), ["error claim_ttl"]);
-    assert_eq!(found(&with(3601 * S), manifest_fields), [""; 0]);
-    assert_eq!(found(&with(329 * S), ""), ["error claim_ttl"]);
-    assert_eq!(found(&with(330 * S), ""), [""; 0]);
+    assert_eq!(
+        problem_messages(&with_claim_ttl(3600 * SECOND), manifest_fields),
+        ["error claim_ttl"]
+    );
+    assert_eq!(
+        problem_messages(&with_claim_ttl(3601 * SECOND), manifest_fields),
+        [""; 0]
+    );
+    assert_eq!(
+        problem_messages(&with_claim_ttl(329 * SECOND), ""),
+        ["error claim_ttl"]
+    );
+    assert_eq!(problem_messages(&with_claim_ttl(330 * SECOND), ""), [""; 0]);
 }
 
 #[test]
-fn redeliveries_are_for_providers_that_no_longer_retry_by_then() {
-    let forwards = |after| SourceSettings {
+fn the_redelivery_delay_must_cover_the_providers_retry_period() {
+    let with_redelivery = |after| SourceSettings {
         redelivery: true,
         redelivery_after: after,
         ..source()
     };
-    let of = |after| {
+    let policy_for = |after| {
         policy(
-            &forwards(after),
+            &with_redelivery(after),
             &ProviderFacts::default(),
             &Timing::default(),
         )
     };
-    assert_eq!(of(None).redelivery_after, Some(600 * S));
-    assert_eq!(of(Some(90 * S)).redelivery_after, Some(90 * S));
-    assert_eq!(found(&forwards(None), r#""max_attempts": 1"#), [""; 0]);
+    assert_eq!(policy_for(None).redelivery_after, Some(600 * SECOND));
+    assert_eq!(
+        policy_for(Some(90 * SECOND)).redelivery_after,
+        Some(90 * SECOND)
+    );
+    assert_eq!(
+        problem_messages(&with_redelivery(None), r#""max_attempts": 1"#),
+        [""; 0]
+    );
     let retries = r#""retry_window_s": 3600"#;
-    let short = forwards(Some(3599 * S));
-    assert_eq!(found(&short, retries), ["error redelivery"]);
-    assert_eq!(found(&forwards(Some(3600 * S)), retries), [""; 0]);
+    let short_delay = with_redelivery(Some(3599 * SECOND));
+    assert_eq!(
+        problem_messages(&short_delay, retries),
+        ["error redelivery"]
+    );
+    assert_eq!(
+        problem_messages(&with_redelivery(Some(3600 * SECOND)), retries),
+        [""; 0]
+    );
     // The default is never too short. This matters because a new release may change a provider's known retry period.
-    assert_eq!(found(&forwards(None), retries), [""; 0]);
+    assert_eq!(problem_messages(&with_redelivery(None), retries), [""; 0]);
     let provider = provider(retries);
-    let policy = policy(&forwards(None), &provider, &Timing::default());
-    assert_eq!(policy.redelivery_after, Some(3600 * S));
-    assert_eq!(found(&forwards(None), ""), ["warning redelivery"]);
+    let policy = policy(&with_redelivery(None), &provider, &Timing::default());
+    assert_eq!(policy.redelivery_after, Some(3600 * SECOND));
+    assert_eq!(
+        problem_messages(&with_redelivery(None), ""),
+        ["warning redelivery"]
+    );
 }
 
 #[test]
-fn content_is_remembered_for_the_retries_and_never_less_than_window_and_lease() {
-    assert_eq!(resolved("").content_ttl, 330 * S);
-    assert_eq!(resolved(r#""max_attempts": 1"#).content_ttl, 330 * S);
-    assert_eq!(resolved(r#""retry_window_s": 3600"#).content_ttl, 3600 * S);
-    let with = |ttl| SourceSettings {
+fn the_content_ttl_covers_the_retries_and_at_least_the_dedup_window_and_lease() {
+    assert_eq!(resolved_policy("").content_ttl, 330 * SECOND);
+    assert_eq!(
+        resolved_policy(r#""max_attempts": 1"#).content_ttl,
+        330 * SECOND
+    );
+    assert_eq!(
+        resolved_policy(r#""retry_window_s": 3600"#).content_ttl,
+        3600 * SECOND
+    );
+    let with_content_ttl = |ttl| SourceSettings {
         content_ttl: Some(ttl),
         ..source()
     };
-    assert_eq!(found(&with(329 * S), ""), ["error content_ttl"]);
     assert_eq!(
-        found(&with(330 * S), r#""retry_window_s": 3600"#),
+        problem_messages(&with_content_ttl(329 * SECOND), ""),
+        ["error content_ttl"]
+    );
+    assert_eq!(
+        problem_messages(&with_content_ttl(330 * SECOND), r#""retry_window_s": 3600"#),
         ["warning content_ttl"]
     );
 }
 
 #[test]
-fn signatures_of_the_events_time_must_be_taken_as_long_as_retries_come() {
-    let with = |max_age| SourceSettings {
+fn max_age_must_cover_the_retry_period_if_the_event_time_is_signed() {
+    let with_max_age = |max_age| SourceSettings {
         max_age: Some(max_age),
         ..source()
     };
-    let ages = |age, manifest_fields| found(&with(age), manifest_fields);
+    let ages = |age, manifest_fields| problem_messages(&with_max_age(age), manifest_fields);
     let event = r#""signed_time": "event", "retry_window_s": 3600"#;
-    assert_eq!(ages(3599 * S, event), ["warning max_age"]);
-    assert_eq!(ages(3600 * S, event), [""; 0]);
+    assert_eq!(ages(3599 * SECOND, event), ["warning max_age"]);
+    assert_eq!(ages(3600 * SECOND, event), [""; 0]);
     assert_eq!(
-        ages(300 * S, r#""signed_time": "event""#),
+        ages(300 * SECOND, r#""signed_time": "event""#),
         ["warning max_age"]
     );
     assert_eq!(
-        ages(S, r#""signed_time": "event", "max_attempts": 1"#),
+        ages(SECOND, r#""signed_time": "event", "max_attempts": 1"#),
         [""; 0]
     );
     assert_eq!(
-        ages(S, r#""signed_time": "attempt", "retry_window_s": 3600"#),
+        ages(
+            SECOND,
+            r#""signed_time": "attempt", "retry_window_s": 3600"#
+        ),
         [""; 0]
     );
     // The manifest can provide a sufficient `max_age` itself.
-    let wide = r#""signed_time": "event", "retry_window_s": 3600, "max_age_s": 3600"#;
-    assert_eq!(found(&source(), wide), [""; 0]);
-    assert_eq!(found(&source(), event), ["warning max_age"]);
-    assert_eq!(ages(3599 * S, wide), ["warning max_age"]);
+    let long_max_age = r#""signed_time": "event", "retry_window_s": 3600, "max_age_s": 3600"#;
+    assert_eq!(problem_messages(&source(), long_max_age), [""; 0]);
+    assert_eq!(problem_messages(&source(), event), ["warning max_age"]);
+    assert_eq!(ages(3599 * SECOND, long_max_age), ["warning max_age"]);
     // This manifest does not indicate that any timestamp is signed.
-    assert_eq!(ages(S, r#""retry_window_s": 3600"#), [""; 0]);
+    assert_eq!(ages(SECOND, r#""retry_window_s": 3600"#), [""; 0]);
     let sample = r#""retry_window_s": 3600, "sample": {"method": "POST", "body": "{timestamp}"}"#;
-    assert_eq!(ages(300 * S, sample), ["warning max_age"]);
+    assert_eq!(ages(300 * SECOND, sample), ["warning max_age"]);
 }
 
 #[test]
-fn a_retry_window_out_of_range_counts_as_the_longest() {
-    let policy = resolved(&format!(r#""retry_window_s": {}"#, u64::MAX));
+fn an_out_of_range_retry_window_is_clamped_to_the_maximum() {
+    let policy = resolved_policy(&format!(r#""retry_window_s": {}"#, u64::MAX));
     assert_eq!(policy.claim_ttl, MAX_DURATION + Duration::from_secs(DAY));
     assert_eq!(policy.content_ttl, MAX_DURATION);
 }

@@ -13,7 +13,7 @@ pub(crate) const WORKER_RECEIVES: u32 = 100;
 
 /// Checks the values that come from `[queue.SECTION]`.
 pub(crate) fn validate_policy(policy: &QueuePolicy, section: &str, problems: &mut Problems) {
-    let at = |key| KeyPath::new(&["queue", section, key]);
+    let key_path = |key| KeyPath::new(&["queue", section, key]);
     let minimum = Duration::from_mins(1);
     for (key, kept) in [
         ("retention", policy.retention),
@@ -24,12 +24,12 @@ pub(crate) fn validate_policy(policy: &QueuePolicy, section: &str, problems: &mu
                 "{} is not between 1 minute and 14 days",
                 format_duration(kept)
             );
-            problems.add_new(Problem::error(at(key), message));
+            problems.add_new(Problem::error(key_path(key), message));
         }
     }
     if policy.max_receives == 0 {
         let message = "the value is zero, so no message could ever be received";
-        problems.add_new(Problem::error(at("max_receives"), message));
+        problems.add_new(Problem::error(key_path("max_receives"), message));
     }
     let visibility = policy.visibility;
     if visibility.is_zero() || visibility > MAX_VISIBILITY_TIMEOUT {
@@ -37,6 +37,6 @@ pub(crate) fn validate_policy(policy: &QueuePolicy, section: &str, problems: &mu
             "{} is not between 1 second and 12 hours",
             format_duration(visibility)
         );
-        problems.add_new(Problem::error(at("visibility"), message));
+        problems.add_new(Problem::error(key_path("visibility"), message));
     }
 }

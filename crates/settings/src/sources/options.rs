@@ -10,7 +10,7 @@ use hookgate_plugin_host::grammar::Grammar;
 use hookgate_plugin_host::{Manifest, TrialResult};
 use hookgate_schema::{NoEventId, RepeatPolicy};
 
-use super::missing;
+use super::missing_setting_error;
 use super::trials::PassedTrials;
 use crate::problem::{KeyPath, Problem, Severity, nearest};
 use crate::settings::SourceSettings;
@@ -21,13 +21,13 @@ pub(super) fn missing_options(
     manifest: &Manifest,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
-    let absent = manifest.options.iter().filter(|option| {
+    let unset_options = manifest.options.iter().filter(|option| {
         option.required && option.default.is_none() && !source.options.contains_key(&option.name)
     });
-    absent.map(|option| {
+    unset_options.map(|option| {
         let path = path.then("options").then(&option.name);
         let example = format!("options.{} = \"…\"", option.name);
-        missing(path, &manifest.name, &option.description, &example)
+        missing_setting_error(path, &manifest.name, &option.description, &example)
     })
 }
 
@@ -37,11 +37,11 @@ pub(super) fn unknown_options(
     manifest: &Manifest,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
-    let known = || manifest.options.iter().map(|option| option.name.as_str());
+    let known_options = || manifest.options.iter().map(|option| option.name.as_str());
     let unknown = source
         .options
         .keys()
-        .filter(move |name| !known().any(|k| k == *name));
+        .filter(move |name| !known_options().any(|k| k == *name));
     unknown.map(move |name| {
         let message = format!("the plugin `{}` has no option of that name", manifest.name);
         let problem = Problem::warning(path.then("options").then(name), message);
@@ -50,7 +50,7 @@ pub(super) fn unknown_options(
         } else if manifest.options.is_empty() {
             "remove the option, because the plugin declares none".to_owned()
         } else {
-            nearest(name, "its options", known())
+            nearest(name, "its options", known_options())
         })
     })
 }
@@ -67,7 +67,7 @@ pub(super) fn invalid_options(
         || options
             .get("signed")
             .is_some_and(|signed| signed.contains("{id}"));
-    let bad = manifest.options.iter().filter_map(|option| {
+    let invalid = manifest.options.iter().filter_map(|option| {
         let value = options.get(&option.name)?;
         let path = path.then("options").then(&option.name);
         let is_list = matches!(option.grammar, Grammar::List { .. });
@@ -78,8 +78,8 @@ pub(super) fn invalid_options(
             );
             return Some(Problem::error(path, message).hint(option.description.as_str()));
         }
-        let wrong = option.grammar.check(value).err()?;
-        let hint = match &wrong.suggestion {
+        let grammar_error = option.grammar.check(value).err()?;
+        let hint = match &grammar_error.suggestion {
             Some((configured, called, known)) => {
                 nearest(configured, called, known.iter().map(String::as_str))
             }
@@ -87,13 +87,13 @@ pub(super) fn invalid_options(
         };
         let is_needed = option.required || option.essential || (option.name == "id" && needs_id);
         let problem = if is_needed && !option.grammar.has_valid_alternative(value) {
-            Problem::error(path, wrong.to_string())
+            Problem::error(path, grammar_error.to_string())
         } else {
-            Problem::warning(path, wrong.to_string())
+            Problem::warning(path, grammar_error.to_string())
         };
         Some(problem.hint(hint))
     });
-    bad.collect()
+    invalid.collect()
 }
 
 /// Runs a sample delivery through the plugin. This detects inconsistent options, with which genuine deliveries would be
@@ -111,9 +111,11 @@ pub(super) fn run_trial(
     }
     match trials.run(source, ready) {
         TrialResult::Passed | TrialResult::Unknown => None,
-        TrialResult::Misconfigured(message) => {
-            Some(misconfigured(&message, ready.plugin.manifest(), path))
-        }
+        TrialResult::Misconfigured(message) => Some(misconfiguration_problem(
+            &message,
+            ready.plugin.manifest(),
+            path,
+        )),
         TrialResult::Rejected(reason) => {
             let message = format!(
                 "the plugin rejects its own sample, signed with this source's secrets: {reason}"
@@ -155,7 +157,7 @@ fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool 
 }
 
 /// Converts a plugin's configuration error into a problem. The message usually starts with the name of the invalid key.
-fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
+fn misconfiguration_problem(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
     let (key, message) = words.split_once(' ').unwrap_or((words, "is invalid"));
     let options = path.then("options");
     if manifest.options.iter().any(|option| option.name == key) {
@@ -169,7 +171,7 @@ fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
 
 /// If `found` is an error and `known` has a warning for the same key, removes the warning so that the mistake is
 /// reported only once. The error inherits the warning's hint if it has none.
-pub(super) fn merged(mut found: Problem, known: &mut Vec<Problem>) -> Problem {
+pub(super) fn merge_with_warning(mut found: Problem, known: &mut Vec<Problem>) -> Problem {
     let is_same = |known: &Problem| known.severity == Severity::Warning && known.path == found.path;
     if let (Severity::Error, Some(at)) = (found.severity, known.iter().position(is_same)) {
         let warning = known.remove(at);

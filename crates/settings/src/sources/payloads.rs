@@ -20,7 +20,7 @@ pub(super) fn apply(
     let has_store = settings.payloads.is_some();
     let http = &settings.http;
     let largest = MAX_LARGE_BODY.min(http.memory_budget / 2);
-    let at = |key| source.path().then(key);
+    let key_path = |key| source.path().then(key);
     let documented = manifest
         .max_body_bytes
         .map(|bytes| bytes.min(largest))
@@ -34,16 +34,16 @@ pub(super) fn apply(
 
     let size = source.max_body.and_then(|bytes| match bytes {
         0 => Some(Problem::error(
-            at("max_body"),
+            key_path("max_body"),
             "the value must be greater than zero",
         )),
         _ if bytes > MAX_LARGE_BODY => Some(Problem::error(
-            at("max_body"),
+            key_path("max_body"),
             "the value must not exceed \"32MiB\"",
         )),
         _ if bytes > largest.max(http.max_body) => Some(
             Problem::error(
-                at("max_body"),
+                key_path("max_body"),
                 format!(
                     "large bodies may use only half of `server.memory_budget`: {largest} bytes"
                 ),
@@ -52,7 +52,7 @@ pub(super) fn apply(
         ),
         _ if !has_store && bytes > settings.max_message => Some(
             Problem::warning(
-                at("max_body"),
+                key_path("max_body"),
                 format!(
                     "bodies above `queue.max_message` ({} bytes) still get 413",
                     settings.max_message
@@ -62,7 +62,8 @@ pub(super) fn apply(
         ),
         _ => None,
     });
-    let spill = (!has_store && source.overload == Some(OverloadPolicy::Spill))
-        .then(|| Problem::error(at("overload"), "\"spill\" needs a payload store").hint(ADD_STORE));
+    let spill = (!has_store && source.overload == Some(OverloadPolicy::Spill)).then(|| {
+        Problem::error(key_path("overload"), "\"spill\" needs a payload store").hint(ADD_STORE)
+    });
     size.into_iter().chain(spill).collect()
 }

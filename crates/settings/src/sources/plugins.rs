@@ -26,11 +26,11 @@ pub trait PluginCatalog {
 
     /// Returns the error for a source whose key at `path` names an unavailable plugin.
     fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
-        no_plugin(name, path).hint(nearest(name, "plugins", self.names()))
+        unknown_plugin_error(name, path).hint(nearest(name, "plugins", self.names()))
     }
 }
 
-fn no_plugin(name: &str, path: KeyPath) -> Problem {
+fn unknown_plugin_error(name: &str, path: KeyPath) -> Problem {
     Problem::error(path, format!("there is no plugin `{name}`"))
 }
 
@@ -41,14 +41,17 @@ impl PluginCatalog for Registry {
     }
 
     fn names(&self) -> Vec<&str> {
-        let shipped = shipped::all().map(|shipped| -> &str { shipped.name() });
-        let names: BTreeSet<_> = self.names().chain(shipped).collect();
+        let built_in_names = shipped::all().map(|shipped| -> &str { shipped.name() });
+        let names: BTreeSet<_> = self.names().chain(built_in_names).collect();
         names.into_iter().collect()
     }
 
     fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
         if shipped::find(name).is_some() {
-            return Problem::error(path, withheld(name, self.withheld(name)));
+            return Problem::error(
+                path,
+                describe_withheld_plugin(name, self.unavailable_reason(name)),
+            );
         }
         let mut hint = nearest(name, "plugins", PluginCatalog::names(self));
         if hint.starts_with("plugins: ") {
@@ -59,12 +62,12 @@ impl PluginCatalog for Registry {
         if !self.rejected.is_empty() {
             hint += "\nthe plugin may be in a file that failed to load: see the warnings for `plugins.directory`";
         }
-        no_plugin(name, path).hint(hint)
+        unknown_plugin_error(name, path).hint(hint)
     }
 }
 
 /// Returns one line that explains why a built-in provider is unavailable and how to fix it.
-fn withheld(name: &str, cause: Option<UnavailableReason<'_>>) -> String {
+fn describe_withheld_plugin(name: &str, cause: Option<UnavailableReason<'_>>) -> String {
     match cause {
         Some(UnavailableReason::File(refused)) => {
             let file = refused.path.display();
@@ -106,12 +109,12 @@ impl LoadedConfig {
             before,
         };
         let sources = self.settings.sources.iter();
-        let wanted = sources.map(|source| source.plugin.as_str());
-        let registry = Registry::load(loader, directory.to_read(), wanted);
+        let used_plugins = sources.map(|source| source.plugin.as_str());
+        let registry = Registry::load(loader, directory.to_read(), used_plugins);
         let mut problems = self.problems.none();
         problems.add_all(plugin_problems(&directory.path, registry.as_ref()));
         let registry = registry.unwrap_or_default();
-        problems.add_all(replaced(&registry));
+        problems.add_all(overridden_providers_note(&registry));
         self.document.locate(&mut problems);
         (registry, problems)
     }
@@ -119,21 +122,21 @@ impl LoadedConfig {
 
 /// Returns a note that lists the files that override built-in providers, because an upgrade does not update those
 /// files.
-fn replaced(registry: &Registry) -> Vec<Problem> {
-    const NAMED: usize = 5;
+fn overridden_providers_note(registry: &Registry) -> Vec<Problem> {
+    const MAX_LISTED_FILES: usize = 5;
     let files = registry
         .names()
-        .filter_map(|name| registry.instead_of_shipped(name));
+        .filter_map(|name| registry.overriding_file(name));
     let mut files = files.map(|file| file.display().to_string());
-    let named: Vec<_> = files.by_ref().take(NAMED).collect();
+    let listed_files: Vec<_> = files.by_ref().take(MAX_LISTED_FILES).collect();
     let extra = match files.count() {
-        _ if named.is_empty() => return Vec::new(),
+        _ if listed_files.is_empty() => return Vec::new(),
         0 => String::new(),
         extra => format!(", and {extra} more"),
     };
     let message = format!(
         "these files override built-in providers: {}{extra}",
-        named.join(", ")
+        listed_files.join(", ")
     );
     vec![Problem::note(
         KeyPath::new(&["plugins", "directory"]),
@@ -155,7 +158,7 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
         }
     };
     // A rejected file is only a warning here. Each source that uses it reports an error.
-    let refused = registry
+    let rejected_warnings = registry
         .rejected
         .iter()
         .map(|file| Problem::warning(path.clone(), file.to_string()));
@@ -176,5 +179,5 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
                 ),
             )
         });
-    refused.chain(newer).collect()
+    rejected_warnings.chain(newer).collect()
 }

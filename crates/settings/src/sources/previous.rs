@@ -28,11 +28,11 @@ impl<'a> PreviousSources<'a> {
             .map(|source| ((&source.tenant, &source.name), source));
         Self {
             settings: by_name.collect(),
-            tenants: tenants.of_file(),
+            tenants: tenants.only_file_tenants(),
         }
     }
 
-    pub(super) fn unchanged(
+    pub(super) fn find_unchanged_source(
         &self,
         now: &SourceSettings,
         plugins: &impl PluginCatalog,

@@ -28,8 +28,8 @@ impl ValueDigest {
     }
 
     fn add(&mut self, value: &SecretValue) {
-        let whole = value.with_newline();
-        let bytes = whole.as_ref().unwrap_or(value).expose();
+        let untrimmed_value = value.with_newline();
+        let bytes = untrimmed_value.as_ref().unwrap_or(value).expose();
         self.0.update(&bytes.len().to_le_bytes());
         self.0.update(bytes);
     }
@@ -56,17 +56,17 @@ pub(super) fn current_digest(
 }
 
 /// Returns an error for each secret that cannot be read. The values are not decoded, because that requires a plugin.
-pub(super) fn unreadable(
+pub(super) fn unreadable_secret_errors(
     source: &SourceSettings,
     environment: &impl Environment,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
-    let all = source
+    let references = source
         .secrets
         .entries()
         .iter()
         .flat_map(|(name, refs)| refs.iter().map(move |at| (name, at)));
-    all.filter_map(move |(name, at)| {
+    references.filter_map(move |(name, at)| {
         let message = at.read(environment).err()?;
         Some(Problem::error(path.then("secrets").then(name), message))
     })
@@ -81,7 +81,7 @@ pub(super) fn read(
     problems: &mut Vec<Problem>,
 ) -> SourceSecrets {
     let mut keys = manifest.keyring();
-    let mut oddities = Vec::new();
+    let mut secret_warnings = Vec::new();
     let mut digest = ValueDigest::new();
     for (name, refs) in source.secrets.entries() {
         let Some(spec) = manifest.secret(name) else {
@@ -113,16 +113,16 @@ pub(super) fn read(
             }
             match (
                 added,
-                lacks_key(at, &value, form).or(secret_warning(&value, form)),
+                missing_json_key_warning(at, &value, form).or(secret_warning(&value, form)),
             ) {
                 (Err(error), warning) => {
-                    problems.push(Problem::error(path, no_key(at, error, warning)));
+                    problems.push(Problem::error(path, describe_key_error(at, error, warning)));
                 }
                 // A PEM or JWK document that was parsed successfully needs no warning about stray characters.
                 (Ok(()), Some(warning)) if !is_document(form) => {
                     let message = format!("{at} looks wrong: {}", warning.message);
                     problems.push(Problem::warning(path, &message).hint(warning.hint));
-                    oddities.push(message);
+                    secret_warnings.push(message);
                 }
                 (Ok(()), _) => {}
             }
@@ -141,7 +141,7 @@ pub(super) fn read(
     }
     SourceSecrets {
         keys,
-        oddities,
+        oddities: secret_warnings,
         digest: digest.finish(),
     }
 }
@@ -198,16 +198,20 @@ fn secret_warning(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
 }
 
 /// Detects a key/value secret that is referenced without `#key`. The AWS console creates such JSON secrets by default.
-fn lacks_key(at: &SecretRef, value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
-    let is_whole = at.at_aws()?.key.is_none() && form != KeyForm::Jwk;
+fn missing_json_key_warning(
+    at: &SecretRef,
+    value: &SecretValue,
+    form: KeyForm,
+) -> Option<SecretWarning> {
+    let is_whole_secret = at.at_aws()?.key.is_none() && form != KeyForm::Jwk;
     let is_object = matches!(value.expose().trim_ascii(), [b'{', .., b'}']);
-    (is_whole && is_object).then_some(SecretWarning {
+    (is_whole_secret && is_object).then_some(SecretWarning {
         message: "the value is a JSON object, and the whole object is treated as the secret",
         hint: "select one of the object's keys with NAME#key",
     })
 }
 
-fn no_key(at: &SecretRef, error: KeyError, warning: Option<SecretWarning>) -> String {
+fn describe_key_error(at: &SecretRef, error: KeyError, warning: Option<SecretWarning>) -> String {
     let (hint, warning) = match error {
         KeyError::Empty | KeyError::Blank => (
             "store the secret there, exactly as the provider shows it",

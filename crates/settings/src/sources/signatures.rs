@@ -47,9 +47,9 @@ pub(super) fn check(
             .iter()
             .all(|secret| secret.kind == SecretKind::Token);
     // The options of a generic plugin decide whether a time is signed, except that a JWT has its own expiry.
-    let declares = |name| manifest.options.iter().any(|option| option.name == name);
-    let has_timestamp = if declares("timestamp") {
-        is_set("timestamp") || declares("algorithms")
+    let declares_option = |name| manifest.options.iter().any(|option| option.name == name);
+    let has_timestamp = if declares_option("timestamp") {
+        is_set("timestamp") || declares_option("algorithms")
     } else {
         ProviderFacts::from_manifest(manifest).signs_time()
     };
@@ -65,7 +65,7 @@ pub(super) fn check(
             verify_ours,
         )
     } else if manifest
-        .unsigned(options)
+        .unsigned_parts(options)
         .into_iter()
         .any(|part| part == EventPart::Body)
     {

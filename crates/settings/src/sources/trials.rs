@@ -35,18 +35,22 @@ impl PassedTrials {
     pub(super) fn run(&self, source: &SourceSettings, ready: &ReadySource) -> TrialResult {
         let inputs = TrialInputs::new(source, ready);
         let plugin = Arc::downgrade(&ready.plugin);
-        let passed = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_passed = |inputs| passed().get(inputs).is_some_and(|it| it.ptr_eq(&plugin));
+        let lock_passed = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_passed = |inputs| {
+            lock_passed()
+                .get(inputs)
+                .is_some_and(|it| it.ptr_eq(&plugin))
+        };
         if inputs.as_ref().is_some_and(has_passed) {
             return TrialResult::Passed;
         }
         let result = ready.plugin.run_trial(&ready.setup);
         if let Some(inputs) = inputs.filter(|_| result == TrialResult::Passed) {
-            let mut passed = passed();
-            if passed.len() >= MAX_RESULTS {
-                passed.clear();
+            let mut passed_trials = lock_passed();
+            if passed_trials.len() >= MAX_RESULTS {
+                passed_trials.clear();
             }
-            passed.insert(inputs, plugin);
+            passed_trials.insert(inputs, plugin);
         }
         result
     }

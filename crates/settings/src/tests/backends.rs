@@ -42,7 +42,7 @@ fn more_messages_than_sqs_looks_through_are_warned_of() {
 }
 
 #[test]
-fn the_queues_url_names_the_region() {
+fn the_region_is_taken_from_the_queue_url() {
     let text = "[store]\nkind = \"dynamodb\"\ndynamodb.table = \"claims\"\n[queue]\nkind = \"sqs\"\n\
                 sqs.url = \"https://sqs.eu-west-1.amazonaws.com/1/events.fifo\"\n";
     let settings = World::with_config(text).load().unwrap().settings;
@@ -64,21 +64,26 @@ fn a_fixed_ttl_that_does_not_outlive_the_queues_messages_is_rejected_with_the_nu
                 [tenants.a.sources.auto]\nplugin = \"github\"\nclaim_ttl = \"auto\"\n";
     let loaded = World::with_config(text).load().unwrap();
     let day = Duration::from_hours(24);
-    let kept = |queue, dead_letters: Option<u32>| Retention {
+    let retention_days = |queue, dead_letters: Option<u32>| Retention {
         queue: queue * day,
         dead_letters: dead_letters.map(|days| days * day),
     };
-    let (problems, shortfall) = loaded.outlives(kept(4, Some(14)));
+    let (problems, shortfall) = loaded.check_claim_ttls(retention_days(4, Some(14)));
     insta::assert_snapshot!(problems);
     assert_eq!(shortfall, 14 * day);
-    let (problems, shortfall) = loaded.outlives(kept(4, None));
+    let (problems, shortfall) = loaded.check_claim_ttls(retention_days(4, None));
     insta::assert_snapshot!(problems);
     assert_eq!(shortfall, Duration::from_secs(1), "as long is not longer");
-    assert!(!loaded.outlives(kept(3, None)).0.has_errors());
+    assert!(
+        !loaded
+            .check_claim_ttls(retention_days(3, None))
+            .0
+            .has_errors()
+    );
 }
 
 #[test]
-fn the_stores_claim_ttl_holds_where_a_source_has_none() {
+fn the_stores_claim_ttl_is_the_default_for_sources() {
     let text = "[store]\nclaim_ttl = \"2days\"\n\
                 [tenants.a.sources.store]\nplugin = \"github\"\n\
                 [tenants.a.sources.auto]\nplugin = \"github\"\nclaim_ttl = \"auto\"\n";
@@ -104,7 +109,7 @@ fn the_consumer_listener_requires_access_keys() {
         .file("worker.key", &format!("{KEY}\n"))
         .variable("SHORT", "0123456789");
     let loaded = world.load().unwrap();
-    let (keys, problems) = loaded.consumers(&world);
+    let (keys, problems) = loaded.load_access_keys(&world);
     assert_eq!(keys.keys().collect::<Vec<_>>(), ["worker"]);
     assert!(loaded.settings.certificates.is_empty());
     let problems = problems.to_string();
@@ -185,8 +190,8 @@ fn the_scope_of_limits_is_global_and_a_fleet_needs_a_shared_parking_store() {
             .to_string();
         assert_eq!(problems.contains(warning), warns, "{text}: {problems}");
     }
-    let own = World::with_config("[tenants.acme.limits]\nscope = 'fleet'\n");
-    let problems = own.load().unwrap_err().to_string();
+    let tenant_scope_world = World::with_config("[tenants.acme.limits]\nscope = 'fleet'\n");
+    let problems = tenant_scope_world.load().unwrap_err().to_string();
     assert!(problems.contains("move it to [limits]"), "{problems}");
 }
 
@@ -273,6 +278,6 @@ fn both_roles_need_the_secrets_of_the_queues_database_and_claims_outlive_its_ret
         );
     }
     let settings = World::with_config(text).load().unwrap().settings;
-    let lifetime = retention::follows_unknown(&settings.backend.queue);
+    let lifetime = retention::fallback_auto_claim_ttl(&settings.backend.queue);
     assert_eq!(lifetime, Duration::from_hours((1 + 14 + 2) * 24));
 }

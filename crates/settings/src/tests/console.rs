@@ -14,7 +14,7 @@ const VALID: &str = "
 ";
 
 #[test]
-fn blanks_and_a_trailing_slash_are_removed() {
+fn whitespace_and_a_trailing_slash_are_trimmed_from_console_settings() {
     let world = World::with_config(VALID);
     assert!(!world.report().contains("api."), "{}", world.report());
     let api = world.load().unwrap().settings.api.unwrap();
@@ -23,7 +23,7 @@ fn blanks_and_a_trailing_slash_are_removed() {
 }
 
 #[test]
-fn each_mistake_is_named() {
+fn each_invalid_console_setting_is_reported() {
     for (valid, mistake, is_error, expected) in [
         (
             ".com/ ",

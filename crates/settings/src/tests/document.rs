@@ -181,10 +181,10 @@ fn a_duplicate_is_reported_with_its_first_location_and_hides_no_other_error() {
 
 #[test]
 fn durations_out_of_range_are_rejected() {
-    let huge = format!("\"{}s\"", u64::MAX);
+    let huge_duration = format!("\"{}s\"", u64::MAX);
     let world = github(&format!(
-        "max_age = {huge}\nclaim_ttl = {huge}\ncontent_ttl = {huge}\n[queue]\nwindow = {huge}\n\
-         [store]\nclaim_ttl = {huge}\n[server]\nheader_timeout = {huge}\nbody_timeout = {huge}"
+        "max_age = {huge_duration}\nclaim_ttl = {huge_duration}\ncontent_ttl = {huge_duration}\n[queue]\nwindow = {huge_duration}\n\
+         [store]\nclaim_ttl = {huge_duration}\n[server]\nheader_timeout = {huge_duration}\nbody_timeout = {huge_duration}"
     ));
     let report = world.report();
     assert!(report.ends_with("7 problems in hookgate.toml"), "{report}");

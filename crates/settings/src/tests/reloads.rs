@@ -32,7 +32,7 @@ fn world(text: &str) -> World {
 }
 
 /// Reloads from one environment to another, and returns the names of the sources that were kept.
-fn kept(before: &World, after: &World, plugins: &impl PluginCatalog) -> String {
+fn kept_sources(before: &World, after: &World, plugins: &impl PluginCatalog) -> String {
     let loaded = before.load().unwrap();
     let telemetry = &Telemetry::default();
     let (old, _) = loaded.tenants(plugins, before, telemetry, None);
@@ -42,7 +42,7 @@ fn kept(before: &World, after: &World, plugins: &impl PluginCatalog) -> String {
         telemetry,
     };
     let (new, _) = (after.load().unwrap()).tenants_after(&previous, plugins, after, &context);
-    new.follow(&old);
+    new.inherit_state(&old);
     let source = |tenants: &Tenants, name: &str| Arc::clone(tenants.find("t", name).unwrap());
     assert!(Arc::ptr_eq(
         &source(&new, "a").quota,
@@ -73,9 +73,9 @@ fn a_source_is_kept_only_with_the_same_settings_secrets_and_plugin() {
         (secret("a second key, long enough\n"), "a"),
         (World::with_config(TEXT), "a"),
     ] {
-        assert_eq!(kept(&world(TEXT), &after, &plugin), expected);
+        assert_eq!(kept_sources(&world(TEXT), &after, &plugin), expected);
     }
-    assert_eq!(kept(&world(TEXT), &world(TEXT), &Catalogue), "");
+    assert_eq!(kept_sources(&world(TEXT), &world(TEXT), &Catalogue), "");
 }
 
 #[test]
@@ -83,6 +83,6 @@ fn a_source_with_an_error_or_a_warning_is_checked_again() {
     let plugin = OnePlugin(Catalogue.plugin("github").unwrap());
     for value in ["short", " a key that starts with a space"] {
         let world = world(TEXT).variable("OTHER", value);
-        assert_eq!(kept(&world, &world, &plugin), "a");
+        assert_eq!(kept_sources(&world, &world, &plugin), "a");
     }
 }

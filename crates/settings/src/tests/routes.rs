@@ -2,7 +2,7 @@
 
 use super::*;
 
-const GOOD: &str = r#"
+const VALID_CONFIG: &str = r#"
 [tenants.acme.sources.github]
 plugin = "github"
 [tenants.acme.destinations.app]
@@ -21,11 +21,11 @@ to = ["beta/app", "audit"]
 url = "https://audit.example/hooks"
 "#;
 
-/// Returns the problems of [`GOOD`] with `extra` appended.
+/// Returns the problems of [`VALID_CONFIG`] with `extra` appended.
 fn report(extra: &str) -> Problems {
     read(
         Path::new(FILE),
-        &World::with_config(&format!("{GOOD}{extra}")),
+        &World::with_config(&format!("{VALID_CONFIG}{extra}")),
     )
     .unwrap()
     .problems
@@ -51,8 +51,8 @@ fn assert_only(extra: &str, severity: Severity, parts: &[&str]) {
 #[test]
 fn destinations_make_the_worker_a_consumer_of_the_embedded_queue_however_the_file_is_saved() {
     for text in [
-        GOOD.to_owned(),
-        format!("\u{feff}{}", GOOD.replace('\n', " \r\n")),
+        VALID_CONFIG.to_owned(),
+        format!("\u{feff}{}", VALID_CONFIG.replace('\n', " \r\n")),
     ] {
         let loaded = World::with_config(&text).load().unwrap();
         assert_eq!(loaded.problems.iter().count(), 0, "{}", loaded.problems);
@@ -186,7 +186,7 @@ fn each_mistaken_pattern_of_a_route_is_a_warning() {
 }
 
 #[test]
-fn a_filter_that_cannot_mean_what_it_says_is_a_warning() {
+fn a_filter_that_cannot_work_as_written_gets_a_warning() {
     let route = |filter: &str| format!("[[routes]]\nwhen = \"{filter}\"\nto = ['audit']");
     for (filter, part) in [
         ("{'body': {'ref': 'main'}}", "routes[0].when"),
@@ -349,7 +349,7 @@ password = "file:11"
 [[tenants.acme.routes]]
 to = ["basic", "stage", "inbox"]
 "#;
-    let settings = World::with_config(&format!("{GOOD}{extra}"))
+    let settings = World::with_config(&format!("{VALID_CONFIG}{extra}"))
         .load()
         .unwrap()
         .settings;
@@ -365,7 +365,11 @@ to = ["basic", "stage", "inbox"]
 fn max_stored_gets_a_warning_if_the_gateway_can_read_no_parking_store() {
     let source = "[tenants.acme.sources.github]\nplugin = 'github'\n";
     let shared = format!("{source}[parking]\ntable = 'parked'\n");
-    for (rest, is_warned) in [(source, true), (shared.as_str(), false), (GOOD, false)] {
+    for (rest, is_warned) in [
+        (source, true),
+        (shared.as_str(), false),
+        (VALID_CONFIG, false),
+    ] {
         let world = World::with_config(&format!("[limits]\nmax_stored = '2GiB'\n{rest}"));
         let report = read(Path::new(FILE), &world).unwrap().problems.to_string();
         assert_eq!(report.contains("max_stored"), is_warned, "{report}");
@@ -386,7 +390,7 @@ fn a_gateway_warns_of_the_limits_that_need_a_separate_workers_parking_file() {
         "[tenants.acme.limits]\nmax_backlog = 5\n",
         "[api]\n",
     ] {
-        let file = format!("{GOOD}{limit}");
+        let file = format!("{VALID_CONFIG}{limit}");
         let table = format!("{file}[parking]\ntable = 'parked'\n");
         assert!(report_in(Role::Gateway, &file).contains(warning), "{limit}");
         assert!(!report_in(Role::All, &file).contains(warning), "{limit}");
@@ -395,18 +399,18 @@ fn a_gateway_warns_of_the_limits_that_need_a_separate_workers_parking_file() {
             "{limit}"
         );
     }
-    assert!(!report_in(Role::Gateway, GOOD).contains(warning));
+    assert!(!report_in(Role::Gateway, VALID_CONFIG).contains(warning));
 }
 
 #[test]
 fn a_separate_worker_warns_that_several_tenants_have_no_shares_of_its_parking_file() {
-    let table = format!("{GOOD}[parking]\ntable = 'parked'\n");
-    let (one_tenant, _) = GOOD.split_once("[tenants.beta").unwrap();
+    let table = format!("{VALID_CONFIG}[parking]\ntable = 'parked'\n");
+    let (one_tenant, _) = VALID_CONFIG.split_once("[tenants.beta").unwrap();
     for (role, text, is_warned) in [
-        (Role::Worker, GOOD, true),
+        (Role::Worker, VALID_CONFIG, true),
         (Role::Worker, table.as_str(), false),
         (Role::Worker, one_tenant, false),
-        (Role::All, GOOD, false),
+        (Role::All, VALID_CONFIG, false),
     ] {
         let report = report_in(role, text);
         assert_eq!(report.contains("can fill the disk"), is_warned, "{report}");

@@ -45,7 +45,7 @@ fn any_one_of_the_optional_secrets_is_required() {
     let tenants = world.tenants();
     let source = tenants.find("a", "s").unwrap();
     let keys = &source.state.as_ref().unwrap().setup.keys;
-    assert_eq!(keys.public("key").unwrap().len(), 1);
+    assert_eq!(keys.public_keys("key").unwrap().len(), 1);
     assert_eq!(
         keys.get("secret").map(<[_]>::len),
         Some(0),
@@ -95,13 +95,13 @@ fn a_secret_in_the_wrong_place_is_never_echoed() {
         let text =
             format!("[tenants.a.sources.s]\nplugin = \"github\"\n{lines}\n").replace("KEY", KEY);
         let problems = World::with_config(&text).load().unwrap_err();
-        let shown = format!("{problems} {problems:?}");
-        assert!(!shown.contains("horse"), "{shown}");
+        let output = format!("{problems} {problems:?}");
+        assert!(!output.contains("horse"), "{output}");
     }
 }
 
 #[test]
-fn secrets_that_are_read_show_nowhere() {
+fn loaded_secrets_never_appear_in_debug_output_or_problems() {
     let world = github("key_forms.secret = \"hex\"");
     let loaded = world.load().unwrap();
     let (tenants, problems) = loaded.tenants(&Catalogue, &world, &Telemetry::default(), None);
@@ -113,10 +113,10 @@ fn secrets_that_are_read_show_nowhere() {
         .err()
         .unwrap()
         .reason;
-    let shown = format!("{loaded:?} {problems} {problems:?} {reason}");
+    let output = format!("{loaded:?} {problems} {problems:?} {reason}");
     assert!(
-        reason.contains("not hexadecimal") && !shown.contains("horse"),
-        "{shown}"
+        reason.contains("not hexadecimal") && !output.contains("horse"),
+        "{output}"
     );
 }
 
@@ -136,9 +136,9 @@ fn one_newline_at_a_secret_files_end_is_dropped() {
         .file("crlf", &format!("{digits}\r\n"))
         .file("two", &format!("{digits}\n\n"))
         .tenants();
-    let works = |source: &str| tenants.find("a", source).unwrap().state.is_ok();
+    let is_available = |source: &str| tenants.find("a", source).unwrap().state.is_ok();
     assert_eq!(
-        ["none", "one", "crlf", "two"].map(works),
+        ["none", "one", "crlf", "two"].map(is_available),
         [true, true, true, false]
     );
 }

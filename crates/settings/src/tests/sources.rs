@@ -4,8 +4,8 @@ use super::*;
 
 #[test]
 fn a_missing_or_unknown_plugin_is_reported_with_the_known_ones() {
-    let one = "[tenants.acme.sources.none]\n";
-    insta::assert_snapshot!("missing_plugin", World::with_config(one).report());
+    let source_table = "[tenants.acme.sources.none]\n";
+    insta::assert_snapshot!("missing_plugin", World::with_config(source_table).report());
     let unknown = "[tenants.acme.sources.a]\nplugin = \"githbu\"\n\
                    [tenants.acme.sources.b]\nplugin = \"payments\"\nsecrets.secret = [\"env:ABSENT\"]\n";
     insta::assert_snapshot!("unknown_plugin", World::with_config(unknown).report());
@@ -52,8 +52,8 @@ fn a_plugin_directory_that_is_missing_is_reported_with_the_base_directory() {
 fn a_file_that_is_not_a_plugin_is_a_warning() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("junk.wasm"), "junk").unwrap();
-    let at = directory.path().display();
-    let loaded = github(&format!("[plugins]\ndirectory = \"{at}\""))
+    let directory_path = directory.path().display();
+    let loaded = github(&format!("[plugins]\ndirectory = \"{directory_path}\""))
         .load()
         .unwrap();
     let sandbox = Sandbox::new(SandboxLimits {

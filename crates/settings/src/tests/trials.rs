@@ -71,7 +71,7 @@ fn plugin() -> Arc<TriedPlugin> {
 }
 
 #[test]
-fn a_kept_result_applies_only_to_the_same_version_of_the_plugin() {
+fn a_cached_trial_result_applies_only_to_the_same_plugin_version() {
     let world =
         World::with_config("tenants.t.sources.a = { plugin = 'p', secrets.secret = ['env:GOOD'] }");
     let loaded = world.load().unwrap();
@@ -103,8 +103,8 @@ fn only_a_passed_trial_is_shared_and_each_reload_repeats_it() {
     let loaded = world.load().unwrap();
     for _ in 0..2 {
         let (tenants, problems) = loaded.tenants(&plugin, &world, &Telemetry::default(), None);
-        assert_eq!(tenants.unavailable(), 3, "{problems}");
-        let tried = std::mem::take(&mut *plugin.tried.lock().unwrap());
-        assert_eq!(tried, ["/t/a", "/t/c", "/t/d", "/t/e", "/t/f", "/t/g"]);
+        assert_eq!(tenants.unavailable_count(), 3, "{problems}");
+        let trial_runs = std::mem::take(&mut *plugin.tried.lock().unwrap());
+        assert_eq!(trial_runs, ["/t/a", "/t/c", "/t/d", "/t/e", "/t/f", "/t/g"]);
     }
 }

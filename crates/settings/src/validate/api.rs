@@ -43,7 +43,7 @@ pub(super) fn settings(
     })
 }
 
-fn console(settings: &Settings, api: &ApiSettings, problems: &mut Problems) {
+fn validate_console(settings: &Settings, api: &ApiSettings, problems: &mut Problems) {
     if let Some(sso) = &api.single_sign_on
         && api.listen.ip().is_loopback()
         && !sso.proxies.iter().any(|range| range.addr().is_loopback())
@@ -69,7 +69,7 @@ fn console(settings: &Settings, api: &ApiSettings, problems: &mut Problems) {
     }
 }
 
-pub(super) fn relations(settings: &Settings, problems: &mut Problems) {
+pub(super) fn validate_related_settings(settings: &Settings, problems: &mut Problems) {
     let (Some(api), at) = (&settings.api, |key| KeyPath::new(&["api", key])) else {
         return;
     };
@@ -84,7 +84,7 @@ pub(super) fn relations(settings: &Settings, problems: &mut Problems) {
         );
         problems.add_new(problem.hint("set `tls_certificate` and `tls_key`, unless a proxy on a trusted network terminates TLS"));
     }
-    console(settings, api, problems);
+    validate_console(settings, api, problems);
     if !api.is_shared && settings.backend.queue.is_remote() {
         let problem = Problem::warning(
             at("database"),

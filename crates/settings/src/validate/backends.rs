@@ -13,7 +13,7 @@ use crate::settings::BackendSettings;
 use crate::units::{Ttl, format_duration};
 use crate::{Config, listen, queue, store};
 
-pub(super) fn backend(
+pub(super) fn backend_settings(
     config: &Config,
     sections: &WorkerSections,
     directory: &Path,
@@ -67,39 +67,44 @@ pub(super) fn backend(
             directory,
             problems,
         ),
-        policy: listen::policy(config, sections.delivers(), problems),
+        policy: listen::queue_policy(config, sections.delivers(), problems),
     }
 }
 
-pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::PressureLimits {
-    let written = &config.queue.pressure;
-    let at = |key| KeyPath::new(&["queue", "pressure", key]);
-    let low_water = written.low_water.unwrap_or(written.high_water / 5 * 4);
+pub(super) fn pressure_limits(
+    config: &Config,
+    problems: &mut Problems,
+) -> pressure::PressureLimits {
+    let configured = &config.queue.pressure;
+    let key_path = |key| KeyPath::new(&["queue", "pressure", key]);
+    let low_water = configured
+        .low_water
+        .unwrap_or(configured.high_water / 5 * 4);
     let zero = [
-        ("high_water", written.high_water == 0),
-        ("poll", written.poll.0.is_zero()),
-        ("max_running", written.max_running == 0),
-        ("slow_send", written.slow_send.0.is_zero()),
+        ("high_water", configured.high_water == 0),
+        ("poll", configured.poll.0.is_zero()),
+        ("max_running", configured.max_running == 0),
+        ("slow_send", configured.slow_send.0.is_zero()),
     ];
     for (key, _) in zero.into_iter().filter(|(_, zero)| *zero) {
         problems.add_new(Problem::error(
-            at(key),
+            key_path(key),
             "the value must be greater than zero",
         ));
     }
-    if low_water > written.high_water {
+    if low_water > configured.high_water {
         let message = "the value must not exceed `high_water`";
-        problems.add_new(Problem::error(at("low_water"), message));
+        problems.add_new(Problem::error(key_path("low_water"), message));
     }
-    if let Some(warning) = config.queue.kind.too_deep(written.high_water) {
+    if let Some(warning) = config.queue.kind.high_water_problem(configured.high_water) {
         problems.add_new(warning);
     }
     pressure::PressureLimits {
-        high_water: written.high_water,
+        high_water: configured.high_water,
         low_water,
-        poll: written.poll.0,
-        max_running: written.max_running,
-        slow_send: written.slow_send.0,
+        poll: configured.poll.0,
+        max_running: configured.max_running,
+        slow_send: configured.slow_send.0,
         memory_budget: config.server.memory_budget.0,
     }
 }
@@ -118,7 +123,7 @@ pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
         },
         ..standard
     };
-    if !timing.allows(MAX_LEASE) {
+    if !timing.allows_lease(MAX_LEASE) {
         let minimum = 2 * (MAX_LEASE + 2 * timing.skew + timing.enqueue_timeout);
         let message = format!(
             "{} is too short: a lease of {} and an enqueue timeout of {} must fit into half of the window",
@@ -137,7 +142,7 @@ pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
 
 /// Checks `store.claim_ttl`. A value that is too short for any provider is reported at that key instead of at each
 /// source.
-pub(super) fn store_ttl(config: &Config, timing: &Timing, problems: &mut Problems) {
+pub(super) fn check_store_ttl(config: &Config, timing: &Timing, problems: &mut Problems) {
     let minimum = timing.window + MAX_LEASE;
     if let Ttl::Fixed(ttl) = config.store.claim_ttl
         && ttl < minimum

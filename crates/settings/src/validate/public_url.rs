@@ -10,7 +10,7 @@ use crate::problem::{KeyPath, Problem};
 /// Checks the `public_url` of the source that is served at `route`, and returns the first problem.
 pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
     let url = Url::parse(text);
-    if let Some(message) = impossible(text, &url) {
+    if let Some(message) = invalid_url_reason(text, &url) {
         let hint = "write the URL exactly as it is registered with the provider";
         return Some(Problem::warning(path, message).hint(hint));
     }
@@ -24,7 +24,7 @@ pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
     text.contains('#').then(|| Problem::note(path, message))
 }
 
-fn impossible(text: &str, url: &Url<'_>) -> Option<&'static str> {
+fn invalid_url_reason(text: &str, url: &Url<'_>) -> Option<&'static str> {
     let sent = url.text();
     let port = url
         .host
@@ -60,9 +60,9 @@ fn has_placeholder(url: &Url<'_>) -> bool {
 
 fn names_another_route(path: &str, route: &str) -> bool {
     let suffix = path.find(route).map(|at| &path[at + route.len()..]);
-    let is_own = suffix.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    let is_own_route = suffix.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
     let names = path.split_once("/in/").map_or("", |(_, names)| names);
-    !is_own && names.trim_end_matches('/').contains('/')
+    !is_own_route && names.trim_end_matches('/').contains('/')
 }
 
 #[cfg(test)]

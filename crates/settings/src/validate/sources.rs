@@ -9,12 +9,12 @@ use hookgate_plugin_host::keys::HostPattern;
 use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_schema::{Ordering, Redelivery, Source, parse_display_name};
 
-use super::{fixed, public_url};
+use super::{fixed_ttl, public_url};
 use crate::accounts::AccountSetting;
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::recover::UnreadRecovery;
 use crate::senders::SenderSettings;
-use crate::settings::{SourceSettings, TOLERANCE, source_path};
+use crate::settings::{DEFAULT_TIME_TOLERANCE, SourceSettings, source_path};
 use crate::units::Ttl;
 use crate::{Config, SecretRefs};
 
@@ -26,19 +26,19 @@ pub(super) fn sources(
     directory: &Path,
     problems: &mut Problems,
 ) -> Vec<SourceSettings> {
-    let mut all = Vec::new();
+    let mut all_sources = Vec::new();
     for (tenant, tenant_config) in &config.tenants {
-        let at = KeyPath::new(&["tenants", tenant]);
+        let tenant_path = KeyPath::new(&["tenants", tenant]);
         if let Some(Err(message)) = tenant_config
             .display_name
             .as_deref()
             .map(parse_display_name)
         {
-            problems.add_new(Problem::error(at.then("display_name"), message));
+            problems.add_new(Problem::error(tenant_path.then("display_name"), message));
         }
-        let tenant_name = name(
+        let tenant_name = validate_name(
             tenant,
-            &at,
+            &tenant_path,
             "; put any other text in `display_name`",
             problems,
         );
@@ -59,7 +59,7 @@ pub(super) fn sources(
                 let found = public_url::check(url, &route, path.then("public_url"));
                 problems.add_all(found.into_iter().collect());
             }
-            let source_name = name(source, &path, "", problems);
+            let source_name = validate_name(source, &path, "", problems);
             if let (Some(tenant), Some(name)) = (&tenant_name, source_name) {
                 let default_ttl = config.store.claim_ttl;
                 let recovery = UnreadRecovery::new(written, &path, directory, problems);
@@ -69,23 +69,28 @@ pub(super) fn sources(
                     written,
                     (
                         default_ttl,
-                        crate::limits::effective(&tenant_config.limits, &config.limits),
+                        crate::limits::effective_limits(&tenant_config.limits, &config.limits),
                     ),
                     SenderSettings::new(written, &path, directory, problems),
                     directory,
                 );
-                all.push(SourceSettings {
+                all_sources.push(SourceSettings {
                     recovery,
                     ..settings
                 });
             }
         }
     }
-    all
+    all_sources
 }
 
 /// Checks a name. `advice` is appended to the hint.
-fn name(text: &str, path: &KeyPath, advice: &str, problems: &mut Problems) -> Option<Name> {
+fn validate_name(
+    text: &str,
+    path: &KeyPath,
+    advice: &str,
+    problems: &mut Problems,
+) -> Option<Name> {
     let name = Name::new(text);
     if name.is_none() {
         let hint = format!(
@@ -188,7 +193,7 @@ fn source_settings(
     senders: SenderSettings,
     directory: &Path,
 ) -> SourceSettings {
-    let below = |refs: &SecretRefs| refs.0.iter().map(|at| at.below(directory)).collect();
+    let resolve_paths = |refs: &SecretRefs| refs.0.iter().map(|at| at.below(directory)).collect();
     SourceSettings {
         tenant,
         name,
@@ -198,14 +203,14 @@ fn source_settings(
         secrets: source
             .secrets
             .iter()
-            .map(|(name, refs)| (name.clone(), below(refs)))
+            .map(|(name, refs)| (name.clone(), resolve_paths(refs)))
             .collect(),
         key_forms: source.key_forms.clone(),
         public_url: source.public_url.clone(),
         options: source
             .options
             .iter()
-            .map(|(name, value)| (name.clone(), option(value)))
+            .map(|(name, value)| (name.clone(), option_to_text(value)))
             .collect(),
         ordering: source.ordering,
         ordering_key: source
@@ -220,7 +225,9 @@ fn source_settings(
         recovery: None,
         signed_body: source.signed_body,
         max_age: source.max_age.map(|time| time.0),
-        max_future: source.max_future.map_or(TOLERANCE, |time| time.0),
+        max_future: source
+            .max_future
+            .map_or(DEFAULT_TIME_TOLERANCE, |time| time.0),
         no_event_id: source.no_event_id,
         same_id_other_body: source.same_id_other_body,
         repeat: source.repeat,
@@ -230,7 +237,7 @@ fn source_settings(
         max_body: source.max_body.map(|size| size.0),
         redelivery: source.redelivery == Some(Redelivery::Forward),
         redelivery_after: source.redelivery_after.map(|time| time.0),
-        claim_ttl: fixed(source.claim_ttl.unwrap_or(default_ttl)),
+        claim_ttl: fixed_ttl(source.claim_ttl.unwrap_or(default_ttl)),
         content_ttl: source.content_ttl.map(|time| time.0),
         key_hosts: source
             .key_hosts
@@ -247,25 +254,25 @@ fn source_settings(
     }
 }
 
-fn option(value: &toml::Value) -> String {
+fn option_to_text(value: &toml::Value) -> String {
     match value {
         toml::Value::String(text) => text.clone(),
-        other => json(other).to_string(),
+        other => toml_to_json(other).to_string(),
     }
 }
 
 /// Converts a TOML value to JSON. Using the value's `Serialize` implementation would turn a date into a table.
-fn json(value: &toml::Value) -> serde_json::Value {
+fn toml_to_json(value: &toml::Value) -> serde_json::Value {
     match value {
         toml::Value::String(text) => text.as_str().into(),
         toml::Value::Integer(number) => (*number).into(),
         toml::Value::Float(number) => (*number).into(),
         toml::Value::Boolean(truth) => (*truth).into(),
         toml::Value::Datetime(time) => time.to_string().into(),
-        toml::Value::Array(list) => list.iter().map(json).collect(),
+        toml::Value::Array(list) => list.iter().map(toml_to_json).collect(),
         toml::Value::Table(table) => table
             .iter()
-            .map(|(key, value)| (key.clone(), json(value)))
+            .map(|(key, value)| (key.clone(), toml_to_json(value)))
             .collect(),
     }
 }

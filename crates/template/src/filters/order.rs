@@ -7,7 +7,7 @@ use minijinja::{Error, State, Value};
 
 use super::{attribute, collect};
 use crate::absent::is_null_or_missing;
-use crate::arguments::named;
+use crate::arguments::named_arguments;
 use crate::coercion::with_numbers;
 use crate::decimal::{self, Decimal};
 use crate::group::ItemGroup;
@@ -38,7 +38,7 @@ pub(super) fn with_digits(
         Ok(Some(vec![item, (items.len() - 1).into()].into()))
     })?;
     let items = Value::from(items);
-    let options: Kwargs = named(options)
+    let options: Kwargs = named_arguments(options)
         .into_iter()
         .flatten()
         .chain([("attribute".into(), path_in_pair.into())])
@@ -86,14 +86,14 @@ fn may_lose_digits(
     input: &Value,
     group_path: &Value,
 ) -> Result<bool, Error> {
-    let affected = collect(state, input, &mut |_, item| {
+    let affected_items = collect(state, input, &mut |_, item| {
         let is_computed =
             item.as_object().is_some() && item.downcast_object_ref::<Container>().is_none();
         let key = attribute(item, group_path);
         let is_decimal = key.downcast_object_ref::<Decimal>().is_some();
         Ok((is_decimal || (is_computed && decimal::is_in_use())).then_some(key))
     })?;
-    Ok(affected.is_true())
+    Ok(affected_items.is_true())
 }
 
 /// Replaces the converted values in the result of `dictsort` by those of its input.

@@ -15,7 +15,7 @@ fn assert_same_verdict(text: &str) {
     let is_valid = serde_json::from_str::<IgnoredAny>(text).is_ok();
     assert_eq!(validate(text).is_ok(), is_valid, "{text:?}");
     let is_container = text.trim_start().starts_with(['{', '[']);
-    let mut found = Vec::new();
+    let mut entries = Vec::new();
     let scanned = for_each_entry(text, |entry| {
         let name = &text[entry.name];
         let value = &text[entry.value];
@@ -23,14 +23,14 @@ fn assert_same_verdict(text: &str) {
             (entry.is_escaped, value),
             (name.contains('\\'), value.trim())
         );
-        found.push((name, value));
+        entries.push((name, value));
         Ok(())
     });
     assert_eq!(scanned.is_ok(), is_valid && is_container, "{text:?}");
-    let values = found
+    let values = entries
         .iter()
         .map(|(_, value)| value.parse::<Value>().unwrap());
-    let names = found
+    let names = entries
         .iter()
         .map(|(name, _)| serde_json::from_str::<String>(name).unwrap());
     match text.parse() {
@@ -41,18 +41,18 @@ fn assert_same_verdict(text: &str) {
 }
 
 #[test]
-fn every_change_of_one_character_gets_the_verdict_of_serde_json() {
+fn validation_agrees_with_serde_json_for_every_single_character_change() {
     for sample in SAMPLES {
         validate(sample).unwrap();
         for (at, old) in sample.char_indices() {
-            let before = &sample[..at];
-            let after = &sample[at + old.len_utf8()..];
-            assert_same_verdict(before);
-            assert_same_verdict(&format!("{before}{after}"));
+            let prefix = &sample[..at];
+            let suffix = &sample[at + old.len_utf8()..];
+            assert_same_verdict(prefix);
+            assert_same_verdict(&format!("{prefix}{suffix}"));
             // Some bytes of the last three differ from special ones only in their high bit.
             for new in ('\0'..='\u{80}').chain(['\u{a0}', '\u{a2}', '\u{700}']) {
-                assert_same_verdict(&format!("{before}{new}{after}"));
-                assert_same_verdict(&format!("{before}{old}{new}{after}"));
+                assert_same_verdict(&format!("{prefix}{new}{suffix}"));
+                assert_same_verdict(&format!("{prefix}{old}{new}{suffix}"));
             }
         }
     }
@@ -65,7 +65,7 @@ fn deep_nesting_does_not_overflow_the_stack() {
 
 proptest! {
     #[test]
-    fn any_sequence_of_tokens_gets_the_verdict_of_serde_json(text in r#"([\[\]{},: ]|"a":?|-?[01]|null){0,8}"#) {
+    fn validation_agrees_with_serde_json_for_any_sequence_of_tokens(text in r#"([\[\]{},: ]|"a":?|-?[01]|null){0,8}"#) {
         assert_same_verdict(&text);
         assert_same_verdict(&format!("[{text}]"));
         assert_same_verdict(&format!("{{{text}}}"));

@@ -86,15 +86,15 @@ fn the_fields_and_compared_types_of_event_are_found() {
         "event.type == 'a' or 'b' != event.type or event.type in ['c'] or event.type not in ('d',) or 'x' in event.type",
     );
     assert_eq!(Vec::from_iter(types.compared_types), ["a", "b", "c", "d"]);
-    let hidden = validate(
+    let shadowed_analysis = validate(
         "{% for event in body %}{{ event.name }}{% endfor %}",
         Format::Text,
     );
-    assert!(hidden.unwrap().unknown_fields.is_empty());
+    assert!(shadowed_analysis.unwrap().unknown_fields.is_empty());
 }
 
 #[test]
-fn foreign_operators_get_a_column_and_a_replacement() {
+fn operators_of_other_languages_are_reported_with_a_column_and_a_replacement() {
     for (format, source, column, replacement) in [
         (Format::Condition, "body.a != 'é||' && body.b", 17, "and"),
         (Format::Condition, "body.a\n || body.b", 2, "or"),

@@ -59,8 +59,9 @@ static TEMPLATES: LazyLock<Vec<(String, Template)>> = LazyLock::new(|| {
 /// The guides' JSON, and the payloads that their prose describes.
 fn payloads() -> Vec<Value> {
     let guides = read_all("docs/guides").concat();
-    let shown = between(&guides, "```json", "```").map(|text| serde_json::from_str(text).unwrap());
-    let described = [
+    let shown_payloads =
+        between(&guides, "```json", "```").map(|text| serde_json::from_str(text).unwrap());
+    let described_payloads = [
         json!({
             "ref": "refs/heads/main",
             "pusher": { "name": "ann" },
@@ -70,21 +71,21 @@ fn payloads() -> Vec<Value> {
         json!({ "amount": "120", "created": 1_769_860_800, "context": "acct_1" }),
         json!({ "incident": "i1", "summary": "A key is parked", "error": "422", "source": "github" }),
     ];
-    shown.chain(described).collect()
+    shown_payloads.chain(described_payloads).collect()
 }
 
 /// Returns the JSON pointers of all fields of objects.
 fn fields(value: &Value, parent: &str) -> Vec<String> {
     let items = value.as_array().into_iter().flatten().enumerate();
-    let mut found: Vec<_> = items
+    let mut pointers: Vec<_> = items
         .flat_map(|(index, item)| fields(item, &format!("{parent}/{index}")))
         .collect();
     for (name, field) in value.as_object().into_iter().flatten() {
         let pointer = format!("{parent}/{}", name.replace('/', "~1"));
-        found.extend(fields(field, &pointer));
-        found.push(pointer);
+        pointers.extend(fields(field, &pointer));
+        pointers.push(pointer);
     }
-    found
+    pointers
 }
 
 fn replace(payload: &mut Value, field: Index, replacement: Option<Value>) {

@@ -6,7 +6,7 @@ mod tables;
 use std::sync::Arc;
 
 use super::*;
-use crate::environment::{FILTERS, TESTS};
+use crate::environment::{FILTER_WRAPPERS, TEST_WRAPPERS};
 use crate::methods::METHODS;
 use crate::program::Program;
 
@@ -24,8 +24,12 @@ fn the_native_engine_gives_the_results_in_the_tables() {
 
 #[test]
 fn the_table_covers_every_name_and_no_absent_value_fails() {
-    let filters = FILTERS.split(' ').map(|name| name.replace('#', "x | "));
-    let tests = TESTS.split(' ').map(|name| name.replace('#', "x is "));
+    let filters = FILTER_WRAPPERS
+        .split(' ')
+        .map(|name| name.replace('#', "x | "));
+    let tests = TEST_WRAPPERS
+        .split(' ')
+        .map(|name| name.replace('#', "x is "));
     for call in filters
         .chain(tests)
         .chain(METHODS.map(|name| format!("x.{name}")))
@@ -38,9 +42,10 @@ fn the_table_covers_every_name_and_no_absent_value_fails() {
         );
     }
     for row in tables::VALUES.lines() {
-        let mut absent = row.split('\t').skip(1).take(4);
+        let mut absent_results = row.split('\t').skip(1).take(4);
         assert!(
-            absent.all(|result| result != "fails" && !result.to_lowercase().contains("none")),
+            absent_results
+                .all(|result| result != "fails" && !result.to_lowercase().contains("none")),
             "{row}"
         );
     }
@@ -107,7 +112,7 @@ fn division_by_zero_gives_a_missing_value() {
 }
 
 #[test]
-fn each_field_of_a_pattern_is_filled_by_itself() {
+fn each_field_of_a_format_string_is_filled_independently() {
     assert_texts(&[
         (
             "{{ '%s paid %.2f, 5%%' | format('Ann', body.note) }}",

@@ -12,13 +12,13 @@ use crate::template::describe;
 use crate::{filters, json, methods, operators, output};
 
 const FUEL: u64 = 200;
-const MAX_LITERAL: usize = 200;
+const MAX_LITERAL_LENGTH: usize = 200;
 
 /// A longer number could be the size of a result.
 const MAX_DIGITS: usize = 4;
 
 /// More than `tojson` can make of a sample or a literal.
-const MAX_OUTPUT: usize = 4 << 20;
+const MAX_OUTPUT_BYTES: usize = 4 << 20;
 
 const SAMPLES: &str = r#"["1", 1, [1], ["1"], {"a": 1}, [[1]], [["1"]], [{"a": 1}], [[{"a": 1}]]]"#;
 
@@ -30,7 +30,7 @@ pub(super) fn certain_failure(expressions: &[&Expr<'_>], redefines_range: bool) 
     if redefines_range {
         environment.add_function("range", |_: Rest<ValueOrKwargs>| ());
     }
-    output::set_limit(MAX_OUTPUT);
+    output::set_limit(MAX_OUTPUT_BYTES);
     let samples: Vec<_> = json::parse(SAMPLES).ok()?.try_iter().ok()?.collect();
     expressions
         .iter()
@@ -49,22 +49,25 @@ fn literal(expression: &Expr<'_>) -> Option<Value> {
     };
     let text = value.to_string();
     let mut numbers = text.split(|c: char| !c.is_ascii_digit());
-    (text.len() <= MAX_LITERAL && numbers.all(|digits| digits.len() <= MAX_DIGITS)).then_some(value)
+    (text.len() <= MAX_LITERAL_LENGTH && numbers.all(|digits| digits.len() <= MAX_DIGITS))
+        .then_some(value)
 }
 
 /// An argument that is not a literal becomes a missing value, which causes no failure.
-fn values(arguments: &[CallArg<'_>]) -> Option<Vec<Value>> {
+fn argument_values(arguments: &[CallArg<'_>]) -> Option<Vec<Value>> {
     let mut values = Vec::new();
-    let mut named = Vec::new();
+    let mut keyword_arguments = Vec::new();
     for argument in arguments {
         match argument {
             CallArg::Pos(value) => values.push(literal(value).unwrap_or_default()),
-            CallArg::Kwarg(name, value) => named.push((*name, literal(value).unwrap_or_default())),
+            CallArg::Kwarg(name, value) => {
+                keyword_arguments.push((*name, literal(value).unwrap_or_default()));
+            }
             CallArg::PosSplat(_) | CallArg::KwargSplat(_) => return None,
         }
     }
-    if !named.is_empty() {
-        values.push(Kwargs::from_iter(named).into());
+    if !keyword_arguments.is_empty() {
+        values.push(Kwargs::from_iter(keyword_arguments).into());
     }
     Some(values)
 }
@@ -84,7 +87,12 @@ fn try_call(
     };
     let (callee, name, input, arguments): (Callee, _, _, _) = match expression {
         Expr::Filter(node) => (filters::apply, node.name, node.expr.as_ref(), &node.args),
-        Expr::Test(node) => (operators::test, node.name, Some(&node.expr), &node.args),
+        Expr::Test(node) => (
+            operators::perform_test,
+            node.name,
+            Some(&node.expr),
+            &node.args,
+        ),
         Expr::Call(node) => match node.identify_call() {
             CallType::Method(input, name) if !LOOP_METHODS.contains(&name) => {
                 (method, name, Some(input), &node.args)
@@ -94,7 +102,7 @@ fn try_call(
         },
         _ => return None,
     };
-    let mut operands = [vec![Value::UNDEFINED], values(arguments)?].concat();
+    let mut operands = [vec![Value::UNDEFINED], argument_values(arguments)?].concat();
     let input = input.and_then(literal);
     let mut errors = Vec::new();
     for sample in input.as_ref().map_or(samples, std::slice::from_ref) {

@@ -31,17 +31,17 @@ pub(super) fn explain(source: &str, is_condition: bool) -> Option<String> {
     loop {
         let rest = source.get(end..)?.trim_start();
         let token = tokens.next()?;
-        let found = match token {
+        let foreign_operator = match token {
             Ok((Token::Ne, _)) if !rest.starts_with("!==") => None,
             Ok((Token::Assign, _)) if is_condition && open_calls == 0 => Some(("=", "`==`")),
             _ => REPLACEMENTS
                 .into_iter()
                 .find(|(foreign, _)| is_in_tag && rest.starts_with(foreign)),
         };
-        if let Some((foreign, replacement)) = found {
-            let before = &source[..source.len() - rest.len()];
-            let line = before.split('\n').count();
-            let column = before.rsplit('\n').next()?.chars().count() + 1;
+        if let Some((foreign, replacement)) = foreign_operator {
+            let text_before = &source[..source.len() - rest.len()];
+            let line = text_before.split('\n').count();
+            let column = text_before.rsplit('\n').next()?.chars().count() + 1;
             return Some(format!(
                 "syntax error: unexpected `{}` (line {line}, column {column})\nhint: use {replacement}",
                 foreign.trim()

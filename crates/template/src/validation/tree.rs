@@ -14,7 +14,7 @@ pub(super) fn expressions<'a>(root: &'a Stmt<'a>) -> Vec<&'a Expr<'a>> {
     found
 }
 
-fn values<'a>(arguments: &'a [CallArg<'a>]) -> impl Iterator<Item = &'a Expr<'a>> {
+fn argument_expressions<'a>(arguments: &'a [CallArg<'a>]) -> impl Iterator<Item = &'a Expr<'a>> {
     arguments.iter().map(|argument| match argument {
         CallArg::Pos(value)
         | CallArg::Kwarg(_, value)
@@ -29,7 +29,7 @@ fn add_statements<'a>(statements: &'a [Stmt<'a>], found: &mut Vec<&'a Expr<'a>>)
             Stmt::Template(node) => add_statements(&node.children, found),
             Stmt::EmitExpr(node) => found.push(&node.expr),
             Stmt::Set(node) => found.push(&node.expr),
-            Stmt::Do(node) => found.extend(values(&node.call.args)),
+            Stmt::Do(node) => found.extend(argument_expressions(&node.call.args)),
             Stmt::AutoEscape(node) => add_statements(&node.body, found),
             Stmt::ForLoop(node) => {
                 found.extend(node.filter_expr.iter().chain([&node.iter]));
@@ -58,7 +58,7 @@ fn add_statements<'a>(statements: &'a [Stmt<'a>], found: &mut Vec<&'a Expr<'a>>)
                 add_statements(&node.body, found);
             }
             Stmt::CallBlock(node) => {
-                found.extend(values(&node.call.args));
+                found.extend(argument_expressions(&node.call.args));
                 add_statements(&node.macro_decl.body, found);
             }
             Stmt::EmitRaw(_) | Stmt::Continue(_) | Stmt::Break(_) => {}
@@ -85,14 +85,16 @@ fn add_operands<'a>(expression: &'a Expr<'a>, found: &mut Vec<&'a Expr<'a>>) {
                 .iter()
                 .chain([&node.test_expr, &node.true_expr]),
         ),
-        Expr::Filter(node) => found.extend(values(&node.args).chain(&node.expr)),
-        Expr::Test(node) => found.extend(values(&node.args).chain([&node.expr])),
+        Expr::Filter(node) => found.extend(argument_expressions(&node.args).chain(&node.expr)),
+        Expr::Test(node) => found.extend(argument_expressions(&node.args).chain([&node.expr])),
         Expr::GetAttr(node) => found.push(&node.expr),
         Expr::GetItem(node) => found.extend([&node.expr, &node.subscript_expr]),
-        Expr::Call(node) => found.extend(values(&node.args).chain([match &node.expr {
-            Expr::GetAttr(method) => &method.expr,
-            function => function,
-        }])),
+        Expr::Call(node) => {
+            found.extend(argument_expressions(&node.args).chain([match &node.expr {
+                Expr::GetAttr(method) => &method.expr,
+                function => function,
+            }]));
+        }
         Expr::List(node) => found.extend(&node.items),
         Expr::Tuple(node) => found.extend(&node.items),
         Expr::Map(node) => found.extend(node.keys.iter().chain(&node.values)),

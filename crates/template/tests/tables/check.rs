@@ -8,12 +8,12 @@ use std::sync::Arc;
 use super::{InputEvent, Program};
 
 pub const VALUES: &str = include_str!("values.tsv");
-const JINJA: &str = include_str!("jinja.tsv");
+const JINJA_TABLE: &str = include_str!("jinja.tsv");
 
 /// `compile` gets the source of a JSON template.
 pub fn assert_results(compile: impl Fn(&str) -> Arc<dyn Program>) {
     let mut differences = Vec::new();
-    for table in [VALUES, JINJA] {
+    for table in [VALUES, JINJA_TABLE] {
         let rows: Vec<Vec<_>> = table.lines().map(|row| row.split('\t').collect()).collect();
         for row in &rows[1..] {
             assert_eq!(row.len(), rows[0].len(), "{row:?}");

@@ -12,7 +12,7 @@ const FIRST_DELAY: u64 = 12;
 const DELAY_AFTER_RESTART: u64 = HOUR / 4;
 
 /// The longest `Retry-After` that is obeyed. The limits of Let's Encrypt are per week.
-const MAX_REQUESTED: u64 = 7 * DAY;
+const MAX_RETRY_AFTER: u64 = 7 * DAY;
 
 /// The attempts since a certificate became due.
 #[derive(Default, Serialize, Deserialize)]
@@ -39,21 +39,21 @@ impl OrderBackoff {
     }
 
     /// Returns the seconds until the next attempt. Setting the clock back ends the wait.
-    pub fn remaining(&self, now: u64) -> u64 {
+    pub fn remaining_delay(&self, now: u64) -> u64 {
         let delay = self.delay.max(self.requested_delay);
         now.checked_sub(self.attempted_at)
             .map_or(0, |elapsed| delay.saturating_sub(elapsed))
     }
 
     /// Records an attempt. While the current certificate is valid, there are several more before it `expires_at`.
-    pub fn record(&mut self, now: u64, retry_at: u64, expires_at: u64) {
+    pub fn record_attempt(&mut self, now: u64, retry_at: u64, expires_at: u64) {
         let limit = expires_at
             .checked_sub(now)
             .map_or(DAY, |left| (left / 4).clamp(HOUR, DAY));
         self.delay = FIRST_DELAY
             .saturating_mul(4_u64.saturating_pow(self.attempts))
             .min(limit);
-        self.requested_delay = retry_at.saturating_sub(now).min(MAX_REQUESTED);
+        self.requested_delay = retry_at.saturating_sub(now).min(MAX_RETRY_AFTER);
         self.attempted_at = now;
         self.attempts = self.attempts.saturating_add(1);
     }
@@ -64,21 +64,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delays_grow_to_a_day_and_outlast_a_restart() {
+    fn order_backoff_grows_to_a_day_and_survives_a_restart() {
         let mut backoff = OrderBackoff::default();
         let delays = [(); 40].map(|()| {
-            backoff.record(1, 0, 0);
-            backoff.remaining(1)
+            backoff.record_attempt(1, 0, 0);
+            backoff.remaining_delay(1)
         });
         assert_eq!([delays[0], delays[1], delays[39]], [12, 48, DAY]);
-        backoff.record(1, 0, 1 + DAY);
-        assert_eq!(backoff.remaining(1), 6 * HOUR);
+        backoff.record_attempt(1, 0, 1 + DAY);
+        assert_eq!(backoff.remaining_delay(1), 6 * HOUR);
         for (retry_at, expected) in [(0, DELAY_AFTER_RESTART), (1 + 2 * DAY, 2 * DAY)] {
-            backoff.record(1, retry_at, 0);
+            backoff.record_attempt(1, retry_at, 0);
             let json = serde_json::to_vec(&backoff).unwrap();
-            assert_eq!(OrderBackoff::resume(&json, &[]).remaining(1), expected);
             assert_eq!(
-                OrderBackoff::resume(&json, &["new.test".into()]).remaining(1),
+                OrderBackoff::resume(&json, &[]).remaining_delay(1),
+                expected
+            );
+            assert_eq!(
+                OrderBackoff::resume(&json, &["new.test".into()]).remaining_delay(1),
                 0
             );
         }

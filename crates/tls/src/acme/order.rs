@@ -19,7 +19,7 @@ use crate::listener::CertificateSet;
 const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_mins(2));
 
 /// Returns a new key and its certificate chain, in PEM format.
-pub(super) async fn certificate(
+pub(super) async fn order_certificate(
     settings: &AcmeSettings,
     client: &AcmeClient,
     replaced: Option<CertificateIdentifier<'_>>,

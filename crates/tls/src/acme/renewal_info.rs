@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_servers_window_decides_unless_it_is_empty() {
+    fn the_acme_servers_renewal_window_is_used_unless_it_is_empty() {
         let parameters = rcgen::CertificateParams::new([]).map(|mut parameters| {
             parameters.serial_number = Some(0x87.into());
             parameters.key_identifier_method = rcgen::KeyIdMethod::PreSpecified(vec![1, 2, 3]);

@@ -41,10 +41,10 @@ pub(super) async fn read(path: PathBuf) -> Option<Zeroizing<Vec<u8>>> {
 
 /// Replaces a file atomically and durably. Only the owner can read it.
 pub(super) async fn write(path: PathBuf, text: Zeroizing<String>) -> Result<(), AcmeError> {
-    let written = move || {
+    let write_file = move || {
         replace(&path, &text).map_err(|error| format!("cannot write {}: {error}", path.display()))
     };
-    Ok(tokio::task::spawn_blocking(written).await??)
+    Ok(tokio::task::spawn_blocking(write_file).await??)
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {

@@ -13,7 +13,7 @@ const RECEIPT: &str = "hookgate-check";
 const TOO_MANY: i32 = 11;
 
 /// The error codes for such requests. The last one is that of some compatible servers.
-const INVALID: [&str; 3] = [
+const EXPECTED_ERRORS: [&str; 3] = [
     "InvalidParameterValue",
     "ReceiptHandleIsInvalid",
     "ReadCountOutOfRange",
@@ -33,8 +33,8 @@ impl Sqs {
             .wait_time_seconds(0);
         let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id("0");
         let entry = entry.receipt_handle(RECEIPT).visibility_timeout(0).build();
-        let hide = self.client.change_message_visibility_batch().queue_url(url);
-        let hide = hide.set_entries(Some(Vec::from_iter(entry)));
+        let change_visibility = self.client.change_message_visibility_batch().queue_url(url);
+        let hide = change_visibility.set_entries(Some(Vec::from_iter(entry)));
         let entry = DeleteMessageBatchRequestEntry::builder().id("0");
         let entry = entry.receipt_handle(RECEIPT).build();
         let delete = self.client.delete_message_batch().queue_url(url);
@@ -43,9 +43,9 @@ impl Sqs {
             tokio::join!(read.send(), receive.send(), hide.send(), delete.send());
         let mut probes = Probes::new(url);
         probes.add_call("sqs:GetQueueAttributes", read, &[]);
-        probes.add_call("sqs:ReceiveMessage", receive, &INVALID);
-        probes.add_call("sqs:ChangeMessageVisibility", hide, &INVALID);
-        probes.add_call("sqs:DeleteMessage", delete, &INVALID);
+        probes.add_call("sqs:ReceiveMessage", receive, &EXPECTED_ERRORS);
+        probes.add_call("sqs:ChangeMessageVisibility", hide, &EXPECTED_ERRORS);
+        probes.add_call("sqs:DeleteMessage", delete, &EXPECTED_ERRORS);
         probes
     }
 }

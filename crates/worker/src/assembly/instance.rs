@@ -55,8 +55,11 @@ impl<D: Deliver> WorkerInstance<D> {
             (Telemetry::with_history(Arc::new(shared.clone())), shared)
         } else {
             let metrics = RecorderMetrics::default();
-            let own = Recorder::new(Arc::new(SystemClock), metrics.clone());
-            (Telemetry::standalone(Arc::new(own.clone()), metrics), own)
+            let own_recorder = Recorder::new(Arc::new(SystemClock), metrics.clone());
+            (
+                Telemetry::standalone(Arc::new(own_recorder.clone()), metrics),
+                own_recorder,
+            )
         };
         telemetry.start_span = start_span;
         telemetry.unavailable_destinations(plan.routing.newly_unavailable(None).len());
@@ -134,12 +137,12 @@ impl<D: Deliver> WorkerInstance<D> {
             Arc::clone(&self.work),
             self.limits.clone(),
         );
-        let others: Vec<_> = queues
+        let other_engines: Vec<_> = queues
             .zip(names)
             .map(|((queue, dead), name)| engine.for_queue(name, queue, dead))
             .collect();
         let mut background = JoinSet::new();
-        background.spawn(Arc::clone(&engine).prune(others.clone()));
+        background.spawn(Arc::clone(&engine).prune(other_engines.clone()));
         let store = self.work.parking.backlog_store();
         background.spawn(async move { store.reclaim_space().await });
         if let Some(kept_bodies) = self.work.kept_bodies() {
@@ -155,7 +158,7 @@ impl<D: Deliver> WorkerInstance<D> {
             self.history.clone(),
             self.limits.drain,
         ));
-        engine.run_with(&others).await;
+        engine.run_with(&other_engines).await;
         replays.join_next().await;
         background.shutdown().await;
         // The store is still locked, so the file cannot belong to the next worker.

@@ -84,11 +84,11 @@ pub(super) async fn watch_payloads(parking: Arc<AnyParking>, location: PayloadLo
     let payloads = PayloadStore::new(location, Counter::default());
     let mut delay = FIRST_RETRY;
     loop {
-        let checked = check(&parking, &store, consequence, |id| {
+        let check_result = check(&parking, &store, consequence, |id| {
             mark_payloads(&payloads, id)
         })
         .await;
-        wait(&mut delay, checked.is_some()).await;
+        wait(&mut delay, check_result.is_some()).await;
     }
 }
 

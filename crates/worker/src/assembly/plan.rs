@@ -74,31 +74,31 @@ impl RemoteQueues {
     }
 
     /// Returns each queue with its dead-letter queue, starting with `events`.
-    pub(crate) fn all(&self) -> Vec<(&QueueSettings, Option<&QueueSettings>)> {
-        let separate = self
+    pub(crate) fn queue_pairs(&self) -> Vec<(&QueueSettings, Option<&QueueSettings>)> {
+        let separate_queues = self
             .separate
             .values()
             .map(|(queue, dead)| (queue, dead.as_ref()));
         std::iter::once((&self.events, self.dead_letters.as_ref()))
-            .chain(separate)
+            .chain(separate_queues)
             .collect()
     }
 
     /// Returns the URLs of the queues, without the dead-letter queues.
     pub(crate) fn urls(&self) -> Vec<String> {
-        let all = self.all().into_iter();
-        all.map(|(queue, _)| queue.url.clone()).collect()
+        let queue_pairs = self.queue_pairs().into_iter();
+        queue_pairs.map(|(queue, _)| queue.url.clone()).collect()
     }
 
-    /// Creates clients for the queues of [`Self::all`].
+    /// Creates clients for the queues of [`Self::queue_pairs`].
     pub(crate) async fn clients(&self) -> Vec<(Sqs, Option<Sqs>)> {
         let mut clients = Vec::new();
-        for (queue, dead) in self.all() {
-            let dead = match dead {
+        for (queue, dead) in self.queue_pairs() {
+            let dead_letter_client = match dead {
                 Some(dead) => Some(self.client(dead).await),
                 None => None,
             };
-            clients.push((self.client(queue).await, dead));
+            clients.push((self.client(queue).await, dead_letter_client));
         }
         clients
     }

@@ -14,7 +14,7 @@ use http_body_util::Full;
 use tokio::time::timeout;
 
 use super::source::WorkerLocator;
-use super::{CommandError, failed, runtime};
+use super::{CommandError, command_failure, runtime};
 use crate::admin::COMMAND_HEADER;
 use crate::config::admin::AdminEndpoint;
 
@@ -32,39 +32,39 @@ pub(super) async fn send_request(
     body: Vec<u8>,
     time_limit: Duration,
 ) -> Result<(StatusCode, Bytes), CommandError> {
-    let at = connectable(admin(worker)?);
+    let address = connectable(admin_address(worker)?);
     let mut request = Request::builder().method(method).uri(path);
     if let Some(token) = &worker.token {
         request = request.header(AUTHORIZATION, token.authorization());
     }
     let request = request.header(COMMAND_HEADER, "1");
     let body = Full::from(body);
-    let error = match timeout(time_limit, Endpoint::from(at).send(request, body)).await {
+    let error = match timeout(time_limit, Endpoint::from(address).send(request, body)).await {
         Ok(Ok(response)) => return Ok((response.status, response.body)),
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("timed out after {time_limit:?}"),
     };
-    Err(failed(format!(
-        "cannot reach the worker at {at}: {error}\n\
+    Err(command_failure(format!(
+        "cannot reach the worker at {address}: {error}\n\
          hint: check that the worker is running and was started with this `admin.listen`"
     )))
 }
 
 /// Returns the admin listener's address. The address that the running worker recorded in the parking directory takes
 /// precedence over the configured address.
-fn admin(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
+fn admin_address(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
     let file = worker.directory.as_ref().map(|at| at.join(ADMIN_FILE));
-    let noted = file.and_then(|file| std::fs::read_to_string(file).ok());
-    let at = noted
+    let recorded_address = file.and_then(|file| std::fs::read_to_string(file).ok());
+    let address = recorded_address
         .and_then(|noted| noted.parse().ok())
         .unwrap_or(worker.admin);
-    if at.port() == 0 {
-        return Err(failed(
+    if address.port() == 0 {
+        return Err(command_failure(
             "no worker with an admin listener is running here\n\
              hint: start a worker; a Rust program must set `Consumer::admin`",
         ));
     }
-    Ok(at)
+    Ok(address)
 }
 
 /// Sends a request to the running worker's admin listener and prints the response.
@@ -85,8 +85,8 @@ pub(super) fn forward(
         STATUS_TIMEOUT,
     ))?;
     if status.is_success() {
-        out.write_all(&response_body).map_err(failed)
+        out.write_all(&response_body).map_err(command_failure)
     } else {
-        Err(failed(String::from_utf8_lossy(&response_body)))
+        Err(command_failure(String::from_utf8_lossy(&response_body)))
     }
 }

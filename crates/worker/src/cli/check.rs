@@ -7,7 +7,7 @@ use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_parking::file::marker;
 
 use super::source::ConfigSource;
-use super::{CONFIG, CommandError, failed, runtime};
+use super::{CONFIG, CommandError, command_failure, runtime};
 use crate::check;
 use crate::config::history::check_history;
 use crate::config::{Loaded, Program};
@@ -24,7 +24,7 @@ pub(super) fn run(
     let mut problems = match source.load_either(offline)? {
         Ok(mut loaded) if offline => {
             if let Program::Worker(worker) = &loaded.settings {
-                loaded.problems.add_all(worker.unshared_stores());
+                loaded.problems.add_all(worker.unshared_store_warnings());
                 loaded.document.locate(&mut loaded.problems);
             }
             loaded.problems
@@ -40,9 +40,9 @@ pub(super) fn run(
         return Err((CONFIG, problems.to_string()));
     }
     if problems.iter().next().is_some() {
-        writeln!(err, "{problems}").map_err(failed)?;
+        writeln!(err, "{problems}").map_err(command_failure)?;
     }
-    writeln!(out, "ok").map_err(failed)
+    writeln!(out, "ok").map_err(command_failure)
 }
 
 fn check_backends(loaded: Loaded<Program>, live: bool) -> Result<Problems, CommandError> {
@@ -50,23 +50,27 @@ fn check_backends(loaded: Loaded<Program>, live: bool) -> Result<Problems, Comma
     let mut problems = loaded.problems;
     problems.add_all(match &loaded.settings {
         Program::Worker(worker) => {
-            let mut found = runtime.block_on(worker.plan.check_remote(&worker.queues, "queue"));
-            found.extend(worker.history.as_ref().and_then(check_history));
-            found.extend(worker.unshared_stores());
-            found.extend(worker.lost_directories());
+            let mut found_problems =
+                runtime.block_on(worker.plan.check_remote(&worker.queues, "queue"));
+            found_problems.extend(worker.history.as_ref().and_then(check_history));
+            found_problems.extend(worker.unshared_store_warnings());
+            found_problems.extend(worker.lost_directory_warnings());
             let directory = worker.plan.parking_directory();
-            let lost = directory.and_then(|directory| marker::expect_not_lost(directory).err());
-            found.extend(
-                lost.map(|error| Problem::warning(KeyPath::new(&["parking"]), error.to_string())),
+            let lost_store_error =
+                directory.and_then(|directory| marker::expect_not_lost(directory).err());
+            found_problems.extend(
+                lost_store_error
+                    .map(|error| Problem::warning(KeyPath::new(&["parking"]), error.to_string())),
             );
             if live {
-                found.extend(runtime.block_on(worker.plan.check_permissions(Some(&worker.queues))));
+                found_problems
+                    .extend(runtime.block_on(worker.plan.check_permissions(Some(&worker.queues))));
                 let history = worker.history.as_ref();
-                found.extend(
+                found_problems.extend(
                     history.and_then(|history| check_privileges("history", &history.location)),
                 );
             }
-            found
+            found_problems
         }
         Program::Relay(relay) => runtime.block_on(check_relay(relay, live)),
     });
@@ -83,10 +87,11 @@ async fn check_relay(relay: &Relay, live: bool) -> Vec<Problem> {
         ));
     }
     for (name, destination) in &relay.destinations {
-        let at = KeyPath::new(&["destinations", name]);
-        problems.extend(Box::pin(check::destination(&destination.call, &at, None)).await);
+        let key_path = KeyPath::new(&["destinations", name]);
+        problems
+            .extend(Box::pin(check::check_destination(&destination.call, &key_path, None)).await);
         if live && let Some(probes) = destination.call.probe().await {
-            problems.extend(probes.problems(&at));
+            problems.extend(probes.problems(&key_path));
         }
     }
     problems

@@ -12,7 +12,7 @@ use http::Method;
 use super::admin_client::{forward, send_request};
 use super::parked::store::ParkingAccess;
 use super::source::WorkerLocator;
-use super::{CommandError, failed, runtime};
+use super::{CommandError, command_failure, runtime};
 use crate::assembly::plan::WorkerPlan;
 
 /// The timeout for a request that makes the worker write to its parking store.
@@ -40,7 +40,7 @@ pub fn set_paused(
         let unreachable =
             match send_request(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await {
                 Ok((status, result)) if status.is_success() => return Ok(result.into()),
-                Ok((_, result)) => return Err(failed(String::from_utf8_lossy(&result))),
+                Ok((_, result)) => return Err(command_failure(String::from_utf8_lossy(&result))),
                 Err(error) => error,
             };
         let (Some(names), Ok(ParkingAccess::Store(parking))) = (
@@ -51,7 +51,7 @@ pub fn set_paused(
         };
         if !names.iter().any(|known| known == name) {
             let hint = nearest(name, "destinations", names.iter().map(String::as_str));
-            return Err(failed(format!(
+            return Err(command_failure(format!(
                 "there is no destination {name:?}\nhint: {hint}"
             )));
         }
@@ -59,17 +59,19 @@ pub fn set_paused(
         if is_paused {
             BacklogSettings::pause_as_operator(&*store, name, wall_ms())
                 .await
-                .map_err(failed)?;
+                .map_err(command_failure)?;
         } else {
-            let mut settings = BacklogSettings::read(&*store).await.map_err(failed)?;
+            let mut settings = BacklogSettings::read(&*store)
+                .await
+                .map_err(command_failure)?;
             settings
                 .set_paused(&*store, name, is_paused, wall_ms())
                 .await
-                .map_err(failed)?;
+                .map_err(command_failure)?;
         }
         Ok(format!("{name}  {state}\n").into_bytes())
     })?;
-    out.write_all(&result).map_err(failed)
+    out.write_all(&result).map_err(command_failure)
 }
 
 /// Prints the SQL statements of a destination that has `merge`.
@@ -88,9 +90,9 @@ pub fn statements(plan: &WorkerPlan, name: &str, out: &mut dyn Write) -> Result<
             "destinations with `merge`",
             merges.map(|(name, _)| name),
         );
-        return Err(failed(format!(
+        return Err(command_failure(format!(
             "there is no destination {name:?} with `merge`\nhint: {hint}"
         )));
     };
-    write!(out, "{}", merge.statements()).map_err(failed)
+    write!(out, "{}", merge.statements()).map_err(command_failure)
 }

@@ -8,42 +8,44 @@ use hookgate_config::starter;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use zeroize::Zeroizing;
 
-use super::source::GATEWAY;
-use super::{CommandError, failed};
+use super::source::GATEWAY_FILE;
+use super::{CommandError, command_failure};
 use crate::config::gateway;
 
-const TEXT: &str = include_str!("init/worker.toml.txt");
+const CONFIG_TEMPLATE: &str = include_str!("init/worker.toml.txt");
 
 /// Writes the configuration and the secret, and prints the next steps. The queue settings come from the `hookgate.toml`
 /// in the same directory.
 pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let mut key = Zeroizing::new([0; 32]);
-    let filled = SystemRandom::new().fill(&mut *key);
-    filled.map_err(|_| failed("the system's random number generator failed"))?;
+    let fill_result = SystemRandom::new().fill(&mut *key);
+    fill_result.map_err(|_| command_failure("the system's random number generator failed"))?;
     let mut secret = Zeroizing::new(String::from("whsec_"));
     BASE64.encode_append(&*key, &mut secret);
-    let known = gateway::queue_keys(&config.with_file_name(GATEWAY));
-    let is_known = known.is_some();
-    let keys = known.unwrap_or_else(gateway::usual_queue_keys).into_iter();
+    let gateway_keys = gateway::queue_keys(&config.with_file_name(GATEWAY_FILE));
+    let is_known = gateway_keys.is_some();
+    let keys = gateway_keys
+        .unwrap_or_else(gateway::default_queue_keys)
+        .into_iter();
     let lines = keys.map(|(key, value)| format!("{key} = {}", toml::Value::String(value)));
-    let text = TEXT.replace("{queue}", &lines.collect::<Vec<_>>().join("\n"));
-    let tenant = gateway::only_tenant(&config.with_file_name(GATEWAY));
+    let text = CONFIG_TEMPLATE.replace("{queue}", &lines.collect::<Vec<_>>().join("\n"));
+    let tenant = gateway::only_tenant(&config.with_file_name(GATEWAY_FILE));
     let text = text.replace(
         "{tenant}",
         &toml::Value::String(tenant.unwrap_or_else(|| "*".into())).to_string(),
     );
     let text =
-        text + &gateway::history_section(&config.with_file_name(GATEWAY)).unwrap_or_default();
+        text + &gateway::history_section(&config.with_file_name(GATEWAY_FILE)).unwrap_or_default();
     let text =
-        text + &gateway::payloads_section(&config.with_file_name(GATEWAY)).unwrap_or_default();
-    for file in starter::write(config, &text, &[("app.key", &secret)]).map_err(failed)? {
-        writeln!(out, "{file}").map_err(failed)?;
+        text + &gateway::payloads_section(&config.with_file_name(GATEWAY_FILE)).unwrap_or_default();
+    for file in starter::write(config, &text, &[("app.key", &secret)]).map_err(command_failure)? {
+        writeln!(out, "{file}").map_err(command_failure)?;
     }
     let queue = if is_known {
         String::new()
     } else {
         format!(
-            "set your queue in [queue] (no {GATEWAY} in the same directory has a queue to consume), and\n  "
+            "set your queue in [queue] (no {GATEWAY_FILE} in the same directory has a queue to consume), and\n  "
         )
     };
     writeln!(
@@ -51,7 +53,7 @@ pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError
         "\nNext:\n  {queue}set `url` in [destinations.app] to your application's URL, then run\n  \
          hookgate-worker check && hookgate-worker run"
     )
-    .map_err(failed)
+    .map_err(command_failure)
 }
 
 #[cfg(test)]

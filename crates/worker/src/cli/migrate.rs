@@ -12,8 +12,8 @@ use hookgate_delivery::program;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::FileParking;
 
-use super::source::WORKER;
-use super::{CONFIG, CommandError, failed, runtime};
+use super::source::WORKER_FILE;
+use super::{CONFIG, CommandError, command_failure, runtime};
 use crate::config::database::of_flag;
 use crate::config::{self, MigrationTargets};
 
@@ -35,7 +35,7 @@ pub struct MigrateOptions {
 #[derive(Args)]
 pub(super) struct MigrateCommand {
     /// The configuration file, or env:NAME. Only its `[databases]` and `[parking]` sections are used
-    #[arg(long, value_name = "FILE", default_value = WORKER)]
+    #[arg(long, value_name = "FILE", default_value = WORKER_FILE)]
     config: PathBuf,
     #[command(flatten)]
     options: MigrateOptions,
@@ -85,8 +85,9 @@ async fn migrate(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), C
         let migrated = database
             .migrate()
             .await
-            .map_err(|error| failed(format!("{name}: {error}")))?;
-        writeln!(out, "{name}: the schema `{}` {migrated}", database.schema).map_err(failed)?;
+            .map_err(|error| command_failure(format!("{name}: {error}")))?;
+        writeln!(out, "{name}: the schema `{}` {migrated}", database.schema)
+            .map_err(command_failure)?;
     }
     // The backlog of a file is always on.
     let Some(settings) = targets
@@ -97,26 +98,29 @@ async fn migrate(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), C
     };
     let parking = AnyParking::open(&settings, targets.proxy)
         .await
-        .map_err(failed)?;
+        .map_err(command_failure)?;
     let store = parking.backlog_store();
     let was_enabled = BacklogSettings::read(&*store)
         .await
-        .map_err(failed)?
+        .map_err(command_failure)?
         .is_enabled;
     if let AnyParking::Table(table) = &parking {
         let progress = |keys| drop(writeln!(out, "parking: {keys} parked keys migrated so far"));
-        table.record_shards().await.map_err(failed)?;
-        table.add_markers(progress).await.map_err(failed)?;
+        table.record_shards().await.map_err(command_failure)?;
+        table.add_markers(progress).await.map_err(command_failure)?;
     }
     if !was_enabled {
-        store.put_setting(ENABLED, "true").await.map_err(failed)?;
+        store
+            .put_setting(ENABLED, "true")
+            .await
+            .map_err(command_failure)?;
     }
     match (was_enabled, parking) {
         (false, _) => writeln!(out, "parking: the backlog was turned on"),
         (true, AnyParking::Table(_)) => writeln!(out, "parking: the backlog is already on"),
         (true, AnyParking::File(_) | AnyParking::Database(_)) => Ok(()),
     }
-    .map_err(failed)
+    .map_err(command_failure)
 }
 
 async fn revert(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), CommandError> {
@@ -125,47 +129,50 @@ async fn revert(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), Co
             FileParking::open_for_command(directory, false).map(AnyParking::File)
         }
         Some(remote) => AnyParking::open(remote, targets.proxy).await,
-        None => return Err(failed("a relay has no backlog")),
+        None => return Err(command_failure("a relay has no backlog")),
     };
     let parking = parking.map_err(|error| match error {
         ParkingError::InUse(_) => {
-            failed("the worker has the parking file open\nhint: stop the worker first")
+            command_failure("the worker has the parking file open\nhint: stop the worker first")
         }
-        other => failed(other),
+        other => command_failure(other),
     })?;
     let store = parking.backlog_store();
     if store.is_shared()
         && BacklogSettings::read(&*store)
             .await
-            .map_err(failed)?
+            .map_err(command_failure)?
             .is_enabled
     {
-        store.put_setting(ENABLED, "false").await.map_err(failed)?;
+        store
+            .put_setting(ENABLED, "false")
+            .await
+            .map_err(command_failure)?;
         // Running workers notice the change at their next poll, and may start backlogs until then.
         tokio::time::sleep(store.poll_interval() * 4).await;
-        writeln!(out, "parking: the backlog was turned off").map_err(failed)?;
+        writeln!(out, "parking: the backlog was turned off").map_err(command_failure)?;
     }
     let waiting: u64 = store
         .overview()
         .await
-        .map_err(failed)?
+        .map_err(command_failure)?
         .totals
         .values()
         .sum();
     let parked = store
         .parked(&BacklogId::default(), 1)
         .await
-        .map_err(failed)?
+        .map_err(command_failure)?
         .pop();
     let name = program::name();
     match (waiting, parked) {
-        (0, None) => writeln!(out, "parking: the backlog is empty").map_err(failed),
-        (0, Some(record)) => Err(failed(format!(
+        (0, None) => writeln!(out, "parking: the backlog is empty").map_err(command_failure),
+        (0, Some(record)) => Err(command_failure(format!(
             "keys are still parked for the destination {0}, and earlier releases cannot read them\n\
              hint: replay or drop them; `{name} parked list --destination {0}` lists them",
             record.id.destination
         ))),
-        _ => Err(failed(format!(
+        _ => Err(command_failure(format!(
             "the backlog still has {waiting} events, and earlier releases cannot read them\n\
              hint: let a worker of this release deliver them, resume paused destinations, and run this command again"
         ))),

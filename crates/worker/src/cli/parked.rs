@@ -22,7 +22,7 @@ use selection::Selection;
 use store::ParkingAccess;
 
 use super::source::WorkerLocator;
-use super::{CommandError, failed, runtime};
+use super::{CommandError, command_failure, runtime};
 
 /// The default number of keys that `list` prints.
 const DEFAULT_LIST_LIMIT: usize = 100;
@@ -31,7 +31,7 @@ const DEFAULT_LIST_LIMIT: usize = 100;
 const DEFAULT_SHOW_LIMIT: usize = 10;
 
 /// The maximum length of `--who` and `--reason` in bytes. Both are copied into every audit record.
-const MAX_NOTE: usize = 1_000;
+const MAX_NOTE_BYTES: usize = 1_000;
 
 /// The subcommands of `parked`.
 #[derive(Debug, Subcommand)]
@@ -144,10 +144,10 @@ pub struct RetryArgs<L: WorkerLocator> {
 
 /// Parses the value of `--who` or `--reason`.
 pub fn parse_note(text: &str) -> Result<String, String> {
-    if text.len() <= MAX_NOTE {
+    if text.len() <= MAX_NOTE_BYTES {
         Ok(text.to_owned())
     } else {
-        Err(format!("the text must not exceed {MAX_NOTE} bytes"))
+        Err(format!("the text must not exceed {MAX_NOTE_BYTES} bytes"))
     }
 }
 
@@ -166,7 +166,7 @@ impl<L: WorkerLocator> ViewArgs<L> {
         keys: usize,
         events: Option<NonZeroUsize>,
     ) -> Result<Command, CommandError> {
-        let or = |provided: Option<NonZeroUsize>, page| {
+        let limit_or_default = |provided: Option<NonZeroUsize>, page| {
             provided
                 .map(usize::from)
                 .or((!self.common.json).then_some(page))
@@ -176,8 +176,8 @@ impl<L: WorkerLocator> ViewArgs<L> {
             what: kind,
             id: self.id.clone(),
             after: self.after.clone(),
-            limit: or(self.limit, keys),
-            events: or(events, DEFAULT_SHOW_LIMIT),
+            limit: limit_or_default(self.limit, keys),
+            events: limit_or_default(events, DEFAULT_SHOW_LIMIT),
             ..Command::default()
         })
     }
@@ -191,7 +191,7 @@ impl<L: WorkerLocator> ChangeArgs<L> {
         id: Option<String>,
     ) -> Result<Command, CommandError> {
         if self.which.is_all() && id.is_none() && !self.all {
-            return Err(failed(
+            return Err(command_failure(
                 "no key is selected\nhint: select a key with `--key`, or all keys with `--all`",
             ));
         }
@@ -261,7 +261,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             Self::Stop(change) => (&change.common, change.command(CommandKind::Stop, 0, None)?),
             Self::Skip { paced, id, .. } => paced.command(CommandKind::Skip, id.clone())?,
             Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
-            Self::Audit { limit, common } => return common.audit(limit.get(), out),
+            Self::Audit { limit, common } => return common.print_audit(limit.get(), out),
         };
         let unit = match self {
             Self::Skip {
@@ -304,21 +304,21 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             credentials::mask(&mut parked.event.message);
         }
         common.print(&command, &result, out)?;
-        check_spared(&command, &result.report.spared)
+        check_unchanged_keys(&command, &result.report.spared)
     }
 }
 
 /// Returns an error that explains why `skip` has left keys unchanged, if it has.
-fn check_spared(command: &Command, spared: &[Row]) -> Result<(), CommandError> {
+fn check_unchanged_keys(command: &Command, spared: &[Row]) -> Result<(), CommandError> {
     let keys = print::count(spared.len() as u64, "key");
     match spared.first() {
         None => Ok(()),
-        Some(row) if !command.spares(row) => Err(failed(format!(
+        Some(row) if !command.spares(row) => Err(command_failure(format!(
             "nothing was skipped in {keys}: the failed item has already been skipped, or belongs to another destination\n\
              hint: a worker delivers the remaining items when it retries {}",
             escape::line(&row.key),
         ))),
-        Some(row) => Err(failed(format!(
+        Some(row) => Err(command_failure(format!(
             "nothing was skipped in {keys}: the first event has not failed, or does not match `--id`\n\
              hint: the first event of {} is {}; to remove that event anyway, pass its id with `--id`",
             escape::line(&row.key),
@@ -334,16 +334,16 @@ impl<L: WorkerLocator> CommonArgs<L> {
         result: &DetailedReport,
         out: &mut dyn Write,
     ) -> Result<(), CommandError> {
-        print::buffered(out, |out| {
+        print::print_buffered(out, |out| {
             if self.json {
-                print::json(result, out)
+                print::print_json(result, out)
             } else {
                 print::report(command, &result.report, &result.skipped, out)
             }
         })
     }
 
-    fn audit(&self, limit: usize, out: &mut dyn Write) -> Result<(), CommandError> {
+    fn print_audit(&self, limit: usize, out: &mut dyn Write) -> Result<(), CommandError> {
         let read = async {
             ParkingAccess::open(&self.config, false)
                 .await?
@@ -351,11 +351,11 @@ impl<L: WorkerLocator> CommonArgs<L> {
                 .await
         };
         let records = runtime()?.block_on(read)?;
-        print::buffered(out, |out| {
+        print::print_buffered(out, |out| {
             if self.json {
-                print::json(&serde_json::json!({ "records": records }), out)
+                print::print_json(&serde_json::json!({ "records": records }), out)
             } else {
-                print::audit(&records, limit, out)
+                print::print_audit(&records, limit, out)
             }
         })
     }

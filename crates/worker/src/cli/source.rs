@@ -19,8 +19,8 @@ use crate::config::gateway::{self, DestinationFlags};
 use crate::config::reloadable::ReloadableFile;
 use crate::config::{self, Loaded, Program};
 
-pub(super) const WORKER: &str = "worker.toml";
-pub(super) const GATEWAY: &str = "hookgate.toml";
+pub(super) const WORKER_FILE: &str = "worker.toml";
+pub(super) const GATEWAY_FILE: &str = "hookgate.toml";
 
 type LoadedWorker = Loaded<StandaloneWorker<ConfiguredDestination>>;
 
@@ -54,11 +54,11 @@ impl ConfigSource {
     fn path(&self) -> Result<&Path, CommandError> {
         let (default, hint) = match self.to {
             Some(_) => (
-                GATEWAY,
+                GATEWAY_FILE,
                 "run this command in the directory of the hookgate.toml that has [queue.listen]",
             ),
             None => (
-                WORKER,
+                WORKER_FILE,
                 "create one with `hookgate-worker init`, or use `--to URL` in a directory that has a hookgate.toml",
             ),
         };
@@ -167,7 +167,7 @@ impl ConfigFile {
     /// Returns the path of the configuration file, or `None` if there is no such file but the current directory
     /// contains a worker's parking directory.
     fn path(&self) -> Result<Option<&Path>, CommandError> {
-        let path = self.config.as_deref().unwrap_or(Path::new(WORKER));
+        let path = self.config.as_deref().unwrap_or(Path::new(WORKER_FILE));
         if self.config.is_some() || path.exists() {
             return Ok(Some(path));
         }
@@ -175,7 +175,7 @@ impl ConfigFile {
             return Ok(None);
         }
         let message = format!(
-            "error: there is neither a {WORKER} nor a worker's {PARKING}/ here\n\
+            "error: there is neither a {WORKER_FILE} nor a worker's {PARKING}/ here\n\
              hint: run this in the directory where the worker was started, or specify its configuration with \
              `--config`"
         );
@@ -194,7 +194,9 @@ impl WorkerLocator for ConfigFile {
     fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
         let loaded = match self.path()? {
             Some(path) => config::history::load(path),
-            None if Path::new(GATEWAY).exists() => gateway::load_history(Path::new(GATEWAY)),
+            None if Path::new(GATEWAY_FILE).exists() => {
+                gateway::load_history(Path::new(GATEWAY_FILE))
+            }
             None => Ok(None),
         };
         loaded.map_err(|problems| (CONFIG, problems.to_string()))
@@ -207,7 +209,7 @@ impl WorkerLocator for ConfigFile {
     fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError> {
         let Some(path) = self.path()? else {
             return Ok(AdminEndpoint {
-                admin: gateway::ADMIN,
+                admin: gateway::ADMIN_ADDRESS,
                 directory: Some(PARKING.into()),
                 token: None,
             });

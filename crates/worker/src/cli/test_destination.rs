@@ -10,7 +10,7 @@ use hookgate_destinations::http::Http;
 use hookgate_engine::reshape::Reshaper;
 use hookgate_message::escape;
 
-use super::{CONFIG, CommandError, failed, runtime};
+use super::{CONFIG, CommandError, command_failure, runtime};
 use crate::assembly::plan::WorkerPlan;
 use crate::config::{self, Program};
 use crate::sample::{self, SampleFailure};
@@ -24,16 +24,16 @@ pub(super) fn run(
     let loaded =
         config::load_either(path, false).map_err(|problems| (CONFIG, problems.to_string()))?;
     if loaded.problems.iter().next().is_some() {
-        writeln!(err, "{}", loaded.problems).map_err(failed)?;
+        writeln!(err, "{}", loaded.problems).map_err(command_failure)?;
     }
     match &loaded.settings {
         Program::Worker(worker) => test_destination(&worker.plan, name, out),
         Program::Relay(relay) => {
-            let all = relay
+            let all_destinations = relay
                 .destinations
                 .iter()
                 .map(|(name, to)| (name.as_str(), &to.call));
-            send_sample(find(all, name)?, None, out)
+            send_sample(find(all_destinations, name)?, None, out)
         }
     }
 }
@@ -44,7 +44,7 @@ pub fn test_destination(
     name: &str,
     out: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let all = plan
+    let all_destinations = plan
         .routing
         .sorted()
         .into_iter()
@@ -53,7 +53,7 @@ pub fn test_destination(
         .routing
         .get(name)
         .and_then(|to| to.declaration.reshaper.as_deref());
-    send_sample(find(all, name)?, reshaper, out)
+    send_sample(find(all_destinations, name)?, reshaper, out)
 }
 
 fn find<'a>(
@@ -65,14 +65,14 @@ fn find<'a>(
         Some((_, ConfiguredDestination::Unavailable(unavailable))) => {
             Err((CONFIG, format!("error: {}", unavailable.reason)))
         }
-        Some(_) => Err(failed(format!(
+        Some(_) => Err(command_failure(format!(
             "{name:?} is not an HTTP destination
 hint: `{} check` tests the other kinds without writing to them",
             program::name()
         ))),
         None => {
             let hint = nearest(name, "destinations", all.map(|(name, _)| name));
-            Err(failed(format!(
+            Err(command_failure(format!(
                 "there is no destination {name:?}
 hint: {hint}"
             )))
@@ -91,7 +91,8 @@ fn send_sample(
     } else {
         "unsigned"
     };
-    writeln!(out, "sending the {signed} event {id} to {}", http.origin()).map_err(failed)?;
+    writeln!(out, "sending the {signed} event {id} to {}", http.origin())
+        .map_err(command_failure)?;
     let runtime = runtime()?;
     let result = runtime.block_on(sample::send(http, reshaper, &id));
     // A pending DNS lookup must not delay the exit.
@@ -104,9 +105,9 @@ fn send_sample(
     else {
         let status = result.status.unwrap_or_default();
         let elapsed = result.elapsed.as_millis();
-        return writeln!(out, "ok: {status} in {elapsed} ms").map_err(failed);
+        return writeln!(out, "ok: {status} in {elapsed} ms").map_err(command_failure);
     };
-    Err(failed(format!(
+    Err(command_failure(format!(
         "{}\nhint: {hint}\nnote: after this result, the worker would {consequence}",
         escape::line(&message)
     )))

@@ -20,17 +20,17 @@ pub struct AdminEndpoint {
     pub token: Option<AdminToken>,
 }
 
-pub(super) fn access(admin: &Admin, loader: &mut Loader<'_>) -> AdminAccess {
+pub(super) fn read_access(admin: &Admin, loader: &mut Loader<'_>) -> AdminAccess {
     AdminAccess {
         hosts: admin.hosts.clone(),
-        token: token(admin, loader),
+        token: read_token(admin, loader),
     }
 }
 
-fn token(admin: &Admin, loader: &mut Loader<'_>) -> Option<AdminToken> {
-    let at = KeyPath::new(&["admin", "token"]);
-    let value = loader.secret(&at, admin.token.as_ref()?)?;
-    loader.take(&at, AdminToken::new(value.expose()))
+fn read_token(admin: &Admin, loader: &mut Loader<'_>) -> Option<AdminToken> {
+    let key_path = KeyPath::new(&["admin", "token"]);
+    let value = loader.secret(&key_path, admin.token.as_ref()?)?;
+    loader.ok_or_report(&key_path, AdminToken::new(value.expose()))
 }
 
 /// Reads how to reach the running worker. The only secret that is read is the token, and only if `with_token` is set.
@@ -45,7 +45,9 @@ pub(crate) fn load_endpoint(path: &Path, with_token: bool) -> Result<AdminEndpoi
                 .parking
                 .directory(loader.directory)
                 .filter(|_| file.outbox.is_none()),
-            token: with_token.then(|| token(&file.admin, loader)).flatten(),
+            token: with_token
+                .then(|| read_token(&file.admin, loader))
+                .flatten(),
         })
     });
     Ok(loaded?.settings)

@@ -23,11 +23,12 @@ pub fn queue_url(url: &str) -> Option<&'static str> {
 
 /// Checks the in-flight limits and the visibility timeout. Returns each key with its error.
 pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
-    let is_within = (Duration::from_secs(3)..=MAX_VISIBILITY_TIMEOUT).contains(&limits.visibility);
+    let is_in_range =
+        (Duration::from_secs(3)..=MAX_VISIBILITY_TIMEOUT).contains(&limits.visibility);
     [
         (
             "visibility",
-            (!is_within).then_some("the value must be between 3 seconds and 12 hours"),
+            (!is_in_range).then_some("the value must be between 3 seconds and 12 hours"),
         ),
         ("max_in_flight", not_zero(&limits.max_in_flight)),
         ("max_bytes", not_zero(&limits.max_bytes)),
@@ -36,9 +37,9 @@ pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
 
 /// Checks the timeout of an attempt.
 pub fn timeout(timeout: Duration) -> Option<&'static str> {
-    let long = "the value must not exceed 12 hours, the longest time that a message can stay invisible\n\
+    let too_long_message = "the value must not exceed 12 hours, the longest time that a message can stay invisible\n\
         hint: make the destination store the event and respond, and do the slow work afterwards";
-    not_zero(&timeout).or((timeout > MAX_VISIBILITY_TIMEOUT).then_some(long))
+    not_zero(&timeout).or((timeout > MAX_VISIBILITY_TIMEOUT).then_some(too_long_message))
 }
 
 /// The upper limit for `max_connections`, which is more than a server accepts in practice. A limit is needed because
@@ -47,8 +48,8 @@ pub const MAX_CONNECTIONS: usize = 10_000;
 
 /// Checks the size of a connection pool.
 pub fn connections(connections: usize) -> Option<&'static str> {
-    let many = "the value must not exceed 10000\nhint: a few connections per CPU core of the database server are enough";
-    not_zero(&connections).or((connections > MAX_CONNECTIONS).then_some(many))
+    let too_many_message = "the value must not exceed 10000\nhint: a few connections per CPU core of the database server are enough";
+    not_zero(&connections).or((connections > MAX_CONNECTIONS).then_some(too_many_message))
 }
 
 /// Rejects zero.

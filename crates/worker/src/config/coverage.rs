@@ -12,8 +12,8 @@ use hookgate_schema::{RequestMode, Unmatched};
 
 use super::file::File;
 use super::pattern_lint::{
-    impossible_comparison, impossible_name, impossible_source, impossible_type, never_equals,
-    never_matches,
+    comparison_hint, name_pattern_hint, never_equal_warning, never_matches_warning,
+    source_pattern_hint, type_pattern_hint,
 };
 use super::routes;
 
@@ -47,19 +47,22 @@ pub(super) fn check(
     routes: &[(KeyPath, FilteredRoute)],
     sources: &[RoutedSource<'_>],
 ) -> Vec<Problem> {
-    let index = routes::index(file, routes);
+    let index = routes::build_index(file, routes);
     let mut problems = Vec::new();
     let originals = file
         .all_destinations()
         .filter(|to| to.section.request == Some(RequestMode::Original));
     let originals: HashSet<_> = originals.map(|to| to.name).collect();
-    let mut matched = vec![MatchedSources::default(); routes.len()];
+    let mut matched_sources = vec![MatchedSources::default(); routes.len()];
     for source in sources {
         let mut is_routed = false;
         let mut original = None;
         for (position, route) in routes_of(&index, source) {
-            matched[position].names.insert(source.name);
-            *matched[position].plugins.entry(source.plugin).or_default() |= source.has_types;
+            matched_sources[position].names.insert(source.name);
+            *matched_sources[position]
+                .plugins
+                .entry(source.plugin)
+                .or_default() |= source.has_types;
             if route.kinds().any(|kind| can_match(kind, source.plugin)) {
                 is_routed = true;
                 original = original.or(route.to.iter().find(|name| originals.contains(*name)));
@@ -73,7 +76,7 @@ pub(super) fn check(
                 format!("add [[tenants.{}.routes]] with `to = [\"NAME\"]`, or with `to = []` to drop them", source.tenant)
             }));
         }
-        problems.extend(partly_routed(&index, source, file.is_api_tenant));
+        problems.extend(partial_routes_warning(&index, source, file.is_api_tenant));
         if let Some(name) = original.filter(|_| source.name.contains('_')) {
             let message = format!(
                 "the destination `{name}` has `request = \"original\"`, but the events of a bound account never have the \
@@ -90,15 +93,18 @@ pub(super) fn check(
     }
     let tenants: BTreeSet<_> = sources.iter().map(|source| source.tenant).collect();
     if !tenants.is_empty() {
-        for ((at, (route, filter)), matched) in routes.iter().zip(&matched) {
-            problems.extend(unused_patterns(at, route, matched, &tenants, sources));
+        for ((at, (route, filter)), matched) in routes.iter().zip(&matched_sources) {
+            problems.extend(unused_pattern_warnings(
+                at, route, matched, &tenants, sources,
+            ));
             for kind in filter.iter().flat_map(Script::compared_types) {
                 if !kind.starts_with(NOTIFICATION_PREFIX)
-                    && impossible_comparison(route, &kind).is_none()
+                    && comparison_hint(route, &kind).is_none()
                     && let Some(hint) = matched.type_hint(&kind)
                 {
-                    problems
-                        .push(Problem::warning(at.then("when"), never_equals(&kind)).hint(hint));
+                    problems.push(
+                        Problem::warning(at.then("when"), never_equal_warning(&kind)).hint(hint),
+                    );
                 }
             }
         }
@@ -116,7 +122,7 @@ fn routes_of<'a>(
 }
 
 /// Returns a warning if a source has routes for only some types, and the others would park their keys.
-pub(super) fn partly_routed(
+pub(super) fn partial_routes_warning(
     index: &RouteIndex,
     source: &RoutedSource<'_>,
     is_for_api: bool,
@@ -149,14 +155,14 @@ pub(super) fn partly_routed(
 }
 
 /// Warns of each pattern that matches no event of any source, unless [`super::pattern_lint`] does.
-fn unused_patterns(
+fn unused_pattern_warnings(
     at: &KeyPath,
     route: &Route,
     matched: &MatchedSources<'_>,
     tenants: &BTreeSet<&str>,
     sources: &[RoutedSource<'_>],
 ) -> Vec<Problem> {
-    if impossible_name(&route.tenant).is_some() || route.provider_kinds().next().is_none() {
+    if name_pattern_hint(&route.tenant).is_some() || route.provider_kinds().next().is_none() {
         return Vec::new();
     }
     let has_tenant = if route.tenant.contains('*') {
@@ -168,7 +174,7 @@ fn unused_patterns(
     };
     if !has_tenant {
         // A tenant's route has no key `tenant`.
-        let at = if routes::is_owned(at) {
+        let key_path = if routes::is_owned(at) {
             at.clone()
         } else {
             at.then("tenant")
@@ -179,7 +185,7 @@ fn unused_patterns(
             "tenants with sources",
             tenants.iter().copied(),
         );
-        return vec![Problem::warning(at, message).hint(hint)];
+        return vec![Problem::warning(key_path, message).hint(hint)];
     }
     let mut problems = Vec::new();
     for pattern in route.sources() {
@@ -188,16 +194,16 @@ fn unused_patterns(
             .iter()
             .any(|name| matches_pattern(pattern, name))
             || (route.names_notifications() && matches_pattern(pattern, SYSTEM));
-        if !is_used && impossible_source(pattern).is_none() {
-            let message = never_matches(&route.source, pattern, "there is no such source");
-            let shared = sources.iter().find(|source| {
+        if !is_used && source_pattern_hint(pattern).is_none() {
+            let message = never_matches_warning(&route.source, pattern, "there is no such source");
+            let shared_source = sources.iter().find(|source| {
                 matches_pattern(&route.tenant, source.tenant)
                     && source
                         .name
                         .split_once('_')
                         .is_some_and(|(_, name)| matches_pattern(pattern, name))
             });
-            let hint = shared.map_or_else(
+            let hint = shared_source.map_or_else(
                 || "use the source's name, which is the last part of its URL".into(),
                 |source| format!("the tenant knows the shared source as \"{}\"", source.name),
             );
@@ -206,10 +212,10 @@ fn unused_patterns(
     }
     for pattern in route
         .provider_kinds()
-        .filter(|pattern| impossible_type(pattern).is_none())
+        .filter(|pattern| type_pattern_hint(pattern).is_none())
     {
         if let Some(hint) = matched.type_hint(pattern) {
-            let message = never_matches(&route.kind, pattern, "no source has such a type");
+            let message = never_matches_warning(&route.kind, pattern, "no source has such a type");
             problems.push(Problem::warning(at.then("type"), message).hint(hint));
         }
     }

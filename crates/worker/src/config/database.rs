@@ -52,14 +52,14 @@ impl NamedDatabase {
     /// Reads the secrets, and returns the settings or the first error.
     pub fn settings(&self, environment: &dyn Environment) -> Result<DatabaseSettings, String> {
         let mut loader = Loader::new(&self.directory, SecretSource::Given(environment));
-        let settings = connection(&self.name, &self.section, &mut loader);
+        let settings = read_connection(&self.name, &self.section, &mut loader);
         let settings = settings.filter(|_| loader.first_error.is_none());
         settings.ok_or_else(|| loader.first_error.unwrap_or_default())
     }
 }
 
 /// Reads the database called `name`. `at` is the key that refers to it, for error messages.
-pub(super) fn named(
+pub(super) fn read_by_name(
     file: &File,
     name: &str,
     at: KeyPath,
@@ -79,7 +79,7 @@ pub(super) fn named(
 }
 
 /// Returns the location of a store that has a schema of its own in the database `name`. The schema's name ends with `suffix`.
-pub(super) fn store(
+pub(super) fn store_location(
     file: &File,
     name: &str,
     suffix: &str,
@@ -87,9 +87,9 @@ pub(super) fn store(
     loader: &mut Loader<'_>,
 ) -> Option<Location> {
     /// The maximum length of a database's `schema` that leaves room for `_history` or `_control`.
-    const MAX_SCHEMA: usize = 55;
-    let settings = named(file, name, at.clone(), loader)?;
-    let is_long = settings.schema.len() > MAX_SCHEMA;
+    const MAX_SCHEMA_LENGTH: usize = 55;
+    let settings = read_by_name(file, name, at.clone(), loader)?;
+    let is_long = settings.schema.len() > MAX_SCHEMA_LENGTH;
     loader.reject(
         at.clone(),
         is_long.then_some("the database's `schema` must have at most 55 characters"),
@@ -117,7 +117,7 @@ pub(super) fn read(
     horizon: &Horizon,
     loader: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
-    let at = |key| KeyPath::new(&["databases", name, key]);
+    let key_path = |key| KeyPath::new(&["databases", name, key]);
     let horizon = processed::Horizon {
         queue_retention: horizon.queue_retention,
         dead_letter_retention: horizon.dead_letter_retention,
@@ -125,28 +125,33 @@ pub(super) fn read(
         retry_window: horizon.retry_window,
     };
     let too_short = horizon.ttl_error(section.processed_ttl);
-    loader.reject(at("processed_ttl"), too_short.as_deref());
-    let mut settings = connection(name, section, loader)?;
+    loader.reject(key_path("processed_ttl"), too_short.as_deref());
+    let mut settings = read_connection(name, section, loader)?;
     (settings.processed_ttl, settings.horizon) = (section.processed_ttl, horizon);
     Some(settings)
 }
 
 /// Reads the keys of `[databases.NAME]` that are needed to connect.
-fn connection(name: &str, section: &Database, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
-    let at = |key| KeyPath::new(&["databases", name, key]);
+fn read_connection(
+    name: &str,
+    section: &Database,
+    loader: &mut Loader<'_>,
+) -> Option<DatabaseSettings> {
+    let key_path = |key| KeyPath::new(&["databases", name, key]);
     loader.reject(
-        at("max_connections"),
+        key_path("max_connections"),
         bounds::connections(section.max_connections),
     );
-    let schema = loader.take(&at("schema"), schema_name(&section.schema));
+    let schema = loader.ok_or_report(&key_path("schema"), schema_name(&section.schema));
     let password = section.password.as_ref();
-    let password = password.and_then(|secret_ref| loader.password(&at("password"), secret_ref));
-    let mut settings = url(section, &at("url"), loader)?;
+    let password =
+        password.and_then(|secret_ref| loader.password(&key_path("password"), secret_ref));
+    let mut settings = read_url(section, &key_path("url"), loader)?;
     if settings.is_unverified() {
         let message = "with this `sslmode`, the server's certificate is not verified, so anyone on the network path could \
             pose as the database\n\
             hint: use `sslmode=verify-full`, with `sslrootcert=FILE` for a private certificate authority";
-        loader.add(Problem::warning(at("url"), message));
+        loader.add(Problem::warning(key_path("url"), message));
     }
     match password {
         Some(password) => settings.set_password(password.expose()),
@@ -157,9 +162,9 @@ fn connection(name: &str, section: &Database, loader: &mut Loader<'_>) -> Option
     Some(settings)
 }
 
-fn url(section: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
+fn read_url(section: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
     let missing = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
-    let text = loader.take(at, section.url.as_deref().ok_or(missing))?;
+    let text = loader.ok_or_report(at, section.url.as_deref().ok_or(missing))?;
     if let Some(secret_ref) = SecretRef::parse(text.trim()) {
         let url = loader.read(at, &secret_ref)?;
         let settings = DatabaseSettings::from_url_relative_to(
@@ -169,12 +174,12 @@ fn url(section: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Data
         let cause = url
             .lint_warning()
             .map_or(String::new(), |oddity| format!(" looks wrong ({oddity})"));
-        return loader.take(
+        return loader.ok_or_report(
             at,
             settings.map_err(|error| format!("{secret_ref}{cause}: {error}")),
         );
     }
-    let settings = loader.take(
+    let settings = loader.ok_or_report(
         at,
         DatabaseSettings::from_url_relative_to(text, loader.directory),
     )?;

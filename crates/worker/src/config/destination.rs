@@ -17,14 +17,14 @@ use super::file::Retry;
 use super::loader::Loader;
 use crate::config::bounds;
 
-pub(super) const HTTP: &str = "HTTP destinations";
-const DATABASE: &str = "database destinations";
-pub(super) const MERGE: &str = "destinations with `merge`";
-const QUEUE: &str = "queue destinations";
-pub(super) const KAFKA: &str = "a worker's Kafka destinations";
+pub(super) const HTTP_KIND: &str = "HTTP destinations";
+const DATABASE_KIND: &str = "database destinations";
+pub(super) const MERGE_KIND: &str = "destinations with `merge`";
+const QUEUE_KIND: &str = "queue destinations";
+pub(super) const KAFKA_KIND: &str = "a worker's Kafka destinations";
 
 /// Validates the limits that all kinds of destination have. Returns the circuit breaker's limits.
-pub(super) fn limits(
+pub(super) fn read_limits(
     section: &Written,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
@@ -58,33 +58,41 @@ pub(super) fn reject_inapplicable_keys(
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) {
-    let waits_otherwise = section.connect_timeout != Written::default().connect_timeout;
-    let http_keys = section.http_keys().map(|key| (key, true, HTTP));
+    let has_custom_timeout = section.connect_timeout != Written::default().connect_timeout;
+    let http_keys = section.http_keys().map(|key| (key, true, HTTP_KIND));
     for (key, is_set, applies_to) in http_keys.chain([
-        ("connect_timeout", waits_otherwise && kind != KAFKA, HTTP),
+        (
+            "connect_timeout",
+            has_custom_timeout && kind != KAFKA_KIND,
+            HTTP_KIND,
+        ),
         (
             "wrap_cloudevents",
-            section.wrap_cloudevents && kind != HTTP && kind != KAFKA,
+            section.wrap_cloudevents && kind != HTTP_KIND && kind != KAFKA_KIND,
             "HTTP and Kafka destinations",
         ),
-        ("function", section.function.is_some(), DATABASE),
-        ("inbox", section.inbox.is_some(), DATABASE),
-        ("merge", section.merge.is_some(), MERGE),
-        ("kafka", section.kafka.is_some(), KAFKA),
+        ("function", section.function.is_some(), DATABASE_KIND),
+        ("inbox", section.inbox.is_some(), DATABASE_KIND),
+        ("merge", section.merge.is_some(), MERGE_KIND),
+        ("kafka", section.kafka.is_some(), KAFKA_KIND),
         (
             "database",
-            section.database.is_some() && kind != MERGE,
-            DATABASE,
+            section.database.is_some() && kind != MERGE_KIND,
+            DATABASE_KIND,
         ),
         (
             "max_concurrent",
-            kind == MERGE && section.max_concurrent != Written::default().max_concurrent,
+            kind == MERGE_KIND && section.max_concurrent != Written::default().max_concurrent,
             "destinations without `merge`",
         ),
-        ("first_sequence", section.first_sequence.is_some(), DATABASE),
+        (
+            "first_sequence",
+            section.first_sequence.is_some(),
+            DATABASE_KIND,
+        ),
     ]) {
         let hint = match key {
-            "url" | "database" | "kafka" | "function" | "inbox" if kind != HTTP => {
+            "url" | "database" | "kafka" | "function" | "inbox" if kind != HTTP_KIND => {
                 "configure two separate destinations"
             }
             "connect_timeout" if section.database.is_some() => {
@@ -94,7 +102,7 @@ pub(super) fn reject_inapplicable_keys(
             _ => "remove this key",
         };
         if is_set && applies_to != kind {
-            let kind = if kind == HTTP {
+            let kind = if kind == HTTP_KIND {
                 "this destination"
             } else {
                 kind
@@ -108,14 +116,14 @@ pub(super) fn reject_inapplicable_keys(
 }
 
 /// Builds an SQS destination. `name` is set unless it belongs to a relay.
-pub(super) fn queue(
+pub(super) fn sqs_destination(
     (url, name): (&str, Option<&str>),
     section: &Written,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Destination<ConfiguredDestination> {
-    reject_inapplicable_keys(QUEUE, section, &at, loader);
+    reject_inapplicable_keys(QUEUE_KIND, section, &at, loader);
     let pace = Pace::new(section.max_concurrent, 0).with_interval(section.interval());
     loader.reject(at("queue"), bounds::queue_url(url.trim()));
     let queue = Queue::new(url.trim(), section.timeout, pace, loader.aws.proxy.clone());
@@ -124,24 +132,26 @@ pub(super) fn queue(
             Some(name) => queue.for_worker(name),
             None => queue,
         })),
-        breaker: Breaker::new(limits(section, &at, loader).within(attempts)),
+        breaker: Breaker::new(read_limits(section, &at, loader).within(attempts)),
     }
 }
 
 /// Builds a PostgreSQL destination. `database` is `None` if its section had an error, which has already been reported.
 /// `at` returns a key's path for error messages.
-pub(super) fn postgres(
+pub(super) fn postgres_destination(
     (name, section): (&str, &Written),
     database: Option<DatabaseSettings>,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
-    let limits = limits(section, &at, loader);
-    reject_inapplicable_keys(DATABASE, section, &at, loader);
+    let limits = read_limits(section, &at, loader);
+    reject_inapplicable_keys(DATABASE_KIND, section, &at, loader);
     let inbox = section.inbox.unwrap_or(section.function.is_none());
     let function = match section.function.as_deref() {
-        Some(name) => Some(loader.take(&at("function"), hookgate_postgres::function_name(name))?),
+        Some(name) => {
+            Some(loader.ok_or_report(&at("function"), hookgate_postgres::function_name(name))?)
+        }
         None if inbox => None,
         None => {
             let message = "events would be discarded, because the inbox is disabled and there is no function\n\

@@ -28,13 +28,13 @@ pub(super) fn read(
     let mut declarations = BTreeMap::new();
     for declared in file.all_destinations() {
         let section = declared.section;
-        let earlier = loader.first_error.take();
+        let earlier_error = loader.first_error.take();
         loader.fingerprint = Fingerprint::default();
-        let built = build(file, &declared, loader);
+        let built_destination = build(file, &declared, loader);
         let reshaper = reshape::read(file, section, &declared.at, loader);
         let error = loader.first_error.clone();
         let mut fingerprint = take(&mut loader.fingerprint);
-        loader.first_error = earlier.or_else(|| error.clone());
+        loader.first_error = earlier_error.or_else(|| error.clone());
         let database = section
             .database
             .as_ref()
@@ -53,7 +53,7 @@ pub(super) fn read(
         };
         destinations.insert(
             declared.name.clone(),
-            built
+            built_destination
                 .filter(|_| error.is_none())
                 .unwrap_or_else(placeholder),
         );
@@ -81,35 +81,38 @@ pub(super) fn build(
     }: &DeclaredDestination<'_>,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
-    let at = |key: &str| table.then(key);
+    let key_path = |key: &str| table.then(key);
     destination::warn_of_endless_attempts(section, &file.retry, table, loader);
     if file.is_api_tenant
         && let Some(url) = &section.url
     {
         // A tenant's URL must never be read as a reference to one of the operator's secrets.
-        loader.take(&at("url"), destination::parse_url(url))?;
+        loader.ok_or_report(&key_path("url"), destination::parse_url(url))?;
     }
     if let Some(url) = section.queue.as_deref().map(str::trim) {
         let message = "the worker receives from this queue, so its events would circulate\nhint: use another queue";
-        loader.reject(at("queue"), file.consumes(url).then_some(message));
-        return Some(destination::queue(
+        loader.reject(
+            key_path("queue"),
+            file.consumes_queue(url).then_some(message),
+        );
+        return Some(destination::sqs_destination(
             (url, Some(name)),
             section,
             file.retry.attempts(),
-            at,
+            key_path,
             loader,
         ));
     }
     if let Some(table) = &section.kafka {
-        destination::reject_inapplicable_keys(destination::KAFKA, section, at, loader);
+        destination::reject_inapplicable_keys(destination::KAFKA_KIND, section, key_path, loader);
         return Some(Destination {
             breaker: Breaker::new(
-                destination::limits(section, at, loader).within(file.retry.attempts()),
+                destination::read_limits(section, key_path, loader).within(file.retry.attempts()),
             ),
             call: ConfiguredDestination::Kafka(Box::new(kafka::read(
                 table,
                 section,
-                &at("kafka"),
+                &key_path("kafka"),
                 loader,
             )?)),
         });
@@ -117,15 +120,21 @@ pub(super) fn build(
     match (&section.merge, &section.database) {
         (Some(merge), _) => merge::read(file, (section, merge), table, loader),
         (None, Some(named)) => {
-            let database = database::named(file, named, at("database"), loader);
-            destination::postgres((name, section), database, file.retry.attempts(), at, loader)
+            let database = database::read_by_name(file, named, key_path("database"), loader);
+            destination::postgres_destination(
+                (name, section),
+                database,
+                file.retry.attempts(),
+                key_path,
+                loader,
+            )
         }
         (None, None) => {
-            let mut built = http::read(section, &file.retry, at, loader)?;
+            let mut built_destination = http::read(section, &file.retry, key_path, loader)?;
             // The API hides these settings of a file's destinations, but shows their responses.
             if !file.is_api_tenant
                 && (file.api.is_some() || tenant.is_some())
-                && let ConfiguredDestination::Http(http) = &mut built.call
+                && let ConfiguredDestination::Http(http) = &mut built_destination.call
             {
                 let templates = section
                     .template
@@ -133,7 +142,7 @@ pub(super) fn build(
                     .flat_map(|template| template.headers.values().chain(&template.path));
                 http.mask_settings(templates.map(String::as_str));
             }
-            Some(built)
+            Some(built_destination)
         }
     }
 }

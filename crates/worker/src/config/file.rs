@@ -70,14 +70,14 @@ impl File {
     /// Returns the global destinations, and then those of the tenants.
     pub fn all_destinations(&self) -> impl Iterator<Item = DeclaredDestination<'_>> {
         let global = self.destinations.iter().map(|named| (None, named));
-        let owned = self.tenants.iter().flat_map(|(tenant, tenant_section)| {
+        let tenant_destinations = self.tenants.iter().flat_map(|(tenant, tenant_section)| {
             tenant_section
                 .destinations
                 .iter()
                 .map(|named| (Some(tenant.as_str()), named))
         });
         global
-            .chain(owned)
+            .chain(tenant_destinations)
             .map(|(tenant, (name, section))| DeclaredDestination {
                 name: tenant.map_or_else(|| name.clone(), |tenant| format!("{tenant}/{name}")),
                 at: table_of(tenant).then("destinations").then(name),
@@ -87,12 +87,12 @@ impl File {
     }
 
     /// Returns whether the worker receives from this queue.
-    pub fn consumes(&self, url: &str) -> bool {
-        let separate = self.queue.separate.values().flat_map(|queue| &queue.url);
+    pub fn consumes_queue(&self, url: &str) -> bool {
+        let separate_urls = self.queue.separate.values().flat_map(|queue| &queue.url);
         self.queue
             .url
             .iter()
-            .chain(separate)
+            .chain(separate_urls)
             .chain(&self.gateway_queues)
             .any(|queue_url| queue_url.trim() == url)
     }
@@ -104,7 +104,7 @@ impl File {
     }
 
     /// Returns whether there is any destination or route, or the management API can add one.
-    pub fn delivers(&self) -> bool {
+    pub fn may_deliver(&self) -> bool {
         self.has_routing() || self.api.as_ref().is_some_and(|api| api.has_destinations)
     }
 
@@ -136,14 +136,14 @@ impl File {
 
     /// Returns whether only the claim store uses the database `name`, so that a worker does not need its secrets.
     fn has_only_claims(&self, name: &str) -> bool {
-        let is_named = |database: &Option<String>| database.as_deref() == Some(name);
-        let mut others = self
+        let is_this_database = |database: &Option<String>| database.as_deref() == Some(name);
+        let mut other_uses = self
             .all_destinations()
             .map(|declared| &declared.section.database)
             .chain([&self.parking.database, &self.queue_database])
             .chain(self.history.iter().map(|history| &history.database))
             .chain(self.api.iter().map(|api| &api.database));
-        is_named(&self.claims_database) && !others.any(is_named)
+        is_this_database(&self.claims_database) && !other_uses.any(is_this_database)
     }
 }
 

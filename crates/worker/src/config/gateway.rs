@@ -32,10 +32,10 @@ use crate::assembly::{PARKING, Worker, WorkerOptions};
 use crate::config::bounds;
 
 /// The name of the only destination.
-const NAME: &str = "app";
+const DESTINATION_NAME: &str = "app";
 
 /// The admin listener's address. Port 0 selects a free port, which avoids conflicts with other programs.
-pub(crate) const ADMIN: SocketAddr =
+pub(crate) const ADMIN_ADDRESS: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
 const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and restart the \
@@ -73,14 +73,14 @@ impl GatewayFile {
 
     /// Separates the gateway's own sections from those that a `worker.toml` has too.
     fn split(self) -> (GatewayQueue, GatewayAws, File) {
-        let shared = File {
+        let shared_sections = File {
             databases: self.databases,
             horizon: self.horizon,
             history: self.history,
             payloads: self.payloads,
             ..File::default()
         };
-        (self.queue, self.aws, shared)
+        (self.queue, self.aws, shared_sections)
     }
 }
 
@@ -141,8 +141,9 @@ impl GatewayListener {
         } else {
             "http"
         };
-        let at = connectable(self.address());
-        ["events", "events-dead"].map(|name| format!("{scheme}://{at}/000000000000/{name}.fifo"))
+        let address = connectable(self.address());
+        ["events", "events-dead"]
+            .map(|name| format!("{scheme}://{address}/000000000000/{name}.fifo"))
     }
 
     fn queue_keys(&self, id: &str, secret: &SecretRef) -> QueueKeys {
@@ -166,8 +167,8 @@ pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
     match queue.kind {
         QueueKind::Embedded => {
             let listen = queue.listen?;
-            let named = listen.access_keys.get_key_value("worker");
-            let (id, secret) = named.or(listen.access_keys.first_key_value())?;
+            let worker_key = listen.access_keys.get_key_value("worker");
+            let (id, secret) = worker_key.or(listen.access_keys.first_key_value())?;
             Some(listen.queue_keys(id, secret))
         }
         QueueKind::Sqs => {
@@ -251,7 +252,7 @@ pub(crate) fn load_history(path: &Path) -> Result<Option<HistorySettings>, Probl
 }
 
 /// Returns the `[queue]` keys that match the configuration written by `hookgate init`.
-pub(crate) fn usual_queue_keys() -> QueueKeys {
+pub(crate) fn default_queue_keys() -> QueueKeys {
     GatewayListener::default().queue_keys("worker", &SecretRef::File("worker.key".into()))
 }
 
@@ -303,13 +304,19 @@ pub(crate) fn load_with(
         let section = destination_from_flags(to, request, &flag("secrets"), loader);
         let backoff = Backoff::default();
         let destination = if hookgate_postgres::is_url(to.url) {
-            let database = loader.take(&flag("url"), database::of_flag(to.url));
-            destination::postgres((NAME, &section), database, backoff.attempts, flag, loader)
+            let database = loader.ok_or_report(&flag("url"), database::of_flag(to.url));
+            destination::postgres_destination(
+                (DESTINATION_NAME, &section),
+                database,
+                backoff.attempts,
+                flag,
+                loader,
+            )
         } else {
             super::http::read(&section, &Retry::default(), flag, loader)
         };
         let limits = Limits::default();
-        let (queue, dead_letters, key) = queues(queue, aws, limits.visibility, loader)?;
+        let (queue, dead_letters, key) = read_queues(queue, aws, limits.visibility, loader)?;
         let worker = Worker {
             queue,
             dead_letters,
@@ -317,15 +324,15 @@ pub(crate) fn load_with(
             limits,
             backoff,
             parking: ParkingSettings::File(loader.directory.join(PARKING)),
-            admin: Some(ADMIN),
-            routes: vec![Route::all_to(NAME)],
-            destinations: [(NAME.to_owned(), destination?)].into(),
+            admin: Some(ADMIN_ADDRESS),
+            routes: vec![Route::all_to(DESTINATION_NAME)],
+            destinations: [(DESTINATION_NAME.to_owned(), destination?)].into(),
         };
         // The embedded queue is not an AWS service, so it is reached directly.
         let aws_proxy = loader.aws.proxy.clone().filter(|_| worker.key.is_none());
         let options = WorkerOptions {
             aws_proxy,
-            payloads: super::payloads(&file, loader),
+            payloads: super::read_payloads(&file, loader),
             history: history::read_or_unavailable(&file, loader),
             ..WorkerOptions::default()
         };
@@ -334,17 +341,21 @@ pub(crate) fn load_with(
 }
 
 /// Returns the settings of the gateway's queue and dead-letter queue, and the access key for them.
-fn queues(
+fn read_queues(
     queue: GatewayQueue,
     aws: GatewayAws,
     visibility: Duration,
     loader: &mut Loader<'_>,
 ) -> Option<(QueueSettings, Option<QueueSettings>, Option<AccessKey>)> {
-    let at = |url: &str| QueueSettings::at(url, visibility);
+    let queue_settings = |url: &str| QueueSettings::at(url, visibility);
     Some(match queue.kind {
         QueueKind::Embedded => {
-            let ([events, dead], key) = listener(queue.listen, loader)?;
-            (at(&events), Some(at(&dead)), Some(key))
+            let ([events, dead], key) = read_listener(queue.listen, loader)?;
+            (
+                queue_settings(&events),
+                Some(queue_settings(&dead)),
+                Some(key),
+            )
         }
         QueueKind::Sqs => {
             let message = "`--to` reads only one queue\nhint: add a destination to this file, and run `hookgate serve`";
@@ -353,7 +364,7 @@ fn queues(
                 queue.sqs.separate.map(|_| message),
             );
             let key = KeyPath::new(&["queue", "sqs", "url"]);
-            let url = loader.take(
+            let url = loader.ok_or_report(
                 &key,
                 queue
                     .sqs
@@ -362,7 +373,7 @@ fn queues(
             )?;
             loader.reject(key, bounds::queue_url(&url));
             let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
-            (at(&url).with(region, aws.endpoint), None, None)
+            (queue_settings(&url).with(region, aws.endpoint), None, None)
         }
         QueueKind::Postgres => {
             let message = "this program cannot read a queue in PostgreSQL\n\
@@ -391,7 +402,11 @@ fn destination_from_flags(
             "the value must be a secret reference: `env:NAME`, `file:PATH`, \
             `secretsmanager:NAME` or `ssm:NAME`",
         );
-        Some(loader.take(secret_flag, secret_ref)?.below(&current_dir))
+        Some(
+            loader
+                .ok_or_report(secret_flag, secret_ref)?
+                .below(&current_dir),
+        )
     });
     Destination {
         url: (!hookgate_postgres::is_url(to.url)).then(|| to.url.to_owned()),
@@ -409,22 +424,22 @@ fn destination_from_flags(
 }
 
 /// Returns the URLs of the embedded queue and its dead-letter queue, and an access key whose secret is readable.
-fn listener(
+fn read_listener(
     listen: Option<GatewayListener>,
     loader: &mut Loader<'_>,
 ) -> Option<([String; 2], AccessKey)> {
-    let at = KeyPath::new(&["queue", "listen"]);
+    let key_path = KeyPath::new(&["queue", "listen"]);
     let missing = format!(
         "the section [queue.listen] is missing, so the queue cannot be consumed\nhint: {ADD_LISTENER}"
     );
-    let listen = loader.take(&at, listen.ok_or(missing))?;
+    let listen = loader.ok_or_report(&key_path, listen.ok_or(missing))?;
     if listen.address().port() == 0 {
         loader.error(
-            at.then("address"),
+            key_path.then("address"),
             "the worker cannot find a gateway that listens on port 0\nhint: set a fixed port, such as 9324",
         );
     }
-    let at = at.then("access_keys");
+    let key_path = key_path.then("access_keys");
     let keys = &listen.access_keys;
     let readable = keys.iter().find(|(_, secret_ref)| {
         secret_ref
@@ -437,9 +452,9 @@ fn listener(
         .iter()
         .filter(|(_, secret_ref)| secret_ref.at_aws().is_some());
     let readable = readable.or_else(|| in_aws.min_by_key(|(id, _)| *id != "worker"));
-    let none = "no access key has a readable secret\n\
+    let no_key_message = "no access key has a readable secret\n\
         hint: create a key with `hookgate queue keys new`; for `env:NAME`, also set the variable for the worker";
-    let (id, secret_ref) = loader.take(&at, readable.ok_or(none))?;
-    let key = loader.access_key(&at.then(id), id, secret_ref)?;
+    let (id, secret_ref) = loader.ok_or_report(&key_path, readable.ok_or(no_key_message))?;
+    let key = loader.access_key(&key_path.then(id), id, secret_ref)?;
     Some((listen.urls(), key))
 }

@@ -23,23 +23,29 @@ fn retention(section: &History) -> Retention {
 /// Returns `None` if there is no such section, or if a secret of its database is unusable or skipped.
 pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
     let section = file.history.as_ref()?;
-    let at = |key| KeyPath::new(&["history", key]);
-    loader.reject(at("retention"), bounds::not_zero(&section.retention));
+    let key_path = |key| KeyPath::new(&["history", key]);
+    loader.reject(key_path("retention"), bounds::not_zero(&section.retention));
     loader.reject(
-        at("max_size"),
+        key_path("max_size"),
         (section.max_size.0 < MIN_SIZE).then_some("the value must be at least \"16MiB\""),
     );
     let is_empty = section
         .path
         .as_ref()
         .is_some_and(|path| path.as_os_str().is_empty());
-    loader.reject(at("path"), is_empty.then_some("the path must not be empty"));
+    loader.reject(
+        key_path("path"),
+        is_empty.then_some("the path must not be empty"),
+    );
     let location = match &section.database {
         None => Location::Directory(section.directory(loader.directory)?),
         Some(name) => {
-            let both = "this key cannot be combined with `history.path`\nhint: set only one of the two keys";
-            loader.reject(at("database"), section.path.as_ref().map(|_| both));
-            database::store(file, name, "history", &at("database"), loader)?
+            let conflict_message = "this key cannot be combined with `history.path`\nhint: set only one of the two keys";
+            loader.reject(
+                key_path("database"),
+                section.path.as_ref().map(|_| conflict_message),
+            );
+            database::store_location(file, name, "history", &key_path("database"), loader)?
         }
     };
     Some(HistorySettings {
@@ -56,11 +62,11 @@ pub(super) fn read_or_unavailable(file: &File, loader: &mut Loader<'_>) -> Optio
     loader.secrets = secrets;
     loader
         .with_warnings(|loader| read(file, loader))
-        .or(file.history.as_ref().map(unavailable))
+        .or(file.history.as_ref().map(unavailable_settings))
 }
 
 /// Returns settings for a database whose secrets are unusable. Recording then fails as it does during an outage.
-pub(super) fn unavailable(section: &History) -> HistorySettings {
+pub(super) fn unavailable_settings(section: &History) -> HistorySettings {
     HistorySettings {
         location: database::unavailable_store(String::new()),
         retention: retention(section),

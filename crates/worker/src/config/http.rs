@@ -19,7 +19,7 @@ use hookgate_destinations::http::{Http, HttpOptions, HttpSettings};
 use hookgate_schema::{Destination as Written, StatusEntry};
 use http::Uri;
 
-use super::destination::{HTTP, limits, parse_url, reject_inapplicable_keys};
+use super::destination::{HTTP_KIND, parse_url, read_limits, reject_inapplicable_keys};
 use super::file::Retry;
 use super::loader::Loader;
 
@@ -30,7 +30,7 @@ pub(super) fn read(
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
-    let Destination { call, breaker } = client(section, retry, at, loader)?;
+    let Destination { call, breaker } = read_client(section, retry, at, loader)?;
     Some(Destination {
         call: ConfiguredDestination::Http(Box::new(call)),
         breaker,
@@ -38,7 +38,7 @@ pub(super) fn read(
 }
 
 /// Reads the URL, which may be a secret.
-fn url(
+fn read_url(
     section: &Written,
     options: &mut HttpOptions,
     at: &KeyPath,
@@ -46,28 +46,28 @@ fn url(
 ) -> Option<Uri> {
     let missing =
         "this key is required\nhint: set the URL to which events are posted, or set `database`";
-    let text = loader.take(at, section.url.as_deref().ok_or(missing))?;
+    let text = loader.ok_or_report(at, section.url.as_deref().ok_or(missing))?;
     let Some(secret_ref) = SecretRef::parse(text.trim()) else {
-        return loader.take(at, parse_url(text));
+        return loader.ok_or_report(at, parse_url(text));
     };
     // The secret was skipped, or its error has been recorded.
     let Some(secret) = loader.secret(at, &secret_ref) else {
         return Some(Uri::from_static("https://***/"));
     };
-    let url = loader.take(at, parse_url(&String::from_utf8_lossy(secret.expose())))?;
+    let url = loader.ok_or_report(at, parse_url(&String::from_utf8_lossy(secret.expose())))?;
     options.masker.add_path(url.path());
     Some(url)
 }
 
 /// Like [`read`], for any use of the client.
-pub(super) fn client(
+pub(super) fn read_client(
     section: &Written,
     retry: &Retry,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<Http>> {
-    let limits = limits(section, &at, loader);
-    reject_inapplicable_keys(HTTP, section, &at, loader);
+    let limits = read_limits(section, &at, loader);
+    reject_inapplicable_keys(HTTP_KIND, section, &at, loader);
     let secrets = section
         .secrets
         .iter()
@@ -77,12 +77,12 @@ pub(super) fn client(
         request: section.request.unwrap_or_default(),
         wrap_cloudevents: section.wrap_cloudevents,
         transport: transport::read(section, &at, loader),
-        statuses: statuses(section, retry, &at, loader),
+        statuses: read_status_rules(section, retry, &at, loader),
         max_age: retry.max_age,
         ..HttpOptions::default()
     };
     credentials::read(section, &mut options, &at, loader);
-    let url = url(section, &mut options, &at("url"), loader)?;
+    let url = read_url(section, &mut options, &at("url"), loader)?;
     if url
         .authority()
         .is_some_and(|authority| authority.as_str().contains('@'))
@@ -97,7 +97,7 @@ pub(super) fn client(
     if has_credentials {
         credentials::warn_of_plain_http(&url, section, at("url"), loader);
     }
-    let is_barred = is_local(&url) && !section.allow_private;
+    let is_forbidden = is_local(&url) && !section.allow_private;
     let settings = HttpSettings {
         url,
         timeout: section.timeout,
@@ -107,7 +107,7 @@ pub(super) fn client(
         allow_private: section.allow_private,
     };
     let mut call = loader
-        .take(&at("url"), Http::with_options(settings, secrets, options))?
+        .ok_or_report(&at("url"), Http::with_options(settings, secrets, options))?
         .with_interval(section.interval());
     if let Some(path) = section
         .template
@@ -116,7 +116,7 @@ pub(super) fn client(
     {
         call.redact_query(path);
     }
-    if is_barred {
+    if is_forbidden {
         loader.warn(
             at("url"),
             "the URL refers to the local host, so no events will be sent to it\nhint: set `allow_private = true`",
@@ -131,7 +131,7 @@ pub(super) fn client(
     })
 }
 
-fn statuses(
+fn read_status_rules(
     section: &Written,
     retry: &Retry,
     at: impl Fn(&str) -> KeyPath,
@@ -145,7 +145,7 @@ fn statuses(
             other => StatusPattern::parse(&other.as_integer()?.to_string()),
         });
         parsed
-            .filter_map(|pattern| loader.take(&at(key), pattern.ok_or(message)))
+            .filter_map(|pattern| loader.ok_or_report(&at(key), pattern.ok_or(message)))
             .collect()
     };
     let rules = StatusRules {
@@ -153,10 +153,11 @@ fn statuses(
         park: patterns("park_statuses", &section.park_statuses),
         limits_server_errors: retry.attempts.is_some(),
     };
-    let both = "an entry is also in `retry_statuses`\nhint: remove it from one of the lists";
+    let conflict_message =
+        "an entry is also in `retry_statuses`\nhint: remove it from one of the lists";
     loader.reject(
         at("park_statuses"),
-        (!rules.retry.is_disjoint(&rules.park)).then_some(both),
+        (!rules.retry.is_disjoint(&rules.park)).then_some(conflict_message),
     );
     rules
 }

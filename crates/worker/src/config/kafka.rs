@@ -13,7 +13,7 @@ use rustls::ClientConfig;
 use super::http::transport;
 use super::loader::Loader;
 
-const REQUIRED: &str = "this key is required";
+const REQUIRED_MESSAGE: &str = "this key is required";
 const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
 
 /// Validates the table at `at`, and builds the destination without connecting. If secrets are skipped, the destination
@@ -25,14 +25,14 @@ pub(super) fn read(
     loader: &mut Loader<'_>,
 ) -> Option<Kafka> {
     let brokers: Result<Vec<BrokerAddress>, &str> = if table.brokers.is_empty() {
-        Err(REQUIRED)
+        Err(REQUIRED_MESSAGE)
     } else {
         table.brokers.iter().map(|text| text.parse()).collect()
     };
-    let brokers = loader.take(&at.then("brokers"), brokers);
-    let topic = loader.take(&at.then("topic"), topic(table.topic.as_deref()));
-    let tls = tls(table, at, loader);
-    let sasl = sasl(table, at, loader);
+    let brokers = loader.ok_or_report(&at.then("brokers"), brokers);
+    let topic = loader.ok_or_report(&at.then("topic"), validate_topic(table.topic.as_deref()));
+    let tls = read_tls(table, at, loader);
+    let sasl = read_sasl(table, at, loader);
     let settings = ProducerSettings {
         brokers: brokers?,
         topic: topic?,
@@ -46,8 +46,8 @@ pub(super) fn read(
     Some(Kafka::new(settings, pace).with_wrap_cloudevents(section.wrap_cloudevents))
 }
 
-fn topic(name: Option<&str>) -> Result<String, &'static str> {
-    let name = name.ok_or(REQUIRED)?;
+fn validate_topic(name: Option<&str>) -> Result<String, &'static str> {
+    let name = name.ok_or(REQUIRED_MESSAGE)?;
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if matches!(name, "" | "." | "..") || name.len() > 249 || !name.bytes().all(is_allowed) {
         return Err(
@@ -57,15 +57,20 @@ fn topic(name: Option<&str>) -> Result<String, &'static str> {
     Ok(name.to_owned())
 }
 
-fn tls(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Arc<ClientConfig>> {
+fn read_tls(
+    table: &KafkaTable,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Arc<ClientConfig>> {
     if table.tls == Some(false) {
         for (key, value) in [
             ("certificate_authorities", &table.certificate_authorities),
             ("client_certificate", &table.client_certificate),
             ("client_key", &table.client_key),
         ] {
-            let unused = "this key cannot be combined with `tls = false`\nhint: remove one of them";
-            loader.reject(at.then(key), value.is_some().then_some(unused));
+            let conflict_message =
+                "this key cannot be combined with `tls = false`\nhint: remove one of them";
+            loader.reject(at.then(key), value.is_some().then_some(conflict_message));
         }
         return None;
     }
@@ -80,7 +85,7 @@ fn tls(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Arc<
     ))
 }
 
-fn sasl(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Credentials> {
+fn read_sasl(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Credentials> {
     let mechanism = match table.sasl_mechanism.as_deref() {
         None if table.user.is_none() && table.password.is_none() => return None,
         None => Err("this key is required when `user` or `password` is set"),
@@ -88,20 +93,21 @@ fn sasl(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Cre
     };
     let hint = "use \"plain\", \"scram-sha-256\" or \"scram-sha-512\"";
     let mechanism = mechanism.map_err(|message| format!("{message}\nhint: {hint}"));
-    let mechanism = loader.take(&at.then("sasl_mechanism"), mechanism);
+    let mechanism = loader.ok_or_report(&at.then("sasl_mechanism"), mechanism);
     if mechanism == Some(Mechanism::Plain) && table.tls == Some(false) {
         loader.warn(
             at.then("tls"),
             "the password is sent without encryption\nhint: use a port with TLS",
         );
     }
-    let user = table.user.as_deref().ok_or(REQUIRED);
+    let user = table.user.as_deref().ok_or(REQUIRED_MESSAGE);
     let user = user.and_then(|user| check_text(user.as_bytes()).map(|()| user));
-    let user = loader.take(&at.then("user"), user);
-    let at = at.then("password");
-    let reference = loader.take(&at, table.password.as_ref().ok_or(REQUIRED))?;
-    let password = loader.secret(&at, reference)?;
-    loader.take(&at, check_text(password.expose()))?;
+    let user = loader.ok_or_report(&at.then("user"), user);
+    let key_path = at.then("password");
+    let reference =
+        loader.ok_or_report(&key_path, table.password.as_ref().ok_or(REQUIRED_MESSAGE))?;
+    let password = loader.secret(&key_path, reference)?;
+    loader.ok_or_report(&key_path, check_text(password.expose()))?;
     Some(Credentials {
         mechanism: mechanism?,
         user: user?.to_owned(),
@@ -119,7 +125,7 @@ fn check_text(text: &[u8]) -> Result<(), &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::tests::loaded;
+    use crate::config::tests::load_text;
 
     #[test]
     fn wrap_cloudevents_is_accepted_for_kafka_but_not_for_a_queue() {
@@ -135,7 +141,7 @@ mod tests {
                  [destinations.app]\nwrap_cloudevents = true\n{target}"
             );
             let problems =
-                loaded(&text, &[]).map_or_else(|problems| problems, |loaded| loaded.problems);
+                load_text(&text, &[]).map_or_else(|problems| problems, |loaded| loaded.problems);
             let report = problems.to_string();
             let is_reported =
                 report.contains("wrap_cloudevents: this key applies only to HTTP and Kafka");

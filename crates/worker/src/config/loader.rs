@@ -109,9 +109,9 @@ impl<'a> Loader<'a> {
         };
         let mut loader = Loader::new(path.parent().unwrap_or(Path::new("")), SecretSource::Fetch);
         let settings = make(file, &mut loader);
-        let mut found = problems.none();
-        found.add_all(loader.problems);
-        problems.extend_new(found);
+        let mut found_problems = problems.none();
+        found_problems.add_all(loader.problems);
+        problems.extend_new(found_problems);
         document.locate(&mut problems);
         match settings {
             Some(settings) if !problems.has_errors() => Ok(Loaded {
@@ -163,7 +163,7 @@ impl<'a> Loader<'a> {
     }
 
     /// Returns the `Ok` value, or records the error and returns `None`.
-    pub fn take<T>(&mut self, at: &KeyPath, result: Result<T, impl ToString>) -> Option<T> {
+    pub fn ok_or_report<T>(&mut self, at: &KeyPath, result: Result<T, impl ToString>) -> Option<T> {
         result
             .map_err(|message| self.error(at.clone(), message.to_string()))
             .ok()
@@ -186,7 +186,7 @@ impl<'a> Loader<'a> {
     /// Reads a signing secret. Returns an empty list if the secret is unusable.
     pub fn signing_secrets(&mut self, at: &KeyPath, secret_ref: &SecretRef) -> Vec<Secret> {
         let value = self.secret(at, secret_ref);
-        let secrets = value.and_then(|value| self.take(at, decode_signing_secrets(&value)));
+        let secrets = value.and_then(|value| self.ok_or_report(at, decode_signing_secrets(&value)));
         secrets.unwrap_or_default()
     }
 
@@ -221,7 +221,7 @@ impl<'a> Loader<'a> {
             (SecretSource::Fetch, Some(secret)) => self.fetch(secret_ref, secret),
             (_, None) => secret_ref.below(self.directory).read(&ProcessEnvironment),
         };
-        let value = self.take(at, value)?;
+        let value = self.ok_or_report(at, value)?;
         value.expose().hash(&mut self.fingerprint);
         Some(value)
     }
@@ -254,9 +254,9 @@ impl<'a> Loader<'a> {
 
     /// Reads `aws.proxy`. Call this before any secret is read from AWS.
     pub fn read_aws_proxy(&mut self, text: Option<&str>) {
-        let at = KeyPath::new(&["aws", "proxy"]);
+        let key_path = KeyPath::new(&["aws", "proxy"]);
         self.aws.proxy = text.and_then(|text| {
-            self.checked_proxy(&at, text, Proxy::from_setting(text, self.directory))
+            self.checked_proxy(&key_path, text, Proxy::from_setting(text, self.directory))
         });
     }
 
@@ -266,7 +266,7 @@ impl<'a> Loader<'a> {
         text: &str,
         proxy: Result<Proxy, impl ToString>,
     ) -> Option<Proxy> {
-        let proxy = self.take(at, proxy)?;
+        let proxy = self.ok_or_report(at, proxy)?;
         self.problems.extend(proxy.warning(text, at.clone()));
         Some(proxy)
     }
@@ -281,7 +281,7 @@ impl<'a> Loader<'a> {
         let text = std::str::from_utf8(value.expose()).map_err(|_| "the secret is not valid UTF-8");
         Some(AccessKey {
             id: id.to_owned(),
-            secret: self.take(at, text)?.to_owned().into(),
+            secret: self.ok_or_report(at, text)?.to_owned().into(),
         })
     }
 }
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_with_a_newline_signs_in_each_form_that_is_valid() {
+    fn a_secret_variable_with_a_trailing_newline_signs_with_each_valid_variant() {
         for (text, expected) in [
             ("sixteen-bytes-ok", Some(1)),
             ("sixteen-bytes-ok\n", Some(2)),

@@ -15,7 +15,7 @@ use hookgate_schema::{Destination as Written, Merge as Table};
 
 use super::file::File;
 use super::loader::Loader;
-use super::{access_key, database, destination};
+use super::{database, destination, read_access_key};
 
 pub(super) fn read(
     file: &File,
@@ -23,37 +23,39 @@ pub(super) fn read(
     destination: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
-    let at = &destination.then("merge");
-    let limits = destination::limits(section, |key| destination.then(key), loader);
+    let key_path = &destination.then("merge");
+    let limits = destination::read_limits(section, |key| destination.then(key), loader);
     destination::reject_inapplicable_keys(
-        destination::MERGE,
+        destination::MERGE_KIND,
         section,
         |key| destination.then(key),
         loader,
     );
-    reject_misplaced(merge, at, loader);
-    let is_within = (1..=100_000).contains(&merge.max_events);
+    reject_misplaced(merge, key_path, loader);
+    let is_in_range = (1..=100_000).contains(&merge.max_events);
     loader.reject(
-        at.then("max_events"),
-        (!is_within).then_some("the value must be between 1 and 100000"),
+        key_path.then("max_events"),
+        (!is_in_range).then_some("the value must be between 1 and 100000"),
     );
-    let long = "the value must not exceed 1 minute, because each waiting event blocks its key";
+    let too_long_message =
+        "the value must not exceed 1 minute, because each waiting event blocks its key";
     loader.reject(
-        at.then("linger"),
-        (merge.linger.as_millis() > 60_000).then_some(long),
+        key_path.then("linger"),
+        (merge.linger.as_millis() > 60_000).then_some(too_long_message),
     );
-    let table = loader.take(&at.then("table"), table_name(&merge.table))?;
+    let table = loader.ok_or_report(&key_path.then("table"), table_name(&merge.table))?;
     let (target, statements) = match (&section.database, &merge.duckdb, &merge.stage) {
         (Some(name), None, None) => {
-            let settings = database::named(file, name, destination.then("database"), loader)?;
+            let settings =
+                database::read_by_name(file, name, destination.then("database"), loader)?;
             (
                 MergeTarget::Postgres(Database::new(settings)),
                 Statements::new(Dialect::Postgres, table),
             )
         }
         (None, Some(path), None) => {
-            let file = loader.take(
-                &at.then("duckdb"),
+            let file = loader.ok_or_report(
+                &key_path.then("duckdb"),
                 std::path::absolute(loader.directory.join(path)),
             )?;
             let program = merge.program.as_deref().unwrap_or(Path::new("duckdb"));
@@ -66,11 +68,11 @@ pub(super) fn read(
                 Statements::new(Dialect::DuckDb, table),
             )
         }
-        (None, None, Some(url)) => stage(url, merge, table, at, loader)?,
+        (None, None, Some(url)) => read_stage(url, merge, table, key_path, loader)?,
         _ => {
             let message = "exactly one merge target is required\n\
                 hint: set one of the destination's `database`, `merge.duckdb` or `merge.stage`";
-            loader.error(at.clone(), message);
+            loader.error(key_path.clone(), message);
             return None;
         }
     };
@@ -108,23 +110,23 @@ fn reject_misplaced(merge: &Table, at: &KeyPath, loader: &mut Loader<'_>) {
     }
 }
 
-fn stage(
+fn read_stage(
     url: &str,
     merge: &Table,
     table: &str,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<(MergeTarget, Statements)> {
-    let key = access_key(
+    let key = read_access_key(
         at,
         merge.access_key.as_deref(),
         merge.secret.as_ref(),
         loader,
     );
     let endpoint = merge.endpoint.as_deref();
-    let endpoint =
-        endpoint.and_then(|url| loader.take(&at.then("endpoint"), destination::parse_url(url)));
-    let location = loader.take(&at.then("stage"), Location::read(url))?;
+    let endpoint = endpoint
+        .and_then(|url| loader.ok_or_report(&at.then("endpoint"), destination::parse_url(url)));
+    let location = loader.ok_or_report(&at.then("stage"), Location::read(url))?;
     // The credentials in the environment are for AWS and must not be sent to Google.
     let keyless = "this key is required for gs://\n\
         hint: create a Cloud Storage HMAC key, and set `access_key` and `secret`";
@@ -145,7 +147,7 @@ fn stage(
         _ => Err("the value must be \"snowflake\" or \"bigquery\"\n\
              hint: choose the warehouse that loads the staged files"),
     };
-    let statements = Statements::new(loader.take(&at.then("warehouse"), dialect)?, table);
+    let statements = Statements::new(loader.ok_or_report(&at.then("warehouse"), dialect)?, table);
     let stage = Stage::new(StageSettings {
         location,
         region: merge.region.clone(),

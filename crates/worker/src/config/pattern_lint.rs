@@ -8,7 +8,8 @@ use hookgate_engine::routing::route::{LIST_SEPARATOR, NOTIFICATION_PREFIX, Route
 
 use super::loader::Loader;
 
-const EMPTY: &str = "give at least one pattern, or leave the setting out to match everything";
+const EMPTY_LIST_MESSAGE: &str =
+    "give at least one pattern, or leave the setting out to match everything";
 
 /// The GitHub events that always have an action, which the plugin appends to the type.
 const GITHUB_EVENTS_WITH_ACTION: &str = "branch_protection_rule check_run check_suite code_scanning_alert commit_comment \
@@ -24,7 +25,10 @@ pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Lo
             if let Some(hint) = hint_for(pattern) {
                 loader.warn(
                     at.then(key),
-                    format!("{}\nhint: {hint}", never_matches(list, pattern, reason)),
+                    format!(
+                        "{}\nhint: {hint}",
+                        never_matches_warning(list, pattern, reason)
+                    ),
                 );
             }
         }
@@ -34,26 +38,26 @@ pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Lo
             "tenant",
             &route.tenant,
             "no tenant can have such a name",
-            impossible_name,
+            name_pattern_hint,
         );
     }
     warn(
         "source",
         &route.source,
         "no source can have such a name",
-        |pattern| list_hint(pattern).or_else(|| impossible_source(pattern)),
+        |pattern| list_hint(pattern).or_else(|| source_pattern_hint(pattern)),
     );
     warn(
         "type",
         &route.kind,
         "no source has such a type",
-        impossible_type,
+        type_pattern_hint,
     );
     warn(
         "type",
         &route.kind,
         "no notification has such a type",
-        impossible_notification,
+        notification_pattern_hint,
     );
     if route.names_notifications() && !route.names_source(SYSTEM) {
         loader.warn(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
@@ -65,13 +69,16 @@ pub(super) fn check_filter(route: &Route, filter: &Script, at: &KeyPath, loader:
         loader.warn(at.clone(), warning);
     }
     for kind in filter.compared_types() {
-        if let Some(hint) = impossible_comparison(route, &kind) {
-            loader.warn(at.clone(), format!("{}\nhint: {hint}", never_equals(&kind)));
+        if let Some(hint) = comparison_hint(route, &kind) {
+            loader.warn(
+                at.clone(),
+                format!("{}\nhint: {hint}", never_equal_warning(&kind)),
+            );
         }
     }
 }
 
-pub(super) fn never_equals(kind: &str) -> String {
+pub(super) fn never_equal_warning(kind: &str) -> String {
     format!(
         "`event.type` is never `{}` in this route",
         kind.escape_debug()
@@ -79,22 +86,22 @@ pub(super) fn never_equals(kind: &str) -> String {
 }
 
 /// Returns a hint if no event of a route can have exactly this type.
-pub(super) fn impossible_comparison(route: &Route, kind: &str) -> Option<String> {
+pub(super) fn comparison_hint(route: &Route, kind: &str) -> Option<String> {
     if kind.contains('*') {
         Some("a comparison has no wildcard, so use `event.type.startswith(…)`".into())
-    } else if impossible_type(kind).is_some() {
+    } else if type_pattern_hint(kind).is_some() {
         Some("compare the whole type, as in 'github.push' or 'github.issues.opened'".into())
     } else if kind.starts_with(NOTIFICATION_PREFIX) && !route.matches_type(SYSTEM, kind)
         || !route.matches_type("", kind)
     {
         Some("add it to the route's `type`".into())
     } else {
-        impossible_notification(kind)
+        notification_pattern_hint(kind)
     }
 }
 
 /// Returns the warning about one of the patterns in `list`.
-pub(super) fn never_matches(list: &str, pattern: &str, reason: &str) -> String {
+pub(super) fn never_matches_warning(list: &str, pattern: &str, reason: &str) -> String {
     if list == pattern {
         format!("this route can never match, because {reason}")
     } else {
@@ -108,7 +115,7 @@ pub(super) fn never_matches(list: &str, pattern: &str, reason: &str) -> String {
 /// Returns a hint if a string was meant as a list.
 fn list_hint(pattern: &str) -> Option<String> {
     if pattern.is_empty() {
-        return Some(EMPTY.into());
+        return Some(EMPTY_LIST_MESSAGE.into());
     }
     let items = pattern
         .split([',', ';', '|', ' '])
@@ -118,7 +125,7 @@ fn list_hint(pattern: &str) -> Option<String> {
         .then(|| format!("write several patterns as a list, such as {items:?}"))
 }
 
-fn impossible_notification(pattern: &str) -> Option<String> {
+fn notification_pattern_hint(pattern: &str) -> Option<String> {
     let types = NotificationKind::TYPES;
     (pattern.starts_with(NOTIFICATION_PREFIX)
         && !types.iter().any(|kind| matches_pattern(pattern, kind)))
@@ -126,7 +133,7 @@ fn impossible_notification(pattern: &str) -> Option<String> {
 }
 
 /// Returns a hint if a pattern for providers' types is a mistake.
-pub(super) fn impossible_type(pattern: &str) -> Option<String> {
+pub(super) fn type_pattern_hint(pattern: &str) -> Option<String> {
     // Some providers have spaces in their types, as in `Order Created`.
     let has_several_types = pattern.split(' ').filter(|word| word.contains('.')).count() > 1;
     let plugin = pattern.split(['.', '*']).next().unwrap_or_default();
@@ -165,28 +172,30 @@ pub(super) fn impossible_type(pattern: &str) -> Option<String> {
     }
 }
 
-/// Like [`impossible_name`], but allows the `OWNER_SOURCE` of a shared source.
-pub(super) fn impossible_source(pattern: &str) -> Option<String> {
-    let is_shared = pattern
-        .split_once('_')
-        .is_some_and(|(owner, name)| impossible_name(owner).or(impossible_name(name)).is_none());
-    impossible_name(pattern).filter(|_| !is_shared)
+/// Like [`name_pattern_hint`], but allows the `OWNER_SOURCE` of a shared source.
+pub(super) fn source_pattern_hint(pattern: &str) -> Option<String> {
+    let is_shared = pattern.split_once('_').is_some_and(|(owner, name)| {
+        name_pattern_hint(owner)
+            .or(name_pattern_hint(name))
+            .is_none()
+    });
+    name_pattern_hint(pattern).filter(|_| !is_shared)
 }
 
 /// Returns a hint if no tenant or source can have a name that matches `pattern`.
-pub(super) fn impossible_name(pattern: &str) -> Option<String> {
-    let is_possible = |pattern: &str| {
+pub(super) fn name_pattern_hint(pattern: &str) -> Option<String> {
+    let is_valid_pattern = |pattern: &str| {
         let is_allowed =
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '*';
         !pattern.is_empty() && pattern.chars().all(is_allowed)
     };
-    if is_possible(pattern) || pattern == SYSTEM {
+    if is_valid_pattern(pattern) || pattern == SYSTEM {
         return None;
     }
-    let cleaned = pattern.trim().trim_matches('/').to_ascii_lowercase();
-    Some(match cleaned.split_once('/') {
-        None if is_possible(&cleaned) => format!("write \"{cleaned}\""),
-        Some((tenant, source)) if is_possible(tenant) && is_possible(source) => {
+    let normalized = pattern.trim().trim_matches('/').to_ascii_lowercase();
+    Some(match normalized.split_once('/') {
+        None if is_valid_pattern(&normalized) => format!("write \"{normalized}\""),
+        Some((tenant, source)) if is_valid_pattern(tenant) && is_valid_pattern(source) => {
             format!(
                 "the tenant \"{tenant}\" and the source \"{source}\" have separate keys, `tenant` and `source`"
             )

@@ -20,7 +20,11 @@ impl WorkerSections {
         let api_file = api_tenant.map(|settings| self.tenant_file(tenant, settings));
         let tenant_file = api_file.as_ref().unwrap_or(&self.file);
         let loader = &mut self.loader(SecretSource::Preview);
-        let mut lists = vec![(false, routes::global(&self.file, loader), &self.file.routes)];
+        let mut lists = vec![(
+            false,
+            routes::read_global(&self.file, loader),
+            &self.file.routes,
+        )];
         if let Some(tenant_section) = tenant_file.tenants.get(tenant) {
             lists.push((
                 true,
@@ -28,13 +32,13 @@ impl WorkerSections {
                 &tenant_section.routes,
             ));
         }
-        let all: Vec<_> = lists
+        let all_routes: Vec<_> = lists
             .iter()
             .flat_map(|(_, routes, _)| routes)
             .cloned()
             .collect();
         let mut previewer = Previewer {
-            index: routes::index(tenant_file, &all),
+            index: routes::build_index(tenant_file, &all_routes),
             has_time_limit: audience != Audience::Operator,
             ..Previewer::default()
         };
@@ -57,7 +61,7 @@ impl WorkerSections {
                     .tenant
                     .map_or(audience != Audience::Tenant, |owner| owner == tenant)
                 {
-                    let previewed = self.previewed(file, &declared, audience);
+                    let previewed = self.previewed_destination(file, &declared, audience);
                     previewer.destinations.insert(declared.name, previewed);
                 }
             }
@@ -65,29 +69,29 @@ impl WorkerSections {
         previewer
     }
 
-    fn previewed(
+    fn previewed_destination(
         &self,
         file: &File,
         declared: &DeclaredDestination<'_>,
         audience: Audience,
     ) -> PreviewedDestination {
-        let written = declared.section;
+        let section = declared.section;
         let loader = &mut self.loader(SecretSource::Preview);
         let hides_settings = audience != Audience::Operator && !file.is_api_tenant;
-        let fixed = written
+        let configured_headers = section
             .template
             .iter()
             .flat_map(|template| template.headers.keys())
-            .chain(written.headers.keys())
+            .chain(section.headers.keys())
             .filter(|_| hides_settings);
-        let mut hidden_headers: Vec<_> = fixed
-            .chain(written.secret_headers.keys())
+        let mut hidden_headers: Vec<_> = configured_headers
+            .chain(section.secret_headers.keys())
             .map(|name| name.to_ascii_lowercase())
             .collect();
-        if written.basic_auth.is_some() || written.oauth2.is_some() {
+        if section.basic_auth.is_some() || section.oauth2.is_some() {
             hidden_headers.push("authorization".into());
         }
-        if !written.secrets.is_empty() {
+        if !section.secrets.is_empty() {
             hidden_headers
                 .extend(["webhook-id", "webhook-timestamp", "webhook-signature"].map(Into::into));
         }
@@ -96,7 +100,7 @@ impl WorkerSections {
                 Some(ConfiguredDestination::Http(http)) => Some(http),
                 _ => None,
             },
-            reshaper: reshape::read(file, written, &declared.at, loader).unwrap_or_default(),
+            reshaper: reshape::read(file, section, &declared.at, loader).unwrap_or_default(),
             hidden_headers,
             hides_path: hides_settings,
             hides_refetch: hides_settings || audience == Audience::Tenant,

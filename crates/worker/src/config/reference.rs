@@ -2,31 +2,33 @@
 
 use hookgate_config::reference;
 
-const PAGE: &str = include_str!("../../../../docs/reference/configuration.md");
+const REFERENCE_PAGE: &str = include_str!("../../../../docs/reference/configuration.md");
 
 /// Returns the reference's example of a `worker.toml`.
 fn worker_example() -> &'static str {
-    let (_, part) = PAGE.split_once("## Keys of `worker.toml` only").unwrap();
+    let (_, part) = REFERENCE_PAGE
+        .split_once("## Keys of `worker.toml` only")
+        .unwrap();
     reference::first_example(part).unwrap()
 }
 
 #[test]
 fn every_key_is_in_the_reference_with_its_default() {
     let example = worker_example();
-    let worker_part = &PAGE[PAGE.find("## `[destinations.NAME]`").unwrap()..];
+    let worker_part = &REFERENCE_PAGE[REFERENCE_PAGE.find("## `[destinations.NAME]`").unwrap()..];
     for section in worker_part.split("## `").skip(1) {
         let (table, text) = section.split_once('`').unwrap();
         // Only `hookgate.toml` has this table.
         if table == "[worker]" {
             continue;
         }
-        let mut documented = Vec::new();
+        let mut documented_keys = Vec::new();
         for row in text.lines().filter_map(|line| line.strip_prefix("| `")) {
             assert!(
                 row.contains("Default") || row.contains("Required"),
                 "{table} {row}"
             );
-            documented.extend(row.split('`').next());
+            documented_keys.extend(row.split('`').next());
         }
         let heading = table.replace("destinations.NAME]", "destinations.billing]");
         let with_unknown_key = if example.contains(&heading) {
@@ -38,11 +40,11 @@ fn every_key_is_in_the_reference_with_its_default() {
             .err()
             .unwrap()
             .to_string();
-        assert_eq!(reference::expected_keys(&error), documented, "{table}");
+        assert_eq!(reference::expected_keys(&error), documented_keys, "{table}");
     }
 }
 
 #[test]
 fn the_example_in_the_reference_is_a_valid_configuration() {
-    super::tests::loaded(worker_example(), &[]).unwrap();
+    super::tests::load_text(worker_example(), &[]).unwrap();
 }

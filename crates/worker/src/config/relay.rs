@@ -8,25 +8,27 @@ use tokio_util::sync::CancellationToken;
 
 use super::file::{File, Outbox};
 use super::loader::Loader;
-use super::{backoff, database, destination, reject_unused};
+use super::{database, destination, read_backoff, reject_unused};
 use crate::relay::{self, DestinationLimits, Relay};
 
 /// The maximum number of outbox rows held in memory per destination. Each row can be up to 1 MiB.
 const MAX_CONCURRENCY: usize = 1_000;
 
 pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Option<Relay> {
-    let at = |key| KeyPath::new(&["outbox", key]);
+    let key_path = |key| KeyPath::new(&["outbox", key]);
     reject_worker_sections(file, loader);
-    let none = "no destinations are configured\n\
+    let no_destinations_message = "no destinations are configured\n\
         hint: add [destinations.NAME] for each value in the outbox's `destination` column";
     loader.reject(
         KeyPath::new(&["destinations"]),
-        file.destinations.is_empty().then_some(none),
+        file.destinations
+            .is_empty()
+            .then_some(no_destinations_message),
     );
-    let is_within = (1..=60_000).contains(&outbox.poll.as_millis());
+    let is_in_range = (1..=60_000).contains(&outbox.poll.as_millis());
     loader.reject(
-        at("poll"),
-        (!is_within).then_some("the value must be between 1 ms and 1 minute"),
+        key_path("poll"),
+        (!is_in_range).then_some("the value must be between 1 ms and 1 minute"),
     );
 
     super::reshape::reject_all(
@@ -35,51 +37,60 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
         loader,
     );
     let mut destinations = Destinations::new();
-    let mut lanes = Vec::new();
+    let mut destination_limits = Vec::new();
     for (name, section) in &file.destinations {
-        let at = |key: &str| KeyPath::new(&["destinations", name, key]);
-        let many = "the value must not exceed 1000\nhint: lower the value and run more relays";
+        let key_path = |key: &str| KeyPath::new(&["destinations", name, key]);
+        let too_many_message =
+            "the value must not exceed 1000\nhint: lower the value and run more relays";
         loader.reject(
-            at("max_concurrent"),
-            (section.max_concurrent > MAX_CONCURRENCY).then_some(many),
+            key_path("max_concurrent"),
+            (section.max_concurrent > MAX_CONCURRENCY).then_some(too_many_message),
         );
         let destination = match (&section.database, &section.queue) {
             (Some(_), _) => {
                 let message =
                     "a relay sends only to HTTP and SQS\nhint: set `url` or `queue` instead";
-                loader.error(at("database"), message);
+                loader.error(key_path("database"), message);
                 None
             }
-            (None, Some(url)) => Some(destination::queue(
+            (None, Some(url)) => Some(destination::sqs_destination(
                 (url, None),
                 section,
                 file.retry.attempts(),
-                at,
+                key_path,
                 loader,
             )),
-            (None, None) => super::http::read(section, &file.retry, at, loader),
+            (None, None) => super::http::read(section, &file.retry, key_path, loader),
         };
         destinations.extend(destination.map(|destination| (name.clone(), destination)));
-        lanes.push(DestinationLimits {
+        destination_limits.push(DestinationLimits {
             name: name.as_str().into(),
             max_concurrent: section.max_concurrent,
             timeout: section.timeout,
         });
     }
-    let access = super::admin::access(&file.admin, loader);
-    let backoff = backoff(&file.retry, loader);
+    let access = super::admin::read_access(&file.admin, loader);
+    let backoff = read_backoff(&file.retry, loader);
     let missing = "this key is required\n\
         hint: set it to the name of the database in [databases] that contains the outbox";
-    let named = loader.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
+    let database_name = loader.ok_or_report(
+        &key_path("database"),
+        outbox.database.as_ref().ok_or(missing),
+    )?;
     reject_unused(file, loader);
     Some(Relay {
-        outbox: relay::Outbox::new(database::named(file, named, at("database"), loader)?),
+        outbox: relay::Outbox::new(database::read_by_name(
+            file,
+            database_name,
+            key_path("database"),
+            loader,
+        )?),
         poll: outbox.poll,
         backoff,
         admin: file.admin.listen,
         access,
         destinations,
-        lanes,
+        lanes: destination_limits,
         failing: relay::FailingRows::default(),
         telemetry: Telemetry::default(),
         stop: CancellationToken::new(),

@@ -14,7 +14,7 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_history::HistorySettings;
 
 use super::sections::WorkerSections;
-use super::{Loaded, load_file, standalone};
+use super::{Loaded, load_file, read_standalone_worker};
 use crate::assembly::StandaloneWorker;
 use crate::assembly::plan::WorkerPlan;
 
@@ -44,21 +44,22 @@ impl ReloadableFile {
     /// Loads the file and its secrets. Blocks while secrets are fetched from AWS.
     pub fn load(&mut self) -> Result<Loaded<StandaloneWorker<ConfiguredDestination>>, Problems> {
         // Each file's state is recorded before it is read, so that the next poll detects a change during the load.
-        let before = std::mem::take(&mut self.files);
-        self.files = WatchedFiles::default().with(config_path(&self.path), &before, read_regular);
+        let old_files = std::mem::take(&mut self.files);
+        self.files =
+            WatchedFiles::default().with(config_path(&self.path), &old_files, read_regular);
         let loaded = load_file(&self.path, |file, loader| {
             let references = file.references(loader.directory);
             let paths = references
                 .iter()
                 .filter_map(|secret| Some(secret.path()?.to_owned()));
-            self.files = std::mem::take(&mut self.files).with(paths, &before, read_regular);
+            self.files = std::mem::take(&mut self.files).with(paths, &old_files, read_regular);
             if let Some(active) = &self.active {
                 // Other settings would discard the values that cannot be fetched again during an outage.
                 loader.aws.proxy.clone_from(&active.aws_proxy);
             }
             self.secrets.fetch(&loader.aws, None, &references);
             swap(&mut self.secrets, &mut loader.aws_secrets);
-            let worker = standalone(&file, loader);
+            let worker = read_standalone_worker(&file, loader);
             swap(&mut self.secrets, &mut loader.aws_secrets);
             let sections = WorkerSections {
                 file,
@@ -101,13 +102,13 @@ impl ReloadableFile {
         };
         let references: Vec<SecretRef> = active.references();
         self.secrets.fetch(&aws, None, &references);
-        let fixed = active
+        let fixed_secrets = active
             .file
             .queue
             .secret
             .iter()
             .chain(&active.file.admin.token);
-        self.secrets.keep(references.iter().chain(fixed));
+        self.secrets.keep(references.iter().chain(fixed_secrets));
         if self.secrets.take_changed().is_empty() {
             return None;
         }

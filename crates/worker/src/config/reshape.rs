@@ -23,7 +23,7 @@ use super::loader::{Fingerprint, Loader, SecretSource};
 const MAX_HEADERS: usize = 32;
 
 /// Compiles a filter or template. Those of the API's tenants run in the sandbox.
-pub(super) fn script(
+pub(super) fn compile_script(
     file: &File,
     source: &str,
     (format, step): (Format, ReshapeStep),
@@ -37,13 +37,13 @@ pub(super) fn script(
     {
         return Some(filter.clone());
     }
-    let analysis = loader.take(at, validate(source, format))?;
+    let analysis = loader.ok_or_report(at, validate(source, format))?;
     let program: Arc<dyn Program> = if file.is_api_tenant {
         loader
-            .take(at, file.programs.as_ref().ok_or("there is no sandbox"))?
+            .ok_or_report(at, file.programs.as_ref().ok_or("there is no sandbox"))?
             .template(source, format)
     } else {
-        Arc::new(loader.take(at, Template::compile(source, format))?)
+        Arc::new(loader.ok_or_report(at, Template::compile(source, format))?)
     };
     if matches!(loader.secrets, SecretSource::Preview) {
         program.prepare();
@@ -76,11 +76,11 @@ pub(super) fn reject_all(file: &File, message: &str, loader: &mut Loader<'_>) {
             loader.error(declared.at.then(key), message);
         }
     }
-    let owned = file
+    let tenant_routes = file
         .tenants
         .iter()
         .map(|(tenant, tenant_section)| (Some(&**tenant), &tenant_section.routes));
-    for (owner, routes) in owned.chain([(None, &file.routes)]) {
+    for (owner, routes) in tenant_routes.chain([(None, &file.routes)]) {
         for (index, _) in routes
             .iter()
             .enumerate()
@@ -111,29 +111,29 @@ pub(super) fn read(
         refetch: section
             .refetch
             .as_ref()
-            .and_then(|table| refetch(file, table, &at.then("refetch"), loader)),
-        transform: transform(file, section, &at.then("transform"), loader),
+            .and_then(|table| read_refetch(file, table, &at.then("refetch"), loader)),
+        transform: read_transform(file, section, &at.then("transform"), loader),
         template: section
             .template
             .as_ref()
-            .map(|table| template(file, (section, table), &at.then("template"), loader))
+            .map(|table| read_template(file, (section, table), &at.then("template"), loader))
             .unwrap_or_default(),
     }))
 }
 
-fn refetch(
+fn read_refetch(
     file: &File,
     table: &RefetchTable,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Refetch> {
-    let is_within = (1..=MAX_LARGE_BODY).contains(&table.max_body.0);
+    let is_in_range = (1..=MAX_LARGE_BODY).contains(&table.max_body.0);
     loader.reject(
         at.then("max_body"),
-        (!is_within).then_some("the value must be between 1 byte and 32 MiB"),
+        (!is_in_range).then_some("the value must be between 1 byte and 32 MiB"),
     );
     let url = loader
-        .take(
+        .ok_or_report(
             &at.then("url"),
             table.url.as_deref().ok_or("this key is required"),
         )?
@@ -145,8 +145,8 @@ fn refetch(
         .map(|start| url.split_at(start))
         .filter(|(origin, _)| !origin.contains('{'));
     let message = "the URL needs a fixed scheme and host, followed by a path\nhint: write a URL such as \"https://api.example.com/events/{{ body.id }}\"";
-    let (origin, path) = loader.take(&at.then("url"), parts.ok_or(message))?;
-    let mut api = super::http::client(
+    let (origin, path) = loader.ok_or_report(&at.then("url"), parts.ok_or(message))?;
+    let mut api = super::http::read_client(
         &table.as_destination(Some(origin)),
         &Retry::default(),
         |key| at.then(key),
@@ -154,7 +154,7 @@ fn refetch(
     )?;
     api.call.mask_settings([path]);
     Some(Refetch {
-        path: script(
+        path: compile_script(
             file,
             path,
             (Format::Path, ReshapeStep::Refetch),
@@ -169,18 +169,18 @@ fn refetch(
     })
 }
 
-fn transform(
+fn read_transform(
     file: &File,
     section: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Script> {
     let name = section.transform.as_ref()?.trim().to_ascii_lowercase();
-    let guarded =
+    let conflict_message =
         "this key cannot be combined with `first_sequence`, because items have no sequence numbers";
-    loader.reject(at.clone(), section.first_sequence.map(|_| guarded));
+    loader.reject(at.clone(), section.first_sequence.map(|_| conflict_message));
     let missing = "this program has no WebAssembly sandbox\nhint: move the destination to hookgate.toml, and run `hookgate serve --role worker`";
-    let programs = loader.take(at, file.programs.as_ref().ok_or(missing))?;
+    let programs = loader.ok_or_report(at, file.programs.as_ref().ok_or(missing))?;
     let path = section
         .transform_file()
         .map(|path| loader.directory.join(path));
@@ -191,7 +191,7 @@ fn transform(
     let source = path
         .as_deref()
         .map_or(TransformSource::BuiltIn(&name), TransformSource::File);
-    let loaded = loader.take(
+    let loaded = loader.ok_or_report(
         at,
         programs.transform(source, section.transform_options.json()),
     )?;
@@ -209,7 +209,7 @@ fn transform(
 }
 
 /// Returns the source, the format and the media type of the body.
-fn body<'a>(
+fn read_body<'a>(
     table: &'a TemplateTable,
     at: &KeyPath,
     loader: &mut Loader<'_>,
@@ -239,8 +239,8 @@ fn body<'a>(
         ),
         (Some(_), _) => Err("the value must be `slack` or `pagerduty`"),
     };
-    let (format, media_type) = loader.take(&at.then("format"), format)?;
-    let source = loader.take(&at.then("preset"), source)?;
+    let (format, media_type) = loader.ok_or_report(&at.then("format"), format)?;
+    let source = loader.ok_or_report(&at.then("preset"), source)?;
     let is_misplaced =
         !table.secret_fields.is_empty() && (source.is_none() || format != Format::Json);
     loader.reject(
@@ -257,10 +257,11 @@ fn header_name(
 ) -> Result<HeaderName, &'static str> {
     let name = HeaderName::try_from(name)
         .map_err(|_| "this is not a valid header name\nhint: use letters, digits and hyphens")?;
-    let mut fixed = section.headers.keys().chain(section.secret_headers.keys());
+    let mut configured_headers = section.headers.keys().chain(section.secret_headers.keys());
     if is_reserved(&name) {
         Err("only Hookgate can set this header\nhint: choose another name")
-    } else if fixed.any(|other| is_same_name(&other.to_ascii_lowercase(), name.as_str()))
+    } else if configured_headers
+        .any(|other| is_same_name(&other.to_ascii_lowercase(), name.as_str()))
         || earlier.headers.iter().any(|(other, _)| *other == name)
     {
         Err("this header is set twice\nhint: header names are not case-sensitive")
@@ -271,14 +272,14 @@ fn header_name(
     }
 }
 
-fn template(
+fn read_template(
     file: &File,
     (section, table): (&Written, &TemplateTable),
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> RequestTemplate {
     let compile = |source: &str, format, at: KeyPath, loader: &mut Loader<'_>| {
-        script(file, source, (format, ReshapeStep::Template), &at, loader)
+        compile_script(file, source, (format, ReshapeStep::Template), &at, loader)
     };
     for (key, is_set) in [
         ("path", table.path.is_some()),
@@ -292,7 +293,7 @@ fn template(
         );
     }
     let mut template = RequestTemplate::default();
-    if let Some((source, format, media_type)) = body(table, at, loader) {
+    if let Some((source, format, media_type)) = read_body(table, at, loader) {
         let message =
             "a new body cannot be combined with `request = \"original\"`\nhint: remove one of them";
         loader.reject(
@@ -311,11 +312,11 @@ fn template(
         template.path = compile(path, Format::Path, at.then("path"), loader);
     }
     for (name, source) in &table.headers {
-        let at = at.then("headers").then(name);
-        let name = loader.take(&at, header_name(name, section, &template));
+        let key_path = at.then("headers").then(name);
+        let name = loader.ok_or_report(&key_path, header_name(name, section, &template));
         template
             .headers
-            .extend(name.zip(compile(source, Format::Header, at, loader)));
+            .extend(name.zip(compile(source, Format::Header, key_path, loader)));
     }
     template
 }

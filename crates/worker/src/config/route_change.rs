@@ -19,7 +19,7 @@ impl WorkerSections {
         before: Tenant,
         after: Tenant,
     ) -> BTreeSet<String> {
-        losing_routes(
+        names_losing_routes(
             &self.routes_for(tenant, before),
             &self.routes_for(tenant, after),
         )
@@ -35,7 +35,7 @@ impl WorkerSections {
     }
 }
 
-fn losing_routes(before: &[Route], after: &[Route]) -> BTreeSet<String> {
+fn names_losing_routes(before: &[Route], after: &[Route]) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for old in before {
         if after.contains(old) || is_replaced(old, before, after) {
@@ -70,8 +70,9 @@ fn is_replaced(old: &Route, before: &[Route], after: &[Route]) -> bool {
 
 /// Returns whether a relation holds between the sources of two routes, and between their types.
 fn compare(first: &Route, second: &Route, relation: fn(&str, &str) -> bool) -> bool {
-    let both = |has: fn(&Route) -> bool| has(first) && has(second);
-    (both(Route::names_notifications) || both(|route| route.provider_kinds().next().is_some()))
+    let both_routes = |has: fn(&Route) -> bool| has(first) && has(second);
+    (both_routes(Route::names_notifications)
+        || both_routes(|route| route.provider_kinds().next().is_some()))
         && relation(&first.source, &second.source)
         && relation(&first.kind, &second.kind)
 }
@@ -148,7 +149,7 @@ mod tests {
             ("s* * a, g* * b", "s* * b, g* * b", ""),
             ("* hookgate.* a", "* * b", "a"),
         ] {
-            let names: Vec<_> = losing_routes(&parse(before), &parse(after))
+            let names: Vec<_> = names_losing_routes(&parse(before), &parse(after))
                 .into_iter()
                 .collect();
             assert_eq!(names.join(" "), expected, "{before} -> {after}");

@@ -17,7 +17,7 @@ use super::loader::Loader;
 use super::{pattern_lint, reshape};
 
 /// The maximum length of the name of a tenant's destination.
-const MAX_NAME: usize = 63;
+const MAX_NAME_LENGTH: usize = 63;
 
 /// The destinations that routes can name.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ struct RouteScope<'a> {
 }
 
 impl RouteScope<'_> {
-    fn global(&self) -> &BTreeMap<String, Destination> {
+    fn global_destinations(&self) -> &BTreeMap<String, Destination> {
         &self.outer.unwrap_or(self.file).destinations
     }
 }
@@ -69,7 +69,7 @@ pub(super) fn for_tenant(
 }
 
 /// Returns only the global routes.
-pub(super) fn global(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
+pub(super) fn read_global(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
     read_list(RouteScope { file, outer: None }, None, &file.routes, loader)
 }
 
@@ -80,20 +80,20 @@ fn read_list(
     loader: &mut Loader<'_>,
 ) -> Vec<(KeyPath, FilteredRoute)> {
     let routes = list.iter().enumerate().filter_map(|(index, section)| {
-        let at = table_of(owner).then("routes").element(index);
-        let route = route(scope, (owner, section), &at, loader)?;
-        pattern_lint::check(&route, owner.is_some(), &at, loader);
+        let key_path = table_of(owner).then("routes").element(index);
+        let route = read_route(scope, (owner, section), &key_path, loader)?;
+        pattern_lint::check(&route, owner.is_some(), &key_path, loader);
         let filter = section
             .when
             .as_ref()
-            .map(|source| filter(scope, source, &route, &at.then("when"), loader));
-        Some((at, (route, filter)))
+            .map(|source| compile_filter(scope, source, &route, &key_path.then("when"), loader));
+        Some((key_path, (route, filter)))
     });
     routes.collect()
 }
 
 /// Indexes routes that begin with the global ones. `file` has their tenants.
-pub(super) fn index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> RouteIndex {
+pub(super) fn build_index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> RouteIndex {
     let tenants = file.tenants.iter().map(|(name, tenant)| {
         let rule = TenantRule {
             unmatched: tenant.unmatched,
@@ -115,7 +115,7 @@ pub(super) fn is_owned(at: &KeyPath) -> bool {
     at.keys().first().is_some_and(|table| table == "tenants")
 }
 
-fn filter(
+fn compile_filter(
     scope: RouteScope<'_>,
     source: &str,
     route: &Route,
@@ -126,10 +126,10 @@ fn filter(
         loader.warn(at.clone(), "this filter has no effect, because `to = []` does not keep an event from other routes\nhint: put the opposite condition on those routes");
     }
     let find = |name: &String| {
-        let owned = name
+        let tenant_destination = name
             .split_once('/')
             .and_then(|(tenant, name)| scope.file.tenants.get(tenant)?.destinations.get(name));
-        owned.or(scope.global().get(name))
+        tenant_destination.or(scope.global_destinations().get(name))
     };
     if route
         .to
@@ -140,7 +140,7 @@ fn filter(
         loader.warn(at.clone(), "a destination has `first_sequence`, so an excluded event leaves a gap that parks its key\nhint: exclude only whole keys");
     }
     // A stored route is applied even if it has an error. Its events must then be parked.
-    let script = reshape::script(
+    let script = reshape::compile_script(
         scope.file,
         source,
         (Format::Condition, ReshapeStep::Filter),
@@ -155,13 +155,13 @@ fn filter(
 fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
     let file = scope.file;
     check_names(scope, loader);
-    let owned = file
+    let tenant_routes = file
         .tenants
         .iter()
         .map(|(tenant, tenant_section)| (Some(tenant.as_str()), &tenant_section.routes));
     let mut routes = Vec::new();
     let mut expected = 0;
-    for (owner, list) in std::iter::once((None, &file.routes)).chain(owned) {
+    for (owner, list) in std::iter::once((None, &file.routes)).chain(tenant_routes) {
         expected += list.len();
         routes.extend(read_list(scope, owner, list, loader));
     }
@@ -187,23 +187,26 @@ fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Fil
 
 fn check_names(scope: RouteScope<'_>, loader: &mut Loader<'_>) {
     for (tenant, tenant_section) in &scope.file.tenants {
-        let at = table_of(Some(tenant));
+        let key_path = table_of(Some(tenant));
         let message = "this is not a valid name for a tenant\n\
             hint: use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen";
-        loader.reject(at.clone(), Name::new(tenant).is_none().then_some(message));
+        loader.reject(
+            key_path.clone(),
+            Name::new(tenant).is_none().then_some(message),
+        );
         for name in tenant_section.destinations.keys() {
-            let at = at.then("destinations").then(name);
+            let key_path = key_path.then("destinations").then(name);
             let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-            let full = format!("{tenant}/{name}");
-            if !(1..=MAX_NAME).contains(&name.len()) || !name.chars().all(is_allowed) {
+            let full_name = format!("{tenant}/{name}");
+            if !(1..=MAX_NAME_LENGTH).contains(&name.len()) || !name.chars().all(is_allowed) {
                 let message = "this is not a valid name for a tenant's destination\n\
                     hint: use at most 63 letters, digits, hyphens and underscores";
-                loader.error(at, message);
-            } else if scope.global().contains_key(&full) {
+                loader.error(key_path, message);
+            } else if scope.global_destinations().contains_key(&full_name) {
                 loader.error(
-                    at,
+                    key_path,
                     format!(
-                        "a global destination is also called `{full}`\nhint: remove one of them"
+                        "a global destination is also called `{full_name}`\nhint: remove one of them"
                     ),
                 );
             }
@@ -211,7 +214,7 @@ fn check_names(scope: RouteScope<'_>, loader: &mut Loader<'_>) {
     }
 }
 
-fn route(
+fn read_route(
     scope: RouteScope<'_>,
     (owner, section): (Option<&str>, &Written),
     at: &KeyPath,
@@ -223,7 +226,7 @@ fn route(
         loader.error(at.then("tenant"), message);
     }
     let missing = "this key is required\nhint: list the destinations, or write `to = []` to drop matching events";
-    let names = loader.take(&at.then("to"), section.to.as_ref().ok_or(missing))?;
+    let names = loader.ok_or_report(&at.then("to"), section.to.as_ref().ok_or(missing))?;
     let tenant = owner
         .or(section.tenant.as_deref())
         .unwrap_or("*")
@@ -234,13 +237,13 @@ fn route(
             |all| all.as_slice().join(&LIST_SEPARATOR.to_string()),
         )
     });
-    let mut to = Vec::new();
+    let mut destination_names = Vec::new();
     for name in names {
         // A stored route outlives the global destination that it names. Its events must then be parked, and not dropped.
         let missing = scope.outer.map(|_| format!("{tenant}/{name}"));
-        to.extend(
+        destination_names.extend(
             loader
-                .take(&at.then("to"), resolve(scope, owner, &tenant, name))
+                .ok_or_report(&at.then("to"), resolve(scope, owner, &tenant, name))
                 .or(missing),
         );
     }
@@ -248,7 +251,7 @@ fn route(
         tenant,
         source,
         kind,
-        to,
+        to: destination_names,
     })
 }
 
@@ -259,47 +262,52 @@ fn resolve(
     tenant: &str,
     name: &str,
 ) -> Result<String, String> {
-    let names_of = |tenant: &str| {
+    let destinations_of = |tenant: &str| {
         scope
             .file
             .tenants
             .get(tenant)
             .map(|tenant_section| &tenant_section.destinations)
     };
-    let owns =
-        |tenant: &str, name: &str| names_of(tenant).is_some_and(|names| names.contains_key(name));
-    if let Some(owner) = owner.filter(|owner| owns(owner, name)) {
+    let owns_destination = |tenant: &str, name: &str| {
+        destinations_of(tenant).is_some_and(|names| names.contains_key(name))
+    };
+    if let Some(owner) = owner.filter(|owner| owns_destination(owner, name)) {
         return Ok(format!("{owner}/{name}"));
     }
-    if scope.global().contains_key(name) {
+    if scope.global_destinations().contains_key(name) {
         return Ok(name.to_owned());
     }
-    let shown = name.escape_debug();
+    let escaped_name = name.escape_debug();
     match (
         name.split_once('/')
-            .filter(|(other, name)| owns(other, name)),
+            .filter(|(other, name)| owns_destination(other, name)),
         owner,
     ) {
         (Some((other, _)), _) if other == tenant => Ok(name.to_owned()),
         (Some((other, _)), Some(owner)) => Err(format!(
-            "`{shown}` belongs to the tenant `{other}`, and cannot receive the events of `{owner}`\n\
+            "`{escaped_name}` belongs to the tenant `{other}`, and cannot receive the events of `{owner}`\n\
              hint: add a destination under [tenants.{owner}.destinations], or share a global one"
         )),
         (Some((other, _)), None) => Err(format!(
-            "`{shown}` can receive only the events of the tenant `{other}`\n\
+            "`{escaped_name}` can receive only the events of the tenant `{other}`\n\
              hint: move this route to [[tenants.{other}.routes]]"
         )),
         (None, _) => {
-            let own = owner
-                .and_then(names_of)
+            let tenant_destinations = owner
+                .and_then(destinations_of)
                 .into_iter()
                 .flat_map(|names| names.keys());
             let hint = nearest_of_few(
                 name,
                 "destinations",
-                own.chain(scope.global().keys()).map(String::as_str),
+                tenant_destinations
+                    .chain(scope.global_destinations().keys())
+                    .map(String::as_str),
             );
-            Err(format!("there is no destination `{shown}`\nhint: {hint}"))
+            Err(format!(
+                "there is no destination `{escaped_name}`\nhint: {hint}"
+            ))
         }
     }
 }

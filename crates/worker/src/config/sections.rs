@@ -22,8 +22,8 @@ use super::file::{
 };
 use super::loader::{Loader, SecretSource};
 use super::{
-    MigrationTargets, backoff, database, destinations, history, ignored_proxy, limits,
-    migration_targets, parking, routes,
+    MigrationTargets, database, destinations, history, ignored_proxy_note, migration_targets,
+    read_backoff, read_limits, read_parking, routes,
 };
 use crate::assembly::plan::WorkerPlan;
 use crate::config::bounds;
@@ -118,7 +118,7 @@ impl WorkerSections {
 
     /// Returns whether there is any destination or route, or the management API can add one. Otherwise no worker is started.
     pub fn delivers(&self) -> bool {
-        self.file.delivers()
+        self.file.may_deliver()
     }
 
     /// Returns whether the file itself has any destination or route.
@@ -166,9 +166,9 @@ impl WorkerSections {
     /// Returns every problem that can be found without reading a secret.
     pub fn validate(&self, sources: &[RoutedSource<'_>]) -> Vec<Problem> {
         let mut loader = self.loader(SecretSource::Skip);
-        let at = KeyPath::new(&["worker"]);
+        let key_path = KeyPath::new(&["worker"]);
         loader.reject(
-            at.then("dead_letters"),
+            key_path.then("dead_letters"),
             self.dead_letters().and_then(bounds::queue_url),
         );
         self.build(&mut loader);
@@ -179,17 +179,17 @@ impl WorkerSections {
             ("queue", &self.file.queue_database),
         ] {
             if let Some(name) = name {
-                let at = KeyPath::new(&[section, "database"]);
-                database::named(&self.file, name, at, &mut loader);
+                let key_path = KeyPath::new(&[section, "database"]);
+                database::read_by_name(&self.file, name, key_path, &mut loader);
             }
         }
         let routes = routes::read(&self.file, &mut loader);
         let is_valid = loader.first_error.is_none();
         let mut problems = loader.into_problems();
         if is_valid && self.delivers() {
-            let mut found = coverage::check(&self.file, &routes, sources);
+            let mut found_problems = coverage::check(&self.file, &routes, sources);
             // A global route may be meant for the tenants of the management API.
-            found.retain(|problem| {
+            found_problems.retain(|problem| {
                 self.file.api.is_none()
                     || problem
                         .path
@@ -197,7 +197,7 @@ impl WorkerSections {
                         .first()
                         .is_none_or(|table| table != "routes")
             });
-            problems.extend(found);
+            problems.extend(found_problems);
         }
         problems
     }
@@ -219,15 +219,15 @@ impl WorkerSections {
 
     fn build(&self, loader: &mut Loader<'_>) -> Option<WorkerPlan> {
         let file = &self.file;
-        let parking = parking(file, loader).filter(|_| loader.first_error.is_none());
-        let limits = limits(&file.queue, &KeyPath::new(&["worker"]), loader);
+        let parking = read_parking(file, loader).filter(|_| loader.first_error.is_none());
+        let limits = read_limits(&file.queue, &KeyPath::new(&["worker"]), loader);
         let (destinations, declarations) = destinations::read(file, loader);
-        let routes = routes::index(file, &routes::read(file, loader));
+        let routes = routes::build_index(file, &routes::read(file, loader));
         let mut routing = Routing::new(
             destinations,
             declarations,
             routes,
-            backoff(&file.retry, loader),
+            read_backoff(&file.retry, loader),
         );
         routing.file_tenants = Arc::new(file.tenants.keys().cloned().collect());
         Some(WorkerPlan {
@@ -242,7 +242,7 @@ impl WorkerSections {
 
     /// Returns a note if an HTTP destination ignores a proxy in the environment.
     pub fn ignored_proxy(&self) -> Option<Problem> {
-        ignored_proxy(&self.file)
+        ignored_proxy_note(&self.file)
     }
 
     /// Returns the claim store's database, if it has one that is defined.
@@ -335,12 +335,15 @@ impl WorkerSections {
 
     /// Returns the settings to record with if [`Self::history`] fails.
     pub fn unavailable_history(&self) -> Option<HistorySettings> {
-        self.file.history.as_ref().map(history::unavailable)
+        self.file
+            .history
+            .as_ref()
+            .map(history::unavailable_settings)
     }
 
     /// Returns the location of the parking store. Reads only the secrets of its database.
     pub fn parking(&self, environment: &dyn Environment) -> Result<ParkingSettings, Vec<Problem>> {
-        self.read(environment, parking)
+        self.read(environment, read_parking)
     }
 
     /// Returns the databases and the parking store. Reads only their secrets.
@@ -385,7 +388,7 @@ impl WorkerSections {
 
 fn control_location(file: &File, loader: &mut Loader<'_>) -> Option<Location> {
     let name = file.api.as_ref()?.database.as_ref()?;
-    database::store(
+    database::store_location(
         file,
         name,
         "control",

@@ -63,14 +63,14 @@ impl WorkerSections {
         }
         let tenant_file = self.tenant_file(name, tenant);
         let mut loader = self.loader(SecretSource::Skip);
-        let mut all = routes::global(&self.file, &mut loader);
-        all.extend(routes::for_tenant(
+        let mut all_routes = routes::read_global(&self.file, &mut loader);
+        all_routes.extend(routes::for_tenant(
             &tenant_file,
             Some(&self.file),
             name,
             &mut loader,
         ));
-        routes::index(&tenant_file, &all)
+        routes::build_index(&tenant_file, &all_routes)
     }
 
     /// Warns of each of a tenant's sources at which an event of an unrouted type would park its key. This method blocks.
@@ -83,7 +83,7 @@ impl WorkerSections {
         let index = self.unfiltered_routes(name, tenant);
         sources
             .iter()
-            .filter_map(|source| coverage::partly_routed(&index, source, true))
+            .filter_map(|source| coverage::partial_routes_warning(&index, source, true))
             .collect()
     }
 
@@ -114,13 +114,14 @@ impl WorkerSections {
         let routes = routes::read_for_api_tenant(&tenant_file, &self.file, &mut loader);
         let mut problems = loader.into_problems();
         if !sources.is_empty() && self.delivers() {
-            let mut all = routes::global(&self.file, &mut self.loader(SecretSource::Skip));
-            all.extend(routes.iter().cloned());
-            problems.extend(coverage::check(&tenant_file, &all, sources));
+            let mut all_routes =
+                routes::read_global(&self.file, &mut self.loader(SecretSource::Skip));
+            all_routes.extend(routes.iter().cloned());
+            problems.extend(coverage::check(&tenant_file, &all_routes, sources));
         }
         let plan = TenantPlan {
             destinations,
-            routes: routes::index(&tenant_file, &routes),
+            routes: routes::build_index(&tenant_file, &routes),
         };
         (plan, problems)
     }

@@ -14,7 +14,7 @@ to = ["orders"]
 "#;
 
 /// Loads a configuration from a temporary directory that also contains `files`.
-pub(super) fn loaded(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Problems> {
+pub(super) fn load_text(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Problems> {
     let directory = tempfile::tempdir().unwrap();
     for (name, text) in files.iter().chain([&("worker.toml", text)]) {
         std::fs::write(directory.path().join(name), text).unwrap();
@@ -37,7 +37,7 @@ fn a_minimal_file_loads_however_an_editor_saved_it() {
     ] {
         let Loaded {
             settings, problems, ..
-        } = loaded(&text, &[]).unwrap();
+        } = load_text(&text, &[]).unwrap();
         assert_eq!(problems.iter().count(), 0, "{problems}");
         assert_eq!(settings.queue.endpoint.unwrap(), "http://127.0.0.1:9324");
         assert_eq!(settings.queue.region.unwrap(), "us-east-1");
@@ -61,7 +61,7 @@ fn a_pasted_character_that_breaks_a_line_is_named() {
         ),
         ("source = “orders”", "typographic quote (U+201C)"),
     ] {
-        let output = report(loaded(
+        let output = report(load_text(
             &VALID_CONFIG.replace("source = \"orders\"", line),
             &[],
         ));
@@ -76,7 +76,7 @@ fn a_pasted_character_that_breaks_a_line_is_named() {
 fn the_region_of_an_aws_queue_is_read_from_its_url() {
     let url = "https://sqs.eu-west-1.amazonaws.com/123/hookgate.fifo";
     let text = VALID_CONFIG.replace("http://127.0.0.1:9324/000000000000/events.fifo", url);
-    let queue = loaded(&text, &[]).unwrap().settings.queue;
+    let queue = load_text(&text, &[]).unwrap().settings.queue;
     assert_eq!(
         (queue.region.as_deref(), queue.endpoint),
         (Some("eu-west-1"), None)
@@ -86,7 +86,7 @@ fn the_region_of_an_aws_queue_is_read_from_its_url() {
 #[test]
 fn byte_sizes_and_zero_durations_need_no_unit() {
     let text = VALID_CONFIG.replace("[queue]", "[queue]\nmax_bytes = '4096'\ndrain = '0'");
-    let limits = loaded(&text, &[]).unwrap().settings.limits;
+    let limits = load_text(&text, &[]).unwrap().settings.limits;
     assert_eq!((limits.max_bytes, limits.drain.as_nanos()), (4096, 0));
 }
 
@@ -96,7 +96,7 @@ fn every_error_is_reported_once_with_its_line_and_without_secrets() {
         [destinations.orders]\nurl = 'http://10.0.0.1/hunter2'\nsecrets = 'hunter2'\ntimeout = '13h'\n\
         [destinations.mail]\nsecrets = ['hunter2']\n\
         [[routes]]\nto = ['order']\n[[routes]]\nsorce = 'x'\n";
-    let found = report(loaded(text, &[]));
+    let report_text = report(load_text(text, &[]));
     for expected in [
         ":2: error: queue.url: this is not a FIFO queue",
         ":3: error: queue.visiblity: unknown key\n  hint: did you mean `visibility`?",
@@ -112,9 +112,9 @@ fn every_error_is_reported_once_with_its_line_and_without_secrets() {
         ":15: error: routes[1].sorce: unknown key",
         "12 problems",
     ] {
-        assert!(found.contains(expected), "{expected}: {found}");
+        assert!(report_text.contains(expected), "{expected}: {report_text}");
     }
-    assert!(!found.contains("hunter2"), "{found}");
+    assert!(!report_text.contains("hunter2"), "{report_text}");
 }
 
 #[test]
@@ -156,10 +156,10 @@ fn settings_that_cannot_work_as_intended_are_reported() {
             "warning: destinations.orders.timeout: an event's attempts",
         ),
     ] {
-        let found = report(loaded(&VALID_CONFIG.replace(from, to), &[]));
+        let report_text = report(load_text(&VALID_CONFIG.replace(from, to), &[]));
         assert!(
-            found.contains(expected) && found.contains("1 problem in"),
-            "{expected}: {found}"
+            report_text.contains(expected) && report_text.contains("1 problem in"),
+            "{expected}: {report_text}"
         );
     }
 }
@@ -167,13 +167,16 @@ fn settings_that_cannot_work_as_intended_are_reported() {
 #[test]
 fn a_secrets_file_is_read_as_the_gateway_reads_it() {
     let text = VALID_CONFIG.replace("[queue]", "[queue]\naccess_key = 'a'\nsecret = 'file:key'");
-    let key = loaded(&text, &[("key", "secret\r\n")])
+    let key = load_text(&text, &[("key", "secret\r\n")])
         .unwrap()
         .settings
         .key;
     assert_eq!(*key.unwrap().secret, "secret");
-    let marked = report(loaded(&text, &[("key", "\u{feff}secret")]));
-    assert!(marked.contains("byte order mark"), "{marked}");
+    let report_with_bom = report(load_text(&text, &[("key", "\u{feff}secret")]));
+    assert!(
+        report_with_bom.contains("byte order mark"),
+        "{report_with_bom}"
+    );
 }
 
 fn load_with_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
@@ -192,7 +195,8 @@ fn load_with_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
     )
 }
 
-const LISTEN: &str = "[queue.listen]\naccess_keys = { a = 'file:a.key', b = 'file:b.key' }\n";
+const LISTEN_SECTION: &str =
+    "[queue.listen]\naccess_keys = { a = 'file:a.key', b = 'file:b.key' }\n";
 
 #[test]
 fn the_queue_location_is_read_from_the_gateway_config() {
@@ -203,7 +207,7 @@ fn the_queue_location_is_read_from_the_gateway_config() {
             "https://[::1]:7",
         ),
     ] {
-        let worker = load_with_gateway(&format!("{LISTEN}{extra}"), "http://[::1]:1")
+        let worker = load_with_gateway(&format!("{LISTEN_SECTION}{extra}"), "http://[::1]:1")
             .unwrap()
             .settings;
         assert_eq!(worker.queue.url, format!("{at}/000000000000/events.fifo"));
@@ -222,14 +226,14 @@ fn settings_missing_from_the_gateway_config_are_reported() {
         ("queue.listen.address = '127.0.0.1:0'", "set a fixed port"),
         ("queue.kind = 'memory'", "cannot be consumed"),
         ("queue.kind = 'sqs'", "queue.sqs.url: this key is required"),
-        (LISTEN, "add `--allow-private`"),
+        (LISTEN_SECTION, "add `--allow-private`"),
     ] {
-        let found = report(load_with_gateway(text, "http://10.0.0.1/"));
-        assert!(found.contains(expected), "{expected}: {found}");
+        let report_text = report(load_with_gateway(text, "http://10.0.0.1/"));
+        assert!(report_text.contains(expected), "{expected}: {report_text}");
     }
 }
 
-const DATABASE: &str = r#"
+const DATABASE_CONFIG: &str = r#"
 [queue]
 url = "http://127.0.0.1:9324/000000000000/events.fifo"
 
@@ -246,18 +250,18 @@ to = ["orders"]
 #[test]
 fn a_ttl_within_the_redelivery_horizon_is_rejected_with_the_durations() {
     let load_with_extra = |extra: &str| {
-        loaded(
-            &DATABASE.replace("/shop\"", &format!("/shop\"\n{extra}")),
+        load_text(
+            &DATABASE_CONFIG.replace("/shop\"", &format!("/shop\"\n{extra}")),
             &[],
         )
     };
     let page = include_str!("../../../../docs/guides/postgres.md");
-    let documented = page
+    let documented_error = page
         .split("```")
         .find_map(|block| block.strip_prefix("text\n"));
     let expected = format!(
         ":7: error: databases.shop.processed_ttl: {}",
-        documented.unwrap()
+        documented_error.unwrap()
     );
     let output = report(load_with_extra("processed_ttl = '30days'"));
     assert!(output.contains(&expected), "{output}");
@@ -270,28 +274,29 @@ fn a_ttl_within_the_redelivery_horizon_is_rejected_with_the_durations() {
 fn a_database_config_error_is_reported_once_without_the_password() {
     let url = "/shop\"";
     let user = "database = \"shop\"";
-    let and = |line: &str, extra: &str| DATABASE.replace(line, &format!("{line}\n{extra}"));
+    let with_extra_line =
+        |line: &str, extra: &str| DATABASE_CONFIG.replace(line, &format!("{line}\n{extra}"));
     let as_parking = |text: String| text + "[parking]\ndatabase = 'shop'\n";
-    let in_url = "postgres://u:hunter2@h/a";
+    let url_with_password = "postgres://u:hunter2@h/a";
     for (text, expected) in [
         (
-            as_parking(DATABASE.replace("shop@", "shop:hunter2@")),
+            as_parking(DATABASE_CONFIG.replace("shop@", "shop:hunter2@")),
             "databases.shop.url: the URL contains a password",
         ),
         (
-            DATABASE.replace("postgres://shop@localhost/shop", "file:quoted"),
+            DATABASE_CONFIG.replace("postgres://shop@localhost/shop", "file:quoted"),
             "looks wrong (the value is in quotes",
         ),
         (
-            DATABASE.replace(user, "database = 'Shop'"),
+            DATABASE_CONFIG.replace(user, "database = 'Shop'"),
             "did you mean `shop`?",
         ),
         (
-            DATABASE.replace(user, &format!("database = '{in_url}'")),
+            DATABASE_CONFIG.replace(user, &format!("database = '{url_with_password}'")),
             "set the URL as `url` in [databases.NAME]",
         ),
         (
-            VALID_CONFIG.replace("http://127.0.0.1:1/", in_url),
+            VALID_CONFIG.replace("http://127.0.0.1:1/", url_with_password),
             "orders.url: this is a database URL",
         ),
         (
@@ -303,62 +308,65 @@ fn a_database_config_error_is_reported_once_without_the_password() {
             "databases.a: this database is not used",
         ),
         (
-            and(url, "schema = 'a-b'"),
+            with_extra_line(url, "schema = 'a-b'"),
             "schema: the value is not a valid schema name",
         ),
         (
-            and(url, "max_connections = 0"),
+            with_extra_line(url, "max_connections = 0"),
             "max_connections: the value must be greater than zero",
         ),
         (
-            and(url, "max_connections = 9000000000000"),
+            with_extra_line(url, "max_connections = 9000000000000"),
             "max_connections: the value must not exceed 10000",
         ),
         (
-            and(url, "password = 'hunter2'"),
+            with_extra_line(url, "password = 'hunter2'"),
             "password: the value is neither `env:NAME`",
         ),
         (
-            and(user, "url = 'http://a/'"),
+            with_extra_line(user, "url = 'http://a/'"),
             "orders.url: this key applies only to HTTP",
         ),
         (
-            and(user, "inbox = false"),
+            with_extra_line(user, "inbox = false"),
             "inbox: events would be discarded",
         ),
         (
-            and(user, "function = 'f(event)'"),
+            with_extra_line(user, "function = 'f(event)'"),
             "function: the value is not a valid function name",
         ),
         (
-            as_parking(DATABASE.into()) + "path = 'p'",
+            as_parking(DATABASE_CONFIG.into()) + "path = 'p'",
             "parking.database: this key cannot be combined with `parking.path` or",
         ),
     ] {
-        let found = report(loaded(&text, &[("quoted", &format!("\"{in_url}\""))]));
+        let report_text = report(load_text(
+            &text,
+            &[("quoted", &format!("\"{url_with_password}\""))],
+        ));
         assert!(
-            found.contains(expected) && found.contains("1 problem in"),
-            "{expected}: {found}"
+            report_text.contains(expected) && report_text.contains("1 problem in"),
+            "{expected}: {report_text}"
         );
-        assert!(!found.contains("hunter2"), "{found}");
+        assert!(!report_text.contains("hunter2"), "{report_text}");
     }
 }
 
 #[test]
 fn a_database_url_is_read_from_a_file_however_an_editor_saved_it() {
-    let text = DATABASE.replace("postgres://shop@localhost/shop", "file:url")
+    let text = DATABASE_CONFIG.replace("postgres://shop@localhost/shop", "file:url")
         + "[parking]\ndatabase = 'shop'";
     let expected = DatabaseSettings::from_url("postgres://u:p@h/a").unwrap();
-    let found = loaded(&text, &[("url", "\u{feff}postgres://u:p@h/a \r\n\r\n")]);
+    let load_result = load_text(&text, &[("url", "\u{feff}postgres://u:p@h/a \r\n\r\n")]);
     assert_eq!(
-        found.unwrap().settings.parking,
+        load_result.unwrap().settings.parking,
         ParkingSettings::Database(expected)
     );
 }
 
 #[test]
 fn invalid_relay_settings_are_reported() {
-    let good = "[outbox]\ndatabase = 'a'\n[databases.a]\nurl = 'postgres://localhost/a'\n\
+    let valid_config = "[outbox]\ndatabase = 'a'\n[databases.a]\nurl = 'postgres://localhost/a'\n\
         [destinations.b]\nqueue = 'https://sqs.eu-west-1.amazonaws.com/1/b.fifo'\n";
     let problems_for = |text: &str| {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -368,7 +376,7 @@ fn invalid_relay_settings_are_reported() {
             .map(|problems| problems.to_string())
     };
     assert_eq!(
-        problems_for(&format!("\u{feff}{}", good.replace('\n', " \r\n"))),
+        problems_for(&format!("\u{feff}{}", valid_config.replace('\n', " \r\n"))),
         None
     );
     for (from, to, expected) in [
@@ -410,10 +418,10 @@ fn invalid_relay_settings_are_reported() {
             "use separate files",
         ),
     ] {
-        let problems_for = problems_for(&good.replace(from, to)).expect(expected);
+        let problems_for = problems_for(&valid_config.replace(from, to)).expect(expected);
         assert!(problems_for.contains(expected), "{problems_for}");
     }
-    let problems_for = report(loaded(
+    let problems_for = report(load_text(
         &VALID_CONFIG.replace("allow_private = true", "queue = 'a'"),
         &[],
     ));
@@ -427,17 +435,18 @@ fn invalid_relay_settings_are_reported() {
 fn invalid_merge_settings_are_reported() {
     let problems_for = |keys: &str| {
         let http = "url = \"http://127.0.0.1:1/\"\nallow_private = true";
-        report(loaded(
+        report(load_text(
             &VALID_CONFIG.replace(http, keys),
             &[("key", "a-secret")],
         ))
     };
     let google = "stage = 'gs://a', access_key = 'a', secret = 'file:key'";
-    let good = format!("merge = {{ {google}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
+    let valid_config =
+        format!("merge = {{ {google}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
     assert!(
-        problems_for(&good).starts_with("no problems"),
+        problems_for(&valid_config).starts_with("no problems"),
         "{}",
-        problems_for(&good)
+        problems_for(&valid_config)
     );
     for (keys, expected) in [
         ("", "exactly one merge target is required"),

@@ -63,7 +63,7 @@ impl ParkingHandle {
         self.0.backlog_store()
     }
 
-    fn related(&self, history: Recorder) -> RelatedStores {
+    fn related_stores(&self, history: Recorder) -> RelatedStores {
         RelatedStores {
             history: WorkerHistory(Arc::new(history)),
             kept: self.1.clone(),
@@ -171,9 +171,9 @@ impl ParkingHandle {
         destination: Option<&str>,
         history: Recorder,
     ) -> Result<DetailedReport, ParkingError> {
-        let related = self.related(history);
+        let related_stores = self.related_stores(history);
         let scope = scope_of(destination);
-        Box::pin(command.page_in(&*self.0, scope, unit, &related, wall_ms())).await
+        Box::pin(command.page_in(&*self.0, scope, unit, &related_stores, wall_ms())).await
     }
 
     /// Returns the newest changes to parked keys.
@@ -232,34 +232,35 @@ impl ParkingHandle {
             },
             ..command
         };
-        let related = self.related(history);
-        let mut all = DetailedReport::default();
+        let related_stores = self.related_stores(history);
+        let mut full_report = DetailedReport::default();
         for prefix in [&format!("{tenant}."), DIGEST_PREFIX] {
-            let after = rest.after.take().filter(|after| **after > *prefix);
-            let start = rest.which.key.as_ref().or(after.as_ref());
+            let start_after = rest.after.take().filter(|after| **after > *prefix);
+            let start = rest.which.key.as_ref().or(start_after.as_ref());
             if start.is_some_and(|key| !key.starts_with(prefix)) {
-                rest.after = after;
+                rest.after = start_after;
                 continue;
             }
-            rest.after = Some(after.unwrap_or_else(|| prefix.to_owned()));
+            rest.after = Some(start_after.unwrap_or_else(|| prefix.to_owned()));
             if rest.limit == Some(0) {
-                all.report.next = Some(prefix.to_owned());
+                full_report.report.next = Some(prefix.to_owned());
                 break;
             }
             let scope = ParkedScope::Range {
                 prefix,
                 destinations,
             };
-            let page = Box::pin(rest.page_in(&*self.0, scope, unit, &related, wall_ms())).await?;
-            all.extend(page);
-            if all.report.next.is_some() {
+            let page =
+                Box::pin(rest.page_in(&*self.0, scope, unit, &related_stores, wall_ms())).await?;
+            full_report.extend(page);
+            if full_report.report.next.is_some() {
                 break;
             }
             rest.limit = rest
                 .limit
-                .map(|limit| limit.saturating_sub(all.report.keys.len()));
+                .map(|limit| limit.saturating_sub(full_report.report.keys.len()));
         }
-        Ok(all)
+        Ok(full_report)
     }
 }
 

@@ -41,16 +41,16 @@ impl WorkerInstance {
     /// Returns a tenant's filters and the named destinations, unless one of them is missing or has an error.
     pub fn kept_parts(&self, tenant: &str, names: &BTreeSet<String>) -> Option<KeptParts> {
         let routing = self.work.routing.load_full();
-        let running = routing.tenant(tenant)?;
+        let running_tenant = routing.tenant(tenant)?;
         let destinations = names.iter().map(|name| {
             let name = format!("{tenant}/{name}");
-            let active = Arc::clone(running.destinations.get(&name)?);
+            let active = Arc::clone(running_tenant.destinations.get(&name)?);
             active.declaration.error.is_none().then_some((name, active))
         });
         Some(KeptParts {
             skipped: names.clone(),
             destinations: destinations.collect::<Option<_>>()?,
-            filters: running
+            filters: running_tenant
                 .filters()
                 .map(|filter| (filter.digest, filter.clone()))
                 .collect(),
@@ -104,8 +104,12 @@ impl WorkerInstance {
                 .await?;
         }
         let command = drop_command(name);
-        let related = self.kept_bodies();
-        let is_empty = !command.run_recorded(parking, &related, now).await?.changed && is_drained;
+        let related_stores = self.related_stores();
+        let is_empty = !command
+            .run_recorded(parking, &related_stores, now)
+            .await?
+            .changed
+            && is_drained;
         if is_empty {
             for source in shared_sources {
                 self.purge_accounts(source).await?;
@@ -123,11 +127,12 @@ impl WorkerInstance {
         command.which.source = Some(source.to_owned());
         let is_selected = |event: &Event| self.erased_accounts().contains(event);
         let parking = &*self.work.parking;
-        let related = self.kept_bodies();
-        Box::pin(command.drop_selected(parking, &related, owner, is_selected, wall_ms())).await
+        let related_stores = self.related_stores();
+        Box::pin(command.drop_selected(parking, &related_stores, owner, is_selected, wall_ms()))
+            .await
     }
 
-    fn kept_bodies(&self) -> RelatedStores {
+    fn related_stores(&self) -> RelatedStores {
         RelatedStores {
             kept: self.work.kept_bodies(),
             ..RelatedStores::default()

@@ -22,7 +22,7 @@ impl FailingRows {
         self.lock().remove(&position).map(|(retries, _)| retries)
     }
 
-    pub(super) fn keep(&self, position: i64, retries: Retries) {
+    pub(super) fn store_retries(&self, position: i64, retries: Retries) {
         if !retries.is_new() {
             self.lock().insert(position, (retries, Instant::now()));
         }

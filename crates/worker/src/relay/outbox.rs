@@ -43,7 +43,7 @@ const LEASE_ROWS: &str = r#"
 /// Added to the longest lease or delay, to allow for jitter and for the time since the transaction began.
 const DUE_MARGIN: Duration = Duration::from_mins(1);
 
-const BACKLOGS: &str = "
+const BACKLOGS_SQL: &str = "
     SELECT destination, count(*), count(*) FILTER (WHERE due_at IS NULL), extract(epoch FROM now() - min(created_at))::bigint
     FROM {schema}.outbox GROUP BY destination";
 
@@ -125,7 +125,7 @@ impl Outbox {
     }
 
     /// Returns a handle to the rows of `processed_events` that count each event's outbox rows for a destination.
-    pub(super) fn counts(&self, destination: &str) -> Processed {
+    pub(super) fn processed_events(&self, destination: &str) -> Processed {
         self.0.processed(format!("outbox/{destination}"))
     }
 
@@ -186,7 +186,7 @@ impl Outbox {
 
     /// Records an error and releases the lease, unless the row has been leased again since. The row is due again after
     /// `wait`, or is parked if `wait` is `None`.
-    pub(super) async fn fail(
+    pub(super) async fn record_failure(
         &self,
         row: &LeasedRow,
         attempts: u32,
@@ -206,7 +206,7 @@ impl Outbox {
 
     /// Returns the row counts and the age of the oldest row for each destination.
     pub(super) async fn backlogs(&self) -> Result<BTreeMap<String, Backlog>, Failure> {
-        let rows = self.run(BACKLOGS, &[]).await?;
+        let rows = self.run(BACKLOGS_SQL, &[]).await?;
         let backlog = |row: &tokio_postgres::Row| {
             let backlog = Backlog {
                 rows: row.try_get(1)?,

@@ -26,10 +26,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::LOG_TARGET;
 
-const REMOVED: &str = "the destination was removed from the configuration";
+const REMOVED_REASON: &str = "the destination was removed from the configuration";
 
 /// The event would fail as out of order, or take the sequence number of a live event.
-const GUARDED: &str =
+const SEQUENCE_GUARD_REASON: &str =
     "a destination with `first_sequence` cannot process an event again under a new key";
 
 /// The result of an [`Attempt`].
@@ -77,7 +77,7 @@ pub(super) fn targets<'a>(
 
 /// Returns an idempotency key that is the same for every attempt of one job. A new store counts its jobs from 1 again,
 /// so the time of creation is part of it.
-fn new_key(replay: &Replay, idempotency_key: &str) -> String {
+fn replay_idempotency_key(replay: &Replay, idempotency_key: &str) -> String {
     let input = format!(
         "replay {} {} {idempotency_key}",
         replay.id, replay.created_at
@@ -105,13 +105,13 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let routing = self.work.routing.load_full();
         event.context.flags.push(REPLAYED.into());
         if request.new_key {
-            event.context.effect = new_key(&self.replay, &event.effect()).into();
+            event.context.effect = replay_idempotency_key(&self.replay, &event.effect()).into();
         }
         if is_held(routing.tenant(event.tenant)) {
             return AttemptEnd::Deferred;
         }
         let Some(active) = routing.get(&self.destination) else {
-            return self.reject(&event, REMOVED);
+            return self.reject(&event, REMOVED_REASON);
         };
         if !targets(&routing, request, (event.tenant, event.source, event.kind))
             .contains(&&*self.destination)
@@ -119,7 +119,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             return AttemptEnd::Outcome(ReplayOutcome::Unrouted);
         }
         if request.new_key && active.destination.call.guards_sequence() {
-            return self.reject(&event, GUARDED);
+            return self.reject(&event, SEQUENCE_GUARD_REASON);
         }
         let filters = if request.to.is_none() {
             routing.filters(&event, &self.destination)
@@ -232,8 +232,11 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let started_at = Instant::now();
         let span = (telemetry.start_span)(event, name);
         let traced = span.as_ref().map(|span| span.propagate(event));
-        let sent = traced.as_deref().unwrap_or(event);
-        let outcome = match self.call(sent, active, cache, &permit, &mut response).await {
+        let outgoing_event = traced.as_deref().unwrap_or(event);
+        let outcome = match self
+            .call(outgoing_event, active, cache, &permit, &mut response)
+            .await
+        {
             Ok(outcome) => outcome,
             Err(end) => return end,
         };

@@ -23,7 +23,7 @@ use super::{LOG_TARGET, lease_duration};
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long before the end of its lease a worker gives a job up.
-const MARGIN: Duration = Duration::from_secs(2);
+const LEASE_MARGIN: Duration = Duration::from_secs(2);
 
 /// The reason why a worker gives a job up. Any worker continues it after the lease has expired.
 #[derive(Debug, thiserror::Error)]
@@ -125,7 +125,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
 
     /// Returns the time until which this worker may act on the job.
     pub fn lease_end(&self) -> Instant {
-        self.renewed + lease_duration() - MARGIN
+        self.renewed + lease_duration() - LEASE_MARGIN
     }
 
     /// Calls the store, for no longer than the lease lasts.
@@ -181,7 +181,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
     }
 
     /// Stores the job's items, one page of its search at a time.
-    pub async fn select(&mut self) -> Result<(), Interruption> {
+    pub async fn select_items(&mut self) -> Result<(), Interruption> {
         if self.progress.is_selected {
             return Ok(());
         }
@@ -189,11 +189,11 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         let reader = StoreThread::spawn(self.history.clone())?;
         while !self.progress.is_selected && !self.must_stop() {
             let filter = self.replay.request.selection();
-            let after = self.progress.last_selected;
+            let start_after = self.progress.last_selected;
             let mut search = pin!(reader.call(move |store| store.search(
                 &filter,
                 Order::OldestFirst,
-                after,
+                start_after,
                 MAX_PAGE
             )));
             let page = loop {

@@ -145,7 +145,7 @@ impl DestinationQueue {
         self.len += 1;
     }
 
-    /// Returns the first item of a key that is ready. The key is in flight until [`Self::settle`].
+    /// Returns the first item of a key that is ready. The key is in flight until [`Self::finish_attempt`].
     pub fn take(&mut self, now: Instant) -> Option<ReplayItem> {
         while let Some(&(due, group)) = self.delayed.first()
             && due <= now
@@ -165,7 +165,7 @@ impl DestinationQueue {
     }
 
     /// Applies the end of an item's attempt. Returns the items that have an outcome as a result.
-    pub fn settle(
+    pub fn finish_attempt(
         &mut self,
         item: ReplayItem,
         end: &AttemptEnd,
@@ -183,14 +183,14 @@ impl DestinationQueue {
             AttemptEnd::Outcome(outcome) => Err(*outcome),
             AttemptEnd::Deferred => Ok(Duration::ZERO),
             AttemptEnd::Failed(failure) => {
-                let new = Failures {
+                let new_failures = Failures {
                     total: 0,
                     counted: 0,
                     first: (now, failure.time_paused),
                     deliveries,
                 };
                 key.failures
-                    .get_or_insert(new)
+                    .get_or_insert(new_failures)
                     .record(failure, deliveries, backoff, now)
                     .ok_or(ReplayOutcome::Failed)
             }
@@ -264,7 +264,7 @@ mod tests {
         queue
     }
 
-    fn failed(
+    fn failed_attempt(
         attempt: impl Into<FailedAttempt>,
         max_age: Option<Duration>,
         time_paused: Duration,
@@ -283,7 +283,7 @@ mod tests {
         now: Instant,
     ) -> Vec<(u64, ReplayOutcome)> {
         let item = queue.take(now).unwrap();
-        let finished = queue.settle(item, end, &Backoff::default(), now);
+        let finished = queue.finish_attempt(item, end, &Backoff::default(), now);
         finished
             .into_iter()
             .map(|(item, outcome)| (item.body_bytes, outcome))
@@ -294,7 +294,7 @@ mod tests {
     fn a_key_has_one_item_in_flight_and_stops_when_its_attempts_are_used_up() {
         let mut queue = queue(&[1, 2, 1]);
         let start = Instant::now();
-        let transient = failed(Failure::transient("500"), None, Duration::ZERO);
+        let transient = failed_attempt(Failure::transient("500"), None, Duration::ZERO);
         assert_eq!(attempt(&mut queue, &transient, start), []);
         assert_eq!(queue.take(start + HOUR).unwrap().group, 2);
         for hours in 1..7 {
@@ -308,18 +308,18 @@ mod tests {
     }
 
     #[test]
-    fn attempts_are_counted_across_the_turns_of_a_job() {
-        let transient = failed(Failure::transient("500"), None, Duration::ZERO);
+    fn attempts_are_counted_across_the_time_slices_of_a_job() {
+        let transient = failed_attempt(Failure::transient("500"), None, Duration::ZERO);
         let start = Instant::now();
-        let mut earlier = HashMap::new();
+        let mut earlier_failures = HashMap::new();
         let mut outcomes = Vec::new();
         for hours in 0..8 {
             let mut queue = DestinationQueue {
-                earlier,
+                earlier: earlier_failures,
                 ..queue(&[1])
             };
             outcomes.extend(attempt(&mut queue, &transient, start + HOUR * hours));
-            earlier = queue.into_failures().1;
+            earlier_failures = queue.into_failures().1;
         }
         assert_eq!(outcomes, [(0, ReplayOutcome::Failed)]);
     }
@@ -328,7 +328,7 @@ mod tests {
     fn an_outage_uses_up_no_attempts_and_is_probed_by_one_key_at_a_time() {
         let mut queue = queue(&[1, 2, 3]);
         let start = Instant::now();
-        let unavailable = failed(Failure::unavailable("read-only"), None, Duration::ZERO);
+        let unavailable = failed_attempt(Failure::unavailable("read-only"), None, Duration::ZERO);
         for hours in 0..99 {
             assert_eq!(attempt(&mut queue, &unavailable, start + HOUR * hours), []);
         }
@@ -337,7 +337,7 @@ mod tests {
         assert_eq!(attempt(&mut queue, &AttemptEnd::Deferred, now), []);
         let probe = queue.take(now).unwrap();
         assert_eq!(queue.take(now), None);
-        queue.settle(
+        queue.finish_attempt(
             probe,
             &AttemptEnd::Outcome(ReplayOutcome::Delivered),
             &Backoff::default(),
@@ -347,15 +347,15 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_always_fail_use_up_their_attempts_at_one_per_second() {
+    fn always_failing_keys_exhaust_their_attempts_at_one_attempt_per_second() {
         let mut queue = queue(&(0..100).collect::<Vec<_>>());
         let start = Instant::now();
-        let transient = failed(Failure::transient("500"), None, Duration::ZERO);
+        let transient = failed_attempt(Failure::transient("500"), None, Duration::ZERO);
         let backoff = Backoff::default();
         let mut remaining_after = |seconds: std::ops::Range<u64>| {
             for now in seconds.map(|seconds| start + Duration::from_secs(seconds)) {
                 while let Some(item) = queue.take(now) {
-                    queue.settle(item, &transient, &backoff, now);
+                    queue.finish_attempt(item, &transient, &backoff, now);
                 }
             }
             queue.len()
@@ -371,7 +371,7 @@ mod tests {
         let mut queue = queue(&[1]);
         let start = Instant::now();
         let unreachable = |paused| {
-            failed(
+            failed_attempt(
                 FailedAttempt::unreachable(Failure::unavailable("refused")),
                 Some(HOUR * 2),
                 HOUR * paused,

@@ -20,7 +20,7 @@ use super::job::{Interruption, Job};
 use super::queue::DestinationQueue;
 
 /// The maximum number of a job's attempts in flight.
-const MAX_ATTEMPTS: usize = 256;
+const MAX_IN_FLIGHT: usize = 256;
 
 /// No further attempt starts while the bodies in flight have this size.
 const MAX_BYTES: u64 = 8 << 20;
@@ -35,10 +35,10 @@ const QUEUE_LENGTH: (usize, usize) = (4, 512);
 const READS_PER_ROUND: usize = 16;
 
 /// The maximum number of destinations that the progress names as waited for.
-const MAX_NAMED: usize = 5;
+const MAX_NAMED_DESTINATIONS: usize = 5;
 
 /// The interval at which delays and pauses are checked.
-const TICK: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long an attempt waits for its destination's limits before it makes room for others.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ fn concurrency(destination: &Destination<impl Deliver>) -> usize {
         .call
         .pace()
         .map_or(usize::MAX, Pace::max_spare)
-        .min(MAX_ATTEMPTS / 2)
+        .min(MAX_IN_FLIGHT / 2)
 }
 
 impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
@@ -101,7 +101,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
     pub async fn run(mut self) -> Result<bool, Interruption> {
         loop {
             while let Some(result) = self.attempts.try_join_next() {
-                self.settle(result)?;
+                self.record_attempt_result(result)?;
             }
             // An outcome is stored before the next event of its key starts, and before items of a stopped key are read.
             if self.job.has_unsaved() || self.job.is_renewal_due() {
@@ -127,10 +127,11 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
             }
             if !is_busy && !self.job.has_unsaved() {
                 let now = Instant::now();
-                let due = Some(self.next_start).filter(|due| (now..now + TICK).contains(due));
+                let due_at =
+                    Some(self.next_start).filter(|due| (now..now + CHECK_INTERVAL).contains(due));
                 tokio::select! {
-                    Some(result) = self.attempts.join_next() => self.settle(result)?,
-                    () = sleep_until(due.unwrap_or(now + TICK)) => {}
+                    Some(result) = self.attempts.join_next() => self.record_attempt_result(result)?,
+                    () = sleep_until(due_at.unwrap_or(now + CHECK_INTERVAL)) => {}
                 }
             }
         }
@@ -141,7 +142,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
         if now < self.next_report {
             return;
         }
-        self.next_report = now + TICK;
+        self.next_report = now + CHECK_INTERVAL;
         let routing = self.job.work.routing.load();
         let is_stopped = |name: &str| {
             routing
@@ -154,7 +155,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
             .iter()
             .filter(|queue| !queue.is_done() && (queue.is_failing() || is_stopped(&queue.name)));
         self.job.progress.waiting_for = waiting
-            .take(MAX_NAMED)
+            .take(MAX_NAMED_DESTINATIONS)
             .map(|queue| queue.name.clone())
             .collect();
     }
@@ -162,22 +163,23 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
     /// Reads further items into the queues that are at most half full. Returns whether it has read any queue.
     async fn fill_queues(&mut self) -> Result<bool, Interruption> {
         let length = (READ_AHEAD / self.active.len().max(1)).clamp(QUEUE_LENGTH.0, QUEUE_LENGTH.1);
-        let is_short = |queue: &DestinationQueue| !queue.is_exhausted && queue.len() <= length / 2;
-        let short = self
+        let needs_refill =
+            |queue: &DestinationQueue| !queue.is_exhausted && queue.len() <= length / 2;
+        let queues_to_refill = self
             .active
             .iter()
             .copied()
-            .filter(|position| is_short(&self.queues[*position]));
-        let short: Vec<_> = short.take(READS_PER_ROUND).collect();
-        for position in &short {
+            .filter(|position| needs_refill(&self.queues[*position]));
+        let queues_to_refill: Vec<_> = queues_to_refill.take(READS_PER_ROUND).collect();
+        for position in &queues_to_refill {
             let queue = &mut self.queues[*position];
             let id = self.job.replay.id;
             let name = queue.name.clone();
-            let after = queue.last_read;
+            let start_after = queue.last_read;
             let limit = length - queue.len();
             let items = self
                 .job
-                .call(move |store| store.replay_items(id, &name, after, limit))
+                .call(move |store| store.replay_items(id, &name, start_after, limit))
                 .await?;
             queue.is_exhausted = items.len() < limit;
             for (item, is_stopped) in items {
@@ -190,7 +192,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 }
             }
         }
-        Ok(!short.is_empty())
+        Ok(!queues_to_refill.is_empty())
     }
 
     /// Takes as many items as the rate and the limits allow, from one destination after another.
@@ -198,12 +200,14 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
         let routing = self.job.work.routing.load();
         let now = Instant::now();
         // Time that was spent waiting for the store is made up for, but only up to one tick.
-        self.next_start = self.next_start.max(now.checked_sub(TICK).unwrap_or(now));
+        self.next_start = self
+            .next_start
+            .max(now.checked_sub(CHECK_INTERVAL).unwrap_or(now));
         let mut items = Vec::new();
         let mut idle_queues = 0;
         while idle_queues < self.active.len()
             && self.next_start <= now
-            && self.attempts.len() + items.len() < MAX_ATTEMPTS
+            && self.attempts.len() + items.len() < MAX_IN_FLIGHT
             && self.bytes_in_flight < MAX_BYTES
         {
             let position = self.active[0];
@@ -259,7 +263,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
         Ok(())
     }
 
-    fn settle(
+    fn record_attempt_result(
         &mut self,
         result: Result<(QueuedItem, AttemptEnd), JoinError>,
     ) -> Result<(), Interruption> {
@@ -274,7 +278,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 .unwrap_or(self.next_start);
         }
         let routing = self.job.work.routing.load();
-        for (item, outcome) in queue.settle(item, &end, &routing.backoff, Instant::now()) {
+        for (item, outcome) in queue.finish_attempt(item, &end, &routing.backoff, Instant::now()) {
             self.job.finish_item(&queue.name, item, outcome);
         }
         Ok(())

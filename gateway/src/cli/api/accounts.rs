@@ -6,15 +6,15 @@ use clap::{Args, Subcommand};
 use hookgate_config::units::{Moment, Period};
 use hookgate_control::{EarlierEvents, Timestamp};
 use hookgate_message::escape;
-use hookgate_recovery::restore::counted;
+use hookgate_recovery::restore::count_with_noun;
 use hookgate_schema::{InvalidAccount, parse_account};
 use http::Method;
 use serde_json::{Value, json};
 
 use super::objects::NamedTenant;
-use super::{ApiArgs, ApiCommand, ObjectName, encode, name, parse, print};
+use super::{ApiArgs, ApiCommand, ObjectName, parse, parse_name, percent_encode, print};
 use crate::cli::admin_client::AdminClientError;
-use crate::cli::times::moment;
+use crate::cli::times::parse_time;
 
 /// The subcommands of `accounts`.
 #[derive(Debug, Subcommand)]
@@ -24,7 +24,7 @@ pub enum AccountsCommand {
     /// List the accounts that have sent events but belong to no tenant
     Unbound {
         /// Only the accounts at this tenant's sources
-        #[arg(long, value_name = "TENANT", value_parser = name)]
+        #[arg(long, value_name = "TENANT", value_parser = parse_name)]
         owner: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
@@ -56,10 +56,10 @@ pub struct ReplayArgs {
     #[command(flatten)]
     account: NamedAccount,
     /// Only events that arrived at or after this time, such as 2026-01-31 or 7d
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     since: Option<Moment>,
     /// Only events that arrived before this time
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until: Option<Moment>,
     /// Use new idempotency keys, so that an application that has had the events as the owner's processes them again
     #[arg(long)]
@@ -79,7 +79,7 @@ impl NamedAccount {
         format!(
             "tenants/{tenant}/accounts/{}/{}",
             self.source,
-            encode(&self.account)
+            percent_encode(&self.account)
         )
     }
 
@@ -96,16 +96,16 @@ impl NamedAccount {
         let body = client.call(Method::PUT, &self.path(), &Value::Null)?;
         client.print(&body, out, |out| {
             let tenant = &self.named.tenant;
-            let source = print::text(&body["source_name"]);
+            let source = print::display_value(&body["source_name"]);
             writeln!(out, "{} is bound to {tenant}, whose routes know the source as {source}", self.describe())?;
             if let Some(count @ 1..) = body["earlier_events"].as_u64() {
                 writeln!(
                     out,
                     "{} arrived before; `hookgate accounts replay` with the same arguments sends them to {tenant}",
-                    counted(count, "event")
+                    count_with_noun(count, "event")
                 )?;
             }
-            print::warnings(&body, err)
+            print::print_warnings(&body, err)
         })
     }
 
@@ -128,18 +128,18 @@ impl ReplayArgs {
         let path = format!("{}/replay", self.account.path());
         if self.dry_run {
             let body = client.call(Method::POST, &format!("{path}?dry_run=true"), &settings)?;
-            let earlier: EarlierEvents = parse(body.clone())?;
+            let earlier_events: EarlierEvents = parse(body.clone())?;
             return client.print(&body, out, |out| {
-                let events = counted(earlier.events - earlier.without_body, "event");
-                if earlier.is_complete {
+                let events = count_with_noun(earlier_events.events - earlier_events.without_body, "event");
+                if earlier_events.is_complete {
                     writeln!(out, "would replay {events}")?;
                 } else {
                     writeln!(out, "there are more than {events}; replay them in parts, with --since and --until")?;
                 }
-                if earlier.already_replayed > 0 {
-                    writeln!(out, "the tenant already has {} of them from an earlier replay", earlier.already_replayed)?;
+                if earlier_events.already_replayed > 0 {
+                    writeln!(out, "the tenant already has {} of them from an earlier replay", earlier_events.already_replayed)?;
                 }
-                print::warnings(&body, err)
+                print::print_warnings(&body, err)
             });
         }
         let job = client.call(Method::POST, &path, &settings)?;
@@ -149,7 +149,7 @@ impl ReplayArgs {
                 out,
                 "created the replay {id}; `hookgate replays show {id}` shows its progress"
             )?;
-            print::warnings(&job, err)
+            print::print_warnings(&job, err)
         })
     }
 }
@@ -166,13 +166,13 @@ impl ApiCommand for AccountsCommand {
                     ("NAME IN ROUTES", "/source_name"),
                 ];
                 client.print(&body, out, |out| {
-                    print::list(&body, "account", columns, out)?;
+                    print::print_list(&body, "account", columns, out)?;
                     let mut accounts: Vec<_> =
                         body["items"].as_array().into_iter().flatten().collect();
                     accounts.dedup_by_key(|account| &account["source"]);
                     accounts
                         .into_iter()
-                        .try_for_each(|account| print::warnings(account, err))
+                        .try_for_each(|account| print::print_warnings(account, err))
                 })
             }
             Self::Unbound { owner, api } => {
@@ -185,7 +185,7 @@ impl ApiCommand for AccountsCommand {
                     ("LAST EVENT", "/last_event_at"),
                 ];
                 client.print(&body, out, |out| {
-                    print::list(&body, "unbound account", columns, out)
+                    print::print_list(&body, "unbound account", columns, out)
                 })
             }
             Self::Bind(account) => account.bind(out, err),

@@ -19,7 +19,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::cli::admin_client::{AdminClientError, Result, running_config, runtime};
+use crate::cli::admin_client::{AdminClientError, Result, load_running_config, runtime};
 
 const URL_VARIABLE: &str = "HOOKGATE_API_URL";
 const TOKEN_VARIABLE: &str = "HOOKGATE_API_TOKEN";
@@ -76,20 +76,20 @@ pub(in crate::cli) struct ApiResponse {
 }
 
 fn token(reference: &SecretRef, environment: &impl Environment) -> Result<AdminToken> {
-    let read = read_token(reference, environment);
-    read.map(|(token, _)| token).map_err(|error| {
+    let token_result = read_token(reference, environment);
+    token_result.map(|(token, _)| token).map_err(|error| {
         AdminClientError::Absent(format!("the API's token cannot be used: {error}"))
     })
 }
 
-fn variable(name: &str) -> Option<String> {
+fn env_variable(name: &str) -> Option<String> {
     std::env::var(name)
         .ok()
         .filter(|value| !value.trim().is_empty())
 }
 
 /// Encodes a segment of a path, or a value in a query.
-pub(in crate::cli) fn encode(text: &str) -> String {
+pub(in crate::cli) fn percent_encode(text: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
     utf8_percent_encode(text, RESERVED).to_string()
 }
@@ -99,7 +99,8 @@ pub(in crate::cli) fn with_query<'a>(
     path: &str,
     parameters: impl IntoIterator<Item = (&'a str, Option<String>)>,
 ) -> String {
-    let pair = |(name, value): (&str, Option<String>)| Some(format!("{name}={}", encode(&value?)));
+    let pair =
+        |(name, value): (&str, Option<String>)| Some(format!("{name}={}", percent_encode(&value?)));
     let pairs: Vec<_> = parameters.into_iter().filter_map(pair).collect();
     format!("{path}?{}", pairs.join("&"))
 }
@@ -148,11 +149,11 @@ impl ApiOptions {
 
 impl ApiAddress {
     pub(in crate::cli) fn url(&self) -> Option<String> {
-        self.api.clone().or_else(|| variable(URL_VARIABLE))
+        self.api.clone().or_else(|| env_variable(URL_VARIABLE))
     }
 
     /// Returns whether the command line names an API or a token.
-    pub(in crate::cli) fn is_given(&self) -> bool {
+    pub(in crate::cli) fn has_explicit_options(&self) -> bool {
         self.api.is_some() || self.token.is_some()
     }
 
@@ -165,7 +166,7 @@ impl ApiAddress {
 
     /// Returns whether such a command should use the API.
     pub(in crate::cli) fn is_requested(&self, config: &Path) -> bool {
-        self.is_given() || self.url_unless_local(config).is_some()
+        self.has_explicit_options() || self.url_unless_local(config).is_some()
     }
 
     /// Like [`Self::connect`], for such a command.
@@ -176,30 +177,30 @@ impl ApiAddress {
         let token = if is_for_other_api {
             None
         } else {
-            self.given_token()?
+            self.explicit_token()?
         };
         Self::connect_to(url, token, config)
     }
 
-    fn given_token(&self) -> Result<Option<AdminToken>> {
+    fn explicit_token(&self) -> Result<Option<AdminToken>> {
         // The error does not quote the argument, which may be the token itself.
-        let neither =
+        let invalid_reference =
             || AdminClientError::Absent("`--token` is neither env:NAME nor file:PATH".into());
         let reference = match &self.token {
-            Some(text) => Some(SecretRef::parse(text).ok_or_else(neither)?),
-            None => variable(TOKEN_VARIABLE).map(|_| SecretRef::Env(TOKEN_VARIABLE.into())),
+            Some(text) => Some(SecretRef::parse(text).ok_or_else(invalid_reference)?),
+            None => env_variable(TOKEN_VARIABLE).map(|_| SecretRef::Env(TOKEN_VARIABLE.into())),
         };
-        let read = reference.map(|reference| token(&reference, &ProcessEnvironment));
-        read.transpose()
+        let token_result = reference.map(|reference| token(&reference, &ProcessEnvironment));
+        token_result.transpose()
     }
 
     /// The configuration's token is sent only to the configuration's address.
     pub(in crate::cli) fn connect(&self, config: &Path) -> Result<ApiClient> {
-        Self::connect_to(self.url(), self.given_token()?, config)
+        Self::connect_to(self.url(), self.explicit_token()?, config)
     }
 
     /// Connects to the configuration's API with its admin token, whatever the environment names.
-    pub(in crate::cli) fn connect_to_own(config: &Path) -> Result<ApiClient> {
+    pub(in crate::cli) fn connect_from_config(config: &Path) -> Result<ApiClient> {
         Self::connect_to(None, None, config)
     }
 
@@ -211,7 +212,7 @@ impl ApiAddress {
         let (url, certificate) = if let Some(url) = url {
             (url, None)
         } else {
-            let (loaded, mut fetched) = running_config(config)?;
+            let (loaded, mut fetched) = load_running_config(config)?;
             let api = loaded
                 .settings
                 .api
@@ -261,7 +262,7 @@ impl ApiAddress {
 }
 
 /// Describes an error response, with each of its fields and hints.
-fn describe(problem: &Value) -> Option<String> {
+fn describe_problem(problem: &Value) -> Option<String> {
     let line = |field: Option<&str>, message: &Value, hint: &Value| {
         // The user has not set the preconditions.
         let field = field.filter(|field| !field.starts_with("If-"));
@@ -346,7 +347,7 @@ impl ApiClient {
             }),
             body => Err(AdminClientError::Api(
                 response.status,
-                body.as_ref().and_then(describe).map_or_else(
+                body.as_ref().and_then(describe_problem).map_or_else(
                     || {
                         format!(
                             "{} responded with {}, but not as the management API does",
@@ -383,14 +384,14 @@ impl ApiClient {
     }
 
     /// Returns a path for a tenant. Without one, the path is for the token's own tenant, or else for all.
-    pub fn scoped(&self, tenant: Option<&str>, path: &str) -> Result<String> {
+    pub fn tenant_scoped_path(&self, tenant: Option<&str>, path: &str) -> Result<String> {
         let tenant = if tenant.is_some() {
             tenant
         } else {
             self.own_tenant()?
         };
         Ok(match tenant {
-            Some(tenant) => format!("tenants/{}/{path}", encode(tenant)),
+            Some(tenant) => format!("tenants/{}/{path}", percent_encode(tenant)),
             None => path.to_owned(),
         })
     }
@@ -399,12 +400,12 @@ impl ApiClient {
     pub fn list(&self, path: &str, filter: Option<String>) -> Result<Value> {
         let filter = filter.map(|pair| format!("&{pair}")).unwrap_or_default();
         let mut items = Vec::new();
-        let mut after = String::new();
+        let mut after_parameter = String::new();
         loop {
-            let mut page = self.get(&format!("{path}?limit=1000{filter}{after}"))?;
+            let mut page = self.get(&format!("{path}?limit=1000{filter}{after_parameter}"))?;
             items.append(page["items"].as_array_mut().unwrap_or(&mut Vec::new()));
             match page["next"].as_str() {
-                Some(next) => after = format!("&after={}", encode(next)),
+                Some(next) => after_parameter = format!("&after={}", percent_encode(next)),
                 None => return Ok(json!({ "items": items })),
             }
         }

@@ -8,12 +8,13 @@ use http::Method;
 use serde_json::Value;
 
 use super::objects::DESTINATIONS;
-use super::{ApiOptions, ObjectName, encode, print};
-use crate::cli::admin_client::{AdminClientError, running_config};
+use super::{ApiOptions, ObjectName, percent_encode, print};
+use crate::cli::admin_client::{AdminClientError, load_running_config};
 
 /// Returns whether the user has asked for the API, in a command for the destination `name`.
 pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions, config: &Path) -> bool {
-    let has_api = || !running_config(config).is_ok_and(|(loaded, _)| loaded.settings.api.is_none());
+    let has_api =
+        || !load_running_config(config).is_ok_and(|(loaded, _)| loaded.settings.api.is_none());
     options.address.is_requested(config)
         || (name.contains('/')
             && (options.address.url().is_some() || (options.is_json() && has_api())))
@@ -22,7 +23,7 @@ pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions, config: &Pa
 /// Returns whether the file lacks the destination `name`, but has the address and a token of an API that may have it.
 pub(in crate::cli) fn may_be_in_api(name: &str, config: &Path) -> bool {
     name.contains('/')
-        && running_config(config).is_ok_and(|(loaded, _)| {
+        && load_running_config(config).is_ok_and(|(loaded, _)| {
             let api = loaded.settings.api.as_ref();
             let names = loaded.settings.worker.sections.destination_names();
             api.is_some_and(|api| api.listen.port() != 0 && api.admin_token().is_some())
@@ -54,10 +55,12 @@ pub(in crate::cli) fn run(
     }?;
     let path = match name.parse::<ObjectName>() {
         Ok(object) => object.path("destinations"),
-        Err(_) => client.scoped(None, &format!("destinations/{}", encode(name)))?,
+        Err(_) => {
+            client.tenant_scoped_path(None, &format!("destinations/{}", percent_encode(name)))?
+        }
     };
     let body = client.call(Method::POST, &format!("{path}/{action}"), &Value::Null)?;
-    let text = |field| print::text(&body[field]);
+    let text = |field| print::display_value(&body[field]);
     client.print(&body, out, |out| {
         match (body["paused"].as_bool(), body["delivered"].as_bool()) {
             (Some(is_paused), _) => writeln!(

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::client::ApiClient;
 use super::recover::RecoverArgs;
 use super::settings::{SettingsArgs, read_secret};
-use super::{ApiArgs, ApiCommand, ObjectName, name, print};
+use super::{ApiArgs, ApiCommand, ObjectName, parse_name, print};
 use crate::cli::admin_client::AdminClientError;
 
 /// A kind of object that tenants have.
@@ -93,7 +93,7 @@ pub struct ObjectChange {
 #[derive(Debug, clap::Args)]
 pub struct NamedTenant {
     /// The tenant's name
-    #[arg(value_parser = name)]
+    #[arg(value_parser = parse_name)]
     pub(super) tenant: String,
     #[command(flatten)]
     pub(super) api: ApiArgs,
@@ -115,7 +115,7 @@ pub enum SourcesCommand {
         #[arg(value_name = "WHERE")]
         value: String,
         /// The secret's name
-        #[arg(long, value_name = "NAME", default_value = "secret", value_parser = name)]
+        #[arg(long, value_name = "NAME", default_value = "secret", value_parser = parse_name)]
         secret: String,
         /// How long the previous values are still accepted
         #[arg(long, value_name = "DURATION", default_value = "24h")]
@@ -187,9 +187,11 @@ impl ObjectKind {
             .collect();
         let [name, first, second, third] = columns;
         client.print(&body, out, |out| match used[..] {
-            [] => print::list(&body, self.noun, columns, out),
-            [fourth] => print::list(&body, self.noun, [name, first, second, third, fourth], out),
-            [fourth, fifth, ..] => print::list(
+            [] => print::print_list(&body, self.noun, columns, out),
+            [fourth] => {
+                print::print_list(&body, self.noun, [name, first, second, third, fourth], out)
+            }
+            [fourth, fifth, ..] => print::print_list(
                 &body,
                 self.noun,
                 [name, first, second, third, fourth, fifth],
@@ -232,12 +234,16 @@ impl ApiCommand for (&ObjectCommand, ObjectKind) {
             match verb {
                 Some(verb) if is_dry_run => writeln!(out, "would have {verb} the {noun} {object}")?,
                 Some(verb) => writeln!(out, "{verb} the {noun} {object}")?,
-                None => print::fields("", &body["settings"], out)?,
+                None => print::print_fields("", &body["settings"], out)?,
             }
             if let Some(url) = body.get("url") {
-                writeln!(out, "give the provider this URL: {}", print::text(url))?;
+                writeln!(
+                    out,
+                    "give the provider this URL: {}",
+                    print::display_value(url)
+                )?;
             }
-            print::warnings(&body, err)
+            print::print_warnings(&body, err)
         })
     }
 }
@@ -263,8 +269,8 @@ impl ApiCommand for SourcesCommand {
                     &json!({ "value": value, "overlap": overlap }),
                 )?;
                 client.print(&body, out, |out| {
-                    print::fields("secrets.", &body["settings"]["secrets"], out)?;
-                    print::warnings(&body, err)
+                    print::print_fields("secrets.", &body["settings"]["secrets"], out)?;
+                    print::print_warnings(&body, err)
                 })
             }
         }

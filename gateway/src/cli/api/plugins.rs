@@ -11,7 +11,7 @@ use hookgate_plugin_host::preset::Preset;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{ApiArgs, ApiClient, ApiCommand, name, print};
+use super::{ApiArgs, ApiClient, ApiCommand, parse_name, print};
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::help;
 
@@ -27,7 +27,7 @@ pub enum UploadsCommand {
         /// A plugin's .wasm file, or a preset's .json file
         file: PathBuf,
         /// The name in the plugin's manifest [default: the preset's name, or the file's name without .wasm]
-        #[arg(long, value_parser = name)]
+        #[arg(long, value_parser = parse_name)]
         name: Option<String>,
         #[command(flatten)]
         change: UploadChange,
@@ -36,7 +36,7 @@ pub enum UploadsCommand {
     #[command(after_help = help::PLUGIN_UPLOADS)]
     List {
         /// List this plugin's versions, starting with the one in use
-        #[arg(value_parser = name)]
+        #[arg(value_parser = parse_name)]
         name: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
@@ -45,7 +45,7 @@ pub enum UploadsCommand {
     #[command(after_help = help::PLUGIN_UPLOADS)]
     Rollback {
         /// The plugin's name
-        #[arg(value_parser = name)]
+        #[arg(value_parser = parse_name)]
         name: String,
         /// The version's digest, as `plugin list NAME` prints it [default: the version that was in use before]
         #[arg(long)]
@@ -57,7 +57,7 @@ pub enum UploadsCommand {
     #[command(after_help = help::PLUGIN_UPLOADS)]
     Delete {
         /// The plugin's name
-        #[arg(value_parser = name)]
+        #[arg(value_parser = parse_name)]
         name: String,
         #[command(flatten)]
         change: UploadChange,
@@ -90,22 +90,23 @@ impl UploadChange {
         let client = self.api.connect()?;
         let (dry_run, force) = (self.dry_run, self.force);
         let target = format!("plugins/{path}?dry_run={dry_run}&force={force}");
-        let body = send(&client, &target).map_err(with_flags)?;
+        let body = send(&client, &target).map_err(rewrite_hints_for_cli)?;
         client.print(&body, out, |out| {
             let prefix = if dry_run { "would have " } else { "" };
             write!(out, "{prefix}{done}")?;
             if let Some(current) = body["versions"].get(0) {
-                let [version, digest] = ["version", "digest"].map(|key| print::text(&current[key]));
+                let [version, digest] =
+                    ["version", "digest"].map(|key| print::display_value(&current[key]));
                 write!(out, ": version {version}, digest {digest}")?;
             }
             writeln!(out)?;
-            print::warnings(&body, err)
+            print::print_warnings(&body, err)
         })
     }
 }
 
 /// Makes the API's hints name the flags of these commands.
-fn with_flags(error: AdminClientError) -> AdminClientError {
+fn rewrite_hints_for_cli(error: AdminClientError) -> AdminClientError {
     match error {
         AdminClientError::Api(status, text) => {
             let text = text.replace("`?force=true`", "`--force`");
@@ -117,7 +118,7 @@ fn with_flags(error: AdminClientError) -> AdminClientError {
 }
 
 /// Returns the provider's name and the file's content. A component is not compiled here only to learn its name.
-fn read(path: &Path, given: Option<&str>) -> Result<(String, Vec<u8>), String> {
+fn read_plugin_file(path: &Path, given: Option<&str>) -> Result<(String, Vec<u8>), String> {
     if !file::is_component(path) && !file::is_preset(path) {
         return Err("the file's name must end in .wasm or .json".into());
     }
@@ -125,7 +126,7 @@ fn read(path: &Path, given: Option<&str>) -> Result<(String, Vec<u8>), String> {
     if content.len() > MAX_UPLOAD {
         return Err("the file is larger than 64 MiB".into());
     }
-    let found = match given {
+    let plugin_name = match given {
         Some(given) => given.to_owned(),
         None if file::is_preset(path) => {
             let preset = Preset::parse(&content).map_err(|error| error.to_string())?;
@@ -136,9 +137,9 @@ fn read(path: &Path, given: Option<&str>) -> Result<(String, Vec<u8>), String> {
             stem.to_string_lossy().into_owned()
         }
     };
-    let found = name(&found)
+    let plugin_name = parse_name(&plugin_name)
         .map_err(|message| format!("{message}\nhint: pass the manifest's name with `--name`"))?;
-    Ok((found, content))
+    Ok((plugin_name, content))
 }
 
 fn print_versions(plugin: &Value, out: &mut dyn Write) -> io::Result<()> {
@@ -149,17 +150,18 @@ fn print_versions(plugin: &Value, out: &mut dyn Write) -> io::Result<()> {
         ("DIGEST", "/digest"),
     ];
     let versions = json!({ "items": plugin["versions"] });
-    print::list(&versions, "version", columns, out)
+    print::print_list(&versions, "version", columns, out)
 }
 
 impl ApiCommand for UploadsCommand {
     fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
         match self {
             Self::Upload { file, name, change } => {
-                let (name, content) = read(file, name.as_deref()).map_err(|message| {
-                    let text = format!("{}: {message}", file.display());
-                    AdminClientError::Absent(escape::lines(&text))
-                })?;
+                let (name, content) =
+                    read_plugin_file(file, name.as_deref()).map_err(|message| {
+                        let text = format!("{}: {message}", file.display());
+                        AdminClientError::Absent(escape::lines(&text))
+                    })?;
                 let send = |client: &ApiClient, target: &str| client.upload(target, content);
                 change.run(&name, &format!("uploaded {name}"), send, out, err)
             }
@@ -180,7 +182,9 @@ impl ApiCommand for UploadsCommand {
                     ("BASED ON", "/versions/0/base"),
                     ("UPLOADED", "/versions/0/uploaded_at"),
                 ];
-                client.print(&body, out, |out| print::list(&body, "upload", columns, out))
+                client.print(&body, out, |out| {
+                    print::print_list(&body, "upload", columns, out)
+                })
             }
             Self::Rollback {
                 name,
@@ -190,8 +194,14 @@ impl ApiCommand for UploadsCommand {
                 let body = json!({ "digest": digest });
                 let send =
                     |client: &ApiClient, target: &str| client.call(Method::POST, target, &body);
-                let done = format!("rolled back {name}");
-                change.run(&format!("{name}/rollback"), &done, send, out, err)
+                let success_message = format!("rolled back {name}");
+                change.run(
+                    &format!("{name}/rollback"),
+                    &success_message,
+                    send,
+                    out,
+                    err,
+                )
             }
             Self::Delete { name, change } => {
                 let send = |client: &ApiClient, target: &str| {

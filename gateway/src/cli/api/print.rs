@@ -8,24 +8,28 @@ use serde_json::Value;
 use crate::cli::table;
 
 /// Returns a value as one line. A secret is shown as the kind of its storage.
-pub(super) fn text(value: &Value) -> String {
+pub(super) fn display_value(value: &Value) -> String {
     match value {
         Value::Null => "-".into(),
         Value::String(text) => escape::line(text),
-        Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(", "),
+        Value::Array(items) => items
+            .iter()
+            .map(display_value)
+            .collect::<Vec<_>>()
+            .join(", "),
         secret if secret["stored"].is_string() => match secret.get("expires_at") {
-            Some(end) => format!("(secret until {})", text(end)),
+            Some(end) => format!("(secret until {})", display_value(end)),
             None => "(secret)".into(),
         },
         secret if secret["reference"].is_string() => {
-            format!("(reference {})", text(&secret["reference"]))
+            format!("(reference {})", display_value(&secret["reference"]))
         }
         other => escape::line(&other.to_string()),
     }
 }
 
 /// Prints the `items` of a list. Each column has a title and a JSON pointer.
-pub(super) fn list<const N: usize>(
+pub(super) fn print_list<const N: usize>(
     body: &Value,
     noun: &str,
     columns: [(&str, &str); N],
@@ -33,7 +37,7 @@ pub(super) fn list<const N: usize>(
 ) -> io::Result<()> {
     let items = body["items"].as_array().into_iter().flatten();
     let row = |item: &Value| {
-        columns.map(|(_, pointer)| text(item.pointer(pointer).unwrap_or(&Value::Null)))
+        columns.map(|(_, pointer)| display_value(item.pointer(pointer).unwrap_or(&Value::Null)))
     };
     let rows: Vec<_> = items.map(row).collect();
     if !rows.is_empty() {
@@ -48,20 +52,20 @@ pub(super) fn list<const N: usize>(
 }
 
 /// Prints each field of an object as `KEY = VALUE`, with the keys that `create` and `update` take.
-pub(super) fn fields(prefix: &str, object: &Value, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn print_fields(prefix: &str, object: &Value, out: &mut dyn Write) -> io::Result<()> {
     for (key, value) in object.as_object().into_iter().flatten() {
         let key = format!("{prefix}{}", escape::line(key));
         if value.is_object() && !value["stored"].is_string() && !value["reference"].is_string() {
-            fields(&format!("{key}."), value, out)?;
+            print_fields(&format!("{key}."), value, out)?;
         } else {
-            writeln!(out, "{key} = {}", text(value))?;
+            writeln!(out, "{key} = {}", display_value(value))?;
         }
     }
     Ok(())
 }
 
 /// Prints the warnings of a change.
-pub(in crate::cli) fn warnings(body: &Value, err: &mut dyn Write) -> io::Result<()> {
+pub(in crate::cli) fn print_warnings(body: &Value, err: &mut dyn Write) -> io::Result<()> {
     for warning in body["warnings"].as_array().into_iter().flatten() {
         let field = warning["field"].as_str().filter(|field| !field.is_empty());
         let field = field.map(|field| format!("{}: ", escape::line(field)));
@@ -69,10 +73,10 @@ pub(in crate::cli) fn warnings(body: &Value, err: &mut dyn Write) -> io::Result<
             err,
             "warning: {}{}",
             field.unwrap_or_default(),
-            text(&warning["message"])
+            display_value(&warning["message"])
         )?;
         if let Some(hint) = warning.get("hint") {
-            writeln!(err, "hint: {}", text(hint))?;
+            writeln!(err, "hint: {}", display_value(hint))?;
         }
     }
     Ok(())

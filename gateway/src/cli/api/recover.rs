@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use hookgate_config::units::Moment;
 use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp};
-use hookgate_recovery::restore::counted;
+use hookgate_recovery::restore::count_with_noun;
 use http::Method;
 use serde_json::json;
 
 use super::{ApiArgs, ApiCommand, ObjectName, parse};
 use crate::cli::admin_client::{AdminClientError, runtime};
-use crate::cli::times::{moment, time};
+use crate::cli::times::{format_time, parse_time};
 
-const POLL: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The time between two lines of progress.
-const PROGRESS: Duration = Duration::from_secs(3);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The arguments of `sources recover`.
 #[derive(Debug, Args)]
@@ -26,7 +26,7 @@ pub struct RecoverArgs {
     #[arg(value_name = "TENANT/SOURCE")]
     source: ObjectName,
     /// Search back to this time, such as 2d or 2026-01-31
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     since: Moment,
     /// Only count the missed events
     #[arg(long)]
@@ -48,11 +48,12 @@ fn summary(run: &RecoveryRun) -> String {
     } else {
         "recovered"
     };
-    let waiting = waiting_until.map(|end| format!("; waiting for a limit until {}", time(end.0)));
+    let wait_note =
+        waiting_until.map(|end| format!("; waiting for a limit until {}", format_time(end.0)));
     format!(
         "{} not delivered: {recovered} {verb}, {known} already here, {abandoned} not recoverable{}",
-        counted(undelivered, "event"),
-        waiting.unwrap_or_default()
+        count_with_noun(undelivered, "event"),
+        wait_note.unwrap_or_default()
     )
 }
 
@@ -74,15 +75,15 @@ impl ApiCommand for RecoverArgs {
             writeln!(
                 err,
                 "warning: the search starts at {}, because older events may have lost their claims",
-                time(run.since.0)
+                format_time(run.since.0)
             )?;
         }
         let mut shown_at = Instant::now();
         let runtime = runtime()?;
         while run.finished_at.is_none() {
-            runtime.block_on(async { tokio::time::sleep(POLL).await });
+            runtime.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
             run = requested(client.get(&path)?)?;
-            if shown_at.elapsed() >= PROGRESS && run.finished_at.is_none() {
+            if shown_at.elapsed() >= PROGRESS_INTERVAL && run.finished_at.is_none() {
                 writeln!(err, "so far, {}", summary(&run))?;
                 shown_at = Instant::now();
             }

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use crate::cli::admin_client::AdminClientError;
 
 /// The API's limit for a body.
-const MAX_FILE: u64 = 64 << 10;
+const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// The arguments that change an object's settings.
 #[derive(Debug, clap::Args)]
@@ -42,12 +42,14 @@ pub(super) fn read_secret(text: &str) -> Result<Value, String> {
 
 fn read_file(path: &Path) -> Result<Value, String> {
     let mut bytes = Vec::new();
-    let read = match path.to_str() {
-        Some("-") => std::io::stdin().take(MAX_FILE + 1).read_to_end(&mut bytes),
+    let read_result = match path.to_str() {
+        Some("-") => std::io::stdin()
+            .take(MAX_FILE_BYTES + 1)
+            .read_to_end(&mut bytes),
         _ => std::fs::File::open(path)
-            .and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes)),
+            .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)),
     };
-    if read.map_err(|error| io_reason(&error))? as u64 > MAX_FILE {
+    if read_result.map_err(|error| io_reason(&error))? as u64 > MAX_FILE_BYTES {
         return Err("the file is larger than 64 KiB".into());
     }
     let text = json_text(&bytes).map_err(|error| error.to_string())?;
@@ -68,7 +70,7 @@ struct Schema<'a> {
 }
 
 impl<'a> Schema<'a> {
-    fn named(all: &'a Value, name: &'a str) -> Self {
+    fn from_name(all: &'a Value, name: &'a str) -> Self {
         Self {
             root: all,
             node: &all[name],
@@ -77,10 +79,10 @@ impl<'a> Schema<'a> {
     }
 
     /// Returns a schema within this one, following a reference that may be optional.
-    fn inner(self, node: &'a Value) -> Self {
+    fn subschema(self, node: &'a Value) -> Self {
         let mut choices = node["oneOf"].as_array().into_iter().flatten().chain([node]);
         match choices.find_map(|choice| choice["$ref"].as_str()?.rsplit('/').next()) {
-            Some(name) => Self::named(self.root, name),
+            Some(name) => Self::from_name(self.root, name),
             None => Self {
                 node,
                 name: "",
@@ -104,7 +106,7 @@ impl<'a> Schema<'a> {
         }
         let Some(properties) = self.node["properties"].as_object() else {
             return match &self.node["additionalProperties"] {
-                entry @ Value::Object(_) => Ok((vec![key], self.inner(entry))),
+                entry @ Value::Object(_) => Ok((vec![key], self.subschema(entry))),
                 _ => Err("there is no such key".into()),
             };
         };
@@ -117,7 +119,7 @@ impl<'a> Schema<'a> {
                 nearest(first, "keys", properties.keys().map(String::as_str))
             )
         };
-        let inner = self.inner(properties.get(first).ok_or_else(unknown)?);
+        let inner = self.subschema(properties.get(first).ok_or_else(unknown)?);
         let (path, found) = rest.map_or(Ok((Vec::new(), inner)), |rest| inner.find(rest))?;
         Ok(([&[first], &path[..]].concat(), found))
     }
@@ -146,15 +148,15 @@ impl<'a> Schema<'a> {
                     .map(str::trim)
                     .filter(|item| !item.is_empty());
                 items
-                    .map(|item| self.inner(&self.node["items"]).parse(item))
+                    .map(|item| self.subschema(&self.node["items"]).parse(item))
                     .collect()
             }
             _ if self.has_type("integer") => {
                 number().map_err(|_| "the value must be a whole number".into())
             }
             _ if self.has_type("boolean") => {
-                let truth = text.trim().to_ascii_lowercase().parse::<bool>();
-                truth
+                let parsed_bool = text.trim().to_ascii_lowercase().parse::<bool>();
+                parsed_bool
                     .map(Value::from)
                     .map_err(|_| "the value must be true or false".into())
             }
@@ -203,8 +205,8 @@ impl SettingsArgs {
             None => current,
         };
         let document = hookgate_control::openapi();
-        let mut seen = HashSet::new();
-        let schema = Schema::named(&document["components"]["schemas"], schema);
+        let mut seen_keys = HashSet::new();
+        let schema = Schema::from_name(&document["components"]["schemas"], schema);
         for (position, pair) in (1..).zip(&self.pairs) {
             // The error does not quote the argument, which may be a secret.
             let malformed = || {
@@ -214,7 +216,7 @@ impl SettingsArgs {
                 )
             };
             let (key, text) = pair.split_once('=').ok_or_else(malformed)?;
-            if !seen.insert(key) {
+            if !seen_keys.insert(key) {
                 return Err(failed(
                     key,
                     "the key is given twice\nhint: separate the values of a list with commas"
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn each_value_gets_the_type_of_its_key() {
+    fn each_setting_is_parsed_with_the_type_that_the_schema_gives_its_key() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("key");
         std::fs::write(&file, "\u{feff}hush\r\n").unwrap();

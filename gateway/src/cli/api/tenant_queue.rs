@@ -26,7 +26,7 @@ pub struct QueueArgs {
 fn describe(name: &Value) -> String {
     match name {
         Value::Null => "the shared queue".to_owned(),
-        name => format!("the queue {}", print::text(name)),
+        name => format!("the queue {}", print::display_value(name)),
     }
 }
 
@@ -47,11 +47,11 @@ impl ApiCommand for QueueArgs {
                 moving => writeln!(
                     out,
                     "{tenant} is moving to {queue}: its events from {} on wait until {} has no earlier ones",
-                    print::text(&moving["switches_at"]),
+                    print::display_value(&moving["switches_at"]),
                     describe(&moving["from"])
                 )?,
             }
-            print::warnings(&body, err)
+            print::print_warnings(&body, err)
         })
     }
 }

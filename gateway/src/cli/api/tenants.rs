@@ -82,7 +82,7 @@ pub enum TenantsCommand {
     Apply(apply::ApplyArgs),
 }
 
-fn change(
+fn update_tenant(
     named: &NamedTenant,
     settings: &Value,
     out: &mut dyn Write,
@@ -114,12 +114,12 @@ fn print_state(tenant: &Value, out: &mut dyn Write) -> std::io::Result<()> {
     writeln!(
         out,
         "{}  {}",
-        print::text(&tenant["name"]),
-        print::text(&tenant["state"])
+        print::display_value(&tenant["name"]),
+        print::display_value(&tenant["state"])
     )
 }
 
-fn limits(
+fn show_or_set_limits(
     named: &NamedTenant,
     settings: &SettingsArgs,
     out: &mut dyn Write,
@@ -133,14 +133,14 @@ fn limits(
         update(&client, &path, "Limits", settings)?
     };
     client.print(&body, out, |out| {
-        print::fields("", &body["settings"], out)?;
+        print::print_fields("", &body["settings"], out)?;
         let verb = if settings.dry_run {
             "would come"
         } else {
             "come"
         };
         writeln!(out, "any other limits {verb} from [limits]")?;
-        print::warnings(&body, err)
+        print::print_warnings(&body, err)
     })
 }
 
@@ -163,12 +163,14 @@ impl ApiCommand for TenantsCommand {
                     ("UPDATED", "/updated_at"),
                     ("DISPLAY NAME", "/display_name"),
                 ];
-                client.print(&body, out, |out| print::list(&body, "tenant", columns, out))
+                client.print(&body, out, |out| {
+                    print::print_list(&body, "tenant", columns, out)
+                })
             }
             Self::Show(named) => {
                 let (client, path) = locate(named)?;
                 let body = client.get(&path)?;
-                client.print(&body, out, |out| print::fields("", &body, out))
+                client.print(&body, out, |out| print::print_fields("", &body, out))
             }
             Self::Create {
                 named,
@@ -183,16 +185,16 @@ impl ApiCommand for TenantsCommand {
             Self::Update {
                 named,
                 display_name,
-            } => change(named, &json!({ "display_name": display_name }), out),
-            Self::Pause(named) => change(named, &json!({ "state": "paused" }), out),
-            Self::Disable(named) => change(named, &json!({ "state": "disabled" }), out),
-            Self::Resume(named) => change(named, &json!({ "state": "active" }), out),
+            } => update_tenant(named, &json!({ "display_name": display_name }), out),
+            Self::Pause(named) => update_tenant(named, &json!({ "state": "paused" }), out),
+            Self::Disable(named) => update_tenant(named, &json!({ "state": "disabled" }), out),
+            Self::Resume(named) => update_tenant(named, &json!({ "state": "active" }), out),
             Self::Delete { named, .. } => {
                 let (client, path) = locate(named)?;
                 let body = client.call(Method::DELETE, &path, &Value::Null)?;
                 client.print(&body, out, |out| {
                     print_state(&body, out)?;
-                    print::warnings(&body, err)
+                    print::print_warnings(&body, err)
                 })
             }
             Self::Routing { named, settings } => {
@@ -204,19 +206,19 @@ impl ApiCommand for TenantsCommand {
                     update(&client, &path, "RoutingSettings", settings)?
                 };
                 client.print(&body, out, |out| {
-                    print::fields("", &body["settings"], out)?;
+                    print::print_fields("", &body["settings"], out)?;
                     writeln!(
                         out,
                         "the default of unmatched is {}",
-                        print::text(&body["defaults"]["unmatched"])
+                        print::display_value(&body["defaults"]["unmatched"])
                     )?;
-                    print::warnings(&body, err)
+                    print::print_warnings(&body, err)
                 })
             }
             Self::Queue(arguments) => arguments.call(out, err),
             Self::Export(arguments) => arguments.call(out, err),
             Self::Apply(arguments) => arguments.call(out, err),
-            Self::Limits { named, settings } => limits(named, settings, out, err),
+            Self::Limits { named, settings } => show_or_set_limits(named, settings, out, err),
         }
     }
 }

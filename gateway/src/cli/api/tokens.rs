@@ -6,7 +6,7 @@ use clap::Subcommand;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{ApiArgs, ApiCommand, name, print};
+use super::{ApiArgs, ApiCommand, parse_name, print};
 use crate::cli::admin_client::AdminClientError;
 
 /// The subcommands of `tokens`.
@@ -15,7 +15,7 @@ pub enum TokensCommand {
     /// List the tokens, without their secrets
     List {
         /// Only the tokens of this tenant
-        #[arg(long, value_parser = name)]
+        #[arg(long, value_parser = parse_name)]
         tenant: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
@@ -29,7 +29,7 @@ pub enum TokensCommand {
         #[arg(long, value_parser = ["admin", "viewer"])]
         role: Option<String>,
         /// Let the token manage only this tenant
-        #[arg(long, value_parser = name)]
+        #[arg(long, value_parser = parse_name)]
         tenant: Option<String>,
         /// The time after which the token expires, such as 90days [default: never]
         #[arg(long, value_name = "DURATION")]
@@ -40,7 +40,7 @@ pub enum TokensCommand {
     /// Revoke a token at all gateways at once
     Revoke {
         /// The token's id, as `tokens list` prints it
-        #[arg(value_parser = name)]
+        #[arg(value_parser = parse_name)]
         id: String,
         #[command(flatten)]
         api: ApiArgs,
@@ -64,7 +64,9 @@ impl ApiCommand for TokensCommand {
                     ("TENANT", "/tenant"),
                     ("EXPIRES", "/expires_at"),
                 ];
-                client.print(&body, out, |out| print::list(&body, "token", columns, out))
+                client.print(&body, out, |out| {
+                    print::print_list(&body, "token", columns, out)
+                })
             }
             Self::Create {
                 name,
@@ -83,13 +85,13 @@ impl ApiCommand for TokensCommand {
                         }
                         None => "never expires".to_owned(),
                     };
-                    print::warnings(&body, err)?;
+                    print::print_warnings(&body, err)?;
                     writeln!(
                         err,
                         "created the token {}, which {expiry}; its secret is shown only once",
-                        print::text(&body["token"]["id"])
+                        print::display_value(&body["token"]["id"])
                     )?;
-                    writeln!(out, "{}", print::text(&body["secret"]))
+                    writeln!(out, "{}", print::display_value(&body["secret"]))
                 })
             }
             Self::Revoke { id, .. } => {

@@ -23,7 +23,7 @@ use http::{StatusCode, header};
 use crate::cli::admin_client::{AdminAddress, AdminClient, AdminClientError, runtime};
 
 /// The maximum number of bytes of an error response that are printed.
-const MAX_REASON: u64 = 1024;
+const MAX_REASON_BYTES: u64 = 1024;
 
 /// A consistent view of one or more stores, which has not been copied yet.
 pub(super) struct BackupSource {
@@ -54,7 +54,7 @@ pub(super) fn open(admin: &AdminAddress) -> Result<Vec<BackupSource>, AdminClien
             let name = String::from_utf8_lossy(omitted.as_bytes()).into_owned();
             return Err(BackupError::Elsewhere(name).into());
         }
-        return Ok(vec![streamed(download)?]);
+        return Ok(vec![source_from_download(download)?]);
     };
     if let Some(directory) = settings.worker.sections.parking_directory() {
         StorePair::new(&settings, ParkingSettings::File(directory)).expect_parking()?;
@@ -72,7 +72,9 @@ pub(super) fn open(admin: &AdminAddress) -> Result<Vec<BackupSource>, AdminClien
                 stores: vec![store],
                 origin: BackupOrigin::Files(files),
             }),
-            StoreLock::InUse => sources.push(ask_owner(store, &directory, admin)?),
+            StoreLock::InUse => {
+                sources.push(request_from_running_process(store, &directory, admin)?);
+            }
         }
     }
     Ok(sources)
@@ -86,7 +88,7 @@ fn directory_of(store: BackupStore, settings: &Settings) -> Option<PathBuf> {
 }
 
 /// Requests a backup from the process that has the store in `directory` open.
-fn ask_owner(
+fn request_from_running_process(
     store: BackupStore,
     directory: &Path,
     admin: &AdminAddress,
@@ -94,7 +96,7 @@ fn ask_owner(
     let in_use = |cause: String| BackupError::InUse {
         path: match store {
             BackupStore::Data => directory.to_owned(),
-            BackupStore::Parking => directory.join(store.file()),
+            BackupStore::Parking => directory.join(store.file_name()),
         },
         cause,
     };
@@ -108,7 +110,7 @@ fn ask_owner(
             request(&admin.resolve_at(address)?).map_err(|error| in_use(error.to_string()))?
         }
     };
-    let source = streamed(download)?;
+    let source = source_from_download(download)?;
     if source.stores.contains(&store) {
         Ok(source)
     } else {
@@ -130,17 +132,20 @@ fn request(client: &AdminClient) -> Result<Download, AdminClientError> {
         "this program or release provides no backups that this command can read".to_owned()
     } else {
         let mut text = String::new();
-        let _ = download.by_ref().take(MAX_REASON).read_to_string(&mut text);
+        let _ = download
+            .by_ref()
+            .take(MAX_REASON_BYTES)
+            .read_to_string(&mut text);
         escape::line(text.trim_end())
     };
     Err(AdminClientError::Refused(format!("{status}: {reason}")))
 }
 
-fn streamed(download: Download) -> Result<BackupSource, BackupError> {
+fn source_from_download(download: Download) -> Result<BackupSource, BackupError> {
     let included = download.head.headers.get_all(INCLUDED_HEADER);
     let stores = included
         .iter()
-        .map(|name| BackupStore::named(name.to_str().unwrap_or_default()))
+        .map(|name| BackupStore::from_name(name.to_str().unwrap_or_default()))
         .collect::<Result<Vec<_>, _>>()?;
     Ok(BackupSource {
         stores,

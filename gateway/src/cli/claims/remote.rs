@@ -27,16 +27,16 @@ pub(super) fn find(
     key: &str,
     forgets: bool,
 ) -> Result<FoundClaim, ClaimsError> {
-    let mut found = FoundClaim {
+    let mut found_claim = FoundClaim {
         report: inspect(api, key, forgets)?,
         unsearched: None,
     };
-    let named =
+    let event_key =
         parse_event(event).filter(|named| !matches!(named.identity(), Identity::Distinct(..)));
-    let (None, Some(named)) = (&found.report.claim, named) else {
-        return Ok(found);
+    let (None, Some(named)) = (&found_claim.report.claim, event_key) else {
+        return Ok(found_claim);
     };
-    let path = api.scoped(Some(named.tenant().as_str()), "events")?;
+    let path = api.tenant_scoped_path(Some(named.tenant().as_str()), "events")?;
     let id = event.splitn(3, '/').nth(2).map(str::to_owned);
     let events: Vec<Event> = match api.get(&with_query(
         &path,
@@ -49,9 +49,9 @@ pub(super) fn find(
     };
     let ids: BTreeSet<_> = events.into_iter().map(|event| event.id).collect();
     match &Vec::from_iter(ids)[..] {
-        [] => found.unsearched = Some("the history has no event with it"),
+        [] => found_claim.unsearched = Some("the history has no event with it"),
         [id] => {
-            found.report = inspect(
+            found_claim.report = inspect(
                 api,
                 &format!("{}/{}/{id}", named.tenant(), named.source()),
                 forgets,
@@ -59,5 +59,5 @@ pub(super) fn find(
         }
         ids => return Err(ClaimsError::Ambiguous(ids.to_vec())),
     }
-    Ok(found)
+    Ok(found_claim)
 }

@@ -59,16 +59,17 @@ impl<'a> ClaimSearch<'a> {
     }
 
     /// Returns whether the store must be searched for an event that has no claim under its own key.
-    pub(super) fn need(&self, event: &EventKey) -> SearchNeed {
+    pub(super) fn search_need(&self, event: &EventKey) -> SearchNeed {
         if matches!(event.identity(), Identity::Distinct(..)) {
             return SearchNeed::Unnecessary;
         }
-        let is_named = |source: &&SourceSettings| {
+        let is_event_source = |source: &&SourceSettings| {
             &source.tenant == event.tenant() && &source.name == event.source()
         };
-        let in_file = self.loaded.settings.sources.iter().find(is_named);
-        let Some(source) = in_file.or_else(|| self.sources_of_api()?.iter().find(is_named)) else {
-            return SearchNeed::UnknownSource(match self.sources_of_api() {
+        let in_file = self.loaded.settings.sources.iter().find(is_event_source);
+        let Some(source) = in_file.or_else(|| self.api_sources()?.iter().find(is_event_source))
+        else {
+            return SearchNeed::UnknownSource(match self.api_sources() {
                 Some(_) => "the configuration has no such source",
                 None => {
                     "the control store cannot be read to find out how the source identifies its events"
@@ -88,11 +89,11 @@ impl<'a> ClaimSearch<'a> {
         }
     }
 
-    fn sources_of_api(&self) -> Option<&[SourceSettings]> {
+    fn api_sources(&self) -> Option<&[SourceSettings]> {
         let loaded = self.loaded;
-        let named = self.events.iter().filter_map(|event| parse_event(event));
-        let read = move || {
-            let tenants: BTreeSet<_> = named.map(|event| event.tenant().clone()).collect();
+        let event_keys = self.events.iter().filter_map(|event| parse_event(event));
+        let read_sources = move || {
+            let tenants: BTreeSet<_> = event_keys.map(|event| event.tenant().clone()).collect();
             let mut sources = Vec::new();
             for tenant in tenants {
                 sources.extend(stored_tenants::sources_of(loaded, tenant.as_str()).ok()?);
@@ -100,7 +101,7 @@ impl<'a> ClaimSearch<'a> {
             Some(sources)
         };
         // Reading may block on a runtime of its own.
-        let on_thread = || std::thread::scope(|scope| scope.spawn(read).join().ok()?);
+        let on_thread = || std::thread::scope(|scope| scope.spawn(read_sources).join().ok()?);
         self.of_api.get_or_init(on_thread).as_deref()
     }
 
@@ -127,7 +128,7 @@ impl<'a> ClaimSearch<'a> {
             let events = self.events.iter().map(String::as_str);
             let events: Vec<_> = events
                 .filter_map(parse_event)
-                .filter(|event| self.need(event) == SearchNeed::Necessary)
+                .filter(|event| self.search_need(event) == SearchNeed::Necessary)
                 .collect();
             let mut progress = ScanProgress {
                 err,

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::remote::RemoteHistory;
 use crate::cli::admin_client::{AdminClientError, Result};
-use crate::cli::api::NO_WHO;
+use crate::cli::api::WHO_NOT_SUPPORTED;
 
 /// The methods are those of [`HistoryStore`].
 pub(super) enum History {
@@ -22,7 +22,7 @@ impl History {
     /// Returns the name for an audit record, given the value of `--who`.
     pub fn operator(&self, who: Option<&str>) -> Result<String> {
         match (self, who) {
-            (Self::Remote(_), Some(_)) => Err(AdminClientError::other(NO_WHO)),
+            (Self::Remote(_), Some(_)) => Err(AdminClientError::other(WHO_NOT_SUPPORTED)),
             _ => Ok(operator(who)),
         }
     }

@@ -2,7 +2,7 @@
 
 use hookgate_history::{ACCOUNT_FIELD, Filter};
 
-use super::time;
+use super::format_time;
 
 /// Returns the conditions that have the same name in both, which are all but the fields.
 fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 10] {
@@ -16,8 +16,8 @@ fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 10] {
         ("account", account.map(|(_, id)| id.clone())),
         ("state", filter.state.map(|state| state.name().to_owned())),
         ("destination", filter.destination.clone()),
-        ("since", filter.since.map(time)),
-        ("until", filter.until.map(time)),
+        ("since", filter.since.map(format_time)),
+        ("until", filter.until.map(format_time)),
     ]
 }
 
@@ -30,7 +30,7 @@ fn fields(filter: &Filter) -> impl Iterator<Item = String> {
 }
 
 /// Returns the API's parameters.
-pub(super) fn parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)> {
+pub(super) fn query_parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)> {
     let fields = fields(filter).reduce(|all, next| format!("{all}\n{next}"));
     conditions(filter)
         .into_iter()
@@ -38,21 +38,21 @@ pub(super) fn parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)>
         .collect()
 }
 
-pub(super) fn arguments(filter: &Filter) -> String {
-    let all: Vec<_> = conditions(filter)
+pub(super) fn to_cli_arguments(filter: &Filter) -> String {
+    let flags: Vec<_> = conditions(filter)
         .into_iter()
         .chain(fields(filter).map(|field| ("field", Some(field))))
-        .filter_map(|(name, value)| Some(format!("--{name} {}", quoted(&value?))))
+        .filter_map(|(name, value)| Some(format!("--{name} {}", shell_quote(&value?))))
         .collect();
-    if all.is_empty() {
+    if flags.is_empty() {
         "--all".into()
     } else {
-        all.join(" ")
+        flags.join(" ")
     }
 }
 
 /// Quotes a value for a POSIX shell, if it needs that.
-fn quoted(value: &str) -> String {
+fn shell_quote(value: &str) -> String {
     if value
         .chars()
         .all(|character| character.is_ascii_alphanumeric() || "-_.:/=@".contains(character))

@@ -7,7 +7,7 @@ use hookgate_message::escape;
 
 use super::access::History;
 use super::progress::Progress;
-use super::{SourceFilter, count, find, trimmed, write_json};
+use super::{SourceFilter, count_with_noun, find, parse_non_empty, write_json};
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::OptionalApi;
 
@@ -16,7 +16,7 @@ use crate::cli::api::OptionalApi;
 #[command(group = clap::ArgGroup::new("what").required(true).args(["id", "all"]))]
 pub struct EraseCommand {
     /// The provider's id, the ce-id, or the id of one of the event's deliveries
-    #[arg(value_parser = trimmed)]
+    #[arg(value_parser = parse_non_empty)]
     id: Option<String>,
     #[command(flatten)]
     within: SourceFilter,
@@ -45,9 +45,9 @@ impl EraseCommand {
         let source = &timelines[0].source;
         if let Some(other) = timelines.iter().find(|timeline| timeline.source != *source) {
             let source = escape::line(source);
-            let other = escape::line(&other.source);
+            let other_source = escape::line(&other.source);
             return Err(AdminClientError::Absent(format!(
-                "both {source} and {other} have an event with this id\nhint: select one with `--source`"
+                "both {source} and {other_source} have an event with this id\nhint: select one with `--source`"
             )));
         }
         Ok(Filter {
@@ -62,14 +62,15 @@ impl EraseCommand {
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
         let mut history = self.within.open(&self.api)?;
-        let within = match &self.id {
+        let scope_filter = match &self.id {
             Some(id) => self.source_of(&mut history, id, err)?,
             None => self.within.filter(),
         };
         let mut line = Progress::new(err);
-        let progress =
-            move |erased| line.show(|| format!("{} erased so far", count(erased, "event")));
-        let erased = history.erase(self.id.as_deref(), &within, self.dry_run, progress)?;
+        let progress = move |erased| {
+            line.show(|| format!("{} erased so far", count_with_noun(erased, "event")));
+        };
+        let erased = history.erase(self.id.as_deref(), &scope_filter, self.dry_run, progress)?;
         if self.json {
             return Ok(write_json(
                 &serde_json::json!({ "erased": erased, "dry_run": self.dry_run }),
@@ -81,7 +82,7 @@ impl EraseCommand {
         } else {
             "erased"
         };
-        let rest = within.tenant.map(|tenant| {
+        let tenant_suffix = scope_filter.tenant.map(|tenant| {
             format!(
                 " of {}, and its duplicates and rejections",
                 escape::line(&tenant)
@@ -90,8 +91,8 @@ impl EraseCommand {
         Ok(writeln!(
             out,
             "{verb} {}{}",
-            count(erased, "event"),
-            rest.unwrap_or_default()
+            count_with_noun(erased, "event"),
+            tenant_suffix.unwrap_or_default()
         )?)
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::filter::{self, EventFilter};
 use super::progress::Progress;
-use super::{count, warn_of_gaps};
+use super::{count_with_noun, warn_of_gaps};
 use crate::cli::admin_client::AdminClientError;
 
 #[derive(Serialize)]
@@ -25,15 +25,15 @@ pub(super) fn run(
 ) -> Result<(), AdminClientError> {
     let mut history = events.open()?;
     let filter = events.filter(&mut history)?;
-    let selection = filter.before(filter::arrived_before(&mut history, &filter)?);
+    let selection = filter.before(filter::arrival_cutoff(&mut history, &filter)?);
     let mut out = BufWriter::new(out);
     let mut progress = Progress::new(err);
     let mut exported = 0;
     let mut damaged = Vec::new();
-    let mut after = None;
+    let mut page_cursor = None;
     let mut limit = MAX_PAGE;
     loop {
-        let (page, payloads) = history.search_with_payloads(&selection, after, limit)?;
+        let (page, payloads) = history.search_with_payloads(&selection, page_cursor, limit)?;
         for event in &page.events {
             let line = serde_json::to_string(&ExportedEvent {
                 event,
@@ -44,16 +44,16 @@ pub(super) fn run(
         out.flush()?;
         damaged.extend(payloads.damaged);
         exported += page.events.len() as u64;
-        progress.show(|| format!("{} exported so far", count(exported, "event")));
+        progress.show(|| format!("{} exported so far", count_with_noun(exported, "event")));
         // Large bodies end a page early, and the events after them would be searched for in vain.
         limit = (2 * page.events.len()).clamp(1, MAX_PAGE);
-        after = page.next;
-        if after.is_none() {
+        page_cursor = page.next;
+        if page_cursor.is_none() {
             break;
         }
     }
     drop(progress);
-    writeln!(err, "exported {}", count(exported, "event"))?;
+    writeln!(err, "exported {}", count_with_noun(exported, "event"))?;
     let (gaps, removed) = history.omissions(&filter)?;
     filter::warn_of_retention(removed, &filter, err)?;
     warn_of_gaps(&gaps, err)?;
@@ -68,7 +68,7 @@ pub(super) fn run(
     }
     Err(AdminClientError::other(format!(
         "the export lacks {}, because {}",
-        count(damaged.len() as u64, "payload"),
+        count_with_noun(damaged.len() as u64, "payload"),
         HistoryError::Damaged
     )))
 }

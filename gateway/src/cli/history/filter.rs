@@ -6,11 +6,11 @@ use hookgate_config::units::{Moment, Period, flag};
 use hookgate_history::{ACCOUNT_FIELD, Filter, Order, RemovedPeriod, State};
 
 use super::access::History;
-use super::{SourceFilter, only_tenant, trimmed};
-use crate::cli::admin_client::{AdminClientError, running_config};
+use super::{SourceFilter, only_tenant, parse_non_empty};
+use crate::cli::admin_client::{AdminClientError, load_running_config};
 use crate::cli::api::OptionalApi;
 use crate::cli::api::accounts::account;
-use crate::cli::times::moment;
+use crate::cli::times::parse_time;
 
 /// The arguments that select events.
 #[derive(Debug, clap::Args)]
@@ -20,13 +20,13 @@ pub struct EventFilter {
     #[command(flatten)]
     api: OptionalApi,
     /// Only events of this type, such as stripe.invoice.paid; `*` matches any text
-    #[arg(long = "type", value_name = "TYPE", value_parser = trimmed)]
+    #[arg(long = "type", value_name = "TYPE", value_parser = parse_non_empty)]
     kind: Option<String>,
     /// Only events with this provider's id or ce-id
-    #[arg(long, value_parser = trimmed)]
+    #[arg(long, value_parser = parse_non_empty)]
     id: Option<String>,
     /// Only events with this ordering key, which may also be written as `parked list` prints it
-    #[arg(long, value_parser = trimmed)]
+    #[arg(long, value_parser = parse_non_empty)]
     key: Option<String>,
     /// Only events of this account, at a shared source
     #[arg(long, value_parser = account)]
@@ -35,20 +35,20 @@ pub struct EventFilter {
     #[arg(long)]
     pub state: Option<State>,
     /// Only events that have reached this destination or its backlog; `--state` then applies to it alone
-    #[arg(long, value_name = "NAME", value_parser = trimmed)]
+    #[arg(long, value_name = "NAME", value_parser = parse_non_empty)]
     pub destination: Option<String>,
     /// Only events that arrived at or after this time: 2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     since: Option<Moment>,
     /// Only events that arrived before this time; the same date as in --since selects that whole day
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until: Option<Moment>,
     /// Only events with this value at a JSON pointer that their source names in `search`; can be repeated
-    #[arg(long, value_name = "POINTER=VALUE", value_parser = field)]
+    #[arg(long, value_name = "POINTER=VALUE", value_parser = parse_field_filter)]
     pub field: Vec<(String, String)>,
 }
 
-fn field(text: &str) -> Result<(String, String), &'static str> {
+fn parse_field_filter(text: &str) -> Result<(String, String), &'static str> {
     let pair = text
         .split_once('=')
         .filter(|(pointer, _)| pointer.trim().starts_with('/'));
@@ -65,13 +65,13 @@ impl EventFilter {
     /// is that of the tenant's own.
     fn full_destination(&self, history: &mut History) -> Result<Option<String>, AdminClientError> {
         let name = self.destination.as_ref().filter(|name| !name.contains('/'));
-        let within = self.within.filter();
-        let Some((tenant, name)) = only_tenant(&within).zip(name) else {
+        let scope_filter = self.within.filter();
+        let Some((tenant, name)) = only_tenant(&scope_filter).zip(name) else {
             return Ok(self.destination.clone());
         };
         let is_configured = match history {
             History::Local(_) => {
-                let (loaded, _) = running_config(&self.within.file.config)?;
+                let (loaded, _) = load_running_config(&self.within.file.config)?;
                 let mut global = loaded.settings.worker.sections.global_destinations();
                 global.any(|known| known == name)
             }
@@ -116,7 +116,7 @@ impl EventFilter {
 }
 
 /// Returns the time before which the events that match now have arrived.
-pub(super) fn arrived_before(
+pub(super) fn arrival_cutoff(
     history: &mut History,
     filter: &Filter,
 ) -> Result<u64, AdminClientError> {

@@ -4,10 +4,10 @@ use std::io::{self, IsTerminal as _, Write};
 use std::time::{Duration, Instant};
 
 /// The interval between updates on a terminal, where each replaces the previous one.
-const ON_TERMINAL: Duration = Duration::from_millis(200);
+const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The interval between lines anywhere else.
-const IN_LOG: Duration = Duration::from_secs(2);
+const LOG_INTERVAL: Duration = Duration::from_secs(2);
 
 const BAR_WIDTH: u64 = 30;
 
@@ -20,10 +20,10 @@ pub(super) struct Progress<'a> {
 }
 
 /// Returns a bar that is filled in proportion.
-pub(super) fn bar(done: u64, total: u64) -> String {
-    let filled = (done * BAR_WIDTH).checked_div(total).unwrap_or(0);
+pub(super) fn progress_bar(done: u64, total: u64) -> String {
+    let filled_cells = (done * BAR_WIDTH).checked_div(total).unwrap_or(0);
     let cells: String = (0..BAR_WIDTH)
-        .map(|cell| if cell < filled { '#' } else { '-' })
+        .map(|cell| if cell < filled_cells { '#' } else { '-' })
         .collect();
     format!("[{cells}]")
 }
@@ -42,9 +42,9 @@ impl<'a> Progress<'a> {
     pub fn show(&mut self, text: impl FnOnce() -> String) {
         if self.shown_at.elapsed()
             < if self.is_terminal {
-                ON_TERMINAL
+                TERMINAL_INTERVAL
             } else {
-                IN_LOG
+                LOG_INTERVAL
             }
         {
             return;

@@ -14,10 +14,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::arguments::parameters;
+use super::arguments::query_parameters;
 use super::only_tenant;
 use crate::cli::admin_client::{AdminClientError, Result};
-use crate::cli::api::{ApiClient, encode, parse, with_query};
+use crate::cli::api::{ApiClient, parse, percent_encode, with_query};
 
 pub(super) struct RemoteHistory(pub ApiClient);
 
@@ -51,10 +51,10 @@ impl RemoteHistory {
         if self.0.own_tenant()?.is_some() {
             return Ok(None);
         }
-        match self
-            .0
-            .get(&format!("destinations/{}/status", encode(destination)))
-        {
+        match self.0.get(&format!(
+            "destinations/{}/status",
+            percent_encode(destination)
+        )) {
             Err(AdminClientError::Api(StatusCode::NOT_FOUND, _)) => Ok(Some(false)),
             // The API has found the destination, but cannot read the parking store.
             Ok(_)
@@ -73,7 +73,7 @@ impl RemoteHistory {
         (after, limit): (Option<Uuid>, usize),
         has_payloads: bool,
     ) -> Result<(Page, Payloads)> {
-        let mut query = parameters(filter);
+        let mut query = query_parameters(filter);
         query.extend([
             ("after", after.map(|after| after.to_string())),
             ("limit", Some(limit.to_string())),
@@ -83,15 +83,16 @@ impl RemoteHistory {
             ),
             ("requests", has_payloads.then(|| "true".into())),
         ]);
-        let found: SearchPage = self
-            .0
-            .read(&with_query(&self.0.scoped(None, "events")?, query))?;
+        let page: SearchPage = self.0.read(&with_query(
+            &self.0.tenant_scoped_path(None, "events")?,
+            query,
+        ))?;
         let mut payloads = Payloads {
-            damaged: found.damaged,
+            damaged: page.damaged,
             ..Payloads::default()
         };
         let mut events = Vec::new();
-        for mut event in found.items {
+        for mut event in page.items {
             let request = event.request.take();
             let event = convert::event(event)?;
             if let Some(request) = request {
@@ -101,11 +102,11 @@ impl RemoteHistory {
             }
             events.push(event);
         }
-        let (gaps, removed) = convert::omissions(&found.omissions);
+        let (gaps, removed) = convert::omissions(&page.omissions);
         Ok((
             Page {
                 events,
-                next: found.next,
+                next: page.next,
                 gaps,
                 removed,
             },
@@ -119,22 +120,22 @@ impl RemoteHistory {
             ("tenant", within.tenant.clone()),
             ("source", within.source.clone()),
         ];
-        let list: TimelineList = self
-            .0
-            .read(&with_query(&self.0.scoped(None, "timelines")?, query))?;
+        let list: TimelineList = self.0.read(&with_query(
+            &self.0.tenant_scoped_path(None, "timelines")?,
+            query,
+        ))?;
         let timelines = list.items.into_iter().map(convert::timeline);
         Ok((timelines.collect::<Result<_>>()?, list.total))
     }
 
     pub fn omissions(&self, filter: &Filter) -> Result<(Vec<Gap>, Option<RemovedPeriod>)> {
-        let mut query = parameters(filter);
+        let mut query = query_parameters(filter);
         // A job's destination may have been deleted since, and does not matter here.
         query.retain(|(name, _)| *name != "destination");
-        Ok(convert::omissions(
-            &self
-                .0
-                .read(&with_query(&self.0.scoped(None, "gaps")?, query))?,
-        ))
+        Ok(convert::omissions(&self.0.read(&with_query(
+            &self.0.tenant_scoped_path(None, "gaps")?,
+            query,
+        ))?))
     }
 
     /// With `id`, the source of `within` must be `TENANT/SOURCE`.
@@ -153,7 +154,7 @@ impl RemoteHistory {
     }
 
     fn post_replay(&self, request: &ReplayRequest, is_dry_run: bool) -> Result<Value> {
-        let conditions = parameters(&request.filter).into_iter();
+        let conditions = query_parameters(&request.filter).into_iter();
         let filter: serde_json::Map<_, _> = conditions
             .filter_map(|(name, value)| Some((name.to_owned(), value?.into())))
             .collect();
@@ -165,7 +166,8 @@ impl RemoteHistory {
         let owner = owner.filter(|(tenant, _)| request.filter.tenant.as_deref() == Some(tenant));
         let path = format!(
             "{}?dry_run={is_dry_run}",
-            self.0.scoped(owner.map(|(tenant, _)| tenant), "replays")?
+            self.0
+                .tenant_scoped_path(owner.map(|(tenant, _)| tenant), "replays")?
         );
         self.0.call(Method::POST, &path, &body)
     }
@@ -179,20 +181,20 @@ impl RemoteHistory {
     }
 
     pub fn replays(&self, tenant: Option<&str>, limit: u64) -> Result<Vec<Replay>> {
-        let path = self.0.scoped(tenant, "replays")?;
+        let path = self.0.tenant_scoped_path(tenant, "replays")?;
         let mut jobs = Vec::new();
-        let mut after = None;
+        let mut page_cursor = None;
         while let missing @ 1.. = limit.saturating_sub(jobs.len() as u64) {
             let query = [
                 ("limit", Some(missing.min(MAX_PAGE as u64).to_string())),
-                ("after", after),
+                ("after", page_cursor),
             ];
             let page: ReplayPage = self.0.read(&with_query(&path, query))?;
             for job in page.items {
                 jobs.push(convert::replay(job)?.0);
             }
-            after = page.next;
-            if after.is_none() {
+            page_cursor = page.next;
+            if page_cursor.is_none() {
                 break;
             }
         }
@@ -204,13 +206,15 @@ impl RemoteHistory {
             self.0.get(
                 &self
                     .0
-                    .scoped(None, &format!("replays/{id}?failures={limit}"))?,
+                    .tenant_scoped_path(None, &format!("replays/{id}?failures={limit}"))?,
             ),
         )
     }
 
     pub fn cancel_replay(&self, id: u64) -> Result<Option<Replay>> {
-        let path = self.0.scoped(None, &format!("replays/{id}/cancel"))?;
+        let path = self
+            .0
+            .tenant_scoped_path(None, &format!("replays/{id}/cancel"))?;
         Ok(optional_job(self.0.call(Method::POST, &path, &Value::Null))?.map(|(job, _)| job))
     }
 }

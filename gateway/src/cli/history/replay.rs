@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::access::History;
 use super::filter::{self, EventFilter};
 use super::progress::Progress;
-use super::{count, only_tenant, replays, trimmed, warn_of_gaps, write_json};
-use crate::cli::admin_client::{AdminClientError, running_config};
+use super::{count_with_noun, only_tenant, parse_non_empty, replays, warn_of_gaps, write_json};
+use crate::cli::admin_client::{AdminClientError, load_running_config};
 use crate::cli::api::print_warnings;
 
 /// The arguments of `history replay`.
@@ -28,7 +28,7 @@ pub struct ReplayCommand {
     #[arg(long)]
     all: bool,
     /// Send the events only to this destination [default: the one in --destination, or else those of the current routes]
-    #[arg(long, value_name = "NAME", value_parser = trimmed)]
+    #[arg(long, value_name = "NAME", value_parser = parse_non_empty)]
     to: Option<String>,
     /// The maximum number of attempts per second, or a rate such as 600/m; 0 for no limit
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = hookgate_config::units::flag::rate)]
@@ -85,12 +85,12 @@ impl Preview {
                     )?;
                 }
                 // The other warnings of the API repeat those of this command.
-                let hinted: Vec<_> = preview
+                let warnings_with_hints: Vec<_> = preview
                     .warnings
                     .iter()
                     .filter(|warning| warning.hint.is_some())
                     .collect();
-                print_warnings(&serde_json::json!({ "warnings": hinted }), err)?;
+                print_warnings(&serde_json::json!({ "warnings": warnings_with_hints }), err)?;
                 Self {
                     events: preview.events,
                     without_body: preview.without_body,
@@ -115,9 +115,9 @@ impl Preview {
     ) -> Result<Self, AdminClientError> {
         let mut preview = Self::default();
         let mut progress = Progress::new(err);
-        let mut after = None;
+        let mut page_cursor = None;
         loop {
-            let page = store.search(filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let page = store.search(filter, Order::OldestFirst, page_cursor, MAX_PAGE)?;
             let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
             preview.events += keys.len() as u64;
             preview.without_body += (keys.len() - store.count_payloads(&keys)?) as u64;
@@ -125,9 +125,9 @@ impl Preview {
                 preview.still_live += u64::from(event.is_live());
                 preview.dropped += u64::from(event.is_dropped());
             }
-            progress.show(|| format!("{} found so far", count(preview.events, "event")));
-            after = page.next;
-            if after.is_none() {
+            progress.show(|| format!("{} found so far", count_with_noun(preview.events, "event")));
+            page_cursor = page.next;
+            if page_cursor.is_none() {
                 return Ok(preview);
             }
         }
@@ -135,7 +135,7 @@ impl Preview {
 
     fn warn(&self, err: &mut dyn Write) -> std::io::Result<()> {
         if self.without_body > 0 {
-            let events = count(self.without_body, "event");
+            let events = count_with_noun(self.without_body, "event");
             writeln!(
                 err,
                 "warning: {events} cannot be replayed, because of `store_bodies = false`"
@@ -152,7 +152,7 @@ impl Preview {
             writeln!(
                 err,
                 "warning: the selection has {} {state}",
-                count(number, "event")
+                count_with_noun(number, "event")
             )?;
         }
         if self.still_live + self.dropped > 0 {
@@ -184,7 +184,7 @@ impl ReplayCommand {
                 (_, Some((tenant, _))) => Ok(Some(tenant.to_owned())),
             };
         }
-        let (loaded, mut fetched) = running_config(&self.events.within.file.config)?;
+        let (loaded, mut fetched) = load_running_config(&self.events.within.file.config)?;
         let sections = &loaded.settings.worker.sections;
         let names = sections.destination_names();
         if let Some(((tenant, local_name), api)) =
@@ -234,13 +234,13 @@ impl ReplayCommand {
             let message = "no events are selected\nhint: add a filter such as `--since 1d`, or select all events with `--all`";
             return Err(AdminClientError::Absent(message.into()));
         }
-        let to = self.to.clone().or_else(|| filter.destination.clone());
-        let (to, owner) = to
+        let destination_name = self.to.clone().or_else(|| filter.destination.clone());
+        let (to, owner) = destination_name
             .map(|name| self.destination(history, name, &filter))
             .transpose()?
             .unzip();
         if let Some(owner) = owner.flatten() {
-            let of_source = filter
+            let source_tenant = filter
                 .source
                 .as_ref()
                 .and_then(|source| Some(source.split_once('/')?.0));
@@ -248,7 +248,7 @@ impl ReplayCommand {
                 .tenant
                 .as_deref()
                 .into_iter()
-                .chain(of_source)
+                .chain(source_tenant)
                 .any(|tenant| tenant != owner)
             {
                 return Err(AdminClientError::Absent(format!(
@@ -258,7 +258,7 @@ impl ReplayCommand {
             filter.tenant = Some(owner);
         }
         Ok(ReplayRequest {
-            arrived_before: filter::arrived_before(history, &filter)?,
+            arrived_before: filter::arrival_cutoff(history, &filter)?,
             filter,
             to,
             rate: self.rate,
@@ -281,8 +281,8 @@ impl ReplayCommand {
         filter::warn_of_retention(preview.removed, &request.filter, err)?;
         let plan = format!(
             "{} {}",
-            count(preview.events, "event"),
-            replays::report::plan(&request)
+            count_with_noun(preview.events, "event"),
+            replays::report::describe_request(&request)
         );
         if self.dry_run || preview.events == 0 {
             return Ok(match (self.json, preview.events) {

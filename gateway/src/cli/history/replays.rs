@@ -12,14 +12,14 @@ use hookgate_worker::hosted::commands::parse_note;
 use serde_json::json;
 
 use super::access::History;
-use super::progress::{Progress, bar};
-use super::{count, filter, name, open, warn_of_gaps, write_json};
+use super::progress::{Progress, progress_bar};
+use super::{count_with_noun, filter, open, parse_name, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, exit_code, runtime};
 use crate::cli::api::OptionalApi;
 use crate::cli::{ConfigFile, help};
 
 /// The interval at which a job is read while it is followed.
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The time after which a job without a worker is reported as such.
 const START_DELAY: Duration = Duration::from_secs(3);
@@ -34,7 +34,7 @@ pub enum ReplaysCommand {
     #[command(after_help = help::REPLAYS)]
     List {
         /// Only the jobs for this tenant alone
-        #[arg(long, value_parser = name)]
+        #[arg(long, value_parser = parse_name)]
         tenant: Option<String>,
         /// Maximum number of jobs to show
         #[arg(long, default_value_t = MAX_SHOWN)]
@@ -167,7 +167,7 @@ fn cancel(
         writeln!(
             out,
             "cancelled replay {id} after {}",
-            report::fraction(&replay)
+            report::format_progress(&replay)
         )
     }?)
 }
@@ -177,13 +177,16 @@ fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> S
     let amount = if progress.is_selected {
         format!(
             "{} {}",
-            bar(progress.counts.done(), progress.total),
-            report::fraction(replay)
+            progress_bar(progress.counts.done(), progress.total),
+            report::format_progress(replay)
         )
     } else {
-        format!("{} selected so far", count(progress.total, "event"))
+        format!(
+            "{} selected so far",
+            count_with_noun(progress.total, "event")
+        )
     };
-    match report::obstacle(replay, state).filter(|_| names_obstacle) {
+    match report::stall_reason(replay, state).filter(|_| names_obstacle) {
         Some(obstacle) => format!("{amount}; {obstacle}"),
         None => amount,
     }
@@ -206,7 +209,7 @@ fn follow(history: &mut History, id: u64, err: &mut dyn Write) -> Result<(), Adm
             return Ok(());
         }
         progress.show(|| progress_line(&replay, state, started_at.elapsed() >= START_DELAY));
-        runtime.block_on(async { tokio::time::sleep(POLL).await });
+        runtime.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
     }
 }
 
@@ -236,9 +239,9 @@ impl ShowOptions {
         let selection = replay.request.filter.before(replay.created_at);
         let (gaps, removed) = history.omissions(&selection)?;
         if self.json {
-            let mut all = report::json(&replay, now);
-            (all["failures"], all["gaps"]) = (json!(failures), json!(gaps));
-            write_json(&all, out)?;
+            let mut document = report::json(&replay, now);
+            (document["failures"], document["gaps"]) = (json!(failures), json!(gaps));
+            write_json(&document, out)?;
         } else if self.is_new {
             report::write_result(&replay, &failures, now, out)?;
         } else {
@@ -248,7 +251,7 @@ impl ShowOptions {
             warn_of_gaps(&gaps, err)?;
         }
         let counts = replay.progress.counts;
-        let undelivered = count(
+        let undelivered = count_with_noun(
             counts.undelivered() + counts.get(ReplayOutcome::Unrouted),
             "event",
         );

@@ -11,12 +11,12 @@ use uuid::Uuid;
 
 use super::access::History;
 use super::filter::EventFilter;
-use super::{count, time, warn_of_gaps, write_json};
+use super::{count_with_noun, format_time, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::table;
 
 /// The interval at which `--follow` searches.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long after its arrival `--follow` still finds an event. Records are not written in the order of arrival.
 const LOOK_BACK: Duration = Duration::from_secs(15);
@@ -52,7 +52,7 @@ fn row(event: &EventSummary) -> [String; 7] {
         }
     });
     let cells = [
-        &*time(event.received_at),
+        &*format_time(event.received_at),
         &event.source,
         &event.kind,
         &event.provider_id,
@@ -77,14 +77,14 @@ fn write_page(page: &Page, out: &mut dyn Write) -> io::Result<()> {
         ];
         table::write(&titles.map(str::to_owned), &rows, out)?;
     }
-    let extra = page
+    let paging_hint = page
         .next
         .map(|next| format!("; for older ones, add `--after {next}`"));
     writeln!(
         out,
         "{}{}",
-        count(rows.len() as u64, "event"),
-        extra.unwrap_or_default()
+        count_with_noun(rows.len() as u64, "event"),
+        paging_hint.unwrap_or_default()
     )
 }
 
@@ -191,16 +191,16 @@ impl SearchCommand {
             .try_for_each(|event| print(event, 0, out))?;
         loop {
             out.flush()?;
-            runtime.block_on(async { tokio::time::sleep(POLL).await });
+            runtime.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
             let since = filter
                 .since
                 .unwrap_or(0)
                 .max(polled_at.saturating_sub(look_back));
             (filter.since, polled_at) = (Some(since), SystemClock.wall_ms());
             // The events before the first page are never printed.
-            let mut after = first.next;
+            let mut page_cursor = first.next;
             loop {
-                let page = store.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+                let page = store.search(&filter, Order::OldestFirst, page_cursor, MAX_PAGE)?;
                 page.events
                     .iter()
                     .try_for_each(|event| print(event, since, out))?;
@@ -211,8 +211,8 @@ impl SearchCommand {
                     .collect();
                 warn_of_gaps(&new, err)?;
                 known_gaps.extend(new);
-                after = page.next;
-                if after.is_none() {
+                page_cursor = page.next;
+                if page_cursor.is_none() {
                     break;
                 }
             }

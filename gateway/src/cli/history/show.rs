@@ -6,11 +6,11 @@ use hookgate_history::{Payload, Timeline, TimelineEntry};
 use hookgate_message::escape;
 use hookgate_worker::hosted::commands::readable;
 
-use super::{count, time};
+use super::{count_with_noun, format_time};
 use crate::cli::table;
 
 /// The number of characters shown of a response or a reason. `--json` prints all that is stored.
-const MAX_DETAIL: usize = 200;
+const MAX_DETAIL_CHARS: usize = 200;
 
 pub(super) fn write_field(name: &str, value: &str, out: &mut dyn Write) -> io::Result<()> {
     match value {
@@ -26,9 +26,9 @@ pub(super) fn details(entry: &TimelineEntry) -> String {
         .split_whitespace()
         .collect::<Vec<_>>()
         .join(" ");
-    let cut = words
+    let truncated = words
         .char_indices()
-        .nth(MAX_DETAIL)
+        .nth(MAX_DETAIL_CHARS)
         .map(|(end, _)| format!("{}…", &words[..end]));
     let details = [
         entry.delivery.map(|id| format!("delivery {id}")),
@@ -36,14 +36,14 @@ pub(super) fn details(entry: &TimelineEntry) -> String {
         entry.replay.map(|id| format!("replay {id}")),
         entry.status.map(|status| status.to_string()),
         entry.latency_ms.map(|latency| format!("{latency:.1} ms")),
-        Some(cut.unwrap_or(words)).filter(|words| !words.is_empty()),
+        Some(truncated.unwrap_or(words)).filter(|words| !words.is_empty()),
     ];
     details.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 fn row(entry: &TimelineEntry) -> [String; 4] {
     [
-        &*time(entry.at),
+        &*format_time(entry.at),
         &entry.what,
         entry.destination.as_deref().unwrap_or_default(),
         &details(entry),
@@ -64,7 +64,10 @@ fn write_payload(payload: &Payload, out: &mut dyn Write) -> io::Result<()> {
     let (form, text) = readable(&payload.body);
     write_field(
         "body",
-        &format!("{} ({form})", count(payload.body.len() as u64, "byte")),
+        &format!(
+            "{} ({form})",
+            count_with_noun(payload.body.len() as u64, "byte")
+        ),
         out,
     )?;
     escape::lines(&text)
@@ -107,7 +110,7 @@ pub(super) fn write(timeline: &Timeline, out: &mut dyn Write) -> io::Result<()> 
             "body",
             &format!(
                 "{}, not stored (`store_bodies = false`)",
-                count(event.body_bytes, "byte")
+                count_with_noun(event.body_bytes, "byte")
             ),
             out,
         ),

@@ -40,18 +40,20 @@ pub(super) struct Template<'a> {
 impl Template<'_> {
     /// Returns the secrets that the source needs, each with the name of its file.
     pub fn secrets(&self) -> impl Iterator<Item = (&SecretSpec, String)> {
-        let all = &self.manifest.secrets;
+        let secret_specs = &self.manifest.secrets;
         let provider = &self.manifest.name;
-        let needs_any =
-            self.manifest.key_hosts.is_empty() && !all.iter().any(|secret| secret.required);
-        let needed = all
+        let needs_any = self.manifest.key_hosts.is_empty()
+            && !secret_specs.iter().any(|secret| secret.required);
+        let needed_secrets = secret_specs
             .iter()
             .enumerate()
             .filter(move |(n, secret)| secret.required || (needs_any && *n == 0));
-        needed.enumerate().map(move |(n, (_, secret))| match n {
-            0 => (secret, format!("{provider}.key")),
-            _ => (secret, format!("{provider}-{}.key", secret.name)),
-        })
+        needed_secrets
+            .enumerate()
+            .map(move |(n, (_, secret))| match n {
+                0 => (secret, format!("{provider}.key")),
+                _ => (secret, format!("{provider}-{}.key", secret.name)),
+            })
     }
 
     /// Returns the URL of `--database` if it contains a password, and therefore belongs in [`DATABASE_FILE`].
@@ -94,7 +96,7 @@ impl Template<'_> {
         let text = DESTINATION
             .replace("{tenant}", self.init.tenant.as_str())
             .replace("{provider}", &self.manifest.name)
-            .replace("{allow_private}", &is_private(url).to_string())
+            .replace("{allow_private}", &is_private_url(url).to_string())
             .replace("{url}", &Value::from(url).to_string());
         Some(text)
     }
@@ -136,7 +138,7 @@ impl Template<'_> {
 }
 
 /// Returns whether the URL names this machine or a host in a private network.
-fn is_private(url: &str) -> bool {
+fn is_private_url(url: &str) -> bool {
     let url = url.parse::<http::Uri>().unwrap_or_default();
     let host = url
         .host()

@@ -13,7 +13,7 @@ use http::uri::PathAndQuery;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{ListenCommand, POLL};
+use super::{ListenCommand, POLL_INTERVAL};
 use crate::cli::admin_client::AdminClientError;
 
 /// Maximum number of characters shown from the application's error response.
@@ -45,7 +45,7 @@ impl<'a> EventForwarder<'a> {
         out: &'a mut dyn Write,
         err: &'a mut dyn Write,
     ) -> Result<Self, AdminClientError> {
-        let to = command.to.as_deref().map(|url| {
+        let forward_target = command.to.as_deref().map(|url| {
             let parsed = Endpoint::from_url(url, None);
             let parsed = parsed
                 .and_then(|(to, target)| Ok((to, target.parse().map_err(|_| UrlError::Form)?)));
@@ -58,7 +58,7 @@ impl<'a> EventForwarder<'a> {
         });
         Ok(Self {
             command,
-            to: to.transpose()?,
+            to: forward_target.transpose()?,
             out,
             err,
         })
@@ -67,13 +67,13 @@ impl<'a> EventForwarder<'a> {
     /// `place` follows the name of the source.
     pub fn print_ready(&mut self, place: &str) -> Result<(), AdminClientError> {
         let source = self.command.source.as_deref().unwrap_or("all sources");
-        let to = self
+        let target_note = self
             .to
             .as_ref()
             .map(|(to, _)| format!(", which go to {to}"));
         self.print_line(&format!(
             "ready: events of {source}{place}{}",
-            to.unwrap_or_default()
+            target_note.unwrap_or_default()
         ))
     }
 
@@ -129,9 +129,9 @@ impl<'a> EventForwarder<'a> {
             Ok(head) => head,
             Err(error) => return self.print_line(&format!("  not sent: {error}")),
         };
-        let via = LoopGuard::at(to.authority.as_str(), target.path()).via(event);
-        let via = HeaderValue::try_from(via).expect("marks are hexadecimal");
-        head.headers.insert(header::VIA, via);
+        let via_header = LoopGuard::at(to.authority.as_str(), target.path()).via(event);
+        let via_header = HeaderValue::try_from(via_header).expect("marks are hexadecimal");
+        head.headers.insert(header::VIA, via_header);
         let body = bytes::Bytes::copy_from_slice(&event.body);
         let mut is_reported = false;
         let failure = loop {
@@ -156,7 +156,7 @@ impl<'a> EventForwarder<'a> {
                 Err(ClientError::NoResponse { reason, .. }) => {
                     break format!("no response: {reason}");
                 }
-                Err(ClientError::Connect { .. }) if is_reported => sleep(POLL).await,
+                Err(ClientError::Connect { .. }) if is_reported => sleep(POLL_INTERVAL).await,
                 Err(ClientError::Connect { .. }) => {
                     is_reported = true;
                     self.print_line(&format!(

@@ -18,10 +18,10 @@ use super::forward::{EventForwarder, to_message};
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::api::{ApiClient, ObjectName};
 use crate::cli::source;
-use crate::cli::times::time;
+use crate::cli::times::format_time;
 
 /// The interval between polls.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long after its arrival, or after the end of an outage, an event's record is expected at the latest.
 const LOOK_BACK: Duration = Duration::from_secs(15);
@@ -103,7 +103,7 @@ impl<'a> HistoryFollower<'a> {
         mut forwarder: EventForwarder<'a>,
     ) -> Result<Self, AdminClientError> {
         let source = forwarder.command.source.as_deref();
-        let events = if let Some((tenant, owned)) = source.and_then(source::split_shared) {
+        let events = if let Some((tenant, owned)) = source.and_then(source::split_shared_source) {
             // A tenant's token cannot read the owner's source.
             api.get(&format!("tenants/{tenant}/accounts?limit=1"))?;
             format!(
@@ -117,7 +117,7 @@ impl<'a> HistoryFollower<'a> {
             }
             format!("tenants/{}/events?source={name}&", name.tenant)
         } else {
-            api.scoped(None, "events?")?
+            api.tenant_scoped_path(None, "events?")?
         };
         Ok(Self {
             api,
@@ -136,15 +136,15 @@ impl<'a> HistoryFollower<'a> {
     }
 
     fn pause(&self) {
-        self.runtime.block_on(async { sleep(POLL).await });
+        self.runtime.block_on(async { sleep(POLL_INTERVAL).await });
     }
 
     /// Returns the events that have not been seen, oldest first, and the gaps that have not been reported.
-    fn unseen(&mut self) -> Result<(Vec<Event>, Vec<Gap>), AdminClientError> {
+    fn fetch_unseen(&mut self) -> Result<(Vec<Event>, Vec<Gap>), AdminClientError> {
         let first_page = format!(
             "{}limit=1000&since={}",
             self.events,
-            time(self.cursor.since)
+            format_time(self.cursor.since)
         );
         let mut path = first_page.clone();
         let mut events = Vec::new();
@@ -172,7 +172,7 @@ impl<'a> HistoryFollower<'a> {
         let page: EventPage = self.get(&format!("{}limit=1", self.events))?;
         let newest = page.items.first().map_or(0, |event| event.received_at.0);
         self.cursor.since = newest.saturating_sub(millis(LOOK_BACK));
-        let (events, _) = self.unseen()?;
+        let (events, _) = self.fetch_unseen()?;
         self.cursor.seen.extend(
             events
                 .into_iter()
@@ -207,16 +207,16 @@ impl<'a> HistoryFollower<'a> {
 
     fn poll(&mut self, has_failed: &mut bool) -> Result<(), AdminClientError> {
         let started = Instant::now();
-        let (events, gaps) = self.unseen()?;
+        let (events, gaps) = self.fetch_unseen()?;
         for gap in gaps {
             self.forwarder.warn(&format!(
                 "events from {} to {} may be missing, because the history is incomplete",
-                time(gap.start.0),
-                time(gap.end.0)
+                format_time(gap.start.0),
+                format_time(gap.end.0)
             ));
         }
         for event in events {
-            let arrival = time(event.received_at.0);
+            let arrival = format_time(event.received_at.0);
             match self.message(&event, started)?.map(to_message) {
                 Some(message) => self
                     .runtime

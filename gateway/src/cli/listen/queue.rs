@@ -8,14 +8,14 @@ use serde::Deserialize;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::POLL;
+use super::POLL_INTERVAL;
 use super::forward::{EventForwarder, to_message};
 use crate::cli::admin_client::{AdminClient, AdminClientError};
 use crate::cli::cursor::QueueCursor;
 use crate::cli::events::EventFilter;
 
 /// Number of events fetched per request. It is small because each event can be as large as the queue's maximum message.
-const PAGE: usize = 20;
+const PAGE_SIZE: usize = 20;
 
 #[derive(Deserialize)]
 struct ListenPage {
@@ -42,25 +42,25 @@ pub(super) struct QueueFollower<'a> {
 impl QueueFollower<'_> {
     pub async fn follow(&mut self) -> Result<(), AdminClientError> {
         let command = self.forwarder.command;
-        let mut cursor = self.begin(command.after).await?;
+        let mut cursor = self.start_cursor(command.after).await?;
         let filter = EventFilter::for_source(command.source.clone()).query();
-        let mut is_away = false;
+        let mut is_unreachable = false;
         loop {
-            let page = match self.page(cursor.after, &filter).await {
+            let page = match self.fetch_page(cursor.after, &filter).await {
                 Err(AdminClientError::Client(_)) => {
-                    if !is_away {
+                    if !is_unreachable {
                         self.forwarder
                             .print_line("the gateway is unreachable: waiting for it")?;
                         // Older gateways report no run id, so the cursor cannot detect their restart. Rewind it here.
                         cursor.after = 0;
-                        is_away = true;
+                        is_unreachable = true;
                     }
-                    sleep(POLL).await;
+                    sleep(POLL_INTERVAL).await;
                     continue;
                 }
                 page => page?,
             };
-            if std::mem::take(&mut is_away) {
+            if std::mem::take(&mut is_unreachable) {
                 self.forwarder
                     .print_line("the gateway is reachable again")?;
             }
@@ -68,28 +68,28 @@ impl QueueFollower<'_> {
                 continue;
             }
             for event in page.events {
-                if cursor.take(event.sequence, event.sent_at) {
+                if cursor.mark_shown(event.sequence, event.sent_at) {
                     self.forward(event).await?;
                 }
             }
             if !page.more {
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     }
 
-    async fn page(&self, after: u64, filter: &str) -> Result<ListenPage, AdminClientError> {
+    async fn fetch_page(&self, after: u64, filter: &str) -> Result<ListenPage, AdminClientError> {
         self.from
-            .get(&format!("/events?after={after}&limit={PAGE}{filter}"))
+            .get(&format!("/events?after={after}&limit={PAGE_SIZE}{filter}"))
             .await
     }
 
     /// Prints the `ready:` line and returns a cursor at the starting position.
-    async fn begin(&mut self, after: Option<u64>) -> Result<QueueCursor, AdminClientError> {
+    async fn start_cursor(&mut self, after: Option<u64>) -> Result<QueueCursor, AdminClientError> {
         // No event has an empty id, so this filter returns only queue positions and no events.
-        let mut page = self.page(0, "&id=").await?;
+        let mut page = self.fetch_page(0, "&id=").await?;
         while page.more && after.is_none() {
-            page = self.page(page.next, "&id=").await?;
+            page = self.fetch_page(page.next, "&id=").await?;
         }
         let cursor = QueueCursor::new(after.unwrap_or(page.next), page.run, SystemClock.wall_ms());
         self.forwarder.print_ready("")?;

@@ -17,10 +17,10 @@ use super::load::PluginFile;
 use super::{BasePluginArgs, CommandOutcome, PluginCommandError, RuntimeLimits};
 
 /// Number of calls per batch. Each of the `ROUNDS` rounds runs a sandboxed batch and then a native batch.
-const CALLS: usize = 200;
+const CALLS_PER_ROUND: usize = 200;
 const ROUNDS: usize = 15;
 /// Number of warm-up calls before the measurement.
-const WARM_UP: usize = 500;
+const WARM_UP_CALLS: usize = 500;
 
 /// A secret that is valid as raw bytes, as hexadecimal and as base64.
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
@@ -40,7 +40,7 @@ impl LoadedPlugin {
         limits: RuntimeLimits,
     ) -> Result<Self, PluginCommandError> {
         let started = Instant::now();
-        let plugin = file.load_any(base, limits)?;
+        let plugin = file.load_plugin_or_preset(base, limits)?;
         Ok(Self {
             plugin,
             is_preset: file.is_preset(),
@@ -59,8 +59,8 @@ pub(super) fn run(
     out: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
     let plugin = &loaded.plugin;
-    let (label, delivery, setup) = subject(loaded, vectors, presets)?;
-    let handled = plugin.handle(&delivery, &setup).map_err(|fault| {
+    let (label, delivery, setup) = select_bench_case(loaded, vectors, presets)?;
+    let call_result = plugin.handle(&delivery, &setup).map_err(|fault| {
         PluginCommandError::Bench(format!("the plugin failed on {label}: {fault}"))
     })?;
     let key =
@@ -80,16 +80,16 @@ pub(super) fn run(
     let sandboxed = || {
         let _ = black_box(plugin.handle(black_box(&delivery), &setup));
     };
-    (0..WARM_UP).for_each(|_| sandboxed());
+    (0..WARM_UP_CALLS).for_each(|_| sandboxed());
     let mut in_sandbox = Vec::new();
-    let mut alone = Vec::new();
+    let mut native_times = Vec::new();
     for _ in 0..ROUNDS {
-        in_sandbox.extend((0..CALLS).map(|_| timed(sandboxed)));
-        alone.extend((0..CALLS).map(|_| timed(native)));
+        in_sandbox.extend((0..CALLS_PER_ROUND).map(|_| time_call(sandboxed)));
+        native_times.extend((0..CALLS_PER_ROUND).map(|_| time_call(native)));
     }
     let report = BenchReport {
         in_sandbox: Timings::new(in_sandbox),
-        alone: Timings::new(alone),
+        alone: Timings::new(native_times),
     };
     let kib = |bytes: usize| f64::from(u32::try_from(bytes).unwrap_or(u32::MAX)) / 1024.0;
     let kind = if loaded.is_preset {
@@ -107,16 +107,16 @@ pub(super) fn run(
         out,
         "delivery   {label}, a body of {} bytes; {} units of fuel",
         delivery.body.len(),
-        handled.fuel
+        call_result.fuel
     )?;
     report.write(out)?;
-    summary["fuel"] = handled.fuel.into();
+    summary["fuel"] = call_result.fuel.into();
     summary["sandbox"] = report.in_sandbox.to_json();
     summary["native"] = report.alone.to_json();
     Ok(CommandOutcome::Good)
 }
 
-fn timed(call: impl Fn()) -> Duration {
+fn time_call(call: impl Fn()) -> Duration {
     let started = Instant::now();
     call();
     started.elapsed()
@@ -124,19 +124,19 @@ fn timed(call: impl Fn()) -> Duration {
 
 type BenchCase = (&'static str, Arc<Delivery>, Arc<SourceSetup>);
 
-fn subject(
+fn select_bench_case(
     loaded: &LoadedPlugin,
     vectors: &[Vector],
     presets: &OptionsFile,
 ) -> Result<BenchCase, PluginCommandError> {
     let plugin = &loaded.plugin;
-    let own = |vector: &&Vector| {
+    let is_usable_vector = |vector: &&Vector| {
         vector.expect == Expectation::Valid
             && vector.recorded.is_none()
             && (!loaded.is_preset || vector.provider == plugin.manifest().name)
             && plugin.manifest().schemes.contains(&vector.scheme)
     };
-    if let Some(vector) = vectors.iter().find(own) {
+    if let Some(vector) = vectors.iter().find(is_usable_vector) {
         let (delivery, setup) =
             vectors::source(plugin, vector, presets).map_err(PluginCommandError::Bench)?;
         return Ok(("a published delivery", Arc::new(delivery), Arc::new(setup)));

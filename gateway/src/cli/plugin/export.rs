@@ -24,27 +24,27 @@ pub struct ExportCommand {
 impl ExportCommand {
     pub(super) fn run(&self, out: &mut dyn Write) -> Result<CommandOutcome, PluginCommandError> {
         let find = |name: &String| shipped::find(name).ok_or(ExportError::NotShipped(name.clone()));
-        let all: Vec<_> = if self.names.is_empty() {
+        let providers: Vec<_> = if self.names.is_empty() {
             shipped::all().collect()
         } else {
             self.names.iter().map(find).collect::<Result<_, _>>()?
         };
         let path = |shipped: &ShippedProvider| self.out.join(shipped.file());
-        let is_other = |shipped: &&ShippedProvider| {
+        let has_different_file = |shipped: &&ShippedProvider| {
             let path = path(shipped);
             path.exists() && !file::read(&path).is_ok_and(|bytes| bytes == shipped.bytes())
         };
-        if let Some(other) = all.iter().find(is_other) {
+        if let Some(other) = providers.iter().find(has_different_file) {
             return Err(ExportError::Other(path(other)).into());
         }
         fs::create_dir_all(&self.out).map_err(|error| ExportError::Io(self.out.clone(), error))?;
-        for shipped in all.iter().filter(|shipped| !path(shipped).exists()) {
+        for shipped in providers.iter().filter(|shipped| !path(shipped).exists()) {
             let path = path(shipped);
             write(&path, shipped.bytes()).map_err(|error| ExportError::Io(path, error))?;
         }
-        match &all[..] {
+        match &providers[..] {
             [one] => writeln!(out, "{}", path(one).display())?,
-            _ => writeln!(out, "{} files in {}", all.len(), self.out.display())?,
+            _ => writeln!(out, "{} files in {}", providers.len(), self.out.display())?,
         }
         Ok(CommandOutcome::Good)
     }
@@ -53,6 +53,6 @@ impl ExportCommand {
 /// Writes a new file, and removes it if writing fails. A partial file would override the built-in provider and then
 /// fail to load.
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let written = File::create_new(path)?.write_all(bytes);
-    written.inspect_err(|_| drop(fs::remove_file(path)))
+    let write_result = File::create_new(path)?.write_all(bytes);
+    write_result.inspect_err(|_| drop(fs::remove_file(path)))
 }

@@ -53,22 +53,28 @@ fn summary(manifest: &Manifest) -> Value {
 
 /// Prints one line for each field that the manifest sets.
 fn show(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
-    let one = one_by_one(manifest);
-    let secrets = manifest.secrets.iter().map(|spec| ("secret", secret(spec)));
-    let options = manifest.options.iter().map(|spec| ("option", option(spec)));
-    let rows = one.into_iter().chain(secrets).chain(options);
+    let properties = property_rows(manifest);
+    let secrets = manifest
+        .secrets
+        .iter()
+        .map(|spec| ("secret", describe_secret(spec)));
+    let options = manifest
+        .options
+        .iter()
+        .map(|spec| ("option", describe_option(spec)));
+    let rows = properties.into_iter().chain(secrets).chain(options);
     rows.filter(|(_, value)| !value.is_empty())
         .try_for_each(|(name, value)| writeln!(out, "{name:18}{}", escape::line(&value)))
 }
 
-fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
+fn property_rows(manifest: &Manifest) -> Vec<(&'static str, String)> {
     let retries_on = manifest.retries_on.as_deref().unwrap_or_default();
     let signed_time = manifest.signed_time.map(|time| match time {
         SignedTime::Attempt => "time of the attempt: every retry is signed again",
         SignedTime::Event => "time of the event: retries keep the original timestamp",
     });
     let public_url = "public_url: the scheme signs the URL";
-    let needs = manifest.needs_public_url.then_some(public_url);
+    let public_url_row = manifest.needs_public_url.then_some(public_url);
     let mut facts = vec![
         ("name", manifest.name.clone()),
         ("version", manifest.version.clone()),
@@ -93,41 +99,50 @@ fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
             manifest.signature_header.clone().unwrap_or_default(),
         ),
         ("signed time", signed_time.unwrap_or_default().into()),
-        ("answer within", unit(manifest.timeout_ms, "ms")),
+        ("answer within", format_with_unit(manifest.timeout_ms, "ms")),
         (
             "first retry",
-            unit(manifest.first_retry_ms, "ms after the failure"),
+            format_with_unit(manifest.first_retry_ms, "ms after the failure"),
         ),
-        ("retries for", unit(manifest.retry_window_s, "s")),
+        (
+            "retries for",
+            format_with_unit(manifest.retry_window_s, "s"),
+        ),
         ("retries on", retries_on.join(", ")),
-        ("attempts", unit(manifest.max_attempts, "at most")),
-        ("accepted with", unit(manifest.accepted_status, "")),
-        ("promises", promises(manifest).join(", ")),
+        (
+            "attempts",
+            format_with_unit(manifest.max_attempts, "at most"),
+        ),
+        (
+            "accepted with",
+            format_with_unit(manifest.accepted_status, ""),
+        ),
+        ("promises", guarantees(manifest).join(", ")),
         ("known by", manifest.describe_event_id()),
         (
             "ordering key",
             manifest.default_key().unwrap_or_default().into(),
         ),
         ("keys from", manifest.key_hosts.join(", ")),
-        ("needs", needs.unwrap_or_default().into()),
+        ("needs", public_url_row.unwrap_or_default().into()),
     ];
     facts.extend(manifest.notes.iter().map(|note| ("note", note.clone())));
     facts
 }
 
-pub(super) fn unit(value: Option<impl Display>, unit: &str) -> String {
+pub(super) fn format_with_unit(value: Option<impl Display>, unit: &str) -> String {
     value.map_or_else(String::new, |value| {
         format!("{value} {unit}").trim_end().to_owned()
     })
 }
 
-fn promises(manifest: &Manifest) -> Vec<&'static str> {
-    let promises = [(manifest.every_delivery_has_id, "every delivery has an id")];
-    let kept = promises.into_iter().filter(|(holds, _)| *holds);
-    kept.map(|(_, promise)| promise).collect()
+fn guarantees(manifest: &Manifest) -> Vec<&'static str> {
+    let guarantees = [(manifest.every_delivery_has_id, "every delivery has an id")];
+    let given_guarantees = guarantees.into_iter().filter(|(holds, _)| *holds);
+    given_guarantees.map(|(_, promise)| promise).collect()
 }
 
-pub(super) fn secret(spec: &SecretSpec) -> String {
+pub(super) fn describe_secret(spec: &SecretSpec) -> String {
     let kind = match spec.kind {
         SecretKind::Mac => "mac",
         SecretKind::Token => "token",
@@ -140,25 +155,25 @@ pub(super) fn secret(spec: &SecretSpec) -> String {
         "optional"
     };
     let head = format!("{} ({kind}, {form}, {required})", spec.name);
-    described(head, &spec.description)
+    append_description(head, &spec.description)
 }
 
-fn option(spec: &OptionSpec) -> String {
-    let need = match (&spec.default, spec.required) {
+fn describe_option(spec: &OptionSpec) -> String {
+    let requirement = match (&spec.default, spec.required) {
         (Some(default), _) => format!("default {default:?}"),
         (None, true) => "required".into(),
         (None, false) => String::new(),
     };
-    let facts = [need, spec.grammar.to_string()];
+    let facts = [requirement, spec.grammar.to_string()];
     let facts: Vec<_> = facts.into_iter().filter(|fact| !fact.is_empty()).collect();
     let head = match facts.join("; ") {
         facts if facts.is_empty() => spec.name.clone(),
         facts => format!("{} ({facts})", spec.name),
     };
-    described(head, &spec.description)
+    append_description(head, &spec.description)
 }
 
-fn described(head: String, description: &str) -> String {
+fn append_description(head: String, description: &str) -> String {
     match description {
         "" => head,
         _ => format!("{head}: {description}"),

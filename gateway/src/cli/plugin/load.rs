@@ -63,7 +63,7 @@ impl PluginFile {
     }
 
     /// Loads a plugin, or a preset together with the plugin on which it is based.
-    pub(super) fn load_any(
+    pub(super) fn load_plugin_or_preset(
         &self,
         base: &BasePluginArgs,
         runtime_limits: RuntimeLimits,

@@ -51,7 +51,7 @@ impl PresetRequest {
 }
 
 /// Derives a preset from the captured request, writes it and verifies it.
-pub(super) fn make(
+pub(super) fn create_preset(
     requested: &PresetRequest,
     out: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
@@ -66,22 +66,26 @@ pub(super) fn make(
         path: requested.request.clone(),
         source,
     })?;
-    let none = "`--secret` is neither `env:NAME` nor `file:PATH`\n\
+    let invalid_reference = "`--secret` is neither `env:NAME` nor `file:PATH`\n\
         hint: pass a reference, never the secret itself, on the command line";
-    let secret = SecretRef::parse(&requested.secret).ok_or_else(|| none.to_owned());
+    let secret = SecretRef::parse(&requested.secret).ok_or_else(|| invalid_reference.to_owned());
     let secret = secret.and_then(|at| at.read(&ProcessEnvironment));
     let secret = secret.map_err(PresetCommandError::Secret)?;
     // Every string ends with the empty string, so an empty secret would match as a token anywhere in the request.
     if secret.expose().is_empty() {
         return Err(PresetCommandError::Secret(format!("{} is empty", requested.secret)).into());
     }
-    let fits =
-        |request: CapturedRequest| Some((discover::find(&request, secret.expose())?, request));
+    let find_proof = |request: CapturedRequest| {
+        Some((
+            discover::discover_proof(&request, secret.expose())?,
+            request,
+        ))
+    };
     let trimmed = request.without_last_line_break();
-    let whole = fits(request);
-    let is_whole = whole.is_some();
-    let found = whole.or_else(|| trimmed.and_then(fits));
-    let (proof, request) = found.ok_or_else(|| match secret.lint_warning() {
+    let untrimmed_match = find_proof(request);
+    let matches_untrimmed = untrimmed_match.is_some();
+    let proof_and_request = untrimmed_match.or_else(|| trimmed.and_then(find_proof));
+    let (proof, request) = proof_and_request.ok_or_else(|| match secret.lint_warning() {
         Some(odd) => PresetCommandError::Secret(format!(
             "no signature scheme matches, and {} looks wrong: {odd}",
             requested.secret
@@ -89,7 +93,7 @@ pub(super) fn make(
         None => PresetCommandError::NoMatch(requested.request.clone()),
     })?;
     print_report(&proof, out)?;
-    if !is_whole {
+    if !matches_untrimmed {
         writeln!(
             out,
             "the file's trailing line break is not part of the body"
@@ -97,12 +101,12 @@ pub(super) fn make(
     }
     write(
         &requested.to,
-        &discover::write(&requested.name, &request, &proof),
+        &discover::render_preset(&requested.name, &request, &proof),
     )?;
-    let taken = take(requested, &request, secret.expose())?;
+    let event_summary = verify_with_preset(requested, &request, secret.expose())?;
     writeln!(
         out,
-        "created {}: the plugin accepts the request, {taken}",
+        "created {}: the plugin accepts the request, {event_summary}",
         requested.to.display()
     )?;
     writeln!(
@@ -116,15 +120,15 @@ pub(super) fn make(
 fn print_report(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
     match proof {
         Proof::Signature(scheme) => {
-            let written = &scheme.written;
-            let prefix = match written.prefix.as_str() {
+            let candidate = &scheme.written;
+            let prefix = match candidate.prefix.as_str() {
                 "" => String::new(),
                 prefix => format!(" after {prefix:?}"),
             };
             writeln!(
                 out,
                 "{} over {:?}, in {} as {}{prefix}; key form: {}",
-                scheme.algorithm, scheme.signed, scheme.header, written.encoding, scheme.form
+                scheme.algorithm, scheme.signed, scheme.header, candidate.encoding, scheme.form
             )?;
             match &scheme.time {
                 Some(time) => writeln!(
@@ -162,31 +166,31 @@ fn write(path: &Path, text: &str) -> Result<(), ScaffoldError> {
 }
 
 /// Runs the request through the plugin with the new preset, and returns a phrase that states the event's id.
-fn take(
+fn verify_with_preset(
     requested: &PresetRequest,
     request: &CapturedRequest,
     secret: &[u8],
 ) -> Result<String, PluginCommandError> {
-    let plugin =
-        PluginFile::read(&requested.to)?.load_any(&requested.base, RuntimeLimits::default())?;
-    let refused = |reason: String| PresetCommandError::NotTaken {
+    let plugin = PluginFile::read(&requested.to)?
+        .load_plugin_or_preset(&requested.base, RuntimeLimits::default())?;
+    let not_accepted_error = |reason: String| PresetCommandError::NotTaken {
         path: requested.to.clone(),
         reason,
     };
-    let vector = vector(requested, request, secret).map_err(refused)?;
+    let vector = vector(requested, request, secret).map_err(not_accepted_error)?;
     let (delivery, setup) =
-        vectors::source(&plugin, &vector, &OptionsFile::default()).map_err(refused)?;
-    let handled = plugin.handle(&Arc::new(delivery), &Arc::new(setup));
-    let handled = handled.map_err(|fault| refused(fault.to_string()))?;
-    match handled.verdict {
+        vectors::source(&plugin, &vector, &OptionsFile::default()).map_err(not_accepted_error)?;
+    let call_result = plugin.handle(&Arc::new(delivery), &Arc::new(setup));
+    let call_result = call_result.map_err(|fault| not_accepted_error(fault.to_string()))?;
+    match call_result.verdict {
         Verdict::Accept(event) => Ok(event.id.map_or_else(
             || "without an id".to_owned(),
             |id| format!("with the id {id}"),
         )),
         Verdict::Respond(_) => {
-            Err(refused("the plugin treated the request as a handshake".into()).into())
+            Err(not_accepted_error("the plugin treated the request as a handshake".into()).into())
         }
-        Verdict::Reject(rejection) => Err(refused(rejection.reason).into()),
+        Verdict::Reject(rejection) => Err(not_accepted_error(rejection.reason).into()),
     }
 }
 

@@ -21,16 +21,18 @@ pub(super) fn configure(
     manifest: &Manifest,
     config: &Path,
 ) -> Result<(), SourceError> {
-    let own = vectors
+    let provider_vectors = vectors
         .iter_mut()
         .filter(|vector| vector.provider == manifest.name);
-    let mut own = own.filter_map(|vector| vector.recorded.as_mut()).peekable();
-    if own.peek().is_none() {
+    let mut recordings = provider_vectors
+        .filter_map(|vector| vector.recorded.as_mut())
+        .peekable();
+    if recordings.peek().is_none() {
         return Ok(());
     }
     let loaded = hookgate_settings::open(config).map_err(SourceError::Config)?;
     let sources = ConfiguredSources::new(&loaded)?;
-    for recorded in own {
+    for recorded in recordings {
         let name = route(&recorded.target).map_or("", |(name, _)| name);
         let usable = sources.get(name)?;
         recorded.source = Some(Arc::new(ConfiguredSource {

@@ -79,7 +79,7 @@ fn inspect_shows_the_manifest_and_warns_of_keys_that_are_not_known() {
 }
 
 #[test]
-fn test_prints_a_line_for_each_vector_and_counts_at_the_end() {
+fn plugin_test_prints_a_line_for_each_vector_and_then_the_totals() {
     let vectors = [
         vector("acme", "valid"),
         vector("other", "valid"),
@@ -97,7 +97,7 @@ fn test_prints_a_line_for_each_vector_and_counts_at_the_end() {
 }
 
 #[test]
-fn test_succeeds_only_if_something_was_run() {
+fn plugin_test_fails_if_no_vector_was_run() {
     let (finding, out) = test_with(&format!("[{}]", vector("acme", "valid")));
     assert_eq!(finding.map(CommandOutcome::exit_code), Ok(0));
     assert!(out.ends_with("\n0 skipped\n1 passed, 0 failed\n"), "{out}");
@@ -133,18 +133,21 @@ fn a_file_that_is_not_a_plugin_is_reported_with_the_reason() {
             upon: BasePluginArgs::default(),
             limits: RuntimeLimits::default(),
         });
-        let begin = format!("loading {}: ", file.display());
-        finding.unwrap_err().replace(&begin, "")
+        let error_prefix = format!("loading {}: ", file.display());
+        finding.unwrap_err().replace(&error_prefix, "")
     };
     fs::write(directory.path().join("acme.txt"), "[]").unwrap();
     let expected = "the file is not WebAssembly\nhint: build it with `hookgate plugin build DIR`";
     assert_eq!(inspect("acme.txt"), expected);
-    let refused = inspect("vectors.json");
+    let error_message = inspect("vectors.json");
     assert!(
-        refused.starts_with("the file is not a valid preset: "),
-        "{refused}"
+        error_message.starts_with("the file is not a valid preset: "),
+        "{error_message}"
     );
-    assert!(refused.contains("\nhint: a preset needs `v`"), "{refused}");
+    assert!(
+        error_message.contains("\nhint: a preset needs `v`"),
+        "{error_message}"
+    );
 }
 
 #[test]
@@ -183,9 +186,9 @@ const PRESET: &str =
 
 #[test]
 fn a_preset_is_inspected_and_tested_like_a_plugin() {
-    let of_it =
+    let preset_vector =
         vector("acme", "valid").replace(r#""provider":"acme""#, r#""provider":"lighthouse""#);
-    let directory = directory(&format!("[{of_it},{}]", vector("acme", "invalid")));
+    let directory = directory(&format!("[{preset_vector},{}]", vector("acme", "invalid")));
     let file = directory.path().join("lighthouse.json");
     fs::write(&file, PRESET).unwrap();
     let limits = RuntimeLimits::default();
@@ -218,10 +221,10 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     let end = "1 skipped, for providers other than `lighthouse`\n0 skipped\n1 passed, 0 failed\n";
     assert!(out.ends_with(end), "{out}");
     // A preset in a different directory from its plugin needs `--plugins`.
-    let elsewhere = tempfile::tempdir().unwrap();
-    let moved = elsewhere.path().join("lighthouse.json");
-    fs::rename(&file, &moved).unwrap();
-    let (refused, ..) = test(moved.clone(), None);
+    let other_directory = tempfile::tempdir().unwrap();
+    let moved_file = other_directory.path().join("lighthouse.json");
+    fs::rename(&file, &moved_file).unwrap();
+    let (refused, ..) = test(moved_file.clone(), None);
     let refused = refused.unwrap_err();
     assert!(
         refused.contains(
@@ -229,10 +232,10 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
         ),
         "{refused}"
     );
-    let (finding, ..) = test(moved.clone(), Some(directory.path().into()));
+    let (finding, ..) = test(moved_file.clone(), Some(directory.path().into()));
     assert_eq!(finding, Ok(CommandOutcome::Good));
-    fs::write(&moved, PRESET.replace("acme", "../acme")).unwrap();
-    let (refused, ..) = test(moved, Some(directory.path().join("vectors")));
+    fs::write(&moved_file, PRESET.replace("acme", "../acme")).unwrap();
+    let (refused, ..) = test(moved_file, Some(directory.path().join("vectors")));
     assert!(
         refused
             .unwrap_err()
@@ -243,26 +246,26 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
 #[test]
 fn an_invalid_secret_creates_no_preset_and_is_not_echoed() {
     let directory = tempfile::tempdir().unwrap();
-    let at = |name: &str| directory.path().join(name);
+    let path_of = |name: &str| directory.path().join(name);
     let request = "POST /hooks HTTP/1.1\nX-Signature: 00\n\n{}";
-    fs::write(at("request.http"), request).unwrap();
-    fs::write(at("empty.key"), "\n").unwrap();
-    fs::write(at("other.key"), "another secret of the tests").unwrap();
+    fs::write(path_of("request.http"), request).unwrap();
+    fs::write(path_of("empty.key"), "\n").unwrap();
+    fs::write(path_of("other.key"), "another secret of the tests").unwrap();
     let make_preset = |secret: String| {
         let (finding, out, err) = run_command(PluginCommand::New {
             transform: false,
             name: "acme".into(),
             like: None,
             preset: true,
-            request: Some(at("request.http")),
+            request: Some(path_of("request.http")),
             secret: Some(secret),
-            out: Some(at("acme.json")),
+            out: Some(path_of("acme.json")),
             upon: BasePluginArgs::default(),
         });
-        assert!(!at("acme.json").exists() && out.is_empty() && err.is_empty());
+        assert!(!path_of("acme.json").exists() && out.is_empty() && err.is_empty());
         finding.unwrap_err()
     };
-    let file = |name: &str| format!("file:{}", at(name).display());
+    let file = |name: &str| format!("file:{}", path_of(name).display());
     assert!(make_preset(file("empty.key")).ends_with("empty.key is empty"));
     assert!(make_preset(file("none.key")).contains("cannot read the file"));
     assert!(make_preset(file("other.key")).starts_with("no known signature scheme matches"));

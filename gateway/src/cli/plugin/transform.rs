@@ -113,7 +113,11 @@ impl TransformExample {
     }
 
     /// Runs the example, and describes its failure.
-    fn failure(self, source: TransformSource<'_>, runtimes: bool) -> Option<String> {
+    fn run_and_describe_failure(
+        self,
+        source: TransformSource<'_>,
+        runtimes: bool,
+    ) -> Option<String> {
         let loaded = transforms::loader(None, runtimes)
             .transform(source, Value::from(self.options).to_string());
         let input = InputEvent::from(self.event).into();
@@ -183,7 +187,7 @@ pub(super) fn test(
     let mut failed: usize = 0;
     for path in &files {
         let example = TransformExample::read(path).map_err(|error| unreadable(path, error))?;
-        if let Some(reason) = example.failure(source, runtimes) {
+        if let Some(reason) = example.run_and_describe_failure(source, runtimes) {
             failed += 1;
             writeln!(
                 out,

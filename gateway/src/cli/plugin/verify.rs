@@ -20,7 +20,7 @@ impl VectorTest<'_> {
     pub(super) fn run(&self, is_preset: bool) -> io::Result<VectorReport> {
         let provider = is_preset.then_some(&*self.plugin.manifest().name);
         let plugin = recorded::KeyFetchingPlugin(self.plugin, crate::cli::admin_client::runtime()?);
-        Ok(vectors::run_of(
+        Ok(vectors::run_for_provider(
             provider,
             &plugin,
             self.vectors,
@@ -66,7 +66,7 @@ impl VectorTest<'_> {
                 report.other_scheme_count
             )?;
         }
-        writeln!(out, "{}", skipped(report))?;
+        writeln!(out, "{}", describe_skipped(report))?;
         writeln!(
             out,
             "{} passed, {} failed",
@@ -81,7 +81,7 @@ impl VectorTest<'_> {
     }
 }
 
-pub(super) fn skipped(report: &VectorReport) -> String {
+pub(super) fn describe_skipped(report: &VectorReport) -> String {
     let schemes = report.skipped.iter();
     let schemes: Vec<_> = schemes.map(|(name, n)| format!("{name} ({n})")).collect();
     let count: usize = report.skipped.values().sum();

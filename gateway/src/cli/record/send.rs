@@ -19,7 +19,7 @@ use crate::cli::admin_client::runtime;
 use crate::cli::json_report::{self, WithJson};
 use crate::cli::send::{post, show};
 use crate::cli::source::{self, ConfiguredSources, SourceError};
-use crate::cli::{CONFIG, ConfigFile, FAILED, OK};
+use crate::cli::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK};
 
 /// The arguments of `record send`.
 #[derive(Debug, clap::Args)]
@@ -79,13 +79,13 @@ fn send_all(
 ) -> u8 {
     let loaded = hookgate_settings::open(&command.config.config);
     let (code, message) = match loaded.map(|loaded| command.run(&loaded, responses, out)) {
-        Ok(Ok(0)) => return OK,
+        Ok(Ok(0)) => return EXIT_OK,
         Ok(Ok(odd)) => (
-            FAILED,
+            EXIT_FAILED,
             format!("error: {odd} of the responses did not match `expect` in the file"),
         ),
-        Ok(Err(error)) => (FAILED, format!("error: {error}")),
-        Err(problems) => (CONFIG, problems.to_string()),
+        Ok(Err(error)) => (EXIT_FAILED, format!("error: {error}")),
+        Err(problems) => (EXIT_CONFIG, problems.to_string()),
     };
     let _ = writeln!(err, "{message}");
     code
@@ -99,7 +99,7 @@ impl SendRecordedCommand {
         responses: &mut Vec<Value>,
         out: &mut dyn Write,
     ) -> Result<usize, SendRecordedError> {
-        let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
+        let gateway_endpoint = source::gateway_endpoint(self.to.as_deref(), &loaded.settings)?;
         let mut files = Vec::new();
         for path in &self.files {
             files.extend(vectors::files(path)?);
@@ -112,7 +112,7 @@ impl SendRecordedCommand {
             .then(|| ConfiguredSources::new(loaded))
             .transpose()?;
         let runtime = runtime()?;
-        let mut odd = 0;
+        let mut unexpected_count = 0;
         for file in &files {
             for (mut request, expect) in read(file)? {
                 if let (Some(sources), Expectation::Valid) = (&sources, expect) {
@@ -121,29 +121,29 @@ impl SendRecordedCommand {
                 let name = escape::line(&file.display().to_string());
                 writeln!(
                     out,
-                    "{name}: {} {to}/in/{}",
+                    "{name}: {} {gateway_endpoint}/in/{}",
                     request.method,
                     escape::line(source_of(&request))
                 )?;
-                let reply = runtime.block_on(post(&to, request))?;
+                let reply = runtime.block_on(post(&gateway_endpoint, request))?;
                 show(&reply, out)?;
                 if let Some(hint) = self.hint(&reply, expect) {
                     writeln!(out, "hint: {hint}")?;
                 }
-                let is_odd = match expect {
+                let is_unexpected = match expect {
                     Expectation::Valid => !reply.status.is_success(),
                     Expectation::Invalid => {
                         !reply.status.is_client_error()
                             && !matches_reject_kind(&reply, RejectKind::MissingSignature)
                     }
                 };
-                odd += usize::from(is_odd);
+                unexpected_count += usize::from(is_unexpected);
                 responses.push(json!({
-                    "file": file.to_string_lossy(), "status": reply.status.as_u16(), "expected": !is_odd,
+                    "file": file.to_string_lossy(), "status": reply.status.as_u16(), "expected": !is_unexpected,
                 }));
             }
         }
-        Ok(odd)
+        Ok(unexpected_count)
     }
 
     fn hint(&self, reply: &BufferedResponse, expect: Expectation) -> Option<&'static str> {
@@ -177,9 +177,9 @@ fn read(file: &Path) -> Result<Vec<(SampleRequest, Expectation)>, SendRecordedEr
         };
         Some((request, vector.expect))
     };
-    let all: Option<Vec<_>> = vectors::read(file)?.into_iter().map(request).collect();
-    let all = all.filter(|all| !all.is_empty());
-    all.ok_or_else(|| SendRecordedError::NotRecorded(file.into()))
+    let requests: Option<Vec<_>> = vectors::read(file)?.into_iter().map(request).collect();
+    let requests = requests.filter(|all| !all.is_empty());
+    requests.ok_or_else(|| SendRecordedError::NotRecorded(file.into()))
 }
 
 fn source_of(request: &SampleRequest) -> &str {

@@ -36,10 +36,10 @@ pub(super) fn find(
     filter: &RejectionFilter,
     limit: usize,
 ) -> Result<Value, AdminClientError> {
-    let path = api.scoped(None, "rejections")?;
+    let path = api.tenant_scoped_path(None, "rejections")?;
     let mut records = Vec::new();
     let mut total = None;
-    let mut after = None;
+    let mut page_cursor = None;
     loop {
         let parameters = [
             ("tenant", filter.tenant.clone()),
@@ -51,13 +51,13 @@ pub(super) fn find(
                 "limit",
                 Some((limit - records.len()).clamp(1, MAX_PAGE).to_string()),
             ),
-            ("after", after),
+            ("after", page_cursor),
         ];
         let page: RejectionPage = api.read(&with_query(&path, parameters))?;
         records.extend(page.items.into_iter().map(to_record));
         total = total.or(page.total);
-        after = page.next;
-        if after.is_none() || records.len() >= limit {
+        page_cursor = page.next;
+        if page_cursor.is_none() || records.len() >= limit {
             records.truncate(limit);
             return Ok(json!({ "rejects": records, "total": total }));
         }

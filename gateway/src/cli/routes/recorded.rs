@@ -13,10 +13,10 @@ use hookgate_plugin_tools::vectors::{self, Vector};
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_settings::LoadedConfig;
 
-use super::failed;
+use super::escaped_error;
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::source::ConfiguredSources;
-use crate::cli::stored_tenants::holder_of;
+use crate::cli::stored_tenants::account_holder;
 
 /// Returns the source and the request, if the vectors are exactly one recording.
 fn only_delivery(mut all: Vec<Vector>, now: u64) -> Option<(String, Delivery)> {
@@ -24,7 +24,7 @@ fn only_delivery(mut all: Vec<Vector>, now: u64) -> Option<(String, Delivery)> {
     let target = vector.recorded?.target;
     let (source, rest) = route(&target)?;
     let source = source.to_owned();
-    let rest = rest.to_owned();
+    let path_suffix = rest.to_owned();
     let delivery = Delivery {
         id: uuid::Uuid::now_v7(),
         // RFC 3339 ends with the year 9999.
@@ -33,7 +33,7 @@ fn only_delivery(mut all: Vec<Vector>, now: u64) -> Option<(String, Delivery)> {
             .map_or(now, |seconds| seconds.min(253_402_300_799) * 1000),
         method: vector.method,
         target,
-        rest,
+        rest: path_suffix,
         headers: vector.headers,
         body: vector.body,
     };
@@ -46,15 +46,15 @@ pub(super) fn message(
     loaded: &LoadedConfig,
 ) -> Result<(String, Message), AdminClientError> {
     let clock: SharedClock = Arc::new(SystemClock);
-    let all = vectors::read(path).map_err(failed)?;
-    let Some((name, delivery)) = only_delivery(all, clock.wall_ms()) else {
-        return Err(failed(format!(
+    let vectors = vectors::read(path).map_err(escaped_error)?;
+    let Some((name, delivery)) = only_delivery(vectors, clock.wall_ms()) else {
+        return Err(escaped_error(format!(
             "{} does not contain exactly one recorded delivery\nhint: use one file written by `hookgate record`",
             path.display()
         )));
     };
-    let sources = ConfiguredSources::new(loaded).map_err(failed)?;
-    let source = sources.find(&name).map_err(failed)?;
+    let sources = ConfiguredSources::new(loaded).map_err(escaped_error)?;
+    let source = sources.find(&name).map_err(escaped_error)?;
     let delivery = Arc::new(delivery);
     let build = |bindings| {
         let message = runtime()?.block_on(async {
@@ -66,14 +66,16 @@ pub(super) fn message(
                 .store(Arc::new(Tenants::default().with_file_bindings(bindings)));
             gateway.dry_run(&source, Arc::clone(&delivery)).await
         });
-        message.map_err(|reason| failed(format!("{name} would not queue this delivery: {reason}")))
+        message.map_err(|reason| {
+            escaped_error(format!("{name} would not queue this delivery: {reason}"))
+        })
     };
     let mut message = build(Bindings::default())?;
     if let Some(account) = Received::read(&message)
         .ok()
         .as_ref()
         .and_then(Received::account)
-        && let Some(holder) = holder_of(loaded, &source, account)?
+        && let Some(holder) = account_holder(loaded, &source, account)?
     {
         let mut bindings = Bindings::default();
         bindings.set(&holder.tenant, Some(holder.bound_tenant(None, 0)));

@@ -13,12 +13,18 @@ fn row(route: &RoutePreview, tenant: &str) -> [String; 4] {
     } else {
         format!("{tenant}/{}", route.name)
     };
-    let to = if route.to.is_empty() {
+    let destination_text = if route.to.is_empty() {
         "(dropped)".into()
     } else {
         route.to.join(", ")
     };
-    [name.as_str(), &route.result, &to, &route.reason].map(escape::line)
+    [
+        name.as_str(),
+        &route.result,
+        &destination_text,
+        &route.reason,
+    ]
+    .map(escape::line)
 }
 
 fn write_request(request: &RequestPreview, out: &mut dyn Write) -> io::Result<()> {
@@ -45,18 +51,22 @@ fn write_destination(destination: &DestinationPreview, out: &mut dyn Write) -> i
     if let Some(url) = &destination.refetch {
         writeln!(out, "  refetch: GET {}", escape::line(url))?;
     }
-    let shown = destination.requests.len();
+    let request_count = destination.requests.len();
     match &destination.error {
         Some(error) => writeln!(out, "  parked: {}", escape::line(error))?,
-        None if shown == 0 && destination.refetch.is_some() => {
+        None if request_count == 0 && destination.refetch.is_some() => {
             writeln!(
                 out,
                 "  the requests depend on the response, which `--fetched FILE` supplies"
             )?;
         }
         None if destination.items == 0 => writeln!(out, "  nothing would be sent")?,
-        None if destination.items > shown => {
-            writeln!(out, "  the first {shown} of {} requests", destination.items)?;
+        None if destination.items > request_count => {
+            writeln!(
+                out,
+                "  the first {request_count} of {} requests",
+                destination.items
+            )?;
         }
         None => {}
     }

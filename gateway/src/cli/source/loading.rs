@@ -62,7 +62,7 @@ impl InstalledPlugins for ConfiguredSources<'_> {
         self.registry.borrow().file(name).is_some()
     }
 
-    fn installed(&self, name: &str) -> Option<Arc<WasmPlugin>> {
+    fn installed_plugin(&self, name: &str) -> Option<Arc<WasmPlugin>> {
         let mut registry = self.registry.borrow_mut();
         registry.load_shipped(&self.sandbox, self.pins(), name);
         registry.get(name).cloned()
@@ -73,7 +73,7 @@ impl InstalledPlugins for ConfiguredSources<'_> {
     }
 }
 
-fn unexplained() -> SourceError {
+fn unavailable_error() -> SourceError {
     SourceError::Unavailable("run `hookgate check` for the reason".into())
 }
 
@@ -103,7 +103,7 @@ impl<'a> ConfiguredSources<'a> {
         let telemetry = Arc::default();
         let (keys, _) = loaded.keys(&clock, &telemetry);
         let secrets =
-            AwsEnvironment::secrets_of(&loaded.settings, loaded.settings.source_secrets());
+            AwsEnvironment::with_secrets(&loaded.settings, loaded.settings.source_secrets());
         let (of_file, _) = loaded.tenants(&registry, &secrets, &telemetry, keys.as_ref());
         Ok(Self {
             loaded,
@@ -117,7 +117,7 @@ impl<'a> ConfiguredSources<'a> {
     }
 
     /// Returns a plugin as the API's tenants see it, which may be an upload or be based on one.
-    fn plugin_of_api(
+    fn api_plugin(
         &self,
         tenants: &StoredTenants,
         name: &str,
@@ -132,28 +132,31 @@ impl<'a> ConfiguredSources<'a> {
                 let upload =
                     Upload::read(&self.sandbox, &content).map_err(SourceError::Unavailable)?;
                 next = upload.base().map(str::to_owned);
-                uploads = uploads.with(&name, Some(Arc::new(upload)));
+                uploads = uploads.with_upload(&name, Some(Arc::new(upload)));
             }
         }
         match uploads.provider(name, self) {
             Some(uploaded) => uploaded.map_err(|error| SourceError::Unavailable(error.to_string())),
             None => self
-                .installed(name)
+                .installed_plugin(name)
                 .ok_or_else(|| SourceError::Unavailable(format!("there is no plugin `{name}`"))),
         }
     }
 
     fn load_from_api(&self, tenant: &str, name: &str) -> Result<Option<LoadedSource>, SourceError> {
-        let found =
+        let stored_tenant =
             StoredTenants::with_tenant(self.loaded, tenant).map_err(SourceError::control_store)?;
-        let Some((tenants, config)) = found else {
+        let Some((tenants, config)) = stored_tenant else {
             return Ok(None);
         };
-        let all = self.loaded.api_tenant(&config).sources;
-        let Some(settings) = all.iter().find(|source| source.name.as_str() == name) else {
+        let tenant_sources = self.loaded.api_tenant(&config).sources;
+        let Some(settings) = tenant_sources
+            .iter()
+            .find(|source| source.name.as_str() == name)
+        else {
             return Ok(None);
         };
-        let plugin = OnePlugin(self.plugin_of_api(&tenants, &settings.plugin)?);
+        let plugin = OnePlugin(self.api_plugin(&tenants, &settings.plugin)?);
         let context = SourceContext {
             keys: self.keys.as_ref(),
             telemetry: &Telemetry::default(),
@@ -167,19 +170,19 @@ impl<'a> ConfiguredSources<'a> {
     /// Returns a source by its name, TENANT/SOURCE, even if it is unavailable.
     pub fn find(&self, name: &str) -> Result<Arc<Source>, SourceError> {
         let (tenant, own_name) = name.split_once('/').unwrap_or_default();
-        let mut of_api = self.of_api.borrow_mut();
+        let mut api_sources = self.of_api.borrow_mut();
         if let Some(source) = self
             .of_file
             .find(tenant, own_name)
-            .or_else(|| Some(&of_api.get(name)?.0))
+            .or_else(|| Some(&api_sources.get(name)?.0))
         {
             return Ok(Arc::clone(source));
         }
         let Some((source, plugin)) = self.load_from_api(tenant, own_name)? else {
             resolve_name(Some(name), self.loaded)?;
-            return Err(unexplained());
+            return Err(unavailable_error());
         };
-        of_api.insert(name.to_owned(), (Arc::clone(&source), plugin));
+        api_sources.insert(name.to_owned(), (Arc::clone(&source), plugin));
         Ok(source)
     }
 
@@ -190,19 +193,19 @@ impl<'a> ConfiguredSources<'a> {
             .state
             .as_ref()
             .map_err(|state| SourceError::Unavailable(state.reason.clone()))?;
-        let of_api = self
+        let api_plugin = self
             .of_api
             .borrow()
             .get(name)
             .map(|(_, plugin)| Arc::clone(plugin));
-        let plugin = of_api.or_else(|| {
+        let plugin = api_plugin.or_else(|| {
             self.registry
                 .borrow()
                 .get(&ready.plugin.manifest().name)
                 .cloned()
         });
         Ok(UsableSource {
-            plugin: plugin.ok_or_else(unexplained)?,
+            plugin: plugin.ok_or_else(unavailable_error)?,
             setup: Arc::clone(&ready.setup),
             source,
         })

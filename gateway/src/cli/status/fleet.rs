@@ -23,7 +23,7 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 
 const DESTINATION_TITLES: [&str; 4] = ["DESTINATION", "STATE", "BACKLOG", "LAST DELIVERED"];
 
-const SOME_TENANTS: &str = "\nOf the tenants' sources and destinations, only those that fail, are paused or have a backlog are listed. \
+const PARTIAL_LIST_NOTE: &str = "\nOf the tenants' sources and destinations, only those that fail, are paused or have a backlog are listed. \
     `hookgate status --tenant NAME` lists all of one tenant.";
 
 #[derive(Deserialize)]
@@ -79,26 +79,26 @@ fn seconds_since(time: Timestamp) -> u64 {
     SystemClock.wall_ms().saturating_sub(time.0) / 1000
 }
 
-fn ago(time: Option<Timestamp>) -> String {
+fn format_time_ago(time: Option<Timestamp>) -> String {
     time.map_or("-".into(), |time| {
         format!("{} ago", age(seconds_since(time)))
     })
 }
 
 fn count_parked(api: &ApiClient, tenant: Option<&str>) -> Result<ParkedCounts> {
-    let path = api.scoped(tenant, "parked")?;
+    let path = api.tenant_scoped_path(tenant, "parked")?;
     let start = Instant::now();
     let mut counts = ParkedCounts::default();
-    let mut after = None;
+    let mut page_cursor = None;
     while !counts.is_complete && start.elapsed() < COUNT_TIMEOUT {
-        let page: ParkedPage = api.read(&with_query(&path, [("after", after)]))?;
+        let page: ParkedPage = api.read(&with_query(&path, [("after", page_cursor)]))?;
         for key in page.items {
             counts.keys += 1;
             counts.events += key.count;
             counts.oldest_seconds = counts.oldest_seconds.max(seconds_since(key.since));
         }
         counts.is_complete = page.next.is_none();
-        after = page.next;
+        page_cursor = page.next;
     }
     Ok(counts)
 }
@@ -144,7 +144,7 @@ impl DestinationState {
             escape::line(&self.name),
             self.state.into(),
             self.backlog_events.to_string(),
-            ago(self.succeeded_at),
+            format_time_ago(self.succeeded_at),
         ]
     }
 }
@@ -153,13 +153,14 @@ impl FleetStatus {
     pub fn read(api: &ApiClient, tenant: Option<&str>) -> Result<Self> {
         let mut status = Self::default();
         status.read_endpoints(api, tenant)?;
-        let activity =
-            status.unless_unavailable(api.read::<Activity>(&api.scoped(tenant, "activity")?))?;
+        let activity = status.ignore_unavailable(
+            api.read::<Activity>(&api.tenant_scoped_path(tenant, "activity")?),
+        )?;
         status.last_hour = activity.map(|activity| activity.total);
         if api.own_tenant()?.is_none() {
-            status.queue = status.unless_unavailable(api.read("queue"))?;
+            status.queue = status.ignore_unavailable(api.read("queue"))?;
         }
-        status.parked = status.unless_unavailable(count_parked(api, tenant))?;
+        status.parked = status.ignore_unavailable(count_parked(api, tenant))?;
         Ok(status)
     }
 
@@ -176,7 +177,7 @@ impl FleetStatus {
     }
 
     /// Records the error of a store that is off or down, so that the rest of the status is still shown.
-    fn unless_unavailable<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+    fn ignore_unavailable<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Err(AdminClientError::Api(
                 StatusCode::CONFLICT | StatusCode::SERVICE_UNAVAILABLE,
@@ -197,7 +198,7 @@ impl FleetStatus {
         let mut tenants = vec![tenant.map(str::to_owned)];
         self.is_complete = tenant.or(api.own_tenant()?).is_some();
         if !self.is_complete {
-            let first = self.unless_unavailable(
+            let first = self.ignore_unavailable(
                 api.read::<List<Tenant>>(&format!("tenants?limit={MAX_ROWS}")),
             )?;
             if let Some(all) = first.filter(|page| page.next.is_none()) {
@@ -215,8 +216,9 @@ impl FleetStatus {
         let mut has_backlogs = true;
         for tenant in &tenants {
             if has_health {
-                let health: Option<Health> =
-                    self.unless_unavailable(api.read(&api.scoped(tenant.as_deref(), "health")?))?;
+                let health: Option<Health> = self.ignore_unavailable(
+                    api.read(&api.tenant_scoped_path(tenant.as_deref(), "health")?),
+                )?;
                 has_health = health.is_some();
                 if let Some(health) = health {
                     let states = health.sources.into_iter().map(SourceState::new);
@@ -228,8 +230,9 @@ impl FleetStatus {
                 }
             }
             if has_backlogs {
-                let list: Option<List<Backlog>> =
-                    self.unless_unavailable(api.read(&api.scoped(tenant.as_deref(), "backlogs")?))?;
+                let list: Option<List<Backlog>> = self.ignore_unavailable(
+                    api.read(&api.tenant_scoped_path(tenant.as_deref(), "backlogs")?),
+                )?;
                 has_backlogs = list.is_some();
                 for backlog in list.into_iter().flat_map(|list| list.items) {
                     let entry = destinations.entry(backlog.name.clone()).or_default();
@@ -250,7 +253,7 @@ impl FleetStatus {
         Ok(())
     }
 
-    fn print_troubles(&self, out: &mut dyn Write) -> io::Result<()> {
+    fn print_problems(&self, out: &mut dyn Write) -> io::Result<()> {
         let disk = self
             .queue
             .iter()
@@ -259,11 +262,11 @@ impl FleetStatus {
             .try_for_each(|problem| writeln!(out, "problem: {}", escape::lines(problem)))
     }
 
-    fn print_limitation(&self, out: &mut dyn Write) -> io::Result<()> {
+    fn print_partial_list_note(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.is_complete {
             Ok(())
         } else {
-            writeln!(out, "{SOME_TENANTS}")
+            writeln!(out, "{PARTIAL_LIST_NOTE}")
         }
     }
 
@@ -272,18 +275,18 @@ impl FleetStatus {
     }
 
     pub fn print_all_destinations(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.print_troubles(out)?;
+        self.print_problems(out)?;
         let rows: Vec<_> = self
             .destinations
             .iter()
             .map(DestinationState::row)
             .collect();
         table::write(&DESTINATION_TITLES.map(str::to_owned), &rows, out)?;
-        self.print_limitation(out)
+        self.print_partial_list_note(out)
     }
 
     pub fn print(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.print_troubles(out)?;
+        self.print_problems(out)?;
         if let Some(ActivityCounts {
             accepted,
             duplicate,
@@ -303,7 +306,7 @@ impl FleetStatus {
             [
                 &*source.name,
                 source.state,
-                &ago(source.succeeded_at),
+                &format_time_ago(source.succeeded_at),
                 cause,
             ]
             .map(escape::line)
@@ -347,6 +350,6 @@ impl FleetStatus {
             }
             Some(_) | None => writeln!(out, "\nParked:  unknown")?,
         }
-        self.print_limitation(out)
+        self.print_partial_list_note(out)
     }
 }

@@ -11,9 +11,9 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::cli::admin_client::{AdminClientError, Result};
-use crate::cli::api::{ApiClient, NO_WHO, parse, with_query};
-use crate::cli::times::time;
-use crate::cli::{CONFIG, FAILED};
+use crate::cli::api::{ApiClient, WHO_NOT_SUPPORTED, parse, with_query};
+use crate::cli::times::format_time;
+use crate::cli::{EXIT_CONFIG, EXIT_FAILED};
 
 /// The maximum number of keys in a page, and of events that are shown of one key.
 const MAX_ITEMS: usize = 100;
@@ -24,8 +24,8 @@ pub(super) struct ApiParking(pub ApiClient);
 
 pub(super) fn command_error(error: AdminClientError) -> CommandError {
     match error {
-        AdminClientError::Config(problems) => (CONFIG, problems.to_string()),
-        error => (FAILED, format!("error: {error}")),
+        AdminClientError::Config(problems) => (EXIT_CONFIG, problems.to_string()),
+        error => (EXIT_FAILED, format!("error: {error}")),
     }
 }
 
@@ -104,12 +104,12 @@ impl ApiParking {
             ("key", command.which.key.clone()),
             ("source", source.map(str::to_owned)),
             ("type", command.which.kind.clone()),
-            ("since", command.which.since.map(time)),
-            ("until", command.which.until.map(time)),
+            ("since", command.which.since.map(format_time)),
+            ("until", command.which.until.map(format_time)),
             ("id", command.id.clone()),
             ("destination", destination.map(str::to_owned)),
         ];
-        Ok((self.0.scoped(tenant, "parked")?, filter))
+        Ok((self.0.tenant_scoped_path(tenant, "parked")?, filter))
     }
 
     fn list(&self, command: &Command, destination: Option<&str>) -> Result<ParkedPage> {
@@ -132,9 +132,9 @@ impl ApiParking {
         command: &Command,
         destination: Option<&str>,
     ) -> Result<Vec<ParkedEvent>> {
-        let mut one = command.clone();
-        one.which.key = Some(key.to_owned());
-        let (path, mut parameters) = self.selection(&one, destination)?;
+        let mut single_key_command = command.clone();
+        single_key_command.which.key = Some(key.to_owned());
+        let (path, mut parameters) = self.selection(&single_key_command, destination)?;
         let count = command.events.unwrap_or(MAX_ITEMS);
         parameters.extend([
             ("events", Some(count.to_string())),
@@ -145,7 +145,7 @@ impl ApiParking {
         events.filter_map(|event| event.record).map(parse).collect()
     }
 
-    fn change(
+    fn apply_action(
         &self,
         action: &str,
         command: &Command,
@@ -153,7 +153,7 @@ impl ApiParking {
         unit: SkipUnit,
     ) -> Result<ParkedPage> {
         if command.who != operator(None) {
-            return Err(AdminClientError::other(NO_WHO));
+            return Err(AdminClientError::other(WHO_NOT_SUPPORTED));
         }
         let (path, filter) = self.selection(command, destination)?;
         let filter: Value = filter
@@ -183,11 +183,11 @@ impl ApiParking {
         let page = match command.what {
             CommandKind::List | CommandKind::Show => self.list(command, destination),
             CommandKind::Retry | CommandKind::Replay => {
-                self.change("retry", command, destination, unit)
+                self.apply_action("retry", command, destination, unit)
             }
-            CommandKind::Stop => self.change("stop", command, destination, unit),
-            CommandKind::Skip => self.change("skip", command, destination, unit),
-            CommandKind::Drop => self.change("drop", command, destination, unit),
+            CommandKind::Stop => self.apply_action("stop", command, destination, unit),
+            CommandKind::Skip => self.apply_action("skip", command, destination, unit),
+            CommandKind::Drop => self.apply_action("drop", command, destination, unit),
         }?;
         let skipped = page.items.iter().flat_map(skipped_parts).collect();
         let mut keys: Vec<_> = page.items.into_iter().map(to_row).collect();

@@ -22,23 +22,23 @@ use tokio::sync::oneshot;
 use crate::contract::{QueueBench, StoreBench, Time, scanned_ids};
 
 /// The timeout for one call. It is generous so that a busy machine does not fail a test.
-pub const CALL: Duration = Duration::from_secs(10);
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn skew_monitor() -> SkewMonitor {
     (Arc::new(ClockSkew::new("aws")), Arc::new(SystemClock))
 }
 
 /// Builds the same SDK configuration as a gateway does, with the credentials of `account`.
-pub async fn shared(endpoint: &str, account: &str) -> SdkConfig {
+pub async fn sdk_config(endpoint: &str, account: &str) -> SdkConfig {
     let credentials = Credentials::new(account, "secret", None, None, "test");
-    let shared = aws::configuration(&at(endpoint), CALL).await;
+    let shared = aws::configuration(&aws_settings(endpoint), CALL_TIMEOUT).await;
     shared
         .into_builder()
         .credentials_provider(SharedCredentialsProvider::new(credentials))
         .build()
 }
 
-pub fn at(endpoint: &str) -> AwsSettings {
+pub fn aws_settings(endpoint: &str) -> AwsSettings {
     AwsSettings {
         region: Some("eu-central-1".into()),
         endpoint: Some(endpoint.into()),
@@ -56,7 +56,7 @@ pub struct Dynamo {
 
 impl Dynamo {
     /// Starts the emulator without creating a table.
-    pub async fn empty() -> Self {
+    pub async fn without_table() -> Self {
         let database = dynoxide::Database::memory().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = DynamoProxy::start(listener.local_addr().unwrap())
@@ -81,15 +81,19 @@ impl Dynamo {
 
 pub async fn store(endpoint: &str, table: &str) -> DynamoStore {
     let settings = DynamoSettings {
-        aws: at(endpoint),
+        aws: aws_settings(endpoint),
         table: table.into(),
-        timeout: CALL,
+        timeout: CALL_TIMEOUT,
     };
-    DynamoStore::new(&shared(endpoint, "test").await, &settings, skew_monitor())
+    DynamoStore::new(
+        &sdk_config(endpoint, "test").await,
+        &settings,
+        skew_monitor(),
+    )
 }
 
 pub async fn dynamodb() -> Dynamo {
-    let dynamo = Dynamo::empty().await;
+    let dynamo = Dynamo::without_table().await;
     dynamo.store.create_table().await.unwrap();
     dynamo
 }
@@ -102,7 +106,7 @@ macro_rules! real_time {
                 Arc::new(SystemClock)
             }
 
-            async fn pass(&self, time: Duration) {
+            async fn advance_time(&self, time: Duration) {
                 tokio::time::sleep(time).await;
             }
         }
@@ -141,9 +145,9 @@ pub fn shared_emulator() -> &'static Aws {
 pub fn settings(endpoint: &str, url: &str) -> SqsSettings {
     SqsSettings {
         separate: Vec::new(),
-        aws: at(endpoint),
+        aws: aws_settings(endpoint),
         url: url.into(),
-        timeout: CALL,
+        timeout: CALL_TIMEOUT,
         linger: Duration::from_millis(2),
         batches: 16,
         max_bytes: 1 << 20,
@@ -159,18 +163,18 @@ pub const FIFO: [(QueueAttributeName, &str); 3] = [
 
 /// Creates a queue with the given name and attributes. Messages are sent to it through the endpoint `through`.
 pub async fn queue(name: &str, attributes: &[(QueueAttributeName, &str)], through: &str) -> Fifo {
-    let shared = shared(&shared_emulator().endpoint(), &Aws::account()).await;
+    let shared = sdk_config(&shared_emulator().endpoint(), &Aws::account()).await;
     let client = aws_sdk_sqs::Client::new(&shared);
     let mut create = client.create_queue().queue_name(name);
     for (name, value) in attributes {
         create = create.attributes(name.clone(), *value);
     }
     let url = create.send().await.unwrap().queue_url.unwrap();
-    let through = shared.into_builder().endpoint_url(through).build();
+    let proxied_config = shared.into_builder().endpoint_url(through).build();
     Fifo {
         queue: SqsQueue::new(
-            &through,
-            &settings(through.endpoint_url().unwrap(), &url),
+            &proxied_config,
+            &settings(proxied_config.endpoint_url().unwrap(), &url),
             skew_monitor(),
         ),
         client,
@@ -208,7 +212,7 @@ impl QueueBench for Fifo {
 impl Fifo {
     /// Removes all messages from the queue and returns them in order.
     pub async fn receive_all(&self) -> Vec<Message> {
-        let mut all = Vec::new();
+        let mut messages = Vec::new();
         loop {
             let received = self
                 .client
@@ -223,10 +227,10 @@ impl Fifo {
                 .messages
                 .unwrap_or_default();
             if received.is_empty() {
-                return all;
+                return messages;
             }
             for message in received {
-                all.push(read(&message));
+                messages.push(from_sqs_message(&message));
                 let handle = message.receipt_handle.unwrap();
                 let delete = self.client.delete_message().queue_url(&self.url);
                 delete.receipt_handle(handle).send().await.unwrap();
@@ -235,7 +239,7 @@ impl Fifo {
     }
 }
 
-fn read(message: &aws_sdk_sqs::types::Message) -> Message {
+fn from_sqs_message(message: &aws_sdk_sqs::types::Message) -> Message {
     let system = message.attributes.as_ref().unwrap();
     let system_attribute = |name: MessageSystemAttributeName| system[&name].clone();
     let mut attributes: Vec<_> = message.message_attributes.iter().flatten().collect();
@@ -257,7 +261,7 @@ pub struct Both {
     fifo: Fifo,
 }
 
-pub async fn both() -> Both {
+pub async fn store_and_queue() -> Both {
     Both {
         dynamo: dynamodb().await,
         fifo: sqs().await,

@@ -13,9 +13,9 @@ use hookgate_backend::store::{
 };
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 
-use super::bench::{Dynamo, dynamodb, shared, store};
+use super::bench::{Dynamo, dynamodb, sdk_config, store};
 use crate::contract::{
-    StoreBench as _, Time as _, accepted, event, fresh, long_lease_request, request,
+    StoreBench as _, Time as _, accepted_claim, event, long_lease_request, request, unique_key,
 };
 
 pub fn findings_text(findings: &[Finding]) -> String {
@@ -33,15 +33,17 @@ struct Broken {
     store: DynamoStore,
 }
 
-async fn broken(plan: Plan) -> Broken {
+async fn dynamo_with_faults(plan: Plan) -> Broken {
     let dynamo = dynamodb().await;
-    let at: SocketAddr = dynamo
+    let upstream: SocketAddr = dynamo
         .endpoint
         .strip_prefix("http://")
         .unwrap()
         .parse()
         .unwrap();
-    let proxy = FaultProxy::start(at, Protocol::Http, plan).await.unwrap();
+    let proxy = FaultProxy::start(upstream, Protocol::Http, plan)
+        .await
+        .unwrap();
     let store = store(&format!("http://{}", proxy.address()), "claims").await;
     Broken {
         dynamo,
@@ -63,14 +65,14 @@ async fn a_correct_table_has_no_findings() {
 
 #[tokio::test]
 async fn a_missing_table_is_reported_with_its_region() {
-    let dynamo = Dynamo::empty().await;
+    let dynamo = Dynamo::without_table().await;
     insta::assert_snapshot!(findings_text(&dynamo.store.inspect().await.findings));
 }
 
 #[tokio::test]
 async fn a_table_with_the_wrong_key_or_without_ttl_is_reported() {
-    let dynamo = Dynamo::empty().await;
-    let client = aws_sdk_dynamodb::Client::new(&shared(&dynamo.endpoint, "test").await);
+    let dynamo = Dynamo::without_table().await;
+    let client = aws_sdk_dynamodb::Client::new(&sdk_config(&dynamo.endpoint, "test").await);
     for (table, key, kind) in [
         ("by-id", "id", ScalarAttributeType::S),
         ("by-number", "pk", ScalarAttributeType::N),
@@ -117,14 +119,15 @@ async fn missing_permissions_are_reported_by_action() {
         "GetItem",
         "DescribeTable",
     ] {
-        let broken = broken(Plan::always(denied.clone()).for_operation(operation)).await;
+        let broken =
+            dynamo_with_faults(Plan::always(denied.clone()).for_operation(operation)).await;
         insta::assert_snapshot!(
             operation,
             findings_text(&broken.store.inspect().await.findings)
         );
     }
     let expired = Fault::aws(400, "ExpiredTokenException");
-    let broken = broken(Plan::always(expired)).await;
+    let broken = dynamo_with_faults(Plan::always(expired)).await;
     insta::assert_snapshot!(
         "expired",
         findings_text(&broken.store.inspect().await.findings)
@@ -154,8 +157,8 @@ async fn throttling_is_reported_as_busy_and_changes_nothing() {
         "ThrottlingException",
         "RequestLimitExceeded",
     ] {
-        let broken = broken(Plan::script([Fault::aws(400, code)])).await;
-        let request = request(&fresh("throttled"));
+        let broken = dynamo_with_faults(Plan::script([Fault::aws(400, code)])).await;
+        let request = request(&unique_key("throttled"));
         let busy = broken.store.claim(&request).await;
         assert!(
             matches!(&busy, Err(StoreError::Busy(why)) if why.contains(code)),
@@ -171,7 +174,7 @@ async fn throttling_is_reported_as_busy_and_changes_nothing() {
 
 #[tokio::test]
 async fn rejections_are_definite_and_server_errors_are_not() {
-    let broken = broken(Plan::healthy()).await;
+    let broken = dynamo_with_faults(Plan::healthy()).await;
     for (status, code, definite) in [
         (400, "AccessDeniedException", true),
         (400, "ValidationException", true),
@@ -179,8 +182,10 @@ async fn rejections_are_definite_and_server_errors_are_not() {
         (500, "InternalServerError", false),
         (503, "ServiceUnavailable", false),
     ] {
-        broken.proxy.set(Plan::always(Fault::aws(status, code)));
-        let claimed = broken.store.claim(&request(&fresh("refused"))).await;
+        broken
+            .proxy
+            .set_plan(Plan::always(Fault::aws(status, code)));
+        let claimed = broken.store.claim(&request(&unique_key("refused"))).await;
         let is_definite = matches!(claimed, Err(StoreError::Refused(_)));
         assert_eq!(is_definite, definite, "{claimed:?}");
     }
@@ -189,8 +194,8 @@ async fn rejections_are_definite_and_server_errors_are_not() {
 #[tokio::test]
 async fn a_claim_with_a_lost_response_is_ambiguous_and_its_retry_is_granted() {
     for (fault, applied) in [(Fault::CutAfter, true), (Fault::CutBefore, false)] {
-        let broken = broken(Plan::script([fault])).await;
-        let own_request = long_lease_request(&fresh("lost"));
+        let broken = dynamo_with_faults(Plan::script([fault])).await;
+        let own_request = long_lease_request(&unique_key("lost"));
         let lost = broken.store.claim(&own_request).await;
         assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
         assert_eq!(
@@ -217,14 +222,14 @@ async fn a_claim_with_a_lost_response_is_ambiguous_and_its_retry_is_granted() {
 }
 
 #[tokio::test]
-async fn new_duplicate_and_in_flight_take_one_trip_and_a_takeover_two() {
-    let broken = broken(Plan::healthy()).await;
+async fn a_claim_takes_one_round_trip_and_a_takeover_takes_two() {
+    let broken = dynamo_with_faults(Plan::healthy()).await;
     let mut trips = 0;
     let mut new_trips = || {
         let before = std::mem::replace(&mut trips, broken.proxy.requests());
         broken.proxy.requests() - before
     };
-    let own_request = request(&fresh("trips"));
+    let own_request = request(&unique_key("trips"));
     broken.store.claim(&own_request).await.unwrap();
     assert_eq!(new_trips(), 1, "new");
     let mut other = request(&own_request.key);
@@ -233,7 +238,7 @@ async fn new_duplicate_and_in_flight_take_one_trip_and_a_takeover_two() {
     other.take_over = Some(own_request.token);
     broken.store.claim(&other).await.unwrap();
     assert_eq!(new_trips(), 2, "a takeover");
-    let claim = accepted(broken.dynamo.now(), other.token, 0, "first");
+    let claim = accepted_claim(broken.dynamo.now(), other.token, 0, "first");
     let key = own_request.key.clone();
     broken
         .store
@@ -262,14 +267,14 @@ async fn claims_cost_the_documented_capacity_units() {
         let usage = dynamo.proxy.take_usage();
         costs.push((cause, usage.read_units, usage.write_units));
     };
-    let first = long_lease_request(&fresh("costs"));
+    let first = long_lease_request(&unique_key("costs"));
     dynamo.expect_grant(&first).await;
     count("claim");
     let mut second = long_lease_request(&first.key);
     second.take_over = Some(first.token);
     dynamo.expect_grant(&second).await;
     count("takeover");
-    let claim = accepted(dynamo.now(), second.token, 0, "first");
+    let claim = accepted_claim(dynamo.now(), second.token, 0, "first");
     dynamo.settle(&first.key, &claim).await;
     count("settlement");
     dynamo.claim(&request(&first.key)).await;
@@ -289,11 +294,11 @@ async fn claims_cost_the_documented_capacity_units() {
 #[tokio::test]
 async fn a_throttled_partition_makes_only_its_own_claim_busy() {
     let dynamo = dynamodb().await;
-    let throttled = request(&fresh("throttled"));
+    let throttled = request(&unique_key("throttled"));
     dynamo.proxy.throttle(&throttled.key);
     let busy = dynamo.store.claim(&throttled).await;
     assert!(matches!(busy, Err(StoreError::Busy(_))), "{busy:?}");
-    dynamo.expect_grant(&request(&fresh("other"))).await;
+    dynamo.expect_grant(&request(&unique_key("other"))).await;
     dynamo.proxy.end_throttling();
     dynamo.expect_grant(&throttled).await;
 }
@@ -301,8 +306,8 @@ async fn a_throttled_partition_makes_only_its_own_claim_busy() {
 #[tokio::test]
 async fn an_invalid_claim_item_counts_as_an_outage_and_not_as_absent() {
     let dynamo = dynamodb().await;
-    let client = aws_sdk_dynamodb::Client::new(&shared(&dynamo.endpoint, "test").await);
-    let key = fresh("strange");
+    let client = aws_sdk_dynamodb::Client::new(&sdk_config(&dynamo.endpoint, "test").await);
+    let key = unique_key("strange");
     let text = |text: &str| aws_sdk_dynamodb::types::AttributeValue::S(text.into());
     let number = aws_sdk_dynamodb::types::AttributeValue::N("99999999999".into());
     let put = client
@@ -327,8 +332,8 @@ async fn an_invalid_claim_item_counts_as_an_outage_and_not_as_absent() {
 
 #[tokio::test]
 async fn a_search_reads_every_page_and_retries_a_throttled_one() {
-    let broken = broken(Plan::script([Fault::aws(400, "ThrottlingException")])).await;
-    let mut claim = accepted(broken.dynamo.now(), ClaimToken::new(), 0, "first");
+    let broken = dynamo_with_faults(Plan::script([Fault::aws(400, "ThrottlingException")])).await;
+    let mut claim = accepted_claim(broken.dynamo.now(), ClaimToken::new(), 0, "first");
     claim.expires_at += 3600;
     // DynamoDB ends a page after 1 MB, so large items fill several pages.
     claim.group = "g".repeat(100_000);
@@ -345,7 +350,7 @@ async fn a_search_reads_every_page_and_retries_a_throttled_one() {
 
 #[tokio::test]
 async fn a_denied_scan_names_the_missing_permission() {
-    let broken = broken(Plan::always(Fault::aws(400, "AccessDeniedException"))).await;
+    let broken = dynamo_with_faults(Plan::always(Fault::aws(400, "AccessDeniedException"))).await;
     let found = Box::pin(scan_for(&broken.store, &[event("t/s/a")], |_| {})).await;
     let message = found.unwrap_err().to_string();
     assert!(
@@ -358,11 +363,11 @@ async fn a_denied_scan_names_the_missing_permission() {
 /// The largest claim has a 4 KiB stored response and the longest allowed names. DynamoDB accepts items of up to 400
 /// KiB.
 #[tokio::test]
-async fn the_largest_claim_is_far_below_the_largest_item() {
+async fn the_largest_claim_is_far_below_the_dynamodb_item_size_limit() {
     let dynamo = dynamodb().await;
     let own_request = request(&"k".repeat(128));
     dynamo.expect_grant(&own_request).await;
-    let mut claim = accepted(dynamo.now(), own_request.token, 0, &"\u{1}".repeat(4096));
+    let mut claim = accepted_claim(dynamo.now(), own_request.token, 0, &"\u{1}".repeat(4096));
     claim.group = "g".repeat(128);
     dynamo.settle(&own_request.key, &claim).await;
     let size = serde_json::to_vec(&claim).unwrap().len();

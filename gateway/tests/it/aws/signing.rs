@@ -17,7 +17,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 
-use super::bench::{CALL, at, settings, shared, skew_monitor};
+use super::bench::{CALL_TIMEOUT, aws_settings, sdk_config, settings, skew_monitor};
 
 #[derive(Debug)]
 struct SdkClock(Arc<ManualClock>);
@@ -41,7 +41,7 @@ impl Endpoint {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let clock = ManualClock::at(900);
-        let config = shared(&url, "test").await.into_builder();
+        let config = sdk_config(&url, "test").await.into_builder();
         Self {
             config: config.time_source(SdkClock(Arc::clone(&clock))).build(),
             listener,
@@ -52,7 +52,7 @@ impl Endpoint {
 
     /// Answers one request, and returns its timestamp.
     async fn next_timestamp(&self) -> HeaderValue {
-        let accepted = tokio::time::timeout(CALL, self.listener.accept()).await;
+        let accepted = tokio::time::timeout(CALL_TIMEOUT, self.listener.accept()).await;
         let stream = TokioIo::new(accepted.unwrap().unwrap().0);
         let timestamp = std::sync::OnceLock::new();
         let service = service_fn(|request| {
@@ -80,9 +80,9 @@ impl Endpoint {
 async fn dynamodb_requests_within_a_second_share_a_timestamp() {
     let endpoint = Endpoint::new().await;
     let settings = DynamoSettings {
-        aws: at(&endpoint.url),
+        aws: aws_settings(&endpoint.url),
         table: "claims".into(),
-        timeout: CALL,
+        timeout: CALL_TIMEOUT,
     };
     let store = DynamoStore::new(&endpoint.config, &settings, skew_monitor());
     endpoint

@@ -13,14 +13,16 @@ use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
 use super::bench::{FIFO, Fifo, queue, shared_emulator, sqs};
 use super::dynamodb::findings_text;
-use crate::contract::{QueueBench as _, fresh, message};
+use crate::contract::{QueueBench as _, message, unique_key};
 
 const LEASE: Duration = Duration::from_secs(20);
 
 /// Creates a queue that is reached through a proxy, which injects the faults of `plan`.
-async fn broken(plan: Plan) -> (FaultProxy, Fifo) {
-    let at = SocketAddr::from((Ipv4Addr::LOCALHOST, shared_emulator().port()));
-    let proxy = FaultProxy::start(at, Protocol::Http, plan).await.unwrap();
+async fn queue_with_faults(plan: Plan) -> (FaultProxy, Fifo) {
+    let upstream = SocketAddr::from((Ipv4Addr::LOCALHOST, shared_emulator().port()));
+    let proxy = FaultProxy::start(upstream, Protocol::Http, plan)
+        .await
+        .unwrap();
     let fifo = queue("events.fifo", &FIFO, &format!("http://{}", proxy.address())).await;
     (proxy, fifo)
 }
@@ -59,7 +61,7 @@ async fn send_all(fifo: &Fifo, messages: &[Message]) -> Vec<Result<SendResult, Q
 }
 
 fn messages(count: usize, size: usize) -> Vec<Message> {
-    let name = fresh("batch");
+    let name = unique_key("batch");
     let body = "x".repeat(size);
     (0..count)
         .map(|n| message(&format!("{name}-{n}"), &format!("{name}-g{n}"), &body))
@@ -139,7 +141,7 @@ async fn a_missing_queue_and_missing_permissions_are_reported() {
         ("GetQueueAttributes", "InvalidClientTokenId"),
     ] {
         let (_proxy, fifo) =
-            broken(Plan::always(Fault::aws(400, code)).for_operation(operation)).await;
+            queue_with_faults(Plan::always(Fault::aws(400, code)).for_operation(operation)).await;
         let findings = fifo.queue.inspect().await.findings;
         let errors: Vec<_> = findings.into_iter().filter(Finding::is_error).collect();
         all.push(findings_text(&errors).replace(&fifo.url, "URL"));
@@ -149,7 +151,7 @@ async fn a_missing_queue_and_missing_permissions_are_reported() {
 
 #[tokio::test]
 async fn concurrent_messages_are_sent_in_batches_of_ten() {
-    let (proxy, fifo) = broken(Plan::healthy()).await;
+    let (proxy, fifo) = queue_with_faults(Plan::healthy()).await;
     let messages = messages(100, 100);
     let sent = send_all(&fifo, &messages).await;
     assert!(sent.iter().all(Result::is_ok), "{sent:?}");
@@ -161,7 +163,7 @@ async fn concurrent_messages_are_sent_in_batches_of_ten() {
 
 #[tokio::test]
 async fn a_batch_holds_no_more_than_a_mebibyte() {
-    let (proxy, fifo) = broken(Plan::healthy()).await;
+    let (proxy, fifo) = queue_with_faults(Plan::healthy()).await;
     let messages = messages(9, 300 * 1024);
     let sent = send_all(&fifo, &messages).await;
     assert!(sent.iter().all(Result::is_ok), "{sent:?}");
@@ -195,12 +197,13 @@ async fn one_bad_message_of_a_batch_fails_alone() {
 #[tokio::test]
 async fn a_rejected_batch_is_resent_one_message_at_a_time() {
     let fault = Fault::aws(400, "com.amazonaws.sqs#InvalidParameterValue");
-    let (proxy, fifo) = broken(Plan::script([fault]).for_operation("SendMessageBatch")).await;
+    let (proxy, fifo) =
+        queue_with_faults(Plan::script([fault]).for_operation("SendMessageBatch")).await;
     let messages = messages(6, 10);
     let sent = send_all(&fifo, &messages).await;
     assert!(sent.iter().all(Result::is_ok), "{sent:?}");
     assert_eq!(
-        (proxy.fired().len(), proxy.requests()),
+        (proxy.injected_faults().len(), proxy.requests()),
         (1, 7),
         "one whole, six alone"
     );
@@ -209,7 +212,7 @@ async fn a_rejected_batch_is_resent_one_message_at_a_time() {
 
 #[tokio::test]
 async fn throttling_is_busy_rejections_are_definite_and_other_errors_are_ambiguous() {
-    let (proxy, fifo) = broken(Plan::healthy()).await;
+    let (proxy, fifo) = queue_with_faults(Plan::healthy()).await;
     let kind = |sent: &Result<SendResult, QueueError>| match sent {
         Ok(_) => "sent",
         Err(QueueError::Refused(_)) => "refused",
@@ -235,7 +238,7 @@ async fn throttling_is_busy_rejections_are_definite_and_other_errors_are_ambiguo
         (Fault::CutAfter, "ambiguous"),
         (Fault::None, "sent"),
     ] {
-        proxy.set(Plan::script([fault.clone()]).for_operation("SendMessageBatch"));
+        proxy.set_plan(Plan::script([fault.clone()]).for_operation("SendMessageBatch"));
         let sent = send(&fifo, &messages(1, 10)[0]).await;
         assert_eq!(kind(&sent), expected, "{fault:?}: {sent:?}");
     }
@@ -244,7 +247,7 @@ async fn throttling_is_busy_rejections_are_definite_and_other_errors_are_ambiguo
 #[tokio::test]
 async fn a_message_resent_after_a_lost_confirmation_is_queued_once() {
     let (proxy, fifo) =
-        broken(Plan::script([Fault::CutAfter]).for_operation("SendMessageBatch")).await;
+        queue_with_faults(Plan::script([Fault::CutAfter]).for_operation("SendMessageBatch")).await;
     let messages = messages(5, 10);
     let mut lost = 0;
     for (message, sent) in messages.iter().zip(send_all(&fifo, &messages).await) {
@@ -253,7 +256,7 @@ async fn a_message_resent_after_a_lost_confirmation_is_queued_once() {
             assert_eq!(send(&fifo, message).await.unwrap(), SendResult::Held);
         }
     }
-    assert!(lost > 0 && !proxy.fired().is_empty());
+    assert!(lost > 0 && !proxy.injected_faults().is_empty());
     assert_eq!(fifo.receive_all().await.len(), 5);
 }
 
@@ -279,7 +282,7 @@ async fn an_owner_whose_lease_ends_while_its_batch_waits_does_not_send() {
 #[tokio::test]
 async fn attributes_and_text_round_trip_unchanged() {
     let fifo = sqs().await;
-    let id = fresh("text");
+    let id = unique_key("text");
     let mut message = message(&id, &id, "größe \u{1f980} \r\n\t end");
     message
         .attributes
@@ -311,9 +314,9 @@ async fn the_depth_includes_messages_in_flight() {
 #[tokio::test]
 async fn a_call_to_an_unresponsive_queue_times_out() {
     let short_timeout = Duration::from_millis(50);
-    let (proxy, fifo) = broken(Plan::always(Fault::Blackhole)).await;
+    let (proxy, fifo) = queue_with_faults(Plan::always(Fault::Blackhole)).await;
     let at = format!("http://{}", proxy.address());
-    let shared = hookgate_aws::configuration(&super::bench::at(&at), short_timeout).await;
+    let shared = hookgate_aws::configuration(&super::bench::aws_settings(&at), short_timeout).await;
     let credentials = aws_sdk_sqs::config::Credentials::new("test", "secret", None, None, "test");
     let credentials = aws_sdk_sqs::config::SharedCredentialsProvider::new(credentials);
     let shared = shared
@@ -344,7 +347,7 @@ async fn a_takeover_sends_to_the_recorded_queue_while_it_exists() {
     let create = fifo.client.create_queue().queue_name("before.fifo");
     let create = create.attributes(QueueAttributeName::FifoQueue, "true");
     let before = create.send().await.unwrap().queue_url.unwrap();
-    let id = fresh("recorded");
+    let id = unique_key("recorded");
     let copy = message(&id, &id, "body");
     let sent = fifo.queue.send_recorded(&before, &copy, &lease()).await;
     assert_eq!(sent.unwrap(), SendResult::Held);
@@ -360,7 +363,7 @@ async fn a_takeover_sends_to_the_recorded_queue_while_it_exists() {
     let delete = fifo.client.delete_queue().queue_url(&before);
     delete.send().await.unwrap();
     for gone in [before.as_str(), "memory"] {
-        let id = fresh("gone");
+        let id = unique_key("gone");
         let copy = message(&id, &id, "body");
         let sent = fifo.queue.send_recorded(gone, &copy, &lease()).await;
         assert!(matches!(sent, Err(QueueError::Gone(_))), "{sent:?}");
@@ -374,11 +377,16 @@ async fn a_takeover_sends_to_the_recorded_queue_while_it_exists() {
 #[tokio::test]
 async fn a_recorded_queue_without_send_permission_is_reported_as_gone() {
     let denied = Fault::aws(400, "AccessDenied");
-    let (proxy, fifo) = broken(Plan::script([denied]).for_operation("SendMessageBatch")).await;
-    let id = fresh("denied");
+    let (proxy, fifo) =
+        queue_with_faults(Plan::script([denied]).for_operation("SendMessageBatch")).await;
+    let id = unique_key("denied");
     let copy = message(&id, &id, "body");
     let before = fifo.url.replace("events.fifo", "before.fifo");
     let sent = fifo.queue.send_recorded(&before, &copy, &lease()).await;
     assert!(matches!(sent, Err(QueueError::Gone(_))), "{sent:?}");
-    assert_eq!(proxy.fired().len(), 1, "the recorded one was asked");
+    assert_eq!(
+        proxy.injected_faults().len(),
+        1,
+        "the recorded one was asked"
+    );
 }

@@ -13,7 +13,7 @@ use hookgate_ingest::tenants::Source;
 use http::{HeaderMap, HeaderValue, Method};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::setting;
+use super::env_number;
 use super::world::{Instance, WINDOW, World};
 
 /// The default number of schedules.
@@ -117,7 +117,7 @@ impl Alike {
     }
 
     async fn attempt(&self, world: &World) -> Option<Outcome> {
-        let instance = world.any();
+        let instance = world.random_instance();
         let wait_limit = world.dice.pick(&[20, 150, 1000].map(Duration::from_millis));
         let source = self.source(&instance);
         let response =
@@ -135,7 +135,7 @@ impl Alike {
 /// Delivers the events of one kind concurrently. Pings are the exception: each starts after the previous one was
 /// acknowledged.
 async fn deliver_events(world: Arc<World>, kind: Kind) {
-    let mut all = tokio::task::JoinSet::new();
+    let mut delivery_tasks = tokio::task::JoinSet::new();
     for n in 0..EVENTS_PER_KIND {
         sleep(world.dice.duration_up_to(Duration::from_secs(3))).await;
         let started = world.now();
@@ -143,13 +143,13 @@ async fn deliver_events(world: Arc<World>, kind: Kind) {
         if kind == Kind::Ping {
             delivery.await;
         } else {
-            all.spawn(delivery);
+            delivery_tasks.spawn(delivery);
         }
     }
-    all.join_all().await;
+    delivery_tasks.join_all().await;
 }
 
-fn schedule(seed: u64) {
+fn run_seed(seed: u64) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -177,7 +177,7 @@ fn schedule(seed: u64) {
 /// Checks that possible duplicates are flagged: among messages with equal content, at most one has no flag. Also checks
 /// that an exact retry of an event with an id adds no message within the deduplication window.
 fn check(seed: u64, queued: &[StoredMessage]) {
-    let mut plain = HashSet::new();
+    let mut unflagged_ids = HashSet::new();
     let mut copies: HashMap<String, u64> = HashMap::new();
     for queued in queued {
         let context = queued.message.attribute("hookgate").unwrap();
@@ -185,7 +185,7 @@ fn check(seed: u64, queued: &[StoredMessage]) {
         let id = queued.message.attribute("ce-id").unwrap();
         let is_flagged = context.contains("possible-duplicate");
         assert!(
-            is_flagged || plain.insert((event_source, id)),
+            is_flagged || unflagged_ids.insert((event_source, id)),
             "seed {seed}: a second {id} without a flag"
         );
         assert_eq!(
@@ -193,8 +193,11 @@ fn check(seed: u64, queued: &[StoredMessage]) {
             context.contains("same-id"),
             "seed {seed}: {id}"
         );
-        let read: serde_json::Value = serde_json::from_str(context).unwrap();
-        let Some(label) = read["id"].as_str().filter(|label| label.starts_with('d')) else {
+        let parsed_context: serde_json::Value = serde_json::from_str(context).unwrap();
+        let Some(label) = parsed_context["id"]
+            .as_str()
+            .filter(|label| label.starts_with('d'))
+        else {
             continue;
         };
         if let Some(before) = copies.insert(label.to_owned(), queued.sent_at) {
@@ -209,9 +212,9 @@ fn check(seed: u64, queued: &[StoredMessage]) {
 
 #[test]
 fn no_failure_causes_one_event_to_be_mistaken_for_another() {
-    let first = setting("CHAOS_FROM", 0);
-    let seeds = setting("CHAOS_SEEDS", SEEDS);
+    let first = env_number("CHAOS_FROM", 0);
+    let seeds = env_number("CHAOS_SEEDS", SEEDS);
     for seed in first..first + seeds {
-        schedule(seed);
+        run_seed(seed);
     }
 }

@@ -44,21 +44,21 @@ impl Life {
     }
 
     /// Kills the instance, like `kill -9`.
-    pub fn end(&self) {
+    pub fn kill(&self) {
         self.0.send_replace(State::Dead);
     }
 
     /// Suspends the instance for `time`, like SIGSTOP followed by SIGCONT.
     pub fn stop_for(self: &Arc<Self>, time: Duration) {
-        self.change(State::Running, State::Stopped);
+        self.transition(State::Running, State::Stopped);
         let liveness = Arc::clone(self);
         tokio::spawn(async move {
             sleep(time).await;
-            liveness.change(State::Stopped, State::Running);
+            liveness.transition(State::Stopped, State::Running);
         });
     }
 
-    fn change(&self, from: State, to: State) {
+    fn transition(&self, from: State, to: State) {
         self.0.send_if_modified(|state| {
             let changes = *state == from;
             if changes {
@@ -77,7 +77,7 @@ impl Life {
     }
 
     /// Waits until the instance is running. Never returns if the instance was killed.
-    async fn running(&self) {
+    async fn until_running(&self) {
         let mut state = self.0.subscribe();
         if state
             .wait_for(|state| *state == State::Running)
@@ -159,27 +159,27 @@ impl Faulty {
         lease: Option<&Deadline>,
         applied: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
-        self.liveness.running().await;
+        self.liveness.until_running().await;
         let call_plan = self.dice.plan_call(longest);
         if call_plan.dies_before {
-            self.liveness.end();
+            self.liveness.kill();
         }
         if let Some(time) = call_plan.stops {
             self.liveness.stop_for(time);
         }
         match call_plan.outcome {
             Fate::Rejected => {
-                self.liveness.running().await;
+                self.liveness.until_running().await;
                 return Err(Failure::Rejected);
             }
             Fate::Busy => {
-                self.liveness.running().await;
+                self.liveness.until_running().await;
                 return Err(Failure::Busy);
             }
             Fate::Hangs => pending().await,
             Fate::LostBefore => {
                 sleep(call_plan.request_delay).await;
-                self.liveness.running().await;
+                self.liveness.until_running().await;
                 return Err(Failure::Ambiguous);
             }
             Fate::Success | Fate::LostAfter => {}
@@ -189,7 +189,7 @@ impl Faulty {
         let request_delay = call_plan.request_delay;
         let in_transit = tokio::spawn(async move {
             // A suspended process resumes here before it notices that its timeout has passed.
-            liveness.running().await;
+            liveness.until_running().await;
             // This is the point where the request is signed and immediately sent, so the lease is checked here.
             if lease.is_some_and(|lease| !lease.is_running()) {
                 return Err(Failure::LeaseEnded);
@@ -200,13 +200,13 @@ impl Faulty {
             Ok(applied.await)
         });
         if call_plan.killed_in_transit {
-            self.liveness.end();
+            self.liveness.kill();
         }
         let result = in_transit.await.map_err(|_| Failure::Ambiguous)??;
         if !call_plan.response_delay.is_zero() {
             sleep(call_plan.response_delay).await;
         }
-        self.liveness.running().await;
+        self.liveness.until_running().await;
         match call_plan.outcome {
             Fate::LostAfter => Err(Failure::Ambiguous),
             _ => Ok(result),
@@ -307,9 +307,9 @@ impl EventQueue for Faulty {
         let lease = lease.clone();
         // A real queue does not know about leases. A request that was signed in time may arrive after the lease has
         // expired.
-        let always = Deadline::start(&self.clock, Duration::from_secs(3600));
+        let long_lease = Deadline::start(&self.clock, Duration::from_secs(3600));
         async move {
-            let send = async move { pair.queue.send(&message, &always).await };
+            let send = async move { pair.queue.send(&message, &long_lease).await };
             self.call(CALL_TIMEOUT, Some(&lease), send).await?
         }
     }

@@ -25,7 +25,7 @@ pub struct Story {
     pub acknowledged: Instant,
 }
 
-pub async fn delivers(world: Arc<World>, n: usize) -> Story {
+pub async fn deliver_event(world: Arc<World>, n: usize) -> Story {
     sleep(world.dice.duration_up_to(Duration::from_secs(4))).await;
     let id = format!("e{n}");
     let key = ["a", "b"][n % 2];
@@ -37,12 +37,12 @@ pub async fn delivers(world: Arc<World>, n: usize) -> Story {
         let outcome = attempt(&world, &id, key).await;
         if matches!(outcome, Some(Outcome::Accepted(_) | Outcome::Duplicate(_))) {
             let queued = world.queued_messages();
-            let is_held = |id: &str| {
+            let is_queued = |id: &str| {
                 queued
                     .iter()
                     .any(|queued| queued.message.attribute("ce-id") == Some(id))
             };
-            assert!(is_held(&id), "{id} was acknowledged and is in no queue");
+            assert!(is_queued(&id), "{id} was acknowledged and is in no queue");
             // The response may also be lost, in which case the provider retries.
             if !world.dice.should_inject_fault(20) {
                 let acknowledged = Instant::now();
@@ -70,7 +70,7 @@ async fn attempt(world: &World, id: &str, key: &str) -> Option<Outcome> {
         source,
         liveness,
         ..
-    } = world.any();
+    } = world.random_instance();
     let wait_limit = world.dice.pick(&[20, 150, 1000].map(Duration::from_millis));
     let response = gateway.deliver(&source, delivery(id, key), Instant::now(), Arc::new(()));
     tokio::select! {

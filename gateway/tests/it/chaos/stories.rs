@@ -22,7 +22,7 @@ async fn one_of_32_copies_at_two_instances_is_accepted_and_the_rest_are_duplicat
         .map(|_| {
             let world = world.clone();
             tokio::spawn(async move {
-                let instance = world.any();
+                let instance = world.random_instance();
                 let delivery = delivery("e", "k");
                 let gateway = &instance.gateway;
                 gateway
@@ -90,7 +90,7 @@ async fn a_consumer_slower_than_the_provider_timeout_causes_one_attempt_and_one_
             done
         })
     };
-    let instance = world.any();
+    let instance = world.random_instance();
     let attempts = provider(|| async {
         let delivery = delivery("order-7", "k");
         let response = instance.gateway.deliver(

@@ -28,7 +28,7 @@ pub const WINDOW: Duration = Duration::from_secs(2);
 pub const CALL_TIMEOUT: Duration = Duration::from_millis(50);
 /// The maximum amount by which an instance's clock runs ahead.
 const SKEW_MS: u64 = 30;
-const NOON: u64 = 1_700_000_000_000;
+const START_TIME_MS: u64 = 1_700_000_000_000;
 const FAULTS_END: Duration = Duration::from_secs(15);
 
 /// A gateway clock that is driven by tokio's paused time. Its wall clock runs `ahead_ms` ahead.
@@ -40,7 +40,7 @@ struct Paused {
 impl Clock for Paused {
     fn wall_ms(&self) -> u64 {
         let ms = u64::try_from(self.monotonic().as_millis()).unwrap();
-        NOON + self.ahead_ms + ms
+        START_TIME_MS + self.ahead_ms + ms
     }
 
     fn monotonic(&self) -> Duration {
@@ -64,7 +64,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    fn numbers(&mut self) -> [&mut u64; 10] {
+    fn counters_mut(&mut self) -> [&mut u64; 10] {
         [
             &mut self.calls,
             &mut self.rejected,
@@ -81,14 +81,17 @@ impl Tally {
 
     pub fn add(&mut self, other: &Self) {
         let mut other = other.clone();
-        for (sum, addend) in self.numbers().into_iter().zip(other.numbers()) {
+        for (sum, addend) in self.counters_mut().into_iter().zip(other.counters_mut()) {
             *sum += *addend;
         }
     }
 
     /// Asserts that every counter is nonzero. A run that never injected a fault would prove nothing.
-    pub fn has_seen_everything(&mut self) {
-        assert!(self.numbers().iter().all(|number| **number > 0), "{self:?}");
+    pub fn assert_all_counters_nonzero(&mut self) {
+        assert!(
+            self.counters_mut().iter().all(|number| **number > 0),
+            "{self:?}"
+        );
     }
 }
 
@@ -111,24 +114,24 @@ impl Dice {
         })
     }
 
-    fn roll(&self, below: u64) -> u64 {
+    fn random_below(&self, below: u64) -> u64 {
         self.random.lock().unwrap().u64(0..below)
     }
 
     pub fn one_in(&self, n: u64) -> bool {
-        self.roll(n) == 0
+        self.random_below(n) == 0
     }
 
     pub fn pick<T: Copy>(&self, from: &[T]) -> T {
-        from[usize::try_from(self.roll(from.len() as u64)).unwrap()]
+        from[usize::try_from(self.random_below(from.len() as u64)).unwrap()]
     }
 
     pub fn duration_up_to(&self, longest: Duration) -> Duration {
-        Duration::from_millis(self.roll(u64::try_from(longest.as_millis()).unwrap() + 1))
+        Duration::from_millis(self.random_below(u64::try_from(longest.as_millis()).unwrap() + 1))
     }
 
     pub fn should_inject_fault(&self, percent: u64) -> bool {
-        self.start.elapsed() < FAULTS_END && self.roll(100) < percent
+        self.start.elapsed() < FAULTS_END && self.random_below(100) < percent
     }
 
     /// Chooses the outcome and delays of a call whose transit time is at most `longest`.
@@ -231,8 +234,8 @@ impl World {
         };
         world.in_flight = super::policy(&world);
         world.judges = world.dice.pick(&[Judge::Store, Judge::Gateways]);
-        let two = vec![world.instance(), world.instance()];
-        *world.instances.lock().unwrap() = two;
+        let two_instances = vec![world.instance(), world.instance()];
+        *world.instances.lock().unwrap() = two_instances;
         Arc::new(world)
     }
 
@@ -263,21 +266,21 @@ impl World {
         let telemetry = Arc::new(Telemetry::default());
         let by_name = |name| source(&telemetry, name, self.in_flight);
         let source = by_name("s");
-        let mut thin = by_name("thin");
-        Arc::get_mut(&mut thin).unwrap().policy.repeat = RepeatPolicy::Deliver;
+        let mut thin_source = by_name("thin");
+        Arc::get_mut(&mut thin_source).unwrap().policy.repeat = RepeatPolicy::Deliver;
         let gateway = Arc::new(Gateway::new(backend, clock, telemetry, timing));
         Instance {
             gateway,
             source,
-            thin,
+            thin: thin_source,
             liveness,
         }
     }
 
     /// Returns a random instance, restarting it first if it was killed.
-    pub fn any(&self) -> Instance {
+    pub fn random_instance(&self) -> Instance {
         let mut instances = self.instances.lock().unwrap();
-        let index = usize::try_from(self.dice.roll(instances.len() as u64)).unwrap();
+        let index = usize::try_from(self.dice.random_below(instances.len() as u64)).unwrap();
         if instances[index].liveness.is_killed() {
             instances[index] = self.instance();
         }
@@ -292,10 +295,10 @@ impl World {
             if !world.dice.should_inject_fault(world.dice.fault_rate) {
                 continue;
             }
-            let liveness = world.any().liveness;
+            let liveness = world.random_instance().liveness;
             if world.dice.one_in(2) {
                 world.dice.tally.lock().unwrap().killed += 1;
-                liveness.end();
+                liveness.kill();
             } else {
                 world.dice.tally.lock().unwrap().stopped += 1;
                 let longest = world.dice.pick(&[LEASE, WINDOW, 2 * WINDOW]);

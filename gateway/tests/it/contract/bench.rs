@@ -12,9 +12,9 @@ use hookgate_backend::store::memory::MemoryStore;
 use hookgate_embedded::Embedded;
 use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 
-use super::{QueueBench, StoreBench, Time, WINDOW};
+use super::{DEDUP_WINDOW, QueueBench, StoreBench, Time};
 
-pub use crate::aws::bench::{both as aws, dynamodb, sqs};
+pub use crate::aws::bench::{dynamodb, sqs, store_and_queue as aws};
 pub use crate::postgres::queue::bench::{direct as postgres_queue, pooled as pgbouncer_queue};
 pub use crate::postgres::{direct as postgres, pooled as pgbouncer};
 
@@ -26,7 +26,7 @@ pub async fn redis_cluster() -> impl StoreBench {
     crate::redis::bench::redis_cluster()
 }
 
-const NOON: u64 = 1_700_000_000_000;
+const START_TIME_MS: u64 = 1_700_000_000_000;
 
 /// A backend with a manual clock, such as the in-memory reference implementation.
 pub struct Bench<B> {
@@ -36,21 +36,21 @@ pub struct Bench<B> {
 }
 
 pub async fn memory() -> Bench<MemoryPair> {
-    let clock = ManualClock::at(NOON);
+    let clock = ManualClock::at(START_TIME_MS);
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
     Bench {
-        backend: MemoryPair::new(&shared, WINDOW),
+        backend: MemoryPair::new(&shared, DEDUP_WINDOW),
         clock,
         _directory: None,
     }
 }
 
 pub async fn embedded() -> Bench<Embedded> {
-    let clock = ManualClock::at(NOON);
+    let clock = ManualClock::at(START_TIME_MS);
     let directory = tempfile::tempdir().unwrap();
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
     Bench {
-        backend: Embedded::open(directory.path(), shared, WINDOW).unwrap(),
+        backend: Embedded::open(directory.path(), shared, DEDUP_WINDOW).unwrap(),
         clock,
         _directory: Some(directory),
     }
@@ -61,7 +61,7 @@ impl<B> Time for Bench<B> {
         Arc::<ManualClock>::clone(&self.clock)
     }
 
-    async fn pass(&self, time: Duration) {
+    async fn advance_time(&self, time: Duration) {
         self.clock.advance(time);
     }
 

@@ -10,13 +10,14 @@ use hookgate_backend::store::{
 use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept};
 
 use super::{
-    LEASE, QueueBench, StoreBench, TTL, accepted, fresh, message, open, request, response_body_of,
+    LEASE, QueueBench, StoreBench, TTL, accepted_claim, message, processing_claim, request,
+    response_body_of, unique_key,
 };
 
 async fn an_event_is_claimed_sent_settled_and_then_a_duplicate(
     bench: impl StoreBench + QueueBench,
 ) {
-    let own_request = request(&fresh("story"));
+    let own_request = request(&unique_key("story"));
     let lease = bench.lease(TTL);
     let grant = bench.expect_grant(&own_request).await;
     let sent = message(&own_request.key, &grant.group, "body");
@@ -25,7 +26,7 @@ async fn an_event_is_claimed_sent_settled_and_then_a_duplicate(
     bench
         .settle(
             &own_request.key,
-            &accepted(bench.now(), own_request.token, 0, "first"),
+            &accepted_claim(bench.now(), own_request.token, 0, "first"),
         )
         .await;
     let ClaimResult::Duplicate(claim) = bench.claim(&request(&own_request.key)).await else {
@@ -38,17 +39,17 @@ async fn an_event_is_claimed_sent_settled_and_then_a_duplicate(
 async fn a_send_after_a_takeover_is_deduplicated_inside_the_window(
     bench: impl StoreBench + QueueBench,
 ) {
-    let dead = request(&fresh("taker"));
+    let crashed_request = request(&unique_key("taker"));
     let lease = bench.lease(TTL);
-    let grant = bench.expect_grant(&dead).await;
-    let sent = message(&dead.key, &grant.group, "dead owner's");
+    let grant = bench.expect_grant(&crashed_request).await;
+    let sent = message(&crashed_request.key, &grant.group, "dead owner's");
     bench.queue().send(&sent, &lease).await.unwrap();
-    bench.pass(LEASE).await;
-    let mut takeover_request = request(&dead.key);
+    bench.advance_time(LEASE).await;
+    let mut takeover_request = request(&crashed_request.key);
     takeover_request.group = "what the taker would have chosen".into();
     let lease = bench.lease(TTL);
     let grant = bench.expect_grant(&takeover_request).await;
-    let copy = message(&dead.key, &grant.group, "taker's");
+    let copy = message(&crashed_request.key, &grant.group, "taker's");
     assert_eq!(
         bench.queue().send(&copy, &lease).await.unwrap(),
         bench.expected_result(SendResult::Deduplicated)
@@ -76,7 +77,7 @@ trait FusedBench: StoreBench + QueueBench {
             key: key.to_owned(),
             claim: Claim {
                 group: key.to_owned(),
-                ..accepted(self.now(), ClaimToken::new(), 0, response_body)
+                ..accepted_claim(self.now(), ClaimToken::new(), 0, response_body)
             },
             message: message(key, key, response_body),
             closes: None,
@@ -101,7 +102,7 @@ impl FusedBench for crate::postgres::queue::bench::QueueFixture {
 }
 
 async fn an_acceptance_writes_a_claim_and_a_message_atomically(bench: impl FusedBench) {
-    let acceptance = bench.acceptance(&fresh("both"), "first");
+    let acceptance = bench.acceptance(&unique_key("both"), "first");
     assert_eq!(bench.accept(&acceptance).await, AcceptResult::New);
     assert_eq!(
         bench.lookup(&acceptance.key).await,
@@ -116,11 +117,11 @@ async fn an_acceptance_writes_a_claim_and_a_message_atomically(bench: impl Fused
 }
 
 async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl FusedBench) {
-    let key = fresh("duplicate");
+    let key = unique_key("duplicate");
     let first = bench.acceptance(&key, "first");
     let second = bench.acceptance(&key, "second");
-    let both = tokio::join!(bench.accept(&first), bench.accept(&second));
-    let (new, duplicate) = match both {
+    let results = tokio::join!(bench.accept(&first), bench.accept(&second));
+    let (new, duplicate) = match results {
         (AcceptResult::New, AcceptResult::Duplicate(claim)) => (first, claim),
         (AcceptResult::Duplicate(claim), AcceptResult::New) => (second, claim),
         other => panic!("{other:?}"),
@@ -130,36 +131,39 @@ async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl F
 }
 
 async fn an_open_record_is_closed_by_its_token_with_its_generation(bench: impl FusedBench) {
-    let key = fresh("open");
+    let key = unique_key("open");
     let token = ClaimToken::new();
-    let mut closing = bench.acceptance(&key, "again");
-    let left = open(bench.now(), token, 1);
-    bench.plant(&key, left.clone()).await;
+    let mut closing_request = bench.acceptance(&key, "again");
+    let open_claim = processing_claim(bench.now(), token, 1);
+    bench.insert_record(&key, open_claim.clone()).await;
     for closes in [None, Some(ClaimToken::new())] {
-        closing.closes = closes;
+        closing_request.closes = closes;
         assert_eq!(
-            bench.accept(&closing).await,
-            AcceptResult::Open(Box::new(left.clone()))
+            bench.accept(&closing_request).await,
+            AcceptResult::Open(Box::new(open_claim.clone()))
         );
     }
     assert!(bench.queued_messages(&[&key]).await.is_empty());
-    closing.closes = Some(token);
-    closing.claim.generation = 1;
-    closing.message.deduplication_id = format!("{key}~1");
-    assert_eq!(bench.accept(&closing).await, AcceptResult::New);
-    assert_eq!(bench.lookup(&key).await, Some(closing.claim));
-    assert_eq!(bench.queued_messages(&[&key]).await, [closing.message]);
+    closing_request.closes = Some(token);
+    closing_request.claim.generation = 1;
+    closing_request.message.deduplication_id = format!("{key}~1");
+    assert_eq!(bench.accept(&closing_request).await, AcceptResult::New);
+    assert_eq!(bench.lookup(&key).await, Some(closing_request.claim));
+    assert_eq!(
+        bench.queued_messages(&[&key]).await,
+        [closing_request.message]
+    );
 }
 
 async fn an_acceptance_sees_an_in_flight_claim_as_an_open_record(bench: impl FusedBench) {
-    let owner = request(&fresh("at-work"));
+    let owner = request(&unique_key("at-work"));
     let lease = bench.lease(LEASE);
     bench.expect_grant(&owner).await;
-    let mut taking = bench.acceptance(&owner.key, "taker");
-    let found = bench.accept(&taking).await;
-    assert!(matches!(found, AcceptResult::Open(claim) if claim.token == owner.token));
-    taking.closes = Some(owner.token);
-    assert_eq!(bench.accept(&taking).await, AcceptResult::New);
+    let mut takeover_request = bench.acceptance(&owner.key, "taker");
+    let accept_result = bench.accept(&takeover_request).await;
+    assert!(matches!(accept_result, AcceptResult::Open(claim) if claim.token == owner.token));
+    takeover_request.closes = Some(owner.token);
+    assert_eq!(bench.accept(&takeover_request).await, AcceptResult::New);
     // The previous owner continues, but its send is deduplicated.
     let copy = message(&owner.key, &owner.key, "owner's");
     assert_eq!(
@@ -172,7 +176,10 @@ async fn an_acceptance_sees_an_in_flight_claim_as_an_open_record(bench: impl Fus
         .await
         .unwrap();
     bench
-        .settle(&owner.key, &accepted(bench.now(), owner.token, 0, "owner"))
+        .settle(
+            &owner.key,
+            &accepted_claim(bench.now(), owner.token, 0, "owner"),
+        )
         .await;
     assert_eq!(
         response_body_of(&bench.lookup(&owner.key).await.unwrap()),
@@ -182,24 +189,24 @@ async fn an_acceptance_sees_an_in_flight_claim_as_an_open_record(bench: impl Fus
 }
 
 async fn accepting_an_already_sent_event_adds_no_message(bench: impl FusedBench) {
-    let dead = request(&fresh("sent"));
+    let crashed_request = request(&unique_key("sent"));
     let lease = bench.lease(LEASE);
-    bench.expect_grant(&dead).await;
-    let sent = message(&dead.key, &dead.key, "dead owner's");
+    bench.expect_grant(&crashed_request).await;
+    let sent = message(&crashed_request.key, &crashed_request.key, "dead owner's");
     bench.queue().send(&sent, &lease).await.unwrap();
-    let mut taking = bench.acceptance(&dead.key, "taker");
-    taking.closes = Some(dead.token);
-    assert_eq!(bench.accept(&taking).await, AcceptResult::New);
+    let mut takeover_request = bench.acceptance(&crashed_request.key, "taker");
+    takeover_request.closes = Some(crashed_request.token);
+    assert_eq!(bench.accept(&takeover_request).await, AcceptResult::New);
     assert_eq!(
-        bench.lookup(&dead.key).await.unwrap().state,
+        bench.lookup(&crashed_request.key).await.unwrap().state,
         ClaimState::Accepted
     );
-    assert_eq!(bench.queued_messages(&[&dead.key]).await, [sent]);
+    assert_eq!(bench.queued_messages(&[&crashed_request.key]).await, [sent]);
 }
 
 async fn a_message_sent_by_an_acceptance_is_deduplicated_for_the_window(bench: impl FusedBench) {
     for generation in [0, 1] {
-        let key = fresh("remembered");
+        let key = unique_key("remembered");
         let mut acceptance = bench.acceptance(&key, "first");
         acceptance.claim.generation = generation;
         if generation > 0 {
@@ -214,9 +221,11 @@ async fn a_message_sent_by_an_acceptance_is_deduplicated_for_the_window(bench: i
                 .await
                 .unwrap()
         };
-        bench.pass(bench.window().saturating_sub(LEASE)).await;
+        bench
+            .advance_time(bench.window().saturating_sub(LEASE))
+            .await;
         assert_eq!(send().await, SendResult::Deduplicated);
-        bench.pass(LEASE).await;
+        bench.advance_time(LEASE).await;
         assert_eq!(send().await, SendResult::New);
     }
 }

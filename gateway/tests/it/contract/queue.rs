@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hookgate_backend::queue::{QueueError, SendResult};
 
-use super::{LEASE, QueueBench, fresh, message};
+use super::{LEASE, QueueBench, message, unique_key};
 
 const MARGIN: Duration = Duration::from_millis(1);
 
@@ -28,8 +28,8 @@ async fn bodies(bench: &impl QueueBench, groups: &[&str]) -> Vec<String> {
 }
 
 async fn messages_of_a_group_keep_their_order_and_contents(bench: impl QueueBench) {
-    let a = fresh("a");
-    let b = fresh("b");
+    let a = unique_key("a");
+    let b = unique_key("b");
     for n in 0..10 {
         for group in [&a, &b] {
             let sent = send(&bench, &format!("{group}-{n}"), group, &format!("b{n}")).await;
@@ -43,13 +43,15 @@ async fn messages_of_a_group_keep_their_order_and_contents(bench: impl QueueBenc
     assert_eq!(bench.queued_messages(&[&b]).await.len(), 10);
 }
 
-async fn a_copy_inside_the_window_is_not_kept(bench: impl QueueBench) {
-    let id = fresh("copy");
+async fn a_copy_inside_the_dedup_window_is_dropped(bench: impl QueueBench) {
+    let id = unique_key("copy");
     assert_eq!(
         send(&bench, &id, &id, "first").await,
         bench.expected_result(SendResult::New)
     );
-    bench.pass(bench.window().saturating_sub(LEASE)).await;
+    bench
+        .advance_time(bench.window().saturating_sub(LEASE))
+        .await;
     assert_eq!(
         send(&bench, &id, &id, "second").await,
         bench.expected_result(SendResult::Deduplicated)
@@ -57,21 +59,25 @@ async fn a_copy_inside_the_window_is_not_kept(bench: impl QueueBench) {
     assert_eq!(bodies(&bench, &[&id]).await, ["first"]);
 }
 
-async fn the_window_counts_from_the_copy_that_was_kept(bench: impl QueueBench) {
-    let id = fresh("window");
+async fn the_dedup_window_starts_at_the_first_accepted_copy(bench: impl QueueBench) {
+    let id = unique_key("window");
     send(&bench, &id, &id, "first").await;
-    bench.pass(bench.window().saturating_sub(MARGIN)).await;
+    bench
+        .advance_time(bench.window().saturating_sub(MARGIN))
+        .await;
     assert_eq!(
         send(&bench, &id, &id, "second").await,
         bench.expected_result(SendResult::Deduplicated)
     );
-    bench.pass(MARGIN).await;
+    bench.advance_time(MARGIN).await;
     assert_eq!(
         send(&bench, &id, &id, "third").await,
         bench.expected_result(SendResult::New)
     );
     assert_eq!(bodies(&bench, &[&id]).await, ["first", "third"]);
-    bench.pass(bench.window().saturating_sub(LEASE)).await;
+    bench
+        .advance_time(bench.window().saturating_sub(LEASE))
+        .await;
     assert_eq!(
         send(&bench, &id, &id, "fourth").await,
         bench.expected_result(SendResult::Deduplicated)
@@ -79,14 +85,14 @@ async fn the_window_counts_from_the_copy_that_was_kept(bench: impl QueueBench) {
 }
 
 async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
-    let id = fresh("generation");
-    let later = format!("{id}~1");
+    let id = unique_key("generation");
+    let next_generation_id = format!("{id}~1");
     assert_eq!(
         send(&bench, &id, &id, "g0").await,
         bench.expected_result(SendResult::New)
     );
     assert_eq!(
-        send(&bench, &later, &id, "g1").await,
+        send(&bench, &next_generation_id, &id, "g1").await,
         bench.expected_result(SendResult::New)
     );
     assert_eq!(
@@ -94,7 +100,7 @@ async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
         bench.expected_result(SendResult::Deduplicated)
     );
     assert_eq!(
-        send(&bench, &later, &id, "g1").await,
+        send(&bench, &next_generation_id, &id, "g1").await,
         bench.expected_result(SendResult::Deduplicated)
     );
     assert_eq!(bodies(&bench, &[&id]).await, ["g0", "g1"]);
@@ -102,9 +108,9 @@ async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
 
 async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
     use hookgate_backend::queue::EventQueue as _;
-    let id = fresh("ended");
+    let id = unique_key("ended");
     let lease = bench.lease(LEASE);
-    bench.pass(LEASE + MARGIN).await;
+    bench.advance_time(LEASE + MARGIN).await;
     let result = bench.queue().send(&message(&id, &id, "late"), &lease).await;
     assert!(matches!(result, Err(QueueError::LeaseEnded)), "{result:?}");
     assert!(bench.queued_messages(&[&id]).await.is_empty());
@@ -116,7 +122,7 @@ async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
 }
 
 async fn only_one_concurrent_copy_is_kept(bench: impl QueueBench) {
-    let id = fresh("race");
+    let id = unique_key("race");
     let copies = tokio::join!(
         send(&bench, &id, &id, "a"),
         send(&bench, &id, &id, "b"),
@@ -124,20 +130,23 @@ async fn only_one_concurrent_copy_is_kept(bench: impl QueueBench) {
     );
     let mut copies = [copies.0, copies.1, copies.2];
     copies.sort_by_key(|sent| *sent != SendResult::New);
-    let one = [
+    let expected_results = [
         SendResult::New,
         SendResult::Deduplicated,
         SendResult::Deduplicated,
     ];
-    assert_eq!(copies, one.map(|sent| bench.expected_result(sent)));
+    assert_eq!(
+        copies,
+        expected_results.map(|sent| bench.expected_result(sent))
+    );
     assert_eq!(bench.queued_messages(&[&id]).await.len(), 1);
 }
 
 macro_rules! event_queue {
     ($($name:ident),*) => {$(contract!($name:
         messages_of_a_group_keep_their_order_and_contents,
-        a_copy_inside_the_window_is_not_kept,
-        the_window_counts_from_the_copy_that_was_kept,
+        a_copy_inside_the_dedup_window_is_dropped,
+        the_dedup_window_starts_at_the_first_accepted_copy,
         equal_ids_of_two_generations_are_two_messages,
         an_owner_whose_lease_ended_does_not_send,
         only_one_concurrent_copy_is_kept,
@@ -149,7 +158,7 @@ event_queue!(memory, embedded, postgres_queue, pgbouncer_queue);
 // SQS has a five-minute deduplication window, which is too long for the regular tests to wait for.
 contract!(sqs:
     messages_of_a_group_keep_their_order_and_contents,
-    a_copy_inside_the_window_is_not_kept,
+    a_copy_inside_the_dedup_window_is_dropped,
     equal_ids_of_two_generations_are_two_messages,
     an_owner_whose_lease_ended_does_not_send,
     only_one_concurrent_copy_is_kept,

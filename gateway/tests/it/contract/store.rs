@@ -12,23 +12,23 @@ use hookgate_backend::store::{
 };
 
 use super::{
-    LEASE, StoreBench, accepted, event, fresh, long_lease_request, open, reopen_request, request,
-    response_body_of,
+    LEASE, StoreBench, accepted_claim, event, long_lease_request, processing_claim, reopen_request,
+    request, response_body_of, unique_key,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
 
 async fn a_new_event_is_claimed_as_requested(bench: impl StoreBench) {
-    let request = request(&fresh("new"));
+    let request = request(&unique_key("new"));
     assert_eq!(bench.lookup(&request.key).await, None);
-    let before = bench.now();
+    let start_time = bench.now();
     let grant = bench.expect_grant(&request).await;
     assert_eq!((grant.generation, grant.taken_over), (0, false));
     assert_eq!(
         (&grant.group, &grant.queue),
         (&request.group, &request.queue)
     );
-    assert!(grant.first_at >= before);
+    assert!(grant.first_at >= start_time);
     let claim = bench.lookup(&request.key).await.unwrap();
     assert_eq!(
         (claim.state, claim.token),
@@ -42,18 +42,18 @@ async fn a_new_event_is_claimed_as_requested(bench: impl StoreBench) {
     assert_eq!(claim.body_sha256, request.content.digest);
 }
 
-async fn another_owner_is_in_flight_until_its_lease_has_lapsed(bench: impl StoreBench) {
-    let first = request(&fresh("lapse"));
+async fn a_claim_of_another_owner_is_in_flight_until_its_lease_expires(bench: impl StoreBench) {
+    let first = request(&unique_key("lapse"));
     let mut second = request(&first.key);
     second.group = "another group".into();
     second.queue = "another queue".into();
     let granted = bench.expect_grant(&first).await;
-    bench.pass(LEASE / 4).await;
+    bench.advance_time(LEASE / 4).await;
     let takeover = match bench.claim(&second).await {
         ClaimResult::InFlight { lease_left, owner } => {
             assert!(lease_left <= LEASE * 3 / 4, "{lease_left:?}");
             assert_eq!(owner, first.token);
-            bench.pass(LEASE * 3 / 4).await;
+            bench.advance_time(LEASE * 3 / 4).await;
             bench.expect_grant(&second).await
         }
         // On a busy machine, the lease may already have expired.
@@ -75,11 +75,11 @@ async fn another_owner_is_in_flight_until_its_lease_has_lapsed(bench: impl Store
     assert_eq!((claim.token, claim.group), (second.token, first.group));
 }
 
-async fn recorded_facts_survive_any_number_of_takeovers(bench: impl StoreBench) {
-    let first = request(&fresh("again"));
+async fn a_claims_original_fields_survive_any_number_of_takeovers(bench: impl StoreBench) {
+    let first = request(&unique_key("again"));
     let granted = bench.expect_grant(&first).await;
     for _ in 0..5 {
-        bench.pass(LEASE).await;
+        bench.advance_time(LEASE).await;
         let takeover = bench.expect_grant(&request(&first.key)).await;
         assert_eq!(
             (takeover.first_at, takeover.taken_over),
@@ -88,27 +88,38 @@ async fn recorded_facts_survive_any_number_of_takeovers(bench: impl StoreBench) 
     }
 }
 
-async fn a_lease_that_ends_impossibly_late_counts_as_lapsed(bench: impl StoreBench) {
-    let mut broken = request(&fresh("late"));
-    (broken.lease, broken.ttl) = (HOUR, 2 * HOUR);
-    bench.expect_grant(&broken).await;
-    assert!(bench.expect_grant(&request(&broken.key)).await.taken_over);
+async fn a_lease_ending_implausibly_far_in_the_future_counts_as_expired(bench: impl StoreBench) {
+    let mut long_lease_request = request(&unique_key("late"));
+    (long_lease_request.lease, long_lease_request.ttl) = (HOUR, 2 * HOUR);
+    bench.expect_grant(&long_lease_request).await;
+    assert!(
+        bench
+            .expect_grant(&request(&long_lease_request.key))
+            .await
+            .taken_over
+    );
 }
 
 async fn a_retried_claim_recognizes_its_own_write(bench: impl StoreBench) {
-    let own_request = long_lease_request(&fresh("own"));
+    let own_request = long_lease_request(&unique_key("own"));
     let first = bench.expect_grant(&own_request).await;
-    let again = bench.expect_grant(&own_request).await;
+    let retry_grant = bench.expect_grant(&own_request).await;
     assert_eq!(
-        (again.first_at, again.group, again.generation),
+        (
+            retry_grant.first_at,
+            retry_grant.group,
+            retry_grant.generation
+        ),
         (first.first_at, first.group, 0)
     );
-    let other = bench.claim(&request(&own_request.key)).await;
-    assert!(matches!(other, ClaimResult::InFlight { owner, .. } if owner == own_request.token));
+    let competing_result = bench.claim(&request(&own_request.key)).await;
+    assert!(
+        matches!(competing_result, ClaimResult::InFlight { owner, .. } if owner == own_request.token)
+    );
 }
 
 async fn a_forced_takeover_needs_the_token_that_was_seen(bench: impl StoreBench) {
-    let first = long_lease_request(&fresh("forced"));
+    let first = long_lease_request(&unique_key("forced"));
     bench.expect_grant(&first).await;
     let mut takeover_request = long_lease_request(&first.key);
     takeover_request.take_over = Some(ClaimToken::new());
@@ -116,19 +127,22 @@ async fn a_forced_takeover_needs_the_token_that_was_seen(bench: impl StoreBench)
     assert!(matches!(result, ClaimResult::InFlight { owner, .. } if owner == first.token));
     takeover_request.take_over = Some(first.token);
     assert!(bench.expect_grant(&takeover_request).await.taken_over);
-    let mut late = request(&first.key);
-    late.take_over = Some(first.token);
-    let result = bench.claim(&late).await;
+    let mut late_takeover = request(&first.key);
+    late_takeover.take_over = Some(first.token);
+    let result = bench.claim(&late_takeover).await;
     assert!(
         matches!(result, ClaimResult::InFlight { owner, .. } if owner == takeover_request.token)
     );
 }
 
 async fn a_forced_takeover_of_an_accepted_event_is_a_duplicate(bench: impl StoreBench) {
-    let first = request(&fresh("forced-late"));
+    let first = request(&unique_key("forced-late"));
     bench.expect_grant(&first).await;
     bench
-        .settle(&first.key, &accepted(bench.now(), first.token, 0, "first"))
+        .settle(
+            &first.key,
+            &accepted_claim(bench.now(), first.token, 0, "first"),
+        )
         .await;
     let mut takeover_request = request(&first.key);
     takeover_request.take_over = Some(first.token);
@@ -139,46 +153,46 @@ async fn a_forced_takeover_of_an_accepted_event_is_a_duplicate(bench: impl Store
 }
 
 async fn an_expired_record_counts_as_absent(bench: impl StoreBench) {
-    let mut short = request(&fresh("expired"));
+    let mut short = request(&unique_key("expired"));
     short.ttl = Duration::from_secs(1);
     bench.expect_grant(&short).await;
     bench
-        .settle(&short.key, &short_lived(&bench, &short.token))
+        .settle(&short.key, &short_lived_claim(&bench, &short.token))
         .await;
     assert!(matches!(
         bench.claim(&request(&short.key)).await,
         ClaimResult::Duplicate(_)
     ));
-    bench.pass(Duration::from_secs(2)).await;
+    bench.advance_time(Duration::from_secs(2)).await;
     assert_eq!(bench.lookup(&short.key).await, None);
     let grant = bench.expect_grant(&request(&short.key)).await;
     assert!(!grant.taken_over && grant.first_at >= bench.now() - 1000);
 }
 
-fn short_lived(bench: &impl StoreBench, token: &ClaimToken) -> Claim {
+fn short_lived_claim(bench: &impl StoreBench, token: &ClaimToken) -> Claim {
     let now = bench.now();
     Claim {
         expires_at: now.div_ceil(1000) + 1,
-        ..accepted(now, *token, 0, "old")
+        ..accepted_claim(now, *token, 0, "old")
     }
 }
 
 async fn a_takeover_does_not_shorten_the_records_ttl(bench: impl StoreBench) {
-    let first = request(&fresh("life"));
+    let first = request(&unique_key("life"));
     bench.expect_grant(&first).await;
-    let before = bench.lookup(&first.key).await.unwrap();
-    bench.pass(LEASE).await;
+    let claim_before = bench.lookup(&first.key).await.unwrap();
+    bench.advance_time(LEASE).await;
     let mut takeover_request = request(&first.key);
     takeover_request.ttl = Duration::from_secs(1);
     bench.expect_grant(&takeover_request).await;
     assert_eq!(
         bench.lookup(&first.key).await.unwrap().expires_at,
-        before.expires_at
+        claim_before.expires_at
     );
 }
 
 async fn only_one_concurrent_claim_is_granted(bench: impl StoreBench) {
-    let key = fresh("race");
+    let key = unique_key("race");
     let requests: Vec<_> = (0..32).map(|_| long_lease_request(&key)).collect();
     let claims = requests.iter().map(|request| bench.store().claim(request));
     let mut owners = 0;
@@ -217,13 +231,13 @@ async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output>
 }
 
 async fn a_settled_event_is_a_duplicate_with_its_whole_record(bench: impl StoreBench) {
-    let own_request = request(&fresh("settled"));
+    let own_request = request(&unique_key("settled"));
     bench.expect_grant(&own_request).await;
-    let claim = accepted(bench.now(), own_request.token, 0, "first");
+    let claim = accepted_claim(bench.now(), own_request.token, 0, "first");
     bench.settle(&own_request.key, &claim).await;
     bench.settle(&own_request.key, &claim).await;
     assert_eq!(bench.lookup(&own_request.key).await, Some(claim.clone()));
-    bench.pass(LEASE * 3).await;
+    bench.advance_time(LEASE * 3).await;
     assert_eq!(
         bench.claim(&request(&own_request.key)).await,
         ClaimResult::Duplicate(Box::new(claim))
@@ -231,9 +245,12 @@ async fn a_settled_event_is_a_duplicate_with_its_whole_record(bench: impl StoreB
 }
 
 async fn a_settlement_over_an_absent_record_is_accepted(bench: impl StoreBench) {
-    let key = fresh("absent");
+    let key = unique_key("absent");
     bench
-        .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
+        .settle(
+            &key,
+            &accepted_claim(bench.now(), ClaimToken::new(), 0, "mine"),
+        )
         .await;
     assert_eq!(
         response_body_of(&bench.lookup(&key).await.unwrap()),
@@ -242,13 +259,16 @@ async fn a_settlement_over_an_absent_record_is_accepted(bench: impl StoreBench) 
 }
 
 async fn a_settlement_over_an_expired_record_is_accepted(bench: impl StoreBench) {
-    let key = fresh("expired-settle");
+    let key = unique_key("expired-settle");
     bench
-        .settle(&key, &short_lived(&bench, &ClaimToken::new()))
+        .settle(&key, &short_lived_claim(&bench, &ClaimToken::new()))
         .await;
-    bench.pass(Duration::from_secs(2)).await;
+    bench.advance_time(Duration::from_secs(2)).await;
     bench
-        .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
+        .settle(
+            &key,
+            &accepted_claim(bench.now(), ClaimToken::new(), 0, "mine"),
+        )
         .await;
     assert_eq!(
         response_body_of(&bench.lookup(&key).await.unwrap()),
@@ -258,73 +278,85 @@ async fn a_settlement_over_an_expired_record_is_accepted(bench: impl StoreBench)
 
 async fn a_settlement_over_a_lapsed_or_another_owners_claim_is_accepted(bench: impl StoreBench) {
     for wait in [Duration::ZERO, LEASE] {
-        let other = request(&fresh("fact"));
-        bench.expect_grant(&other).await;
-        bench.pass(wait).await;
+        let other_request = request(&unique_key("fact"));
+        bench.expect_grant(&other_request).await;
+        bench.advance_time(wait).await;
         let own_token = ClaimToken::new();
         bench
-            .settle(&other.key, &accepted(bench.now(), own_token, 0, "mine"))
+            .settle(
+                &other_request.key,
+                &accepted_claim(bench.now(), own_token, 0, "mine"),
+            )
             .await;
-        let found = bench.lookup(&other.key).await.unwrap();
+        let stored_claim = bench.lookup(&other_request.key).await.unwrap();
         assert_eq!(
-            (found.state, found.token),
+            (stored_claim.state, stored_claim.token),
             (ClaimState::Accepted, own_token)
         );
         // The other owner has also sent its message. Its settle call must leave the record unchanged.
         bench
-            .settle(&other.key, &accepted(bench.now(), other.token, 0, "other"))
+            .settle(
+                &other_request.key,
+                &accepted_claim(bench.now(), other_request.token, 0, "other"),
+            )
             .await;
         assert_eq!(
-            response_body_of(&bench.lookup(&other.key).await.unwrap()),
+            response_body_of(&bench.lookup(&other_request.key).await.unwrap()),
             b"mine"
         );
     }
 }
 
 async fn a_settlement_over_an_accepted_record_succeeds_and_changes_nothing(bench: impl StoreBench) {
-    let key = fresh("first-wins");
-    let first = accepted(bench.now(), ClaimToken::new(), 0, "first");
+    let key = unique_key("first-wins");
+    let first = accepted_claim(bench.now(), ClaimToken::new(), 0, "first");
     bench.settle(&key, &first).await;
-    bench.pass(Duration::from_millis(5)).await;
+    bench.advance_time(Duration::from_millis(5)).await;
     bench
-        .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "second"))
+        .settle(
+            &key,
+            &accepted_claim(bench.now(), ClaimToken::new(), 0, "second"),
+        )
         .await;
     assert_eq!(bench.lookup(&key).await, Some(first));
 }
 
 async fn a_settlement_never_touches_a_record_of_a_higher_generation(bench: impl StoreBench) {
     for state in [ClaimState::Processing, ClaimState::Accepted] {
-        let key = fresh("generation");
-        let higher = Claim {
+        let key = unique_key("generation");
+        let newer_generation = Claim {
             state,
-            ..open(bench.now(), ClaimToken::new(), 1)
+            ..processing_claim(bench.now(), ClaimToken::new(), 1)
         };
-        bench.plant(&key, higher.clone()).await;
+        bench.insert_record(&key, newer_generation.clone()).await;
         bench
-            .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
+            .settle(
+                &key,
+                &accepted_claim(bench.now(), ClaimToken::new(), 0, "mine"),
+            )
             .await;
-        assert_eq!(bench.lookup(&key).await, Some(higher));
+        assert_eq!(bench.lookup(&key).await, Some(newer_generation));
     }
 }
 
 async fn an_open_generation_keeps_its_number_through_takeover_and_settlement(
     bench: impl StoreBench,
 ) {
-    let key = fresh("open");
+    let key = unique_key("open");
     bench
-        .plant(&key, open(bench.now(), ClaimToken::new(), 1))
+        .insert_record(&key, processing_claim(bench.now(), ClaimToken::new(), 1))
         .await;
     let own_request = request(&key);
     let grant = bench.expect_grant(&own_request).await;
     assert_eq!((grant.generation, grant.taken_over), (1, true));
     assert_eq!(grant.group, "g");
-    let claim = accepted(bench.now(), own_request.token, 1, "again");
+    let claim = accepted_claim(bench.now(), own_request.token, 1, "again");
     bench.settle(&key, &claim).await;
     assert_eq!(bench.lookup(&key).await, Some(claim));
 }
 
 async fn a_deleted_claim_leaves_no_trace(bench: impl StoreBench) {
-    let own_request = request(&fresh("delete"));
+    let own_request = request(&unique_key("delete"));
     bench.expect_grant(&own_request).await;
     bench
         .store()
@@ -341,7 +373,7 @@ async fn a_deleted_claim_leaves_no_trace(bench: impl StoreBench) {
 }
 
 async fn an_ended_lease_keeps_the_record(bench: impl StoreBench) {
-    let own_request = request(&fresh("end"));
+    let own_request = request(&unique_key("end"));
     let granted = bench.expect_grant(&own_request).await;
     bench
         .store()
@@ -359,30 +391,33 @@ async fn an_ended_lease_keeps_the_record(bench: impl StoreBench) {
 
 async fn a_release_with_another_token_has_no_effect(bench: impl StoreBench) {
     for mode in [Release::Delete, Release::EndLease] {
-        let own_request = long_lease_request(&fresh("fence"));
+        let own_request = long_lease_request(&unique_key("fence"));
         bench
             .store()
             .release(&own_request.key, ClaimToken::new(), mode)
             .await
             .unwrap();
         bench.expect_grant(&own_request).await;
-        let before = bench.lookup(&own_request.key).await;
+        let claim_before = bench.lookup(&own_request.key).await;
         bench
             .store()
             .release(&own_request.key, ClaimToken::new(), mode)
             .await
             .unwrap();
-        assert_eq!(bench.lookup(&own_request.key).await, before);
-        let other = bench.claim(&request(&own_request.key)).await;
-        assert!(matches!(other, ClaimResult::InFlight { .. }), "{other:?}");
+        assert_eq!(bench.lookup(&own_request.key).await, claim_before);
+        let competing_result = bench.claim(&request(&own_request.key)).await;
+        assert!(
+            matches!(competing_result, ClaimResult::InFlight { .. }),
+            "{competing_result:?}"
+        );
     }
 }
 
 async fn an_owner_that_was_taken_over_cannot_release(bench: impl StoreBench) {
     for mode in [Release::Delete, Release::EndLease] {
-        let stale = request(&fresh("stale"));
+        let stale = request(&unique_key("stale"));
         bench.expect_grant(&stale).await;
-        bench.pass(LEASE).await;
+        bench.advance_time(LEASE).await;
         let owner = long_lease_request(&stale.key);
         bench.expect_grant(&owner).await;
         bench
@@ -398,9 +433,9 @@ async fn an_owner_that_was_taken_over_cannot_release(bench: impl StoreBench) {
 
 async fn an_accepted_event_cannot_be_released(bench: impl StoreBench) {
     for mode in [Release::Delete, Release::EndLease] {
-        let own_request = request(&fresh("kept"));
+        let own_request = request(&unique_key("kept"));
         bench.expect_grant(&own_request).await;
-        let claim = accepted(bench.now(), own_request.token, 0, "first");
+        let claim = accepted_claim(bench.now(), own_request.token, 0, "first");
         bench.settle(&own_request.key, &claim).await;
         bench
             .store()
@@ -412,12 +447,12 @@ async fn an_accepted_event_cannot_be_released(bench: impl StoreBench) {
 }
 
 async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl StoreBench) {
-    let first = request(&fresh("forgotten"));
+    let first = request(&unique_key("forgotten"));
     let granted = bench.expect_grant(&first).await;
-    let mut claim = accepted(bench.now(), first.token, 0, "first");
+    let mut claim = accepted_claim(bench.now(), first.token, 0, "first");
     claim.group.clone_from(&granted.group);
     bench.settle(&first.key, &claim).await;
-    bench.pass(LEASE).await;
+    bench.advance_time(LEASE).await;
     assert!(
         bench
             .store()
@@ -445,14 +480,17 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
     assert_eq!((grant.generation, grant.taken_over), (1, true));
     assert_eq!((grant.group, grant.first_at), (claim.group, open.first_at));
     bench
-        .settle(&first.key, &accepted(bench.now(), next.token, 1, "again"))
+        .settle(
+            &first.key,
+            &accepted_claim(bench.now(), next.token, 1, "again"),
+        )
         .await;
     let claimed = bench.claim(&request(&first.key)).await;
     assert!(matches!(claimed, ClaimResult::Duplicate(claim) if claim.generation == 1));
 }
 
 async fn only_the_accepted_generation_that_was_seen_is_forgotten(bench: impl StoreBench) {
-    let own_request = request(&fresh("unforgotten"));
+    let own_request = request(&unique_key("unforgotten"));
     assert!(
         !bench
             .store()
@@ -471,7 +509,7 @@ async fn only_the_accepted_generation_that_was_seen_is_forgotten(bench: impl Sto
             .unwrap()
     );
     assert_eq!(bench.lookup(&own_request.key).await, in_flight);
-    let claim = accepted(bench.now(), own_request.token, 0, "first");
+    let claim = accepted_claim(bench.now(), own_request.token, 0, "first");
     bench.settle(&own_request.key, &claim).await;
     assert!(
         !bench
@@ -499,12 +537,15 @@ async fn only_the_accepted_generation_that_was_seen_is_forgotten(bench: impl Sto
 }
 
 async fn an_expired_record_cannot_be_forgotten(bench: impl StoreBench) {
-    let own_request = request(&fresh("forget-expired"));
+    let own_request = request(&unique_key("forget-expired"));
     bench.expect_grant(&own_request).await;
     bench
-        .settle(&own_request.key, &short_lived(&bench, &own_request.token))
+        .settle(
+            &own_request.key,
+            &short_lived_claim(&bench, &own_request.token),
+        )
         .await;
-    bench.pass(Duration::from_secs(3)).await;
+    bench.advance_time(Duration::from_secs(3)).await;
     assert!(
         !bench
             .store()
@@ -516,8 +557,8 @@ async fn an_expired_record_cannot_be_forgotten(bench: impl StoreBench) {
 }
 
 async fn a_record_with_different_content_is_reported_and_unchanged(bench: impl StoreBench) {
-    let first = request(&fresh("content"));
-    let other = ClaimRequest {
+    let first = request(&unique_key("content"));
+    let other_request = ClaimRequest {
         content: ContentDigests {
             digest: "11".repeat(32),
             version_1: None,
@@ -527,40 +568,40 @@ async fn a_record_with_different_content_is_reported_and_unchanged(bench: impl S
     bench.expect_grant(&first).await;
     let in_flight = bench.lookup(&first.key).await;
     assert_eq!(
-        bench.claim(&other).await,
+        bench.claim(&other_request).await,
         ClaimResult::OtherEvent,
         "while its owner works"
     );
-    bench.pass(LEASE).await;
+    bench.advance_time(LEASE).await;
     assert_eq!(
-        bench.claim(&other).await,
+        bench.claim(&other_request).await,
         ClaimResult::OtherEvent,
         "and once it lapsed"
     );
     assert_eq!(bench.lookup(&first.key).await, in_flight);
-    let claim = accepted(bench.now(), first.token, 0, "first");
+    let claim = accepted_claim(bench.now(), first.token, 0, "first");
     bench.settle(&first.key, &claim).await;
     assert_eq!(
-        bench.claim(&other).await,
+        bench.claim(&other_request).await,
         ClaimResult::OtherEvent,
         "and once it is accepted"
     );
-    let any = ClaimRequest {
+    let any_content_request = ClaimRequest {
         any_content: true,
-        ..other
+        ..other_request
     };
     assert_eq!(
-        bench.claim(&any).await,
+        bench.claim(&any_content_request).await,
         ClaimResult::Duplicate(Box::new(claim))
     );
 }
 
 async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBench) {
-    let key = fresh("version-1");
-    let mut old = accepted(bench.now(), ClaimToken::new(), 0, "first");
+    let key = unique_key("version-1");
+    let mut old = accepted_claim(bench.now(), ClaimToken::new(), 0, "first");
     (old.version, old.body_sha256) = (1, "22".repeat(32));
-    bench.plant(&key, old.clone()).await;
-    let with = |of_version_1: Option<&str>| {
+    bench.insert_record(&key, old.clone()).await;
+    let request_with_v1 = |of_version_1: Option<&str>| {
         let content = ContentDigests {
             digest: "11".repeat(32),
             version_1: of_version_1.map(|byte| byte.repeat(32)),
@@ -570,43 +611,46 @@ async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBe
             ..request(&key)
         }
     };
-    let claimed = bench.claim(&with(Some("22"))).await;
+    let claimed = bench.claim(&request_with_v1(Some("22"))).await;
     assert_eq!(claimed, ClaimResult::Duplicate(Box::new(old)));
     for other in [Some("33"), Some(""), None] {
-        let claimed = bench.claim(&with(other)).await;
+        let claimed = bench.claim(&request_with_v1(other)).await;
         assert_eq!(claimed, ClaimResult::OtherEvent, "{other:?}");
     }
 }
 
 async fn the_next_generation_goes_to_the_requested_queue(bench: impl StoreBench) {
-    let first = request(&fresh("moved"));
+    let first = request(&unique_key("moved"));
     bench.expect_grant(&first).await;
     bench
-        .settle(&first.key, &accepted(bench.now(), first.token, 0, "first"))
+        .settle(
+            &first.key,
+            &accepted_claim(bench.now(), first.token, 0, "first"),
+        )
         .await;
-    let again = ReopenRequest {
+    let reopen = ReopenRequest {
         queue: Some("now".into()),
         ..reopen_request(0)
     };
-    assert!(bench.store().forget(&first.key, &again).await.unwrap());
+    assert!(bench.store().forget(&first.key, &reopen).await.unwrap());
     assert_eq!(bench.expect_grant(&request(&first.key)).await.queue, "now");
 }
 
-async fn a_lookup_claims_nothing(bench: impl StoreBench) {
-    let key = fresh("look");
+async fn a_lookup_does_not_create_a_claim(bench: impl StoreBench) {
+    let key = unique_key("look");
     assert_eq!(bench.lookup(&key).await, None);
     assert!(!bench.expect_grant(&request(&key)).await.taken_over);
-    let before = bench.lookup(&key).await;
-    assert_eq!(bench.lookup(&key).await, before);
+    let claim_before = bench.lookup(&key).await;
+    assert_eq!(bench.lookup(&key).await, claim_before);
 }
 
 async fn a_search_finds_the_unexpired_claims_of_an_id_and_no_others(bench: impl StoreBench) {
-    let id = fresh("search");
-    let wanted = event(&format!("t/s/{id}"));
-    assert!(bench.search(&wanted).await.is_empty());
+    let id = unique_key("search");
+    let searched_event = event(&format!("t/s/{id}"));
+    assert!(bench.search(&searched_event).await.is_empty());
     let record = |content: u32| Claim {
         body_sha256: format!("{content:064x}"),
-        ..accepted(bench.now(), ClaimToken::new(), 0, "first")
+        ..accepted_claim(bench.now(), ClaimToken::new(), 0, "first")
     };
     // There are enough claims that each primary of a cluster almost certainly holds some.
     let mut records: Vec<_> = (0..24).map(|n| (format!("t/s/{id}"), record(n))).collect();
@@ -622,21 +666,25 @@ async fn a_search_finds_the_unexpired_claims_of_an_id_and_no_others(bench: impl 
         (format!("other/s/{id}"), record(103)),
     ]);
     for (name, claim) in records {
-        let distinct = event(&format!("{name}~{}", claim.body_sha256));
-        bench.plant(distinct.claim_key(), claim).await;
+        let content_keyed_event = event(&format!("{name}~{}", claim.body_sha256));
+        bench
+            .insert_record(content_keyed_event.claim_key(), claim)
+            .await;
     }
-    bench.plant(wanted.claim_key(), record(104)).await;
-    let mut found = bench.search(&wanted).await;
-    found.sort();
-    assert_eq!(found, expected);
+    bench
+        .insert_record(searched_event.claim_key(), record(104))
+        .await;
+    let mut found_ids = bench.search(&searched_event).await;
+    found_ids.sort();
+    assert_eq!(found_ids, expected);
 }
 
 macro_rules! claim_store {
     ($($name:ident),*) => {$(contract!($name:
         a_new_event_is_claimed_as_requested,
-        another_owner_is_in_flight_until_its_lease_has_lapsed,
-        recorded_facts_survive_any_number_of_takeovers,
-        a_lease_that_ends_impossibly_late_counts_as_lapsed,
+        a_claim_of_another_owner_is_in_flight_until_its_lease_expires,
+        a_claims_original_fields_survive_any_number_of_takeovers,
+        a_lease_ending_implausibly_far_in_the_future_counts_as_expired,
         a_retried_claim_recognizes_its_own_write,
         a_forced_takeover_needs_the_token_that_was_seen,
         a_forced_takeover_of_an_accepted_event_is_a_duplicate,
@@ -661,7 +709,7 @@ macro_rules! claim_store {
         a_record_with_different_content_is_reported_and_unchanged,
         a_record_of_version_one_is_compared_by_the_raw_body,
         the_next_generation_goes_to_the_requested_queue,
-        a_lookup_claims_nothing,
+        a_lookup_does_not_create_a_claim,
         a_search_finds_the_unexpired_claims_of_an_id_and_no_others,
     );)*};
 }

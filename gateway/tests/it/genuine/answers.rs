@@ -4,10 +4,10 @@ use hookgate_backend::delivery::RejectKind;
 use hookgate_ingest::outcome::{HttpResponse, Outcome};
 use hookgate_plugin_host::Plugin as _;
 
-use crate::presets::{SHIPPED, shipped};
+use crate::presets::{SHIPPED, shipped_plugin};
 
 fn response_for(name: &str, outcome: Outcome) -> HttpResponse {
-    outcome.into_response(Some(shipped(name).manifest()))
+    outcome.into_response(Some(shipped_plugin(name).manifest()))
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn every_provider_gets_a_retry_status_that_it_retries() {
         ] {
             let status = response_for(name, outcome).status;
             assert!(
-                shipped(name).manifest().retries_on(status),
+                shipped_plugin(name).manifest().retries_on(status),
                 "{name}: {status}"
             );
         }
@@ -60,7 +60,7 @@ fn providers_that_require_status_200_get_it() {
                  messagebird messenger nmi nylas plaid plivo smartsheet surge webflow whatsapp workos x-twitter";
     for name in names.split(' ') {
         assert_eq!(
-            shipped(name).manifest().accepted_status,
+            shipped_plugin(name).manifest().accepted_status,
             Some(200),
             "{name}"
         );
@@ -83,12 +83,12 @@ fn events_are_remembered_until_the_last_documented_retry() {
         ("vonage", DAY),
         ("wise", 14 * DAY),
     ];
-    short.retain(|(name, last)| shipped(name).manifest().retry_window_s < Some(*last));
+    short.retain(|(name, last)| shipped_plugin(name).manifest().retry_window_s < Some(*last));
     assert_eq!(short, []);
 }
 
 #[test]
-fn the_time_of_an_event_is_not_too_old_at_its_last_retry() {
+fn a_signed_event_time_is_still_within_tolerance_at_the_last_retry() {
     let mut short = vec![
         ("linear", 60 + 3600 + 6 * 3600),
         ("recharge", 2 * DAY),
@@ -96,7 +96,7 @@ fn the_time_of_an_event_is_not_too_old_at_its_last_retry() {
         ("truelayer", 3 * DAY),
         ("walmart", (5 + 15 + 45) * 60),
     ];
-    short.retain(|(name, last)| shipped(name).manifest().max_age_s <= Some(*last));
+    short.retain(|(name, last)| shipped_plugin(name).manifest().max_age_s <= Some(*last));
     assert_eq!(short, []);
 }
 
@@ -110,7 +110,7 @@ fn a_provider_that_treats_a_status_as_final_gets_a_different_retry_status() {
         ("google-push", 429),
         ("sinch", 409),
     ] {
-        let manifest = shipped(name).manifest();
+        let manifest = shipped_plugin(name).manifest();
         assert!(
             !manifest.retries_on(last) && manifest.retries_on(503),
             "{name}"

@@ -7,12 +7,12 @@ use hookgate_plugin_host::{SignedBody, sample};
 
 use super::gzip;
 use crate::authentic::Signed;
-use crate::presets::{SHIPPED, delivery, draft, shipped};
+use crate::presets::{SHIPPED, delivery, sample_values, shipped_plugin};
 
 /// Returns the sample delivery of every provider that can be signed here, together with its event.
 fn samples() -> Vec<(&'static str, Signed, Event)> {
     let all = SHIPPED.names().filter_map(|name| {
-        let signed = Signed::sample(shipped(name))?;
+        let signed = Signed::sample(shipped_plugin(name))?;
         let event = event_of(name, &signed, signed.delivery.clone());
         Some((name, signed, event))
     });
@@ -29,17 +29,21 @@ fn event_of(name: &str, signed: &Signed, delivery: Delivery) -> Event {
 }
 
 #[test]
-fn no_provider_has_less_tolerance_than_its_source() {
+fn no_plugin_applies_a_stricter_timestamp_tolerance_than_its_source() {
     for (name, signed, event) in samples() {
         let at = signed.delivery.received_at;
         // A timestamp parsed in the wrong unit would be far from the sample's signing time.
         assert!(event.signed_at.is_none_or(|signed| signed == at), "{name}");
         for received_at in [at - 300_000, at + 300_000] {
-            let moved = Delivery {
+            let shifted_delivery = Delivery {
                 received_at,
                 ..signed.delivery.clone()
             };
-            assert_eq!(event_of(name, &signed, moved).id, event.id, "{name}");
+            assert_eq!(
+                event_of(name, &signed, shifted_delivery).id,
+                event.id,
+                "{name}"
+            );
         }
     }
 }
@@ -48,11 +52,16 @@ fn no_provider_has_less_tolerance_than_its_source() {
 fn a_byte_order_mark_changes_no_providers_event() {
     for (name, signed, event) in samples() {
         if let body @ [b'{' | b'[', ..] = &*signed.delivery.body {
-            let mut draft = draft();
+            let mut draft = sample_values();
             draft.body = Some(["\u{feff}".as_bytes(), body].concat().into());
-            let marked = sample::sign(signed.plugin, &signed.setup, &draft);
-            let marked = marked.unwrap_or_else(|error| panic!("{name}: {error}"));
-            assert_eq!(event_of(name, &signed, delivery(marked)), event, "{name}");
+            let request_with_bom = sample::sign(signed.plugin, &signed.setup, &draft);
+            let request_with_bom =
+                request_with_bom.unwrap_or_else(|error| panic!("{name}: {error}"));
+            assert_eq!(
+                event_of(name, &signed, delivery(request_with_bom)),
+                event,
+                "{name}"
+            );
         }
     }
 }
@@ -60,20 +69,21 @@ fn a_byte_order_mark_changes_no_providers_event() {
 #[test]
 fn compression_before_or_after_signing_changes_no_providers_event() {
     for (name, mut signed, event) in samples() {
-        let mut draft = draft();
+        let mut draft = sample_values();
         draft.body = Some(gzip(&signed.delivery.body).into());
         draft.headers = vec![("Content-Encoding".into(), "gzip".into())];
-        let before = sample::sign(signed.plugin, &signed.setup, &draft);
-        let before = delivery(before.unwrap_or_else(|error| panic!("{name}: {error}")));
-        let mut after = Delivery {
-            body: before.body.clone(),
+        let compressed_first = sample::sign(signed.plugin, &signed.setup, &draft);
+        let compressed_first =
+            delivery(compressed_first.unwrap_or_else(|error| panic!("{name}: {error}")));
+        let mut signed_first = Delivery {
+            body: compressed_first.body.clone(),
             ..signed.delivery.clone()
         };
-        after
+        signed_first
             .headers
             .insert("content-encoding", "gzip".parse().unwrap());
-        assert_eq!(event_of(name, &signed, before), event, "{name}");
+        assert_eq!(event_of(name, &signed, compressed_first), event, "{name}");
         Arc::get_mut(&mut signed.setup).unwrap().signed_body = SignedBody::Decoded;
-        assert_eq!(event_of(name, &signed, after), event, "{name}");
+        assert_eq!(event_of(name, &signed, signed_first), event, "{name}");
     }
 }

@@ -8,20 +8,20 @@ use super::{
     SECRET, assert_rejected, base64, delivery, event, expect_response, hex, setup_with, verdict,
     verdict_of,
 };
-use crate::plugins::accepted;
+use crate::plugins::expect_accepted;
 
 const PATH: &str = "/in/acme/orders";
 
 fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
-    let found = response
+    let entry = response
         .headers
         .iter()
         .find(|(header_name, _)| header_name == name);
-    found.map(|(_, value)| value.as_str())
+    entry.map(|(_, value)| value.as_str())
 }
 
 /// Sends a signed POST to the `hmac` plugin with these options and returns the verdict.
-fn signed(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
+fn signed_verdict(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
     let source = setup_with("hmac", &[&[("header", "X-Sig")], options].concat());
     let signature = hex(body);
     let headers = [&[("X-Sig", signature.as_str())], headers].concat();
@@ -33,7 +33,7 @@ fn signed(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Ver
 }
 
 /// Sends an unsigned POST to the `hmac` plugin with these options and returns the verdict.
-fn unsigned(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
+fn unsigned_verdict(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
     let source = setup_with("hmac", &[&[("header", "X-Sig")], options].concat());
     verdict_of(
         "hmac",
@@ -43,7 +43,7 @@ fn unsigned(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> V
 }
 
 /// Sends a request to the `token` plugin with these options and returns the verdict.
-fn by_token(
+fn token_verdict(
     options: &[(&str, &str)],
     method: Method,
     headers: &[(&str, &str)],
@@ -63,33 +63,39 @@ fn a_request_that_may_be_an_event_or_a_handshake_succeeds_as_both() {
     let headers = [("X-Check", "c1"), ("X-Token", SECRET)];
     for body in ["", "{}"] {
         for verdict in [
-            by_token(&options, Method::POST, &headers, body),
-            signed(&options, &headers[..1], body),
+            token_verdict(&options, Method::POST, &headers, body),
+            signed_verdict(&options, &headers[..1], body),
         ] {
-            let event = accepted(verdict);
+            let event = expect_accepted(verdict);
             assert_eq!(event.extra, [("challenge".to_owned(), "c1".to_owned())]);
             assert_eq!(event.response.unwrap().body, "c1");
         }
-        let anonymous = by_token(&options, Method::POST, &headers[..1], body);
+        let anonymous = token_verdict(&options, Method::POST, &headers[..1], body);
         assert_eq!(expect_response(anonymous).body, "c1");
     }
     assert_eq!(
-        expect_response(by_token(&options, Method::GET, &headers, "")).body,
+        expect_response(token_verdict(&options, Method::GET, &headers, "")).body,
         "c1"
     );
-    let with_id = |headers| by_token(&options, Method::POST, headers, r#"{"id":"e1"}"#);
-    assert_eq!(accepted(with_id(&headers[..])).response.unwrap().body, "c1");
+    let with_id = |headers| token_verdict(&options, Method::POST, headers, r#"{"id":"e1"}"#);
+    assert_eq!(
+        expect_accepted(with_id(&headers[..]))
+            .response
+            .unwrap()
+            .body,
+        "c1"
+    );
     assert!(matches!(with_id(&headers[..1]), Verdict::Reject(_)));
 }
 
 #[test]
-fn an_authenticated_empty_push_is_queued_even_if_it_meets_the_conditions() {
+fn an_authenticated_empty_push_is_queued_even_if_it_matches_the_handshake_conditions() {
     let options = [
         ("challenge", "header:X-Check"),
         ("challenge_if", "!json:/id"),
     ];
     let headers = [("X-Check", "c1"), ("X-Token", SECRET)];
-    let event = accepted(by_token(&options, Method::POST, &headers, ""));
+    let event = expect_accepted(token_verdict(&options, Method::POST, &headers, ""));
     assert_eq!(event.response.unwrap().body, "c1");
 }
 
@@ -102,10 +108,10 @@ fn an_authenticated_ping_is_queued_unless_the_source_expects_it() {
         ("answer", "pong"),
         ("challenge_signed", "true"),
     ];
-    let event = accepted(by_token(&options[..2], Method::POST, &token, ping));
+    let event = expect_accepted(token_verdict(&options[..2], Method::POST, &token, ping));
     assert_eq!(event.response.unwrap().body, "pong");
     assert_eq!(
-        expect_response(by_token(&options, Method::POST, &token, ping)).body,
+        expect_response(token_verdict(&options, Method::POST, &token, ping)).body,
         "pong"
     );
 }
@@ -114,9 +120,9 @@ fn an_authenticated_ping_is_queued_unless_the_source_expects_it() {
 fn a_request_with_a_body_or_an_id_is_not_a_probe() {
     let options = [("probe", "GET"), ("id", "header:X-Id")];
     let headers = [("X-Token", SECRET), ("X-Id", "e1")];
-    accepted(by_token(&options, Method::GET, &headers, ""));
-    accepted(by_token(&options, Method::GET, &headers[..1], "{}"));
-    expect_response(by_token(&options, Method::GET, &headers[..1], ""));
+    expect_accepted(token_verdict(&options, Method::GET, &headers, ""));
+    expect_accepted(token_verdict(&options, Method::GET, &headers[..1], "{}"));
+    expect_response(token_verdict(&options, Method::GET, &headers[..1], ""));
 }
 
 #[test]
@@ -127,8 +133,8 @@ fn a_token_in_the_header_of_the_challenge_is_not_echoed() {
             .response
             .is_none_or(|it| header(&it, "Validation-Token").is_none())
     );
-    let both = [("Validation-Token", "c1"), ("Verification-Token", SECRET)];
-    let event_of_both = accepted(verdict("ringcentral", &both, ""));
+    let both_tokens = [("Validation-Token", "c1"), ("Verification-Token", SECRET)];
+    let event_of_both = expect_accepted(verdict("ringcentral", &both_tokens, ""));
     let response = event_of_both.response.unwrap();
     assert_eq!(header(&response, "Validation-Token"), Some("c1"));
 }
@@ -148,7 +154,7 @@ fn the_signed_handshake_of_front_is_not_queued() {
         expect_response(verdict_for(r#"{"type":"sync"}"#)).body,
         "c1"
     );
-    accepted(verdict_for(r#"{"type":"inbound_received"}"#));
+    expect_accepted(verdict_for(r#"{"type":"inbound_received"}"#));
 }
 
 #[test]
@@ -210,8 +216,8 @@ fn a_method_or_header_can_trigger_a_constant_response() {
         (response.status, &response.body[..]),
         (Some(200), &br#"{"Key":"k1"}"#[..])
     );
-    let drains = setup_with("vercel-drains", &[("answer", "code-of-vercel")]);
-    let response = expect_response(verdict_of("vercel-drains", &drains, get()));
+    let drains_setup = setup_with("vercel-drains", &[("answer", "code-of-vercel")]);
+    let response = expect_response(verdict_of("vercel-drains", &drains_setup, get()));
     let header = response
         .headers
         .iter()
@@ -271,7 +277,7 @@ fn an_event_of_ringcentral_with_a_validation_token_is_not_a_handshake() {
 }
 
 #[test]
-fn a_condition_matches_only_unambiguous_values() {
+fn a_handshake_condition_matches_only_unambiguous_values() {
     // Each case has a condition, a body that the condition treats as a handshake, and bodies that are events.
     let cases: [(&str, &str, &[&str]); 7] = [
         (
@@ -300,7 +306,7 @@ fn a_condition_matches_only_unambiguous_values() {
         ("body=a b", "a b", &["a", "a bc", ""]),
     ];
     for (condition, handshake, events) in cases {
-        let verdict_for = |body| unsigned(&[("challenge_if", condition)], &[], body);
+        let verdict_for = |body| unsigned_verdict(&[("challenge_if", condition)], &[], body);
         assert!(
             matches!(verdict_for(handshake), Verdict::Respond(_)),
             "{condition}"
@@ -317,7 +323,8 @@ fn a_condition_matches_only_unambiguous_values() {
 #[test]
 fn fields_of_a_body_with_an_unknown_encoding_do_not_count_as_missing() {
     for condition in ["!json:/a", "!form:a", "!form:a=b"] {
-        let verdict_for = |headers| unsigned(&[("challenge_if", condition)], headers, "packed");
+        let verdict_for =
+            |headers| unsigned_verdict(&[("challenge_if", condition)], headers, "packed");
         assert!(
             matches!(verdict_for(&[]), Verdict::Respond(_)),
             "{condition}"
@@ -347,7 +354,7 @@ fn a_probe_does_not_shadow_a_challenge_with_the_same_method() {
 #[test]
 fn a_placeholders_brace_is_not_treated_as_json_and_a_header_keeps_its_braces() {
     let options = [("challenge", "json:/c"), ("answer", "{challenge} ok")];
-    let response = expect_response(signed(&options, &[], r#"{"c":"a<b"}"#));
+    let response = expect_response(signed_verdict(&options, &[], r#"{"c":"a<b"}"#));
     assert_eq!(response.body, "a<b ok");
     assert_eq!(header(&response, "content-type"), Some("text/plain"));
     let options = [
@@ -356,19 +363,19 @@ fn a_placeholders_brace_is_not_treated_as_json_and_a_header_keeps_its_braces() {
         ("answer_header", "X-A"),
     ];
     assert_eq!(
-        header(&expect_response(unsigned(&options, &[], "")), "X-A"),
+        header(&expect_response(unsigned_verdict(&options, &[], "")), "X-A"),
         Some("a{b")
     );
 }
 
 #[test]
 fn a_challenge_too_long_to_echo_is_a_sender_error() {
-    let long = "a".repeat(5000);
-    let query = format!("{PATH}?validationToken={long}");
+    let long_token = "a".repeat(5000);
+    let query = format!("{PATH}?validationToken={long_token}");
     let escaped = format!(r#"{{"challenge":"{}"}}"#, "<".repeat(1000));
     for (name, target, headers, body) in [
         ("microsoft-graph", &*query, &[][..], ""),
-        ("asana", PATH, &[("X-Hook-Secret", &*long)], ""),
+        ("asana", PATH, &[("X-Hook-Secret", &*long_token)], ""),
         ("smartsheet", PATH, &[], &*escaped),
     ] {
         let post = delivery(Method::POST, target, headers, body.as_bytes());
@@ -392,7 +399,11 @@ fn the_content_type_of_an_event_response_matches_its_text() {
         ("[accepted]", "text/plain; charset=utf-8"),
         (&longest, "text/plain; charset=utf-8"),
     ] {
-        let event = accepted(signed(&[("accepted_answer", configured)], &[], "{}"));
+        let event = expect_accepted(signed_verdict(
+            &[("accepted_answer", configured)],
+            &[],
+            "{}",
+        ));
         let response = event.response.unwrap();
         assert_eq!(header(&response, "content-type"), Some(media_type));
         assert_eq!(response.body, configured.trim_start());

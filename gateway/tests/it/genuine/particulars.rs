@@ -6,7 +6,7 @@ use hookgate_plugin_host::crypto::PublicKey;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 
 use super::*;
-use crate::authentic::{under_own_key, with_app_in};
+use crate::authentic::{jwt_signed_with_test_key, jwt_with_app_member};
 
 #[test]
 fn mercury_uses_its_secret_verbatim_as_the_key() {
@@ -31,7 +31,7 @@ fn aftership_shipping_prefixes_the_signature_with_its_algorithm() {
 }
 
 #[test]
-fn merchants_of_nmi_get_a_plain_hmac() {
+fn nmi_merchant_webhooks_are_verified_with_a_plain_hmac() {
     event("nmi-merchant", &[("Signature", &hex("{}"))], "{}");
 }
 
@@ -110,12 +110,15 @@ fn a_batch_of_akeneo_has_all_its_ids_and_its_first_time() {
 
 #[test]
 fn an_unwrapped_push_of_pubsub_is_described_by_its_headers() {
-    let signed = under_own_key("google-pubsub");
+    let signed = jwt_signed_with_test_key("google-pubsub");
     let mut push = Delivery {
         body: "any bytes".into(),
         ..signed.delivery.clone()
     };
-    assert_eq!(accepted(signed.handle(push.clone()).verdict).id, None);
+    assert_eq!(
+        expect_accepted(signed.handle(push.clone()).verdict).id,
+        None
+    );
     assert!(!signed.plugin.manifest().every_delivery_has_id);
     for (name, value) in [
         ("x-goog-pubsub-message-id", "207"),
@@ -123,7 +126,7 @@ fn an_unwrapped_push_of_pubsub_is_described_by_its_headers() {
     ] {
         push.headers.insert(name, value.parse().unwrap());
     }
-    let event = accepted(signed.handle(push).verdict);
+    let event = expect_accepted(signed.handle(push).verdict);
     assert_eq!(
         (event.id.as_deref(), event.ordering_key.as_deref()),
         (Some("207"), Some("k"))
@@ -138,7 +141,7 @@ fn the_sns_plugin_responds_to_the_head_request_of_circle_v1() {
 }
 
 /// Adds an Ed25519 JSON Web Key to a source. Returns the source and the base64 signature of `message`.
-fn under_ed25519(source: Arc<SourceSetup>, message: &str) -> (Arc<SourceSetup>, String) {
+fn sign_with_ed25519(source: Arc<SourceSetup>, message: &str) -> (Arc<SourceSetup>, String) {
     let pair = Ed25519KeyPair::from_seed_unchecked(SECRET.as_bytes()).unwrap();
     let x = BASE64URL_NOPAD.encode(pair.public_key().as_ref());
     let key = format!(r#"{{"kty":"OKP","crv":"Ed25519","x":"{x}"}}"#);
@@ -153,14 +156,14 @@ fn under_ed25519(source: Arc<SourceSetup>, message: &str) -> (Arc<SourceSetup>, 
 
 #[test]
 fn a_dynamic_webhook_of_gemini_verifies_under_a_key_of_its_set() {
-    let (source, signature) = under_ed25519(setup_with("gemini", &[]), "msg_1.1760000000.{}");
+    let (source, signature) = sign_with_ed25519(setup_with("gemini", &[]), "msg_1.1760000000.{}");
     let signature = format!("v1a,{signature}");
     let headers = [
         ("Webhook-Id", "msg_1"),
         ("Webhook-Timestamp", "1760000000"),
         ("Webhook-Signature", &signature),
     ];
-    accepted(verdict_of(
+    expect_accepted(verdict_of(
         "gemini",
         &source,
         delivery(Method::POST, "/", &headers, b"{}"),
@@ -172,14 +175,14 @@ fn both_versions_of_fireblocks_have_a_type() {
     for body in [r#"{"type":"T"}"#, r#"{"eventType":"T"}"#] {
         // Use Ed25519 for convenience. The provider's real algorithm is covered by its test vectors.
         let (source, signature) =
-            under_ed25519(setup_with("fireblocks", &[("algorithm", "ed25519")]), body);
+            sign_with_ed25519(setup_with("fireblocks", &[("algorithm", "ed25519")]), body);
         let post = delivery(
             Method::POST,
             "/",
             &[("Fireblocks-Signature", &signature)],
             body.as_bytes(),
         );
-        let event = accepted(verdict_of("fireblocks", &source, post));
+        let event = expect_accepted(verdict_of("fireblocks", &source, post));
         assert_eq!(event.event_type.as_deref(), Some("T"), "{body}");
     }
 }
@@ -187,17 +190,17 @@ fn both_versions_of_fireblocks_have_a_type() {
 #[test]
 fn a_public_key_is_read_as_freshchat_shows_it() {
     let pair = rcgen::KeyPair::generate().unwrap();
-    let read = |text: &str| PublicKey::decode(KeyForm::Pem, text.as_bytes(), None).is_ok();
+    let is_valid_key = |text: &str| PublicKey::decode(KeyForm::Pem, text.as_bytes(), None).is_ok();
     let line = pair.public_key_pem().replace('\n', " ");
-    assert!(read(&line) && read(&line.replace("PUBLIC", "RSA PUBLIC")));
-    assert!(!read(&line.replace("PUBLIC", "PRIVATE")) && !read(&line.repeat(2)));
+    assert!(is_valid_key(&line) && is_valid_key(&line.replace("PUBLIC", "RSA PUBLIC")));
+    assert!(!is_valid_key(&line.replace("PUBLIC", "PRIVATE")) && !is_valid_key(&line.repeat(2)));
 }
 
 #[test]
-fn apple_names_the_app_in_one_of_four_members() {
+fn the_apple_app_id_is_read_from_any_of_four_json_members() {
     for member in ["data", "summary", "externalPurchaseToken", "appData"] {
-        let signed = with_app_in(member, "apple-app-store");
-        accepted(signed.handle(signed.delivery.clone()).verdict);
+        let signed = jwt_with_app_member(member, "apple-app-store");
+        expect_accepted(signed.handle(signed.delivery.clone()).verdict);
     }
 }
 
@@ -229,8 +232,8 @@ fn a_batch_of_segment_is_accepted_if_all_of_it_is_signed() {
     };
     let first = r#"{"messageId":"m1"}"#;
     let batch = format!(r#"[{first},{{"messageId":"m2"}}]"#);
-    let whole = event("segment", &[("X-Segment-Signature", &sha1(&batch))], &batch);
-    assert_eq!(whole.id.as_deref(), Some("m1,m2"));
+    let signed_event = event("segment", &[("X-Segment-Signature", &sha1(&batch))], &batch);
+    assert_eq!(signed_event.id.as_deref(), Some("m1,m2"));
     let single = event("segment", &[("X-Signature", &sha1(first))], first);
     assert_eq!(single.id.as_deref(), Some("m1"));
     assert_rejected("segment", &[("X-Signature", &sha1(first))], &batch);
@@ -244,8 +247,8 @@ fn the_signature_of_mailchimp_covers_the_form() {
         ("Content-Type", "application/x-www-form-urlencoded"),
         ("X-Mailchimp-Signature", signature.as_str()),
     ];
-    let found = event("mailchimp-signed", &headers, body).event_type;
-    assert_eq!(found.as_deref(), Some("subscribe"));
+    let event_type = event("mailchimp-signed", &headers, body).event_type;
+    assert_eq!(event_type.as_deref(), Some("subscribe"));
     assert_rejected("mailchimp-signed", &headers, "type=unsubscribe");
 }
 
@@ -253,8 +256,8 @@ fn the_signature_of_mailchimp_covers_the_form() {
 fn ghost_names_the_type_in_the_body() {
     let body = r#"{"event":"post.published","post":{}}"#;
     let signature = format!("sha256={}, t={NOW_MS}", hex(&format!("{body}{NOW_MS}")));
-    let found = event("ghost", &[("X-Ghost-Signature", &signature)], body).event_type;
-    assert_eq!(found.as_deref(), Some("post.published"));
+    let event_type = event("ghost", &[("X-Ghost-Signature", &signature)], body).event_type;
+    assert_eq!(event_type.as_deref(), Some("post.published"));
 }
 
 #[test]
@@ -266,7 +269,7 @@ fn the_type_of_podium_is_read_in_either_spelling() {
             ("podium-timestamp", "1760000000000"),
             ("podium-signature", signature.as_str()),
         ];
-        let found = event("podium", &headers, &body).event_type;
-        assert_eq!(found.as_deref(), Some("message.sent"), "{name}");
+        let event_type = event("podium", &headers, &body).event_type;
+        assert_eq!(event_type.as_deref(), Some("message.sent"), "{name}");
     }
 }

@@ -3,9 +3,9 @@
 use hookgate_plugin_host::{TrialResult, sample};
 
 use super::*;
-use crate::presets::draft;
+use crate::presets::sample_values;
 
-fn by_hmac(
+fn verify_with_hmac(
     options: &[(&str, &str)],
     query: &str,
     media: &str,
@@ -16,7 +16,7 @@ fn by_hmac(
     let post = delivery(Method::POST, &target, &headers, body.as_bytes());
     match verdict_of("hmac", &setup_with("hmac", options), post) {
         Verdict::Reject(rejection) => Err(rejection.reason),
-        other => Ok(accepted(other)),
+        other => Ok(expect_accepted(other)),
     }
 }
 
@@ -25,21 +25,25 @@ fn a_signature_in_the_query_verifies_with_or_without_escaped_plus_signs() {
     let options = [("header", "query:sig"), ("encoding", "base64")];
     let mut bodies = (0..1000).map(|n| format!("[{n}]"));
     let body = bodies.find(|body| base64(body).starts_with('+')).unwrap();
-    let error_for = |query: String| by_hmac(&options, &query, "application/json", &body).err();
-    let good = base64(&body);
-    let other = base64("another body");
-    assert_eq!(error_for(format!("?a=1&sig={good}")), None);
+    let error_for =
+        |query: String| verify_with_hmac(&options, &query, "application/json", &body).err();
+    let valid_signature = base64(&body);
+    let wrong_signature = base64("another body");
+    assert_eq!(error_for(format!("?a=1&sig={valid_signature}")), None);
     assert_eq!(
-        error_for(format!("?sig={}", good.replace('+', "%2B"))),
+        error_for(format!("?sig={}", valid_signature.replace('+', "%2B"))),
         None
     );
     for (query, reason) in [
-        (format!("?sig={other}"), "no signature matches"),
+        (format!("?sig={wrong_signature}"), "no signature matches"),
         (
-            format!("?sig={good}&sig={other}"),
+            format!("?sig={valid_signature}&sig={wrong_signature}"),
             "parameter sig: two different values",
         ),
-        (format!("?signature={good}"), "query parameter sig: absent"),
+        (
+            format!("?signature={valid_signature}"),
+            "query parameter sig: absent",
+        ),
     ] {
         assert_eq!(error_for(query).as_deref(), Some(reason));
     }
@@ -70,10 +74,18 @@ fn a_signature_in_the_body_covers_the_fields_that_are_named() {
             format!(r#"{{"nonce":"n1","sig":"{signature}"}}"#),
         ),
     ] {
-        assert_eq!(by_hmac(&options, "", media, &body).err(), None, "{media}");
-        let forged = by_hmac(&options, "", media, &body.replace("n1", "n2"));
+        assert_eq!(
+            verify_with_hmac(&options, "", media, &body).err(),
+            None,
+            "{media}"
+        );
+        let forged = verify_with_hmac(&options, "", media, &body.replace("n1", "n2"));
         assert_eq!(forged.unwrap_err(), "no signature matches", "{media}");
-        let unsent = sample::sign(shipped("hmac"), &setup_with("hmac", &options), &draft());
+        let unsent = sample::sign(
+            shipped_plugin("hmac"),
+            &setup_with("hmac", &options),
+            &sample_values(),
+        );
         assert!(
             unsent
                 .unwrap_err()
@@ -91,7 +103,7 @@ fn a_signature_that_would_cover_itself_is_a_configuration_error() {
         ("json:/s", "{body-sha256}"),
     ] {
         let source = setup_with("hmac", &[("header", location), ("signed", signed)]);
-        let trial = shipped("hmac").run_trial(&source);
+        let trial = shipped_plugin("hmac").run_trial(&source);
         let is_reported = matches!(&trial, TrialResult::Misconfigured(what) if what.starts_with("signed covers the signature"));
         assert!(is_reported, "{location}: {trial:?}");
     }
@@ -99,7 +111,7 @@ fn a_signature_that_would_cover_itself_is_a_configuration_error() {
 
 #[test]
 fn a_request_is_signed_again_wherever_its_source_reads_signature_and_time() {
-    let timed = |location| {
+    let options_with_time = |location| {
         [
             ("header", location),
             ("timestamp", "query:t"),
@@ -111,12 +123,12 @@ fn a_request_is_signed_again_wherever_its_source_reads_signature_and_time() {
     for (name, options, query) in [
         (
             "hmac",
-            &timed("query:signature")[..],
+            &options_with_time("query:signature")[..],
             format!("a=1&signature={timed_mac}&t=1760000000"),
         ),
         (
             "hmac",
-            &timed("header:X-Sig"),
+            &options_with_time("header:X-Sig"),
             "signature=old&a=1&t=1760000000".into(),
         ),
         ("pandadoc", &[], format!("a=1&t=1&signature={plain_mac}")),
@@ -129,7 +141,7 @@ fn a_request_is_signed_again_wherever_its_source_reads_signature_and_time() {
             tokens: Vec::new(),
         };
         let new = sample::sign_again(
-            shipped(name),
+            shipped_plugin(name),
             &setup_with(name, options),
             &old,
             "/".into(),
@@ -152,9 +164,9 @@ fn either_mollie_header_may_match_even_if_a_proxy_joins_them() {
 }
 
 #[test]
-fn a_url_that_was_escaped_on_its_way_is_verified_as_it_was_registered() {
+fn a_url_that_was_percent_encoded_in_transit_is_verified_in_its_registered_form() {
     let url = "https://hooks.example/in/acme/orders?shop=ann@example.com";
-    let mut source = Arc::into_inner(setup(shipped("square"))).unwrap();
+    let mut source = Arc::into_inner(setup(shipped_plugin("square"))).unwrap();
     source.public_url = Some(url.into());
     let source = Arc::new(source);
     let signature = base64(&format!("{url}{{}}"));
@@ -174,7 +186,7 @@ fn a_url_that_was_escaped_on_its_way_is_verified_as_it_was_registered() {
 #[test]
 fn a_missing_token_as_the_only_handshake_condition_is_reported_as_matching_events() {
     let source = setup_with("flutterwave-v3", &[("challenge_if", "!header:verif-hash")]);
-    let trial = shipped("flutterwave-v3").run_trial(&source);
+    let trial = shipped_plugin("flutterwave-v3").run_trial(&source);
     assert!(
         matches!(trial, TrialResult::Handshake("challenge_if")),
         "{trial:?}"

@@ -15,7 +15,7 @@ use super::{SECRET, assert_rejected, delivery, event, hex, mac, setup_with, verd
 #[test]
 fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
     type Sign = fn(&str) -> String;
-    let timed: Sign = |body| {
+    let sign_with_time: Sign = |body| {
         format!(
             "t=1760000000,v1={},v1={}",
             hex("old"),
@@ -28,7 +28,7 @@ fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
             hex(&format!("1760000000.{body}"))
         )
     };
-    let affirm: Sign = |body| {
+    let sign_affirm: Sign = |body| {
         let mac = mac(
             hmac::HMAC_SHA512,
             SECRET.as_bytes(),
@@ -39,18 +39,18 @@ fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
     // Computed with `openssl dgst -md5 -hmac`.
     let md5: Sign = |_| "d3fd2296f8153de13ee346a554ae5bae".into();
     #[rustfmt::skip]
-    let all = [
-        ("affirm", "Affirm-Signature", affirm, "event=confirmed", None),
+    let cases = [
+        ("affirm", "Affirm-Signature", sign_affirm, "event=confirmed", None),
         ("akeneo-event-platform", "X-Akeneo-Signature-Primary", hex, r#"{"id":"7","type":"t"}"#, Some("7")),
         ("akeneo-event-platform", "X-Akeneo-Signature-Secondary", hex, r#"{"id":"7","type":"t"}"#, Some("7")),
         ("coinbase-cdp", "X-Webhook-Signature", coinbase, "{}", None),
-        ("kit", "X-Kit-Signature", timed, r#"{"delivery_id":1,"events":[{"id":"7","type":"t"}]}"#, Some("7")),
+        ("kit", "X-Kit-Signature", sign_with_time, r#"{"delivery_id":1,"events":[{"id":"7","type":"t"}]}"#, Some("7")),
         ("klarna", "Klarna-Signature", hex, r#"{"metadata":{"event_id":"7","event_type":"t"}}"#, Some("7")),
         ("patreon", "X-Patreon-Signature", md5, r#"{"data":{"id":"7"}}"#, None),
-        ("pennylane", "X-Pennylane-Signature", timed, r#"{"id":7,"event":"t"}"#, Some("7")),
+        ("pennylane", "X-Pennylane-Signature", sign_with_time, r#"{"id":7,"event":"t"}"#, Some("7")),
         ("usepylon", "X-Pylon-Signature", hex, "{}", None),
     ];
-    for (name, header, sign, body, id) in all {
+    for (name, header, sign, body, id) in cases {
         let headers = [(header, &*sign(body))];
         let event = event(name, &headers, body);
         assert_eq!(event.id.as_deref(), id, "{name}");
@@ -134,7 +134,7 @@ fn a_digest_obtainable_from_a_challenge_does_not_authenticate_a_delivery() {
         ("signed", "{body}{secret}{url}+"),
     ];
     let mut source = Arc::into_inner(setup_with("hmac", &options)).unwrap();
-    source.challenge = Some(ChallengeSpec::widest());
+    source.challenge = Some(ChallengeSpec::most_permissive());
     let url = source.public_url.clone().unwrap();
     let source = Arc::new(source);
     let verify = |body: &str| {
@@ -152,17 +152,18 @@ fn a_digest_obtainable_from_a_challenge_does_not_authenticate_a_delivery() {
 
 #[test]
 fn an_unknown_algorithm_is_a_plugin_error_and_not_a_rejection() {
-    let mut bytes = std::fs::read(crate::plugins::built().join("ebay.wasm")).unwrap();
-    let at = memchr::memmem::find(&bytes, b"sha1-der").unwrap();
-    bytes[at + 3] = b'0';
+    let mut bytes =
+        std::fs::read(crate::plugins::built_plugins_directory().join("ebay.wasm")).unwrap();
+    let offset = memchr::memmem::find(&bytes, b"sha1-der").unwrap();
+    bytes[offset + 3] = b'0';
     let sandbox = Sandbox::new(SandboxLimits::default()).unwrap();
     let header = BASE64.encode(br#"{"signature":"AAAA"}"#);
     let post = delivery(Method::POST, "/", &[("X-EBAY-SIGNATURE", &header)], b"{}");
-    let handled = sandbox
+    let call_result = sandbox
         .load(&bytes)
         .unwrap()
         .handle(&Arc::new(post), &setup_with("ebay", &[]));
-    let fault = handled.unwrap_err().to_string();
+    let fault = call_result.unwrap_err().to_string();
     assert!(
         fault.contains(r#"this gateway has no algorithm named "ecdsa-p256-sha0-der""#),
         "{fault}"
@@ -180,7 +181,7 @@ fn the_id_and_time_of_a_webex_webhook_are_not_used_for_its_events() {
         body,
     );
     assert_eq!(event.occurred_at, None);
-    assert!(crate::presets::shipped("webex").manifest().thin);
+    assert!(crate::presets::shipped_plugin("webex").manifest().thin);
 }
 
 /// Once a delivery costs a million units of fuel, its source is moved off the threads that all tenants share.

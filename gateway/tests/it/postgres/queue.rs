@@ -15,13 +15,13 @@ use hookgate_postgres::testing::until;
 use hookgate_postgres_backend::{PostgresBroker, PostgresQueue};
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
-use crate::contract::{TTL, Time as _, fresh, message};
+use crate::contract::{TTL, Time as _, message, unique_key};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns a new message of the key `TENANT.KEY`.
 fn message_of(key: &str, body: &str) -> Message {
-    let mut message = message(&fresh("id"), key, body);
+    let mut message = message(&unique_key("id"), key, body);
     let tenant = key.split('.').next().unwrap();
     let source = ("ce-source".into(), format!("/{tenant}/source"));
     message.attributes.push(source);
@@ -87,12 +87,14 @@ async fn an_expired_lease_passes_to_another_worker_and_fences_the_first() {
     send(&fixture.pair.queue, "t.a", &["1", "2", "3"]).await;
     let old = receive(&frozen, 10).await;
     frozen.delete(&old[0].receipt).await.unwrap();
-    fixture.pass(VISIBILITY.saturating_sub(SECOND)).await;
+    fixture
+        .advance_time(VISIBILITY.saturating_sub(SECOND))
+        .await;
     frozen.hide(&old[1].receipt, 2 * SECOND).await.unwrap();
-    fixture.pass(SECOND).await;
+    fixture.advance_time(SECOND).await;
     assert!(receive(&other, 10).await.is_empty());
 
-    fixture.pass(SECOND).await;
+    fixture.advance_time(SECOND).await;
     assert!(is_lost(&frozen.hide(&old[1].receipt, VISIBILITY).await));
     let new = receive(&other, 10).await;
     assert_eq!(summary(&new), ["2:2", "3:2"]);
@@ -106,7 +108,7 @@ async fn an_expired_lease_passes_to_another_worker_and_fences_the_first() {
 }
 
 #[tokio::test]
-async fn tenants_and_their_keys_are_served_in_turn() {
+async fn tenants_and_their_keys_are_served_round_robin() {
     let fixture = direct().await;
     let queue = &fixture.pair.queue;
     let broker = fixture.broker(QueueId::Events);
@@ -133,7 +135,7 @@ async fn a_message_that_is_never_deleted_becomes_a_dead_letter() {
         max_receives: 2,
         ..QueuePolicy::default()
     };
-    let fixture = QueueFixture::with(policy).await;
+    let fixture = QueueFixture::with_policy(policy).await;
     let [events, dead] = QueueId::ALL.map(|id| fixture.broker(id));
     send(&fixture.pair.queue, "t.a", &["poison", "next"]).await;
     for expected in [["poison:1", "next:1"], ["poison:2", "next:2"]] {
@@ -159,7 +161,7 @@ async fn the_state_has_each_tenants_depth_and_the_age_of_the_oldest_message() {
     let fixture = direct().await;
     let queue = &fixture.pair.queue;
     send(queue, "a.key", &["1", "2", "3"]).await;
-    fixture.pass(5 * SECOND).await;
+    fixture.advance_time(5 * SECOND).await;
     send(queue, "b.key", &["1"]).await;
     let broker = fixture.broker(QueueId::Events);
     let pulled = broker.pull_except(2, &["b".into()]).await.unwrap();
@@ -167,7 +169,7 @@ async fn the_state_has_each_tenants_depth_and_the_age_of_the_oldest_message() {
 
     let mut state = queue.state().await.unwrap();
     state.by_tenant.sort_by_key(|(_, depth)| *depth);
-    let expected = [(TenantId::named("b"), 1), (TenantId::named("a"), 2)];
+    let expected = [(TenantId::from_name("b"), 1), (TenantId::from_name("a"), 2)];
     assert_eq!(state.by_tenant, expected);
     assert_eq!((state.depth.visible, state.depth.in_flight), (2, 1));
     assert_eq!(state.oldest, 5 * SECOND);
@@ -179,7 +181,7 @@ async fn retention_deletes_only_expired_messages_with_their_keys_and_ids() {
     let queue = &fixture.pair.queue;
     let sends = (0..300).map(|n| async move { send(queue, &format!("t.{n}"), &["old"]).await });
     futures_util::future::join_all(sends).await;
-    fixture.pass(QueuePolicy::default().retention).await;
+    fixture.advance_time(QueuePolicy::default().retention).await;
     send(queue, "t.0", &["new"]).await;
     queue.start_maintenance();
     let remaining = "

@@ -47,7 +47,7 @@ impl Time for RedisBench {
         Arc::new(SystemClock)
     }
 
-    async fn pass(&self, time: Duration) {
+    async fn advance_time(&self, time: Duration) {
         tokio::time::sleep(time).await;
     }
 }

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use super::bench::shared;
 use super::{short_timeout_settings, store};
-use crate::contract::{LEASE, accepted, fresh, request};
+use crate::contract::{LEASE, accepted_claim, request, unique_key};
 
 const SEEDS: u64 = 4;
 const KEYS: usize = 3;
@@ -67,18 +67,18 @@ impl Owner {
             let Some(sent) = self.acquire(&claim).await else {
                 continue;
             };
-            let from = Instant::now();
-            let until = sent + LEASE.saturating_sub(LEASE_RESOLUTION);
-            let worked = LEASE / 4 * self.random.u32(..6);
-            tokio::time::sleep(worked).await;
+            let lease_start = Instant::now();
+            let lease_end = sent + LEASE.saturating_sub(LEASE_RESOLUTION);
+            let work_time = LEASE / 4 * self.random.u32(..6);
+            tokio::time::sleep(work_time).await;
             let lease = Held {
                 owner: self.number,
                 key,
-                from,
-                until: until.min(Instant::now()),
+                from: lease_start,
+                until: lease_end.min(Instant::now()),
             };
             self.leases.push(lease);
-            self.finish(key, &claim, until).await;
+            self.finish(key, &claim, lease_end).await;
         }
         self
     }
@@ -101,9 +101,9 @@ impl Owner {
     }
 
     async fn finish(&mut self, key: usize, claim: &ClaimRequest, until: Instant) {
-        let settles = self.random.u32(..10) == 0 && Instant::now() < until;
-        if settles {
-            let mut record = accepted(1_900_000_000_000, claim.token, 0, "done");
+        let should_settle = self.random.u32(..10) == 0 && Instant::now() < until;
+        if should_settle {
+            let mut record = accepted_claim(1_900_000_000_000, claim.token, 0, "done");
             record.group.clone_from(&claim.group);
             let settlement = Settlement {
                 key: claim.key.clone(),
@@ -122,17 +122,17 @@ impl Owner {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_event_never_has_two_owners_despite_network_faults() {
-    let mut storms: JoinSet<()> = (0..SEEDS).map(storm).collect();
+    let mut storms: JoinSet<()> = (0..SEEDS).map(run_seed).collect();
     while let Some(storm) = storms.join_next().await {
         storm.unwrap();
     }
 }
 
-async fn storm(seed: u64) {
+async fn run_seed(seed: u64) {
     let plan = Plan::random(seed, faults());
     let proxy = FaultProxy::start(shared().address(), Protocol::Redis, plan);
     let proxy = proxy.await.unwrap();
-    let keys: Arc<Vec<_>> = Arc::new((0..KEYS).map(|_| fresh("chaos")).collect());
+    let keys: Arc<Vec<_>> = Arc::new((0..KEYS).map(|_| unique_key("chaos")).collect());
     // Each owner has its own store client, like a separate gateway instance.
     let owners = (0..OWNERS).map(|number| Owner {
         number,
@@ -150,7 +150,7 @@ async fn storm(seed: u64) {
         .collect::<JoinSet<_>>()
         .join_all()
         .await;
-    assert!(!proxy.fired().is_empty());
+    assert!(!proxy.injected_faults().is_empty());
     let leases: Vec<_> = owners
         .iter()
         .flat_map(|owner| owner.leases.clone())
@@ -163,8 +163,8 @@ async fn storm(seed: u64) {
     assert_no_overlap(&leases, seed);
     let store = store(short_timeout_settings(shared().url()));
     for key in owners.iter().flat_map(|owner| &owner.settled) {
-        let found = store.get_claim(&keys[*key]).await.unwrap();
-        let state = found.map(|claim| claim.state);
+        let stored_claim = store.get_claim(&keys[*key]).await.unwrap();
+        let state = stored_claim.map(|claim| claim.state);
         assert_eq!(state, Some(ClaimState::Accepted), "seed {seed}");
     }
 }

@@ -11,15 +11,15 @@ use hookgate_redis::{RedisSettings, RedisStore};
 use rustix::process::Signal;
 
 use super::bench::shared;
-use super::{CALL, server, server_key, settings, short_timeout_settings, store};
-use crate::contract::{accepted, fresh, request};
+use super::{CALL_TIMEOUT, server, server_key, settings, short_timeout_settings, store};
+use crate::contract::{accepted_claim, request, unique_key};
 
 /// Returns a store that connects through a fault-injecting proxy, with the Lua scripts already loaded on the server.
-async fn proxied(settings: impl Fn(String) -> RedisSettings) -> (FaultProxy, RedisStore) {
+async fn proxied_store(settings: impl Fn(String) -> RedisSettings) -> (FaultProxy, RedisStore) {
     let proxy = FaultProxy::start(shared().address(), Protocol::Redis, Plan::healthy());
     let proxy = proxy.await.unwrap();
     let store = store(settings(format!("redis://{}", proxy.address())));
-    let warm = request(&fresh("warm"));
+    let warm = request(&unique_key("warm"));
     store.claim(&warm).await.unwrap();
     store.settle(&settlement(&warm)).await.unwrap();
     (proxy, store)
@@ -28,12 +28,12 @@ async fn proxied(settings: impl Fn(String) -> RedisSettings) -> (FaultProxy, Red
 fn settlement(owner: &ClaimRequest) -> Settlement {
     Settlement {
         key: owner.key.clone(),
-        claim: accepted(1_900_000_000_000, owner.token, 0, "first"),
+        claim: accepted_claim(1_900_000_000_000, owner.token, 0, "first"),
     }
 }
 
 /// Restricts a fault plan to script calls, so that connection setup is unaffected.
-fn scripts(plan: Plan) -> Plan {
+fn for_script_calls(plan: Plan) -> Plan {
     plan.for_operation("EVALSHA").for_operation("EVAL")
 }
 
@@ -66,7 +66,7 @@ async fn a_full_server_keeps_an_expired_record_as_it_was() {
     let own_request = request("t.s.expired");
     // Create a record that has expired but whose key still exists, because Redis deletes the key a minute later.
     let time = redis.execute(&["TIME"]).unwrap();
-    let mut old = accepted(1_700_000_000_000, own_request.token, 0, "old");
+    let mut old = accepted_claim(1_700_000_000_000, own_request.token, 0, "old");
     old.expires_at = time.lines().next().unwrap().parse().unwrap();
     let key = own_request.key.clone();
     store.settle(&Settlement { key, claim: old }).await.unwrap();
@@ -83,7 +83,7 @@ async fn a_full_server_keeps_an_expired_record_as_it_was() {
 }
 
 #[tokio::test]
-async fn a_replica_is_busy() {
+async fn a_claim_sent_to_a_read_only_replica_is_reported_as_busy() {
     let primary = server(&[]);
     let port = primary.address().port().to_string();
     let replica = server(&["--replicaof", "127.0.0.1", &port]);
@@ -102,14 +102,14 @@ async fn a_replica_is_busy() {
 
 #[tokio::test]
 async fn a_temporary_server_error_is_reported_as_busy() {
-    let (proxy, store) = proxied(settings).await;
+    let (proxy, store) = proxied_store(settings).await;
     for line in [
         "LOADING Redis is loading",
         "CLUSTERDOWN no",
         "BUSY a script runs",
     ] {
-        proxy.set(scripts(Plan::script([Fault::redis(line)])));
-        let own_request = request(&fresh("busy"));
+        proxy.set_plan(for_script_calls(Plan::script([Fault::redis(line)])));
+        let own_request = request(&unique_key("busy"));
         let busy = store.claim(&own_request).await;
         assert!(matches!(busy, Err(StoreError::Busy(_))), "{line}: {busy:?}");
         assert!(is_owner(&store.claim(&own_request).await), "{line}");
@@ -136,8 +136,8 @@ async fn flushed_scripts_cost_one_extra_round_trip_once() {
 
 #[tokio::test]
 async fn every_call_takes_one_round_trip() {
-    let (proxy, store) = proxied(settings).await;
-    let own_request = request(&fresh("trips"));
+    let (proxy, store) = proxied_store(settings).await;
+    let own_request = request(&unique_key("trips"));
     let settlement = settlement(&own_request);
     // The first round only loads every script into the server.
     for warm in [true, false] {
@@ -162,11 +162,11 @@ async fn every_call_takes_one_round_trip() {
 #[tokio::test]
 async fn a_disconnect_before_the_response_is_ambiguous_and_a_retry_with_the_same_token_is_granted()
 {
-    let (proxy, store) = proxied(settings).await;
+    let (proxy, store) = proxied_store(settings).await;
     for fault in [Fault::CutAfter, Fault::CutBefore] {
         let was_done = fault == Fault::CutAfter;
-        proxy.set(scripts(Plan::script([fault])));
-        let own_request = request(&fresh("cut"));
+        proxy.set_plan(for_script_calls(Plan::script([fault])));
+        let own_request = request(&unique_key("cut"));
         let lost = store.claim(&own_request).await;
         assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
         let recorded = store
@@ -183,11 +183,11 @@ async fn a_disconnect_before_the_response_is_ambiguous_and_a_retry_with_the_same
 
 #[tokio::test]
 async fn an_interrupted_settlement_is_safe_to_retry() {
-    let (proxy, store) = proxied(settings).await;
-    let own_request = request(&fresh("cut-settle"));
+    let (proxy, store) = proxied_store(settings).await;
+    let own_request = request(&unique_key("cut-settle"));
     store.claim(&own_request).await.unwrap();
     let settlement = settlement(&own_request);
-    proxy.set(scripts(Plan::script([Fault::CutAfter])));
+    proxy.set_plan(for_script_calls(Plan::script([Fault::CutAfter])));
     let lost = store.settle(&settlement).await;
     assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
     store.settle(&settlement).await.unwrap();
@@ -210,13 +210,13 @@ async fn a_connection_that_was_never_made_sent_nothing() {
 
 #[tokio::test]
 async fn a_missing_response_is_ambiguous_and_the_next_call_succeeds() {
-    let (proxy, store) = proxied(short_timeout_settings).await;
-    proxy.set(scripts(Plan::script([Fault::Blackhole])));
-    let own_request = request(&fresh("silence"));
+    let (proxy, store) = proxied_store(short_timeout_settings).await;
+    proxy.set_plan(for_script_calls(Plan::script([Fault::Blackhole])));
+    let own_request = request(&unique_key("silence"));
     let started = Instant::now();
     let lost = store.claim(&own_request).await;
     assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
-    assert!(started.elapsed() >= CALL);
+    assert!(started.elapsed() >= CALL_TIMEOUT);
     assert!(
         is_owner(&store.claim(&own_request).await),
         "over a new connection"
@@ -225,10 +225,10 @@ async fn a_missing_response_is_ambiguous_and_the_next_call_succeeds() {
 
 #[tokio::test]
 async fn a_cancelled_call_also_discards_the_unresponsive_connection() {
-    let (proxy, store) = proxied(short_timeout_settings).await;
-    proxy.set(scripts(Plan::script([Fault::Blackhole])));
-    let own_request = request(&fresh("impatient"));
-    let wait_limit = CALL * 3 / 4;
+    let (proxy, store) = proxied_store(short_timeout_settings).await;
+    proxy.set_plan(for_script_calls(Plan::script([Fault::Blackhole])));
+    let own_request = request(&unique_key("impatient"));
+    let wait_limit = CALL_TIMEOUT * 3 / 4;
     assert!(
         tokio::time::timeout(wait_limit, store.claim(&own_request))
             .await
@@ -239,7 +239,7 @@ async fn a_cancelled_call_also_discards_the_unresponsive_connection() {
 }
 
 #[tokio::test]
-async fn a_stopped_server_is_ambiguous_and_comes_back() {
+async fn a_call_to_a_stopped_server_is_ambiguous_and_calls_succeed_after_it_resumes() {
     let redis = server(&[]);
     let store = store(short_timeout_settings(redis.url()));
     let own_request = request("t.s.stopped");
@@ -267,7 +267,7 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
     let own_request = request("t.s.waits");
     let settlement = settlement(&own_request);
     store.claim(&own_request).await.unwrap();
-    confirmed(&store, &settlement).await;
+    settle_until_replicated(&store, &settlement).await;
     let replicated = replica
         .execute(&["HGET", &server_key(&own_request.key), "state"])
         .unwrap();
@@ -276,7 +276,7 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
     // Settling an already settled record still writes to it, because `WAIT` covers only writes made on the same
     // connection.
     primary.execute(&["CONFIG", "RESETSTAT"]).unwrap();
-    confirmed(&store, &settlement).await;
+    settle_until_replicated(&store, &settlement).await;
     let stats = primary.execute(&["INFO", "commandstats"]).unwrap();
     assert!(stats.contains("cmdstat_hset:"), "{stats}");
 
@@ -290,7 +290,7 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
         store.settle(&late).await.unwrap(),
         Replication::UnderReplicated
     );
-    assert!(started.elapsed() >= CALL);
+    assert!(started.elapsed() >= CALL_TIMEOUT);
     let stored = store
         .get_claim("t.s.late")
         .await
@@ -305,7 +305,11 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
             Replication::UnderReplicated
         );
     }
-    assert!(started.elapsed() < CALL / 2, "{:?}", started.elapsed());
+    assert!(
+        started.elapsed() < CALL_TIMEOUT / 2,
+        "{:?}",
+        started.elapsed()
+    );
     // After a second, one call waits for the replica again, without blocking other calls.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let slow = store.settle(&late);
@@ -315,16 +319,19 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
         started.elapsed()
     });
     assert_eq!(settle_result.unwrap(), Replication::UnderReplicated);
-    assert!(lookup < CALL / 2 && started.elapsed() >= CALL, "{lookup:?}");
+    assert!(
+        lookup < CALL_TIMEOUT / 2 && started.elapsed() >= CALL_TIMEOUT,
+        "{lookup:?}"
+    );
     replica.signal(Signal::CONT).unwrap();
-    confirmed(&store, &late).await;
+    settle_until_replicated(&store, &late).await;
 }
 
 /// Repeats the settle call until the replicas confirm it.
-async fn confirmed(store: &RedisStore, settlement: &Settlement) {
+async fn settle_until_replicated(store: &RedisStore, settlement: &Settlement) {
     let repeat = async {
         while store.settle(settlement).await.ok() != Some(Replication::Durable) {
-            tokio::time::sleep(CALL / 10).await;
+            tokio::time::sleep(CALL_TIMEOUT / 10).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(30), repeat)

@@ -2,7 +2,7 @@
 //! expire exactly on time, not a millisecond earlier or later.
 
 use super::bench::shared;
-use crate::contract::fresh;
+use crate::contract::unique_key;
 
 /// The time that is substituted into the scripts, in milliseconds since the Unix epoch.
 const NOW: u64 = 1_900_000_000_500;
@@ -36,7 +36,7 @@ fn outcome(reply: &[String]) -> &str {
 }
 
 /// Writes a settled record that expires at Unix time 1,900,000,001.
-fn settled(key: &str) {
+fn write_settled_record(key: &str) {
     let end = (NOW / 1000 + 1).to_string();
     let record = [
         "0",
@@ -54,25 +54,25 @@ fn settled(key: &str) {
     run(SETTLE, NOW, key, &record);
 }
 
-const END: u64 = (NOW / 1000 + 1) * 1000;
+const EXPIRY_MS: u64 = (NOW / 1000 + 1) * 1000;
 
 #[test]
 fn the_server_time_is_reported_to_the_millisecond() {
-    assert_eq!(claim(NOW, &fresh("ms"), "a")[0], NOW.to_string());
+    assert_eq!(claim(NOW, &unique_key("ms"), "a")[0], NOW.to_string());
 }
 
 #[test]
 fn a_lease_expires_exactly_at_its_deadline() {
-    let key = fresh("lease");
+    let key = unique_key("lease");
     assert_eq!(outcome(&claim(NOW, &key, "a")), "owner");
-    let early = claim(NOW + 199, &key, "b");
-    assert_eq!(early[1..], ["in flight", "1", "a"]);
+    let early_reply = claim(NOW + 199, &key, "b");
+    assert_eq!(early_reply[1..], ["in flight", "1", "a"]);
     assert_eq!(outcome(&claim(NOW + 200, &key, "b")), "owner");
 }
 
 #[test]
 fn a_ttl_is_rounded_up_to_whole_seconds() {
-    let key = fresh("life");
+    let key = unique_key("life");
     claim(NOW, &key, "a");
     let end = shared().execute(&["HGET", &key, "expires_at"]).unwrap();
     assert_eq!(end, (NOW / 1000 + 61).to_string());
@@ -80,19 +80,19 @@ fn a_ttl_is_rounded_up_to_whole_seconds() {
 
 #[test]
 fn a_record_expires_exactly_at_its_deadline_for_every_call() {
-    let key = fresh("end");
-    settled(&key);
-    assert_eq!(outcome(&claim(END - 1, &key, "b")), "duplicate");
-    assert!(run(LOOKUP_SCRIPT, END - 1, &key, &[]).len() > 1);
-    assert_eq!(run(LOOKUP_SCRIPT, END, &key, &[]).len(), 1);
-    assert_eq!(run(FORGET, END, &key, &["0", "b"])[1], "0");
-    assert_eq!(outcome(&claim(END, &key, "b")), "owner");
+    let key = unique_key("end");
+    write_settled_record(&key);
+    assert_eq!(outcome(&claim(EXPIRY_MS - 1, &key, "b")), "duplicate");
+    assert!(run(LOOKUP_SCRIPT, EXPIRY_MS - 1, &key, &[]).len() > 1);
+    assert_eq!(run(LOOKUP_SCRIPT, EXPIRY_MS, &key, &[]).len(), 1);
+    assert_eq!(run(FORGET, EXPIRY_MS, &key, &["0", "b"])[1], "0");
+    assert_eq!(outcome(&claim(EXPIRY_MS, &key, "b")), "owner");
 }
 
 #[test]
 fn a_settlement_overwrites_a_record_that_has_just_expired() {
-    let key = fresh("again");
-    settled(&key);
+    let key = unique_key("again");
+    write_settled_record(&key);
     let record = [
         "0",
         "2000000000",
@@ -102,6 +102,6 @@ fn a_settlement_overwrites_a_record_that_has_just_expired() {
         "generation",
         "0",
     ];
-    assert_eq!(outcome(&run(SETTLE, END - 1, &key, &record)), "kept");
-    assert_eq!(outcome(&run(SETTLE, END, &key, &record)), "settled");
+    assert_eq!(outcome(&run(SETTLE, EXPIRY_MS - 1, &key, &record)), "kept");
+    assert_eq!(outcome(&run(SETTLE, EXPIRY_MS, &key, &record)), "settled");
 }

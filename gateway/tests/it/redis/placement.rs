@@ -9,7 +9,7 @@ use hookgate_redis::{RedisSettings, RedisStore};
 use super::{server, server_key, settings, store};
 use crate::contract::{long_lease_request, request};
 
-async fn owns(store: &RedisStore, key: &str) {
+async fn assert_claim_granted(store: &RedisStore, key: &str) {
     let claimed = store.claim(&long_lease_request(key)).await;
     assert!(matches!(claimed, Ok(ClaimResult::Owner(_))), "{claimed:?}");
 }
@@ -22,7 +22,7 @@ fn has_key(node: &Redis, key: &str) -> bool {
 #[tokio::test]
 async fn a_claim_follows_its_slot_while_it_moves_and_afterwards() {
     let cluster = RedisCluster::start().unwrap_or_else(|error| panic!("{error}"));
-    follows_a_moving_slot(&cluster).await;
+    assert_follows_moving_slot(&cluster).await;
 }
 
 /// A server that is set to announce a host name but has none redirects clients to `?:PORT`.
@@ -38,7 +38,7 @@ async fn a_claim_reaches_servers_whose_hostnames_are_missing() {
     for node in &cluster.nodes {
         node.execute(&by_name).unwrap();
     }
-    follows_a_moving_slot(&cluster).await;
+    assert_follows_moving_slot(&cluster).await;
 
     // A node that has never met another node does not know its own address either.
     let single_node = server(&["--cluster-enabled", "yes", "--cluster-port", FREE_PORT]);
@@ -53,56 +53,59 @@ async fn a_claim_reaches_servers_whose_hostnames_are_missing() {
         cluster: true,
         ..settings(single_node.url())
     });
-    owns(&store, "t.s.alone").await;
+    assert_claim_granted(&store, "t.s.alone").await;
 }
 
-async fn follows_a_moving_slot(cluster: &RedisCluster) {
+async fn assert_follows_moving_slot(cluster: &RedisCluster) {
     let store = store(RedisSettings {
         cluster: true,
         ..settings(cluster.url())
     });
     let key = |name: &str| format!("t.s.{{tag}}-{name}");
-    owns(&store, &key("before")).await;
+    assert_claim_granted(&store, &key("before")).await;
     let home = cluster
         .nodes
         .iter()
         .position(|node| has_key(node, &key("before")));
     let home = home.unwrap();
-    let from = &cluster.nodes[home];
-    let to = &cluster.nodes[(home + 1) % 3];
-    let slot = from
+    let source_node = &cluster.nodes[home];
+    let target_node = &cluster.nodes[(home + 1) % 3];
+    let slot = source_node
         .execute(&["CLUSTER", "KEYSLOT", &server_key(&key("before"))])
         .unwrap();
     let id = |node: &Redis| node.execute(&["CLUSTER", "MYID"]).unwrap();
 
-    to.execute(&["CLUSTER", "SETSLOT", &slot, "IMPORTING", &id(from)])
+    target_node
+        .execute(&["CLUSTER", "SETSLOT", &slot, "IMPORTING", &id(source_node)])
         .unwrap();
-    from.execute(&["CLUSTER", "SETSLOT", &slot, "MIGRATING", &id(to)])
+    source_node
+        .execute(&["CLUSTER", "SETSLOT", &slot, "MIGRATING", &id(target_node)])
         .unwrap();
-    owns(&store, &key("asked")).await;
+    assert_claim_granted(&store, &key("asked")).await;
     assert!(
-        has_key(to, &key("asked")),
+        has_key(target_node, &key("asked")),
         "a new key of a moving slot is made at its new home"
     );
-    let again = store.claim(&request(&key("before"))).await;
+    let claim_while_moving = store.claim(&request(&key("before"))).await;
     assert!(
-        matches!(again, Ok(ClaimResult::InFlight { .. })),
-        "{again:?}"
+        matches!(claim_while_moving, Ok(ClaimResult::InFlight { .. })),
+        "{claim_while_moving:?}"
     );
 
-    let port = to.address().port().to_string();
+    let port = target_node.address().port().to_string();
     let old = server_key(&key("before"));
-    from.execute(&["MIGRATE", "127.0.0.1", &port, &old, "0", "5000"])
+    source_node
+        .execute(&["MIGRATE", "127.0.0.1", &port, &old, "0", "5000"])
         .unwrap();
-    for node in [to, from] {
-        node.execute(&["CLUSTER", "SETSLOT", &slot, "NODE", &id(to)])
+    for node in [target_node, source_node] {
+        node.execute(&["CLUSTER", "SETSLOT", &slot, "NODE", &id(target_node)])
             .unwrap();
     }
-    owns(&store, &key("moved")).await;
-    let moved = store.claim(&request(&key("before"))).await;
+    assert_claim_granted(&store, &key("moved")).await;
+    let claim_after_move = store.claim(&request(&key("before"))).await;
     assert!(
-        matches!(moved, Ok(ClaimResult::InFlight { .. })),
-        "{moved:?}"
+        matches!(claim_after_move, Ok(ClaimResult::InFlight { .. })),
+        "{claim_after_move:?}"
     );
 }
 
@@ -137,7 +140,7 @@ async fn a_failover_by_sentinel_is_followed() {
         ..settings(sentinel.server().url())
     };
     let store = store(by_sentinel.clone());
-    owns(&store, "t.s.before").await;
+    assert_claim_granted(&store, "t.s.before").await;
     assert!(has_key(&primary, "t.s.before"));
 
     promote(&sentinel).await;

@@ -21,7 +21,7 @@ const DEADLINE: Duration = Duration::from_secs(20);
 const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts a server that accepts connections and never responds.
-async fn silent() -> SocketAddr {
+async fn start_unresponsive_server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -35,18 +35,18 @@ async fn silent() -> SocketAddr {
 
 /// Starts a proxy to `to` that waits for `after` before it serves each new connection. Returns the proxy's address and
 /// a connection counter.
-async fn slow(to: SocketAddr, after: Duration) -> (SocketAddr, Arc<AtomicUsize>) {
+async fn start_slow_proxy(to: SocketAddr, after: Duration) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let count = Arc::new(AtomicUsize::new(0));
-    let counted = Arc::clone(&count);
+    let connection_count = Arc::clone(&count);
     tokio::spawn(async move {
         while let Ok((mut from, _)) = listener.accept().await {
-            counted.fetch_add(1, Ordering::SeqCst);
+            connection_count.fetch_add(1, Ordering::SeqCst);
             tokio::spawn(async move {
                 tokio::time::sleep(after).await;
-                let mut to = TcpStream::connect(to).await.unwrap();
-                let _ = tokio::io::copy_bidirectional(&mut from, &mut to).await;
+                let mut upstream = TcpStream::connect(to).await.unwrap();
+                let _ = tokio::io::copy_bidirectional(&mut from, &mut upstream).await;
             });
         }
     });
@@ -68,7 +68,7 @@ fn is_owner(claimed: &Result<ClaimResult, StoreError>) -> bool {
 async fn an_unresponsive_sentinel_delays_no_claim_while_another_is_healthy() {
     let primary = server(&[]);
     let sentinel = Sentinel::start(&primary).unwrap_or_else(|error| panic!("{error}"));
-    let silent = format!("redis://{}", silent().await);
+    let silent = format!("redis://{}", start_unresponsive_server().await);
     let nodes = vec![silent.clone(), sentinel.server().url(), silent];
     let store = store(RedisSettings {
         sentinel_master: Some("main".into()),
@@ -92,7 +92,8 @@ async fn an_unresponsive_sentinel_delays_no_claim_while_another_is_healthy() {
 #[tokio::test]
 async fn cancelled_calls_do_not_force_the_next_call_to_reconnect() {
     let redis = server(&[]);
-    let (address, connections) = slow(redis.address(), Duration::from_millis(600)).await;
+    let (address, connections) =
+        start_slow_proxy(redis.address(), Duration::from_millis(600)).await;
     let store = store(long_timeout_settings(vec![format!("redis://{address}")]));
     let claimed = async {
         for n in 0.. {
@@ -114,7 +115,7 @@ async fn cancelled_calls_do_not_force_the_next_call_to_reconnect() {
 async fn connections_for_replica_waits_are_opened_with_the_first_connection() {
     let redis = server(&[]);
     for (replicas, expected) in [(1, 9), (0, 1)] {
-        let (address, connections) = slow(redis.address(), Duration::ZERO).await;
+        let (address, connections) = start_slow_proxy(redis.address(), Duration::ZERO).await;
         let store = store(RedisSettings {
             wait_replicas: replicas,
             ..long_timeout_settings(vec![format!("redis://{address}")])

@@ -15,7 +15,7 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::bench::shared;
 use super::{settings, store};
-use crate::contract::{accepted, fresh, open, request};
+use crate::contract::{accepted_claim, processing_claim, request, unique_key};
 
 const SEQUENCES: u64 = 150;
 const STEPS: usize = 14;
@@ -47,22 +47,22 @@ enum Call {
 }
 
 impl Run {
-    fn token(&mut self) -> ClaimToken {
+    fn random_token(&mut self) -> ClaimToken {
         self.tokens[self.random.usize(..self.tokens.len())]
     }
 
     /// Returns a content digest, which occasionally differs from the usual one.
-    fn content(&mut self) -> String {
+    fn random_content(&mut self) -> String {
         ["00", "00", "00", "11"][self.random.usize(..4)].repeat(32)
     }
 
-    fn call(&mut self) -> Call {
+    fn random_call(&mut self) -> Call {
         let generation = self.random.u32(..3);
         match self.random.u32(..10) {
-            0..=3 => Call::Claim(Box::new(self.claim())),
-            4..=6 => Call::Settle(Box::new(self.settlement(generation))),
-            7 => Call::Release(self.token(), Release::Delete),
-            8 => Call::Release(self.token(), Release::EndLease),
+            0..=3 => Call::Claim(Box::new(self.random_claim())),
+            4..=6 => Call::Settle(Box::new(self.random_settlement(generation))),
+            7 => Call::Release(self.random_token(), Release::Delete),
+            8 => Call::Release(self.random_token(), Release::EndLease),
             _ => Call::Forget(ReopenRequest {
                 generation,
                 queue: self.random.bool().then(|| "now".into()),
@@ -70,26 +70,26 @@ impl Run {
         }
     }
 
-    fn claim(&mut self) -> hookgate_backend::store::ClaimRequest {
+    fn random_claim(&mut self) -> hookgate_backend::store::ClaimRequest {
         let leases = [0, 20, 20, 3600].map(Duration::from_secs);
         let mut claim = request(&self.key);
-        claim.token = self.token();
+        claim.token = self.random_token();
         claim.lease = leases[self.random.usize(..4)];
         claim.group = format!("g{}", self.random.u32(..3));
-        claim.take_over = self.random.bool().then(|| self.token());
+        claim.take_over = self.random.bool().then(|| self.random_token());
         claim.queue = format!("q{}", self.random.u32(..2));
-        claim.content.digest = self.content();
-        claim.content.version_1 = self.random.bool().then(|| self.content());
+        claim.content.digest = self.random_content();
+        claim.content.version_1 = self.random.bool().then(|| self.random_content());
         claim.any_content = self.random.bool();
         claim
     }
 
-    fn settlement(&mut self, generation: u32) -> Settlement {
-        let token = self.token();
+    fn random_settlement(&mut self, generation: u32) -> Settlement {
+        let token = self.random_token();
         let response_body = self.random.u32(..1000).to_string();
         let mut claim = match self.random.u32(..4) {
-            0 => open(self.now, token, generation),
-            _ => accepted(self.now, token, generation, &response_body),
+            0 => processing_claim(self.now, token, generation),
+            _ => accepted_claim(self.now, token, generation, &response_body),
         };
         match self.random.u32(..4) {
             // This record is already expired when it is written.
@@ -97,7 +97,7 @@ impl Run {
             _ => claim.lease_until = [0, self.now + 20_000][self.random.usize(..2)],
         }
         claim.version = self.random.u32(1..=2);
-        claim.body_sha256 = self.content();
+        claim.body_sha256 = self.random_content();
         Settlement {
             key: self.key.clone(),
             claim,
@@ -106,8 +106,8 @@ impl Run {
 }
 
 /// Makes a call on one store. Returns the result and the record afterwards.
-async fn make(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Claim>) {
-    let seen = match call {
+async fn apply_call(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Claim>) {
+    let observed = match call {
         Call::Claim(request) => match on.claim(request).await.unwrap() {
             ClaimResult::Owner(grant) => {
                 let facts = (grant.generation, grant.group, grant.queue);
@@ -127,29 +127,29 @@ async fn make(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Cla
         }
         Call::Forget(reopen) => Seen::Forgotten(on.forget(key, reopen).await.unwrap()),
     };
-    (seen, on.get_claim(key).await.unwrap())
+    (observed, on.get_claim(key).await.unwrap())
 }
 
 /// Returns `claim` with the fields that cannot be identical in two stores copied from `other`, provided that they are
 /// close enough. These fields are the timestamps and the random tokens that `forget` generates.
 fn align_with(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
     // Leases expire either immediately or in 20 s, so a threshold of 5 s separates the two cases.
-    let soon = SystemClock.wall_ms() + 5000;
-    let mut near = claim.clone();
+    let check_time = SystemClock.wall_ms() + 5000;
+    let mut aligned_claim = claim.clone();
     let take = |value: &mut u64, other: u64, tolerance: u64| {
         if value.abs_diff(other) <= tolerance {
             *value = other;
         }
     };
-    take(&mut near.first_at, other.first_at, 10_000);
-    take(&mut near.expires_at, other.expires_at, 10);
-    if claim.lease_left(soon).is_some() == other.lease_left(soon).is_some() {
-        take(&mut near.lease_until, other.lease_until, 10_000);
+    take(&mut aligned_claim.first_at, other.first_at, 10_000);
+    take(&mut aligned_claim.expires_at, other.expires_at, 10);
+    if claim.lease_left(check_time).is_some() == other.lease_left(check_time).is_some() {
+        take(&mut aligned_claim.lease_until, other.lease_until, 10_000);
     }
     if !tokens.contains(&claim.token) && !tokens.contains(&other.token) {
-        near.token = other.token;
+        aligned_claim.token = other.token;
     }
-    near
+    aligned_claim
 }
 
 #[tokio::test]
@@ -159,14 +159,14 @@ async fn random_sequences_match_the_claim_rules() {
     for seed in 0..SEQUENCES {
         let mut run = Run {
             random: fastrand::Rng::with_seed(seed),
-            key: fresh("rules"),
+            key: unique_key("rules"),
             tokens: (0..3).map(|_| ClaimToken::new()).collect(),
             now: SystemClock.wall_ms(),
         };
         for step in 0..STEPS {
-            let call = run.call();
-            let (seen, found) = make(&call, &run.key, &redis).await;
-            let (expected, record) = make(&call, &run.key, &memory).await;
+            let call = run.random_call();
+            let (seen, found) = apply_call(&call, &run.key, &redis).await;
+            let (expected, record) = apply_call(&call, &run.key, &memory).await;
             let seen = match (seen, &expected) {
                 (Seen::Duplicate(seen), Seen::Duplicate(expected)) => {
                     Seen::Duplicate(Box::new(align_with(&seen, expected, &run.tokens)))

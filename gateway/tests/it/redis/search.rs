@@ -6,7 +6,7 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_redis::{Password, RedisSettings};
 
 use super::{server, settings, store};
-use crate::contract::{accepted, event};
+use crate::contract::{accepted_claim, event};
 
 #[tokio::test]
 async fn a_search_reads_every_page_under_a_prefix_with_glob_characters() {
@@ -15,7 +15,7 @@ async fn a_search_reads_every_page_under_a_prefix_with_glob_characters() {
         key_prefix: r"[a]*?\:".into(),
         ..settings(redis.url())
     });
-    let claim = accepted(SystemClock.wall_ms(), ClaimToken::new(), 0, "first");
+    let claim = accepted_claim(SystemClock.wall_ms(), ClaimToken::new(), 0, "first");
     for number in 0..1200 {
         let name = format!("t/s/{number}~{}", claim.body_sha256);
         let key = event(&name).claim_key().to_owned();

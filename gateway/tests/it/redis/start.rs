@@ -7,7 +7,7 @@ use hookgate_redis::{Password, RedisOpenError, RedisSettings, RedisStore};
 
 use super::bench::shared;
 use super::{server, server_key, settings, skew, store};
-use crate::contract::{accepted, fresh, request};
+use crate::contract::{accepted_claim, request, unique_key};
 
 async fn open(settings: RedisSettings) -> Result<RedisStore, RedisOpenError> {
     RedisStore::open(settings, skew()).await
@@ -80,7 +80,7 @@ async fn persistence_is_reported_and_required_if_configured() {
 }
 
 #[tokio::test]
-async fn a_server_that_cannot_take_a_claim_is_rejected() {
+async fn a_server_that_cannot_store_a_claim_is_rejected_at_startup() {
     let full = server(&["--maxmemory", "1"]);
     let message = startup_error(settings(full.url())).await;
     assert!(message.starts_with("a test claim failed"), "{message}");
@@ -200,7 +200,7 @@ async fn a_cluster_is_distinguished_from_a_single_server() {
 }
 
 #[tokio::test]
-async fn tls_trusts_the_authorities_that_were_named() {
+async fn tls_trusts_the_configured_certificate_authorities() {
     let files = tempfile::tempdir().unwrap();
     let path = |name: &str| files.path().join(name).display().to_string();
     for name in ["own", "other"] {
@@ -242,7 +242,7 @@ async fn tls_trusts_the_authorities_that_were_named() {
 #[tokio::test]
 async fn a_record_is_human_readable_and_expires_automatically() {
     let store = store(settings(shared().url()));
-    let own_request = request(&fresh("readable"));
+    let own_request = request(&unique_key("readable"));
     assert!(matches!(
         store.claim(&own_request).await,
         Ok(ClaimResult::Owner(_))
@@ -266,7 +266,7 @@ async fn a_record_is_human_readable_and_expires_automatically() {
     };
     let expires_at: u64 = field("expires_at").parse().unwrap();
     assert_eq!(ends(), (expires_at + 60) * 1000);
-    let settled = accepted(
+    let settled = accepted_claim(
         field("first_at").parse().unwrap(),
         own_request.token,
         0,
@@ -289,6 +289,6 @@ async fn every_response_includes_the_server_time() {
     skew.observe(0, 0, 3_600_000, std::time::Duration::ZERO);
     assert!(skew.magnitude().as_secs() > 0);
     let store = RedisStore::connect(settings(shared().url()), std::sync::Arc::clone(&skew));
-    store.unwrap().get_claim(&fresh("time")).await.unwrap();
+    store.unwrap().get_claim(&unique_key("time")).await.unwrap();
     assert_eq!(skew.magnitude().as_millis(), 0);
 }

@@ -145,7 +145,7 @@ impl Drop for DynamoProxy {
 
 impl Stall {
     /// Waits until a request is stalled. Call this only once.
-    pub async fn reached(&mut self) {
+    pub async fn until_reached(&mut self) {
         let _ = (&mut self.reached).await;
     }
 }
@@ -179,7 +179,7 @@ impl State {
     }
 
     /// Opens a transaction, or returns the response that cancels it.
-    fn begin(&mut self, client: SocketAddr, request: &Request) -> Option<Vec<u8>> {
+    fn begin_transaction(&mut self, client: SocketAddr, request: &Request) -> Option<Vec<u8>> {
         const THROTTLED: &str = "ThrottlingError";
         const CONFLICT: &str = "TransactionConflict";
         let items: Vec<ItemId> = request
@@ -220,8 +220,8 @@ impl State {
     }
 
     fn bill_read(&mut self, response: &Value) {
-        let listed = response["Items"].as_array().into_iter().flatten();
-        let sizes: Vec<usize> = listed
+        let items = response["Items"].as_array().into_iter().flatten();
+        let sizes: Vec<usize> = items
             .chain(response.get("Item"))
             .map(units::item_size)
             .collect();
@@ -261,13 +261,13 @@ async fn serve(
     server.set_nodelay(true)?;
     let mut buffer = Vec::new();
     while let Some(bytes) = read(&mut client, &mut buffer, |bytes, _| {
-        Protocol::Http.request(bytes)
+        Protocol::Http.request_length(bytes)
     })
     .await?
     {
         let request = Request::parse(bytes);
         let rejection = if request.is_transaction() {
-            lock(&state).begin(address, &request)
+            lock(&state).begin_transaction(address, &request)
         } else {
             lock(&state).reject(&request)
         };
@@ -334,7 +334,7 @@ async fn exchange(server: &mut TcpStream, request: &[u8]) -> io::Result<Vec<u8>>
     server.write_all(request).await?;
     let mut buffer = Vec::new();
     let response = read(server, &mut buffer, |bytes, is_eof| {
-        Protocol::Http.reply(request, bytes, is_eof)
+        Protocol::Http.reply_length(request, bytes, is_eof)
     })
     .await?;
     response.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))

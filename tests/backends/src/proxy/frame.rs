@@ -11,20 +11,20 @@ pub enum Protocol {
 
 impl Protocol {
     /// Returns the length of the first request in `bytes`, or `None` if it is incomplete.
-    pub(super) fn request(self, bytes: &[u8]) -> Option<usize> {
+    pub(super) fn request_length(self, bytes: &[u8]) -> Option<usize> {
         match self {
-            Self::Http => http(bytes, Body::None, false),
-            Self::Redis => resp(bytes),
+            Self::Http => http_message_length(bytes, Body::None, false),
+            Self::Redis => resp_length(bytes),
         }
     }
 
     /// Returns the length of the first response in `bytes`, or `None` if it is incomplete. `is_eof` means that the
     /// server will send no more data.
-    pub(super) fn reply(self, request: &[u8], bytes: &[u8], is_eof: bool) -> Option<usize> {
+    pub(super) fn reply_length(self, request: &[u8], bytes: &[u8], is_eof: bool) -> Option<usize> {
         match self {
-            Self::Redis => resp(bytes),
-            Self::Http if request.starts_with(b"HEAD ") || is_bodiless(bytes) => head(bytes),
-            Self::Http => http(bytes, Body::UntilEnd, is_eof),
+            Self::Redis => resp_length(bytes),
+            Self::Http if request.starts_with(b"HEAD ") || is_bodiless(bytes) => head_length(bytes),
+            Self::Http => http_message_length(bytes, Body::UntilEnd, is_eof),
         }
     }
 
@@ -53,7 +53,7 @@ enum Body {
 }
 
 /// Returns the length of the HTTP header section, including the blank line that ends it.
-pub(super) fn head(bytes: &[u8]) -> Option<usize> {
+pub(super) fn head_length(bytes: &[u8]) -> Option<usize> {
     let end = bytes.windows(4).position(|four| four == b"\r\n\r\n")?;
     Some(end + 4)
 }
@@ -63,12 +63,12 @@ fn is_bodiless(reply: &[u8]) -> bool {
     matches!(status, Some(b"204" | b"304"))
 }
 
-fn http(bytes: &[u8], without_length: Body, is_eof: bool) -> Option<usize> {
-    let head = head(bytes)?;
+fn http_message_length(bytes: &[u8], without_length: Body, is_eof: bool) -> Option<usize> {
+    let head = head_length(bytes)?;
     let length = header(bytes, "content-length").and_then(|length| length.parse::<usize>().ok());
     let chunked = header(bytes, "transfer-encoding").is_some_and(|coding| coding == "chunked");
     match (length, without_length) {
-        _ if chunked => chunks(bytes, head),
+        _ if chunked => chunked_body_end(bytes, head),
         (Some(length), _) => (bytes.len() >= head + length).then_some(head + length),
         (None, Body::None) => Some(head),
         (None, Body::UntilEnd) => is_eof.then_some(bytes.len()),
@@ -76,21 +76,21 @@ fn http(bytes: &[u8], without_length: Body, is_eof: bool) -> Option<usize> {
 }
 
 /// Returns the offset of the end of a chunked body, including its trailers.
-fn chunks(bytes: &[u8], mut at: usize) -> Option<usize> {
+fn chunked_body_end(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
-        let (line, next) = line(bytes, at)?;
+        let (line, next) = read_line(bytes, at)?;
         let size = line.split(';').next().unwrap_or_default().trim();
         let size = usize::from_str_radix(size, 16).ok()?;
         if size == 0 {
-            return trailers(bytes, next);
+            return trailers_end(bytes, next);
         }
         at = next + size + 2;
     }
 }
 
-fn trailers(bytes: &[u8], mut at: usize) -> Option<usize> {
+fn trailers_end(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
-        let (line, next) = line(bytes, at)?;
+        let (line, next) = read_line(bytes, at)?;
         at = next;
         if line.is_empty() {
             return Some(at);
@@ -100,14 +100,14 @@ fn trailers(bytes: &[u8], mut at: usize) -> Option<usize> {
 
 /// Returns a header's value.
 fn header(bytes: &[u8], name: &str) -> Option<String> {
-    let head = String::from_utf8_lossy(&bytes[..head(bytes)?]).into_owned();
+    let head = String::from_utf8_lossy(&bytes[..head_length(bytes)?]).into_owned();
     let mut headers = head.lines().filter_map(|line| line.split_once(':'));
     let (_, value) = headers.find(|(key, _)| key.eq_ignore_ascii_case(name))?;
     Some(value.trim().to_owned())
 }
 
 /// Returns the line that starts at offset `at`, and the offset of the next line.
-fn line(bytes: &[u8], at: usize) -> Option<(&str, usize)> {
+fn read_line(bytes: &[u8], at: usize) -> Option<(&str, usize)> {
     let rest = bytes.get(at..)?;
     let end = rest.windows(2).position(|two| two == b"\r\n")?;
     let line = std::str::from_utf8(&rest[..end]).ok()?;
@@ -115,13 +115,13 @@ fn line(bytes: &[u8], at: usize) -> Option<(&str, usize)> {
 }
 
 /// Returns the length of the first RESP value in `bytes`.
-fn resp(bytes: &[u8]) -> Option<usize> {
-    value(bytes, 0)
+fn resp_length(bytes: &[u8]) -> Option<usize> {
+    resp_value_end(bytes, 0)
 }
 
 /// Returns the end offset of the RESP value that starts at offset `at`.
-fn value(bytes: &[u8], at: usize) -> Option<usize> {
-    let (line, next) = line(bytes, at)?;
+fn resp_value_end(bytes: &[u8], at: usize) -> Option<usize> {
+    let (line, next) = read_line(bytes, at)?;
     let (mark, rest) = line.split_at_checked(1)?;
     let count = rest.parse::<usize>().ok();
     let parts = match (mark, count) {
@@ -134,7 +134,7 @@ fn value(bytes: &[u8], at: usize) -> Option<usize> {
         // Simple values and null values have no nested parts.
         _ => 0,
     };
-    (0..parts).try_fold(next, |at, _| value(bytes, at))
+    (0..parts).try_fold(next, |at, _| resp_value_end(bytes, at))
 }
 
 #[cfg(test)]
@@ -142,8 +142,8 @@ mod tests {
     use super::*;
 
     /// Asserts that the response is recognized as complete at its last byte and not earlier.
-    fn ends_with(protocol: Protocol, whole: &[u8]) {
-        let length = |bytes| protocol.reply(b"POST / HTTP/1.1", bytes, false);
+    fn assert_frame_boundary(protocol: Protocol, whole: &[u8]) {
+        let length = |bytes| protocol.reply_length(b"POST / HTTP/1.1", bytes, false);
         for end in 0..whole.len() {
             assert_eq!(length(&whole[..end]), None, "{end}");
         }
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redis_value_ends_with_its_last_part() {
+    fn a_resp_frame_is_complete_only_after_its_last_element() {
         for value in [
             "+OK\r\n",
             "-ERR no\r\n",
@@ -163,7 +163,7 @@ mod tests {
             "*3\r\n$1\r\na\r\n*2\r\n:1\r\n$0\r\n\r\n*0\r\n",
             "%1\r\n+key\r\n*1\r\n_\r\n",
         ] {
-            ends_with(Protocol::Redis, value.as_bytes());
+            assert_frame_boundary(Protocol::Redis, value.as_bytes());
         }
     }
 
@@ -174,27 +174,27 @@ mod tests {
             "HTTP/1.1 204 No Content\r\n\r\n",
             "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nx: y\r\n\r\n",
         ] {
-            ends_with(Protocol::Http, response.as_bytes());
+            assert_frame_boundary(Protocol::Http, response.as_bytes());
         }
     }
 
     #[test]
     fn an_http_response_without_a_length_ends_with_its_connection() {
         let response = b"HTTP/1.0 200 OK\r\n\r\nabc";
-        assert_eq!(Protocol::Http.reply(b"GET /", response, false), None);
+        assert_eq!(Protocol::Http.reply_length(b"GET /", response, false), None);
         assert_eq!(
-            Protocol::Http.reply(b"GET /", response, true),
+            Protocol::Http.reply_length(b"GET /", response, true),
             Some(response.len())
         );
         let head = b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n";
         assert_eq!(
-            Protocol::Http.reply(b"HEAD /", head, false),
+            Protocol::Http.reply_length(b"HEAD /", head, false),
             Some(head.len())
         );
     }
 
     #[test]
-    fn a_request_is_named_by_its_operation() {
+    fn the_operation_name_is_parsed_from_a_request() {
         let redis = b"*2\r\n$7\r\nevalsha\r\n$1\r\nx\r\n";
         assert_eq!(Protocol::Redis.operation(redis), "EVALSHA");
         let aws = b"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.PutItem\r\n\r\n";

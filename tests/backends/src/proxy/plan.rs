@@ -103,20 +103,21 @@ impl Plan {
     }
 
     /// Returns whether to refuse the connection with index `number`.
-    pub(super) fn refuses(&mut self, number: u64) -> bool {
+    pub(super) fn refuses_connection(&mut self, number: u64) -> bool {
         match &mut self.mode {
             Way::Healthy => false,
             Way::Always(fault) => *fault == Fault::Refuse,
             Way::Script(faults) => {
-                let refused = faults.front() == Some(&Fault::Refuse);
-                if refused {
+                let is_refused = faults.front() == Some(&Fault::Refuse);
+                if is_refused {
                     faults.pop_front();
                 }
-                refused
+                is_refused
             }
             // Invert the seed, so that decisions about connections are independent of decisions about requests.
             Way::Random { seed, faults } => {
-                draw(!*seed, number, faults, |fault| *fault == Fault::Refuse) == Fault::Refuse
+                choose_fault(!*seed, number, faults, |fault| *fault == Fault::Refuse)
+                    == Fault::Refuse
             }
         }
     }
@@ -134,7 +135,7 @@ impl Plan {
             Way::Always(fault) => fault.clone(),
             Way::Script(faults) => faults.pop_front().unwrap_or(Fault::None),
             Way::Random { seed, faults } => {
-                draw(*seed, number, faults, |fault| *fault != Fault::Refuse)
+                choose_fault(*seed, number, faults, |fault| *fault != Fault::Refuse)
             }
         };
         Some((number, fault))
@@ -142,15 +143,20 @@ impl Plan {
 }
 
 /// Chooses the fault for index `number`. The result depends only on the seed and the index, not on earlier decisions.
-fn draw(seed: u64, number: u64, faults: &[(f64, Fault)], counts: impl Fn(&Fault) -> bool) -> Fault {
+fn choose_fault(
+    seed: u64,
+    number: u64,
+    faults: &[(f64, Fault)],
+    counts: impl Fn(&Fault) -> bool,
+) -> Fault {
     // Multiplying by a large odd constant maps consecutive indexes to unrelated seeds.
     let seed = seed ^ number.wrapping_mul(0x9E37_79B9_7F4A_7C15);
-    let mut left = fastrand::Rng::with_seed(seed).f64();
+    let mut random_value = fastrand::Rng::with_seed(seed).f64();
     for (probability, fault) in faults.iter().filter(|(_, fault)| counts(fault)) {
-        if left < *probability {
+        if random_value < *probability {
             return fault.clone();
         }
-        left -= probability;
+        random_value -= probability;
     }
     Fault::None
 }

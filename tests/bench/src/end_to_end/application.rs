@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::ms;
+use crate::as_millis;
 use crate::provider::{Events, Provider};
 use crate::queue::Result;
 
@@ -84,8 +84,8 @@ impl Application {
 
     /// Waits for all events that the provider has sent. Fails unless each arrives exactly once.
     pub async fn wait_for(&self, provider: &Provider) -> Result<()> {
-        let all = self.arrivals.count.acquire_many(provider.sent);
-        if timeout(Duration::from_mins(2), all).await.is_err() {
+        let all_received = self.arrivals.count.acquire_many(provider.sent);
+        if timeout(Duration::from_mins(2), all_received).await.is_err() {
             return Err(format!("{} of {} events arrived", self.received(), provider.sent).into());
         }
         match self.arrivals.unexpected.load(Relaxed) {
@@ -110,11 +110,11 @@ impl Application {
         let times = &self.arrivals.times[first..provider.sent as usize];
         let arrivals = responses.until(times.iter().filter_map(|time| time.get().copied()));
         Ok([
-            responses.permille(500),
-            responses.permille(990),
-            arrivals.permille(500),
-            arrivals.permille(990),
+            responses.quantile_permille(500),
+            responses.quantile_permille(990),
+            arrivals.quantile_permille(500),
+            arrivals.quantile_permille(990),
         ]
-        .map(ms))
+        .map(as_millis))
     }
 }

@@ -8,24 +8,24 @@ use super::application::Application;
 use crate::api::{API, KEY, put, source};
 use crate::decision::SECRET;
 use crate::open_loop::connect;
-use crate::program::{HEAD, Program};
-use crate::provider::{DISTINCT, Events, Provider};
+use crate::program::{BASE_CONFIG, Program};
+use crate::provider::{DISTINCT_KEYS, Events, Provider};
 use crate::queue::Result;
 use crate::report::Table;
 
-const ENDLESS: &str = "{% for a in range(9999) %}{% for b in range(9999) %}{% for c in range(9999) %}\
+const ENDLESS_TEMPLATE: &str = "{% for a in range(9999) %}{% for b in range(9999) %}{% for c in range(9999) %}\
     {% endfor %}{% endfor %}{% endfor %}0";
 /// Each tenant's events per second.
 const RATE: u32 = 100;
 const DURATION: Duration = Duration::from_secs(4);
 
-async fn tenant(
+async fn create_tenant(
     gateway: &Program,
     name: &str,
     template: Option<&str>,
 ) -> Result<(Provider, Application)> {
     // With distinct keys, a parked event does not keep the next one from running the template.
-    let events = Events::sign(RATE * 60, DISTINCT);
+    let events = Events::sign(RATE * 60, DISTINCT_KEYS);
     let application = Application::start(&events).await?;
     let mut destination =
         json!({ "url": format!("http://{}", application.address), "allow_private": true });
@@ -59,7 +59,10 @@ pub async fn measure(program: &str) -> Result<()> {
         ],
     );
     let cache = tempfile::tempdir()?;
-    let text = format!("{HEAD}{API}plugins.cache = '{}'\n", cache.path().display());
+    let text = format!(
+        "{BASE_CONFIG}{API}plugins.cache = '{}'\n",
+        cache.path().display()
+    );
     for (name, template) in [("no template", None), ("a template", Some("{{ body.n }}"))] {
         let directory = tempfile::tempdir()?;
         std::fs::write(directory.path().join("key"), KEY)?;
@@ -68,19 +71,21 @@ pub async fn measure(program: &str) -> Result<()> {
         let gateway =
             Program::start_with(program, "serve", &config, &text, &[("RUST_LOG", "off")])?;
         // The first template compiles the engine.
-        let (mut provider, application) = tenant(&gateway, "warm-up", Some("{{ body.n }}")).await?;
+        let (mut provider, application) =
+            create_tenant(&gateway, "warm-up", Some("{{ body.n }}")).await?;
         provider.closed_loop(1, DURATION, 1).await?;
         application.wait_for(&provider).await?;
 
-        let (mut looping, _unused) = tenant(&gateway, "looping", Some(ENDLESS)).await?;
-        let (mut provider, application) = tenant(&gateway, "neighbour", template).await?;
+        let (mut looping, _unused) =
+            create_tenant(&gateway, "looping", Some(ENDLESS_TEMPLATE)).await?;
+        let (mut provider, application) = create_tenant(&gateway, "neighbour", template).await?;
         table.push(
             format!("{name}, alone"),
-            row(&gateway, &mut provider, &application).await?,
+            measure_row(&gateway, &mut provider, &application).await?,
         );
         let (load, concurrent) = tokio::try_join!(
             looping.open_loop(RATE, DURATION),
-            row(&gateway, &mut provider, &application)
+            measure_row(&gateway, &mut provider, &application)
         )?;
         table.push(format!("{name}, beside the loop"), concurrent);
         if load.failed > 0 {
@@ -91,18 +96,18 @@ pub async fn measure(program: &str) -> Result<()> {
     Ok(())
 }
 
-async fn row(
+async fn measure_row(
     gateway: &Program,
     provider: &mut Provider,
     application: &Application,
 ) -> Result<[f64; 5]> {
-    let before = gateway.cpu_time()?;
+    let cpu_before = gateway.cpu_time()?;
     let started = Instant::now();
     let [p50, p99, arrival_p50, arrival_p99] =
         application.latencies(provider, RATE, DURATION).await?;
     let cores = gateway
         .cpu_time()?
-        .saturating_sub(before)
+        .saturating_sub(cpu_before)
         .div_duration_f64(started.elapsed());
     Ok([p50, p99, arrival_p50, arrival_p99, cores])
 }

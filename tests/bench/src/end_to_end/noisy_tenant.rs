@@ -21,11 +21,11 @@ use tokio::time::{sleep, timeout};
 
 use super::application::Application;
 use crate::api::{call, put, source};
+use crate::as_millis;
 use crate::decision::SECRET;
-use crate::ms;
-use crate::open_loop::{connect, status};
+use crate::open_loop::{connect, send_for_status};
 use crate::program::{Program, disk_use, github_event_with};
-use crate::provider::{DISTINCT, Events, Provider};
+use crate::provider::{DISTINCT_KEYS, Events, Provider};
 use crate::queue::Result;
 
 const MAX_MEMORY_MIB: u64 = 512;
@@ -37,7 +37,7 @@ const RATE: u32 = 4;
 /// With its other three, the noisy tenant has as many destinations as the API allows.
 const SILENT_DESTINATIONS: u32 = 97;
 
-const LARGE: usize = 900_000;
+const LARGE_BODY_BYTES: usize = 900_000;
 const SIGNING_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
 /// A file system of 1 GiB, which is unmounted when this value is dropped.
@@ -130,13 +130,15 @@ async fn flood(addresses: &[SocketAddr], duration: Duration) -> Result<BTreeMap<
     let mut statuses = BTreeMap::new();
     let started = Instant::now();
     let kinds = [
-        ("rejected", LARGE),
-        ("accepted", LARGE),
+        ("rejected", LARGE_BODY_BYTES),
+        ("accepted", LARGE_BODY_BYTES),
         ("looping", 2000),
-        ("silent", LARGE),
+        ("silent", LARGE_BODY_BYTES),
         ("silent", 2000),
     ];
-    let text: String = (0..LARGE).map(|_| fastrand::alphanumeric()).collect();
+    let text: String = (0..LARGE_BODY_BYTES)
+        .map(|_| fastrand::alphanumeric())
+        .collect();
     for (n, (source, length)) in (0..).zip(kinds.into_iter().cycle()) {
         if started.elapsed() > duration {
             break;
@@ -144,12 +146,12 @@ async fn flood(addresses: &[SocketAddr], duration: Duration) -> Result<BTreeMap<
         let mut request = github_event_with("noisy", n, 0, &text[..length]);
         *request.uri_mut() = format!("/in/noisy/{source}").parse()?;
         // A rejection may close the connection before the body has been sent, which is counted as status 0.
-        let response = status(&mut connect(addresses[0]).await?, request).await;
+        let response = send_for_status(&mut connect(addresses[0]).await?, request).await;
         *statuses.entry(response.map_or(0, u16::from)).or_default() += 1;
         let stale = Request::get("/api/v1/tenants/noisy")
             .header("host", "ladder")
             .header("authorization", "Bearer a-token-that-has-been-revoked");
-        status(
+        send_for_status(
             &mut connect(addresses[2]).await?,
             stale.body(Full::default())?,
         )
@@ -162,7 +164,7 @@ async fn flood(addresses: &[SocketAddr], duration: Duration) -> Result<BTreeMap<
 }
 
 /// Sends the quiet tenant's events. Returns the median and the longest time until their arrival.
-async fn quiet(
+async fn measure_quiet_tenant(
     provider: &mut Provider,
     application: &Application,
     duration: Duration,
@@ -181,7 +183,7 @@ async fn quiet(
 }
 
 /// Records the peaks of memory and disk use in MiB. Ends only if the memory exceeds its cap.
-async fn watch(gateway: &Program, disk: &Path, peaks: &mut [u64; 2]) -> Result<()> {
+async fn track_peak_usage(gateway: &Program, disk: &Path, peaks: &mut [u64; 2]) -> Result<()> {
     while peaks[0] <= MAX_MEMORY_MIB {
         *peaks = [
             peaks[0].max(gateway.memory()?),
@@ -193,7 +195,7 @@ async fn watch(gateway: &Program, disk: &Path, peaks: &mut [u64; 2]) -> Result<(
 }
 
 /// Returns the number of the quiet tenant's events in the history, once it has all of them or has had time to record them.
-async fn recorded(gateway: &Program, expected: usize) -> Result<usize> {
+async fn count_in_history(gateway: &Program, expected: usize) -> Result<usize> {
     let mut api = connect(gateway.addresses[2]).await?;
     let started = Instant::now();
     loop {
@@ -214,7 +216,7 @@ pub async fn measure(program: &str, seconds: u32) -> Result<()> {
     }
     let duration = Duration::from_secs(seconds.into());
     let disk = SmallDisk::mount()?;
-    let events = Events::sign(1000, DISTINCT);
+    let events = Events::sign(1000, DISTINCT_KEYS);
     let application = Application::start(&events).await?;
     let gateway = Program::initialize(program, disk.0.path(), application.address)?;
     create_noisy_tenant(&gateway).await?;
@@ -222,13 +224,13 @@ pub async fn measure(program: &str, seconds: u32) -> Result<()> {
     let mut peaks = [0; 2];
     let load = async {
         tokio::try_join!(
-            quiet(&mut provider, &application, duration),
+            measure_quiet_tenant(&mut provider, &application, duration),
             flood(&gateway.addresses, duration)
         )
     };
     let result = tokio::select! {
         result = Box::pin(load) => result,
-        result = watch(&gateway, disk.0.path(), &mut peaks) => result.and(Err("the memory exceeded its cap".into())),
+        result = track_peak_usage(&gateway, disk.0.path(), &mut peaks) => result.and(Err("the memory exceeded its cap".into())),
     };
     let [memory, used] = peaks;
     println!(
@@ -236,15 +238,15 @@ pub async fn measure(program: &str, seconds: u32) -> Result<()> {
     );
     let ([median, longest], statuses) = result?;
     let sent = provider.sent as usize;
-    let kept = recorded(&gateway, sent).await?;
+    let recorded_count = count_in_history(&gateway, sent).await?;
     println!("| the noisy tenant's responses | {statuses:?} |");
-    println!("| the quiet tenant's events, and those in its history | {sent}, {kept} |");
+    println!("| the quiet tenant's events, and those in its history | {sent}, {recorded_count} |");
     println!(
         "| their median and longest arrival ms | {:.0}, {:.0} |",
-        ms(median),
-        ms(longest)
+        as_millis(median),
+        as_millis(longest)
     );
-    if kept < sent || longest > MAX_DELAY {
+    if recorded_count < sent || longest > MAX_DELAY {
         return Err("the quiet tenant was affected".into());
     }
     Ok(())

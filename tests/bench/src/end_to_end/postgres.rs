@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use hookgate_backends::postgres::Postgres;
 
-use super::{ACCEPT_RATE, COLUMNS, EVENT_RATE, SIGNED_EVENTS, Server, Work, alternate};
+use super::{ACCEPT_RATE, COLUMNS, EVENT_RATE, SIGNED_EVENTS, Server, Work, measure_alternating};
 use crate::postgres::pgbench_rate;
-use crate::provider::{BODY_LENGTH, CONNECTIONS, DISTINCT, Events, text};
+use crate::provider::{BODY_LENGTH, CONNECTIONS, DISTINCT_KEYS, Events, text};
 use crate::queue::Result;
 use crate::report::{self, Table, medians};
 
-const ROUND: Duration = Duration::from_secs(5);
+const ROUND_DURATION: Duration = Duration::from_secs(5);
 
 /// Returns the sections that put the claims, the queue and the parking store in the database at `url`.
-pub(super) fn stores(url: &str) -> String {
+pub(super) fn stores_config(url: &str) -> String {
     format!(
         "databases.main.url = '{url}'\nstore = {{ kind = 'postgres', database = 'main' }}\n\
          queue.kind = 'postgres'\nqueue.database = 'main'\nparking.database = 'main'\n"
@@ -23,7 +23,7 @@ pub(super) fn stores(url: &str) -> String {
 }
 
 /// Returns the rate at which `pgbench` inserts a body into a table with a primary key.
-async fn inserts(server: &Postgres) -> Result<[f64; 1]> {
+async fn pgbench_insert_rate(server: &Postgres) -> Result<[f64; 1]> {
     let sql = server.database().await?;
     sql.query("CREATE TABLE events (id bigserial PRIMARY KEY, body text NOT NULL)")
         .await;
@@ -31,14 +31,14 @@ async fn inserts(server: &Postgres) -> Result<[f64; 1]> {
         "INSERT INTO events (body) VALUES ('{}')",
         text(0, BODY_LENGTH)
     );
-    let options = format!("-c {CONNECTIONS} -T {}", ROUND.as_secs());
+    let options = format!("-c {CONNECTIONS} -T {}", ROUND_DURATION.as_secs());
     Ok([pgbench_rate(&sql, &insert, &options)?])
 }
 
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, peer: &str, rounds: u32) -> Result<()> {
     let server = Postgres::start("", &[])?;
-    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SIGNED_EVENTS, keys));
+    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENTS, keys));
     let postgres = Server::Postgres(program, &server);
     let embedded = Server::Minimal(program);
     let qhook = Server::QhookOnPostgres(peer, &server);
@@ -69,8 +69,11 @@ pub async fn measure(program: &str, peer: &str, rounds: u32) -> Result<()> {
     let mut results = setups.map(|_| Vec::new());
     for round in 1..=rounds {
         eprintln!("pgbench, and then all setups: {round} of {rounds}");
-        pgbench.push(inserts(&server).await?);
-        for (all, figures) in results.iter_mut().zip(alternate(&setups, 1, ROUND).await?) {
+        pgbench.push(pgbench_insert_rate(&server).await?);
+        for (all, figures) in results
+            .iter_mut()
+            .zip(measure_alternating(&setups, 1, ROUND_DURATION).await?)
+        {
             all.extend(figures);
         }
     }
@@ -96,8 +99,8 @@ pub async fn measure(program: &str, peer: &str, rounds: u32) -> Result<()> {
     println!(
         "{}, commit {}, {BODY_LENGTH} bytes, {CONNECTIONS} connections, medians of {rounds} rounds. The CPU time omits \
          PostgreSQL's. pgbench inserts {pgbench:.0} rows/s.\n\n{table}\n{ratios}",
-        report::machine(),
-        report::commit()
+        report::describe_machine(),
+        report::git_commit()
     );
     Ok(())
 }

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
 use crate::api::Connection;
-use crate::open_loop::{connect, status};
+use crate::open_loop::{connect, send_for_status};
 use crate::program::Program;
 use crate::queue::Result;
 
@@ -34,7 +34,7 @@ async fn forward(
     let (head, body) = request.into_parts();
     let body = body.collect().await?.to_bytes();
     let mut upstream = upstream.lock().await;
-    let result = status(&mut upstream, Request::from_parts(head, Full::new(body))).await;
+    let result = send_for_status(&mut upstream, Request::from_parts(head, Full::new(body))).await;
     let mut response = Response::new(String::new());
     *response.status_mut() = match result {
         Some(StatusCode::OK) => StatusCode::ACCEPTED,

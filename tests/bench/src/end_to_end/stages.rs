@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::{PACED_RATE, SECOND, SIGNED_EVENTS, Server, Work};
 use crate::provider::{CONNECTIONS, Events};
 use crate::queue::Result;
-use crate::report::{self, Table, float};
+use crate::report::{self, Table, to_f64};
 
 /// Each stage, with parts of the names of its functions.
 const STAGES: [(&str, &[&str]); 10] = [
@@ -40,8 +40,8 @@ const STAGES: [(&str, &[&str]); 10] = [
 
 fn stage_of(function: &str) -> Option<usize> {
     // Waking a task is part of the stage that wakes it, so only the scheduler's own loop counts as the runtime.
-    let is_named = |names: &[&str]| names.iter().any(|name| function.contains(name));
-    STAGES.iter().position(|(_, names)| is_named(names))
+    let matches_any = |names: &[&str]| names.iter().any(|name| function.contains(name));
+    STAGES.iter().position(|(_, names)| matches_any(names))
 }
 
 /// Returns the number of samples of each stage. `stacks` has a function on each line, and an empty line after each stack.
@@ -76,7 +76,7 @@ pub async fn measure(program: &str, output: &str, is_paced: bool) -> Result<()> 
         .spawn()
         .map_err(|error| format!("perf cannot be started: {error}"))?;
     tokio::time::sleep(SECOND).await;
-    let before = deployment.program.cpu_time()?;
+    let cpu_before = deployment.program.cpu_time()?;
     if is_paced {
         let application = &deployment.application;
         application
@@ -88,7 +88,7 @@ pub async fn measure(program: &str, output: &str, is_paced: bool) -> Result<()> 
             .await?;
     }
     deployment.application.wait_for(provider).await?;
-    let cpu = deployment.program.cpu_time()?.saturating_sub(before);
+    let cpu = deployment.program.cpu_time()?.saturating_sub(cpu_before);
     kill_process(Pid::from_child(&perf), Signal::INT)?;
     perf.wait()?;
 
@@ -105,17 +105,21 @@ pub async fn measure(program: &str, output: &str, is_paced: bool) -> Result<()> 
         .spawn()?;
     let stacks = BufReader::new(script.stdout.take().ok_or("no output")?);
     let counts = count_samples(stacks.lines().map_while(std::io::Result::ok));
-    let total = float(counts.iter().sum());
+    let total = to_f64(counts.iter().sum());
     if !script.wait()?.success() || total == 0.0 {
         return Err("perf has recorded no samples; see `sysctl kernel.perf_event_paranoid`".into());
     }
     let per_event = cpu.as_secs_f64() * 1e6 / f64::from(provider.sent);
     let mut table = Table::new("stage", ["CPU us per event", "percent"]);
     for ((name, _), count) in STAGES.iter().zip(counts) {
-        let share = float(count) / total;
+        let share = to_f64(count) / total;
         table.push(*name, [per_event * share, 100.0 * share]);
     }
     table.push("total", [per_event, 100.0]);
-    println!("{}, {} events\n\n{table}", report::machine(), provider.sent);
+    println!(
+        "{}, {} events\n\n{table}",
+        report::describe_machine(),
+        provider.sent
+    );
     Ok(())
 }

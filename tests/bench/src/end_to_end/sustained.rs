@@ -4,13 +4,15 @@ use std::time::{Duration, Instant};
 
 use hookgate_backends::postgres::Postgres;
 
-use super::{Deployment, EVENT_RATE, SECOND, SIGNED_EVENTS, Server, Work, alternate, half};
-use crate::ms;
+use super::{
+    Deployment, EVENT_RATE, SECOND, SIGNED_EVENTS, Server, Work, half_rate, measure_alternating,
+};
+use crate::as_millis;
 use crate::open_loop::{Latencies, WARM_UP};
 use crate::program::disk_use;
-use crate::provider::{DISTINCT, Events};
+use crate::provider::{DISTINCT_KEYS, Events};
 use crate::queue::Result;
-use crate::report::{self, MISSING, Table, float, mebibytes, medians};
+use crate::report::{self, MISSING, Table, mebibytes, medians, to_f64};
 
 const QUEUE_BYTES: &str = "SELECT sum(pg_total_relation_size(oid)) FROM pg_class WHERE relkind = 'r' AND relname LIKE 'queue%'";
 
@@ -26,12 +28,13 @@ const COLUMNS: [&str; 8] = [
 ];
 
 fn row(latencies: &Latencies, [memory, disk, delivered]: [f64; 3]) -> [f64; 8] {
-    let [p50, p99, p999, max] = [500, 990, 999, 1000].map(|part| ms(latencies.permille(part)));
+    let [p50, p99, p999, max] =
+        [500, 990, 999, 1000].map(|part| as_millis(latencies.quantile_permille(part)));
     [p50, p99, p999, max, p999 / p99, memory, disk, delivered]
 }
 
 /// Returns the end of each minute, with the memory, the disk use and the number of delivered events at that time.
-async fn sample(
+async fn sample_each_minute(
     deployment: &Deployment,
     started: Instant,
     seconds: u32,
@@ -46,11 +49,11 @@ async fn sample(
             Some(sql) => sql.query(QUEUE_BYTES).await.parse()?,
             None => tokio::task::spawn_blocking(move || disk_use(&directory)).await?,
         });
-        let memory = deployment.program.mebibytes("VmRSS:")?;
+        let memory = deployment.program.status_mib("VmRSS:")?;
         eprintln!("minute {minute}: {memory:.0} MiB of memory, {disk:.0} MiB on disk");
         samples.push((
             end,
-            [memory, disk, float(deployment.application.received())],
+            [memory, disk, to_f64(deployment.application.received())],
         ));
     }
     Ok(samples)
@@ -65,22 +68,22 @@ pub async fn measure(program: &str, seconds: u32, in_postgres: bool) -> Result<(
         .map_or(Server::Minimal(program), |postgres| {
             Server::Postgres(program, postgres)
         });
-    let events = Events::sign(SIGNED_EVENTS, DISTINCT);
-    let [rounds] = alternate(
+    let events = Events::sign(SIGNED_EVENTS, DISTINCT_KEYS);
+    let [rounds] = measure_alternating(
         &[("the maximum rate", server, &events, Work::Deliver)],
         3,
         SECOND,
     )
     .await?;
-    let rate = half(medians(&rounds)[EVENT_RATE]);
+    let rate = half_rate(medians(&rounds)[EVENT_RATE]);
     // The additional second covers the warm-up.
-    let events = Events::sign(rate * (seconds + 1), DISTINCT);
+    let events = Events::sign(rate * (seconds + 1), DISTINCT_KEYS);
     let deployment = server.start(&events, Work::Deliver).await?;
     let mut provider = deployment.provider.clone();
     let mut start = Instant::now() + WARM_UP;
     let (latencies, samples) = tokio::try_join!(
         provider.open_loop(rate, Duration::from_secs(seconds.into())),
-        sample(&deployment, start, seconds)
+        sample_each_minute(&deployment, start, seconds)
     )?;
     // Wait first, because the application does not respond while the table is calculated.
     let outcome = match latencies.failed {
@@ -96,8 +99,8 @@ pub async fn measure(program: &str, seconds: u32, in_postgres: bool) -> Result<(
     table.push("all", row(&latencies, [MISSING; 3]));
     println!(
         "{}, commit {}, responses at {rate} events/s for {seconds} s\n\n{table}",
-        report::machine(),
-        report::commit()
+        report::describe_machine(),
+        report::git_commit()
     );
     outcome
 }

@@ -4,16 +4,16 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::{RESTARTS, SETTLE_TIME};
-use crate::ms;
-use crate::program::{HEAD, Program, SOURCE, UNLIMITED, disk_use};
-use crate::provider::{BODY_LENGTH, DISTINCT, Events, Provider};
-use crate::queue::{Result, filled, message};
-use crate::report::{MISSING, Table, float, mebibytes};
+use super::{FAST_RESTART_CONFIG, SETTLE_TIME};
+use crate::as_millis;
+use crate::program::{BASE_CONFIG, NO_BACKPRESSURE_CONFIG, Program, SOURCE, disk_use};
+use crate::provider::{BODY_LENGTH, DISTINCT_KEYS, Events, Provider};
+use crate::queue::{Result, filled_queue_directory, message};
+use crate::report::{MISSING, Table, mebibytes, to_f64};
 
 const CONNECTIONS: usize = 256;
 /// The number of events that are accepted just before the kill, so that there is something to recover.
-const BEFORE_KILL: u32 = 5000;
+const EVENTS_BEFORE_KILL: u32 = 5000;
 
 #[derive(Clone, Copy)]
 pub enum Fill {
@@ -25,27 +25,28 @@ pub enum Fill {
 
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
-    let text = format!("{HEAD}{RESTARTS}{UNLIMITED}[tenants.t]\n{SOURCE}");
+    let text =
+        format!("{BASE_CONFIG}{FAST_RESTART_CONFIG}{NO_BACKPRESSURE_CONFIG}[tenants.t]\n{SOURCE}");
     let started = Instant::now();
     let (directory, deliveries, message_size) = match fill {
         Fill::Messages => (
-            filled(depth, DISTINCT).await?,
+            filled_queue_directory(depth, DISTINCT_KEYS).await?,
             0,
-            float(message(depth / 2, DISTINCT).size() as u64),
+            to_f64(message(depth / 2, DISTINCT_KEYS).size() as u64),
         ),
         Fill::Deliveries => (tempfile::tempdir()?, depth, MISSING),
     };
     let gateway = Program::serve(program, directory.path(), &text)?;
     let mut provider = Provider::new(
         gateway.addresses[0],
-        &Events::sign(deliveries + 2 * BEFORE_KILL, DISTINCT),
+        &Events::sign(deliveries + 2 * EVENTS_BEFORE_KILL, DISTINCT_KEYS),
     );
     provider
         .closed_loop(CONNECTIONS, Duration::MAX, deliveries)
         .await?;
     let seconds = started.elapsed().as_secs_f64();
     let bytes = disk_use(&directory.path().join("data"));
-    let bytes_per_message = float(bytes) / f64::from(depth);
+    let bytes_per_message = to_f64(bytes) / f64::from(depth);
     let mut table = Table::new(
         "messages",
         [
@@ -61,9 +62,9 @@ pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
         [
             seconds,
             mebibytes(bytes),
-            bytes_per_message / float(BODY_LENGTH as u64),
+            bytes_per_message / to_f64(BODY_LENGTH as u64),
             bytes_per_message / message_size,
-            gateway.mebibytes("VmRSS:")?,
+            gateway.status_mib("VmRSS:")?,
         ],
     );
     table.print();
@@ -82,16 +83,16 @@ pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
     for name in ["a clean stop", "a kill"] {
         let started = Instant::now();
         let gateway = Program::serve(program, directory.path(), &text)?;
-        let ready = ms(started.elapsed());
+        let ready = as_millis(started.elapsed());
         provider.address = gateway.addresses[0];
         provider.closed_loop(1, Duration::MAX, 1).await?;
-        let accepted = ms(started.elapsed());
+        let accepted = as_millis(started.elapsed());
         sleep(SETTLE_TIME).await;
         let [resident, anonymous, peak] =
-            ["VmRSS:", "RssAnon:", "VmHWM:"].map(|field| gateway.mebibytes(field));
+            ["VmRSS:", "RssAnon:", "VmHWM:"].map(|field| gateway.status_mib(field));
         table.push(name, [ready, accepted, resident?, anonymous?, peak?]);
         provider
-            .closed_loop(CONNECTIONS, Duration::MAX, BEFORE_KILL)
+            .closed_loop(CONNECTIONS, Duration::MAX, EVENTS_BEFORE_KILL)
             .await?;
         // Dropping the program kills it.
     }

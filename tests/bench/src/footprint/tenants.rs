@@ -6,13 +6,13 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use super::{RESTARTS, SETTLE_TIME};
-use crate::ms;
-use crate::open_loop::{attempt, connect};
-use crate::program::{HEAD, Program, SOURCE, UNLIMITED, github_event};
-use crate::provider::{CONNECTIONS, DISTINCT, Events, Provider};
+use super::{FAST_RESTART_CONFIG, SETTLE_TIME};
+use crate::as_millis;
+use crate::open_loop::{connect, send_is_accepted};
+use crate::program::{BASE_CONFIG, NO_BACKPRESSURE_CONFIG, Program, SOURCE, github_event};
+use crate::provider::{CONNECTIONS, DISTINCT_KEYS, Events, Provider};
 use crate::queue::Result;
-use crate::report::{Table, float, medians};
+use crate::report::{Table, medians, to_f64};
 
 const ROUNDS: u32 = 8;
 const EVENTS: u32 = 10_000;
@@ -24,12 +24,12 @@ fn config(tenants: u32, settings: &str, first: &str) -> String {
             .map(|name| SOURCE.replace("sources.gh", &format!("sources.{name}")))
             .concat()
     };
-    let usual = sources("gh");
-    let others: String = (1..tenants)
-        .map(|n| format!("[tenants.t{n}]\n{usual}"))
+    let source_lines = sources("gh");
+    let other_tenants: String = (1..tenants)
+        .map(|n| format!("[tenants.t{n}]\n{source_lines}"))
         .collect();
     format!(
-        "{HEAD}{RESTARTS}{UNLIMITED}{settings}[tenants.t]\n{}{others}",
+        "{BASE_CONFIG}{FAST_RESTART_CONFIG}{NO_BACKPRESSURE_CONFIG}{settings}[tenants.t]\n{}{other_tenants}",
         sources(first)
     )
 }
@@ -47,16 +47,16 @@ async fn start(
     let text = config(tenants, settings, "old");
     let started = Instant::now();
     let gateway = Program::serve(program, directory.path(), &text)?;
-    let ready = ms(started.elapsed());
+    let ready = as_millis(started.elapsed());
     sleep(SETTLE_TIME).await;
-    let before = gateway.mebibytes("VmRSS:")?;
+    let rss_before = gateway.status_mib("VmRSS:")?;
 
     let changed = directory.path().join("changed");
     std::fs::write(&changed, config(tenants, settings, "gh"))?;
     std::fs::rename(changed, directory.path().join("hookgate.toml"))?;
     let started = Instant::now();
     gateway.signal(Signal::HUP)?;
-    while !attempt(
+    while !send_is_accepted(
         &mut connect(gateway.addresses[0]).await?,
         github_event("t", 0, 0),
     )
@@ -67,20 +67,20 @@ async fn start(
         }
         sleep(Duration::from_millis(5)).await;
     }
-    let reload = ms(started.elapsed());
+    let reload = as_millis(started.elapsed());
     sleep(SETTLE_TIME * 2).await;
-    let after = gateway.mebibytes("VmRSS:")?;
-    let peak = gateway.mebibytes("VmHWM:")?;
+    let rss_after = gateway.status_mib("VmRSS:")?;
+    let peak = gateway.status_mib("VmHWM:")?;
     let (_, page) = hookgate_listeners::client::get(gateway.addresses[1], "/metrics").await?;
     table.push(
         tenants.to_string(),
         [
             ready,
             reload,
-            before,
-            after,
+            rss_before,
+            rss_after,
             peak,
-            float(page.len() as u64) / 1e6,
+            to_f64(page.len() as u64) / 1e6,
         ],
     );
     Ok((gateway, directory))
@@ -100,13 +100,13 @@ pub async fn measure(program: &str, tenants: u32, settings: &str) -> Result<()> 
             "scrape MB",
         ],
     );
-    let one = start(program, 1, settings, &mut table).await?;
-    let many = start(program, tenants, settings, &mut table).await?;
+    let single_tenant = start(program, 1, settings, &mut table).await?;
+    let many_tenants = start(program, tenants, settings, &mut table).await?;
     table.print();
 
-    let events = Events::sign(ROUNDS * EVENTS, DISTINCT);
-    let mut providers =
-        [&one.0, &many.0].map(|gateway| Provider::new(gateway.addresses[0], &events));
+    let events = Events::sign(ROUNDS * EVENTS, DISTINCT_KEYS);
+    let mut providers = [&single_tenant.0, &many_tenants.0]
+        .map(|gateway| Provider::new(gateway.addresses[0], &events));
     let mut rounds = Vec::new();
     let mut order = [0_usize, 1];
     for _ in 0..ROUNDS {
@@ -120,7 +120,7 @@ pub async fn measure(program: &str, tenants: u32, settings: &str) -> Result<()> 
             rates[0],
             rates[1],
             rates[1] / rates[0],
-            many.0.mebibytes("VmRSS:")?,
+            many_tenants.0.status_mib("VmRSS:")?,
         ]);
         order.reverse();
     }

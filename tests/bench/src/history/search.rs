@@ -15,12 +15,12 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{in_postgres, random_text};
+use super::{postgres_history_config, random_text};
 use crate::median;
 use crate::queue::Result;
 
-const BODY: u64 = 2048;
-const BATCH: u32 = 2000;
+const BODY_BYTES: u64 = 2048;
+const BATCH_SIZE: u32 = 2000;
 const REPETITIONS: usize = 15;
 
 /// The searches. Each one except the first two has more than a page of matches with 100,000 events.
@@ -95,7 +95,7 @@ fn records(n: u32, tenants: u32) -> [Record; 2] {
     ]
 }
 
-fn time(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
+fn time_command(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
     let run = |_| {
         let started = Instant::now();
         let output = Command::new(gateway)
@@ -138,16 +138,16 @@ pub fn fill(
     tenants: u32,
 ) -> Result<()> {
     eprintln!("writing events up to {}", events.end);
-    for first in events.clone().step_by(BATCH as usize) {
+    for first in events.clone().step_by(BATCH_SIZE as usize) {
         store.maintain(retention, SystemClock.wall_ms())?;
-        let batch = (first..events.end.min(first + BATCH)).flat_map(|n| records(n, tenants));
+        let batch = (first..events.end.min(first + BATCH_SIZE)).flat_map(|n| records(n, tenants));
         store.write(&batch.collect::<Vec<_>>())?;
     }
     Ok(())
 }
 
 /// Fills a store in two steps. Returns the times of the commands and the bytes per event after each.
-fn columns(gateway: &str, section: &str, events: u32) -> Result<Vec<(Vec<Duration>, u64)>> {
+fn measure_columns(gateway: &str, section: &str, events: u32) -> Result<Vec<(Vec<Duration>, u64)>> {
     let directory = tempfile::tempdir()?;
     let config = directory.path().join("hookgate.toml");
     std::fs::write(&config, section)?;
@@ -159,7 +159,7 @@ fn columns(gateway: &str, section: &str, events: u32) -> Result<Vec<(Vec<Duratio
         columns.push((
             COMMANDS
                 .iter()
-                .map(|command| time(gateway, &config, command))
+                .map(|command| time_command(gateway, &config, command))
                 .collect::<Result<_>>()?,
             size,
         ));
@@ -169,27 +169,28 @@ fn columns(gateway: &str, section: &str, events: u32) -> Result<Vec<(Vec<Duratio
 
 /// Prints the table for both stores.
 pub fn measure(gateway: &str, events: u32) -> Result<()> {
-    let mut all = columns(gateway, "[history]\n", events)?;
+    let mut all_columns = measure_columns(gateway, "[history]\n", events)?;
     let server = Postgres::start("", &[])?;
-    all.extend(columns(
+    all_columns.extend(measure_columns(
         gateway,
-        &in_postgres(&server.url("postgres")),
+        &postgres_history_config(&server.url("postgres")),
         events,
     )?);
-    let tenth = events / 10;
+    let tenth_of_events = events / 10;
     println!(
-        "| ms | SQLite, {tenth} | SQLite, {events} | PostgreSQL, {tenth} | PostgreSQL, {events} |\n|---|---|---|---|---|"
+        "| ms | SQLite, {tenth_of_events} | SQLite, {events} | PostgreSQL, {tenth_of_events} | PostgreSQL, {events} |\n|---|---|---|---|---|"
     );
     for (row, command) in COMMANDS.iter().enumerate() {
-        let cells: String = all
+        let cells: String = all_columns
             .iter()
             .map(|(times, _)| format!(" {:.1} |", times[row].as_secs_f64() * 1e3))
             .collect();
         println!("| {command} |{cells}");
     }
     println!(
-        "| bytes per event of {BODY} |{}",
-        all.iter()
+        "| bytes per event of {BODY_BYTES} |{}",
+        all_columns
+            .iter()
             .map(|(_, size)| format!(" {size} |"))
             .collect::<String>()
     );

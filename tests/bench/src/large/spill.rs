@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use crate::open_loop::{attempt, connect};
+use crate::open_loop::{connect, send_is_accepted};
 use crate::program::{Program, github_event};
 use crate::queue::Result;
 
@@ -15,10 +15,10 @@ const DRAIN_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Prints the rates. `start` starts the gateway with additional settings.
 #[tokio::main(flavor = "current_thread")]
-pub async fn rates(start: &dyn Fn(&str) -> Result<Program>) -> Result<()> {
+pub async fn measure_rates(start: &dyn Fn(&str) -> Result<Program>) -> Result<()> {
     println!("| {KEYS} keys | events/s |\n|---|---|");
-    let direct = send(&start("")?, 0).await?;
-    print_row("enqueued directly", EVENTS, direct);
+    let direct_time = send(&start("")?, 0).await?;
+    print_row("enqueued directly", EVENTS, direct_time);
 
     // The rate limit spills every event but the first.
     let spilling = send(&start("limits.rate = '1/h'")?, EVENTS).await?;
@@ -53,7 +53,7 @@ async fn send(gateway: &Program, first: u32) -> Result<Duration> {
         let mut connection = connect(gateway.addresses[0]).await?;
         senders.spawn(async move {
             for n in first..first + EVENTS / KEYS {
-                if !attempt(&mut connection, github_event("t", key, n)).await {
+                if !send_is_accepted(&mut connection, github_event("t", key, n)).await {
                     return false;
                 }
             }

@@ -3,13 +3,17 @@
 
 use std::time::Duration;
 
-use super::{Round, Setup, round};
+use super::{Round, Setup, run_round};
 use crate::queue::Result;
 
 const EVENTS: u32 = 4000;
 
 /// Formats the geometric mean of the rounds' ratios as a change, with its 95 % confidence interval.
-fn change(rounds: &[Round], base: &[Round], time: fn(&Round) -> Duration) -> String {
+fn format_relative_change(
+    rounds: &[Round],
+    base: &[Round],
+    time: fn(&Round) -> Duration,
+) -> String {
     let logarithms = || {
         rounds
             .iter()
@@ -42,7 +46,7 @@ pub(super) async fn compare(
         eprintln!("round {number} of {total}");
         for index in number..number + count {
             let (setup, program, rounds) = &mut setups[index % count];
-            rounds.push(round(*setup, program, EVENTS).await?);
+            rounds.push(run_round(*setup, program, EVENTS).await?);
         }
     }
     println!("| setup | events/s | time per event | CPU per event |\n|---|---|---|---|");
@@ -53,8 +57,8 @@ pub(super) async fn compare(
                 .map(|round| round.elapsed.as_secs_f64())
                 .sum::<f64>();
         let [time, cpu] = [
-            change(rounds, &setups[0].2, |round| round.elapsed),
-            change(rounds, &setups[0].2, |round| round.cpu_time),
+            format_relative_change(rounds, &setups[0].2, |round| round.elapsed),
+            format_relative_change(rounds, &setups[0].2, |round| round.cpu_time),
         ];
         println!(
             "| {program}, {} | {rate:.0} | {time} | {cpu} |",

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::{Setup, paired};
 use crate::api::{API, KEY, put, source};
 use crate::decision::SECRET;
-use crate::open_loop::{attempt, connect};
-use crate::program::{HEAD, Program, SOURCE, github_event};
+use crate::open_loop::{connect, send_is_accepted};
+use crate::program::{BASE_CONFIG, Program, SOURCE, github_event};
 use crate::queue::Result;
 
 const FILTER: &str = "body.action == 'opened' and body.repository.id >= 0";
@@ -59,9 +59,9 @@ impl Variant<'_> {
         route["to"] = json!(["app"]);
         destination["url"] = json!(format!("http://{application}"));
         destination["allow_private"] = json!(true);
-        let head = format!("{HEAD}plugins.cache = '{}'\n", self.cache.display());
+        let head = format!("{BASE_CONFIG}plugins.cache = '{}'\n", self.cache.display());
         if !self.is_in_api {
-            let own = format!(
+            let destination_toml = format!(
                 "routes = [{}]\ndestinations.app = {}",
                 inline_toml(&route),
                 inline_toml(&destination)
@@ -70,7 +70,7 @@ impl Variant<'_> {
                 gateway,
                 "serve",
                 config,
-                &format!("{head}[tenants.t]\n{SOURCE}{own}"),
+                &format!("{head}[tenants.t]\n{SOURCE}{destination_toml}"),
             );
         }
         std::fs::write(config.with_file_name("key"), KEY)?;
@@ -90,7 +90,7 @@ impl Variant<'_> {
             }
         }
         // The first filter compiles the template engine.
-        attempt(
+        send_is_accepted(
             &mut connect(program.addresses[0]).await?,
             github_event("warm-up", 0, 0),
         )
@@ -113,29 +113,29 @@ impl Variant<'_> {
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(gateway: &str, redact: &str, rounds: &str) -> Result<()> {
     let cache = tempfile::tempdir()?;
-    let none = json!({});
+    let no_settings = json!({});
     let filter = json!({ "when": FILTER });
     let template = json!({ "template": { "body": TEMPLATE } });
     let transform = |name: &Path| json!({ "transform": name, "transform_options": { "fields": ["field_07", "/repository/id"] } });
     let variants = [
-        ("plain", false, &none, &none),
-        ("filter", false, &filter, &none),
-        ("template", false, &none, &template),
+        ("plain", false, &no_settings, &no_settings),
+        ("filter", false, &filter, &no_settings),
+        ("template", false, &no_settings, &template),
         (
             "built-in transform",
             false,
-            &none,
+            &no_settings,
             &transform("redact".as_ref()),
         ),
         (
             "transform from a file",
             false,
-            &none,
+            &no_settings,
             &transform(&std::fs::canonicalize(redact)?),
         ),
-        ("plain, API tenant", true, &none, &none),
-        ("filter, API tenant", true, &filter, &none),
-        ("template, API tenant", true, &none, &template),
+        ("plain, API tenant", true, &no_settings, &no_settings),
+        ("filter, API tenant", true, &filter, &no_settings),
+        ("template, API tenant", true, &no_settings, &template),
     ]
     .map(|(name, is_in_api, route, destination)| Variant {
         name,

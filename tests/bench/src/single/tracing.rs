@@ -16,20 +16,23 @@ pub async fn compare(gateway: &str, others: &[&str]) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let exports = Arc::new(Semaphore::new(0));
     let collector = listener.local_addr()?;
-    tokio::spawn(worker::destination(
+    tokio::spawn(worker::serve_destination(
         listener,
         Arc::clone(&exports),
         Duration::ZERO,
         |_| true,
     ));
-    let own = [
+    let own_setups = [
         Setup::OneProcess(1),
         Setup::Traced("0.01", collector),
         Setup::Traced("1", collector),
     ];
-    let others = others.iter().map(|other| (Setup::OneProcess(1), *other));
+    let other_setups = others.iter().map(|other| (Setup::OneProcess(1), *other));
     paired::compare(
-        own.into_iter().map(|setup| (setup, gateway)).chain(others),
+        own_setups
+            .into_iter()
+            .map(|setup| (setup, gateway))
+            .chain(other_setups),
         48,
     )
     .await?;

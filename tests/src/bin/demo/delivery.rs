@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::effects::{Count, Keys};
 use crate::report::{Report, print_line};
-use crate::restart::{POISON, POISONED};
+use crate::restart::{POISON_ORDER, POISONED_CUSTOMER};
 use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
 use crate::{Failure, STEP_TIMEOUT, until, within};
 
@@ -23,17 +23,17 @@ pub async fn show(
     gateway: Gateway,
     directory: &Path,
 ) -> Result<Count, Failure> {
-    let mut accepted_events = by_key(&gateway.events().await?);
+    let mut accepted_events = group_by_key(&gateway.events().await?);
     let shop = Destination::default();
-    shop.reject_if(total_is_text);
+    shop.reject_if(reject_text_total);
     let gateway = kill_while_delivering(report, gateway, directory, &shop).await?;
 
-    let key = key_of(POISONED);
+    let key = key_of(POISONED_CUSTOMER);
     print_line(&format!(
-        "\nThe shop rejects order {POISON} because its total, {TOTAL_AS_TEXT}, is not a number\n  \
+        "\nThe shop rejects order {POISON_ORDER} because its total, {TOTAL_AS_TEXT}, is not a number\n  \
          Hookgate parks the order (sets it aside) with all later events of its ordering key, which is the customer"
     ));
-    for customer in [POISONED, "ben"] {
+    for customer in [POISONED_CUSTOMER, "ben"] {
         let id = format!("{customer}-late");
         let delivery = order(&id, customer, TOTAL, now());
         let response = Connection::to(gateway.ingress).deliver(&delivery).await?;
@@ -52,14 +52,14 @@ pub async fn show(
     show_command(directory, &format!("parked retry --key {key} --wait")).await?;
     report.check(
         "no events remain parked",
-        parked(directory).await?.is_empty(),
+        parked_keys(directory).await?.is_empty(),
     );
     gateway.terminate().await?;
 
     print_line(&format!(
-        "\nThe history shows what became of order {POISON}"
+        "\nThe history shows what became of order {POISON_ORDER}"
     ));
-    let timeline = show_command(directory, &format!("history show {POISON}")).await?;
+    let timeline = show_command(directory, &format!("history show {POISON_ORDER}")).await?;
     report.check(
         "its timeline has the rejection, the parking and the delivery",
         ["total is not a number", "  parked ", "  delivered "]
@@ -70,7 +70,7 @@ pub async fn show(
 }
 
 /// Rejects an order whose total is not a number. This simulates the shop's bug before it is fixed.
-fn total_is_text(body: &[u8]) -> Option<&'static str> {
+fn reject_text_total(body: &[u8]) -> Option<&'static str> {
     let order: Value = serde_json::from_slice(body).ok()?;
     let is_rejected = order["customer"].is_string() && order["total"].is_string();
     is_rejected.then_some("total is not a number")
@@ -93,11 +93,11 @@ async fn kill_while_delivering(
     })
     .await?;
     first.kill().await?;
-    let before = shop.effects().len();
+    let effects_before = shop.effects().len();
     shop.hang_after(None);
     print_line(&format!(
         "\nKilling and restarting Hookgate while it delivers the queued events to the shop\n  \
-         The shop had processed {before} events at the SIGKILL, but had not yet responded to all of them"
+         The shop had processed {effects_before} events at the SIGKILL, but had not yet responded to all of them"
     ));
     let second = site::start(directory).await?;
     until_drained(&second).await?;
@@ -116,30 +116,32 @@ async fn check_parking(
     shop: &Destination,
     accepted_events: &Keys,
 ) -> Result<(), Failure> {
-    let key = key_of(POISONED);
-    let poison = event_of(POISON);
-    let mut due = accepted_events.clone();
-    let events = due.entry(key.clone()).or_default();
+    let key = key_of(POISONED_CUSTOMER);
+    let poison = event_of(POISON_ORDER);
+    let mut expected_events = accepted_events.clone();
+    let events = expected_events.entry(key.clone()).or_default();
     let position = events.iter().position(|event| *event == poison);
-    let waiting = events
+    let waiting_count = events
         .split_off(position.ok_or("the order with the malformed total was not in the queue")?)
         .len();
-    let is_parked = match &parked(directory).await?[..] {
-        [only] => only["key"] == key && only["first"] == POISON && only["events"] == waiting,
+    let is_parked = match &parked_keys(directory).await?[..] {
+        [only] => {
+            only["key"] == key && only["first"] == POISON_ORDER && only["events"] == waiting_count
+        }
         _ => false,
     };
     report.check(
         &format!(
-            "only {POISON} and the {} later orders from {POISONED} are parked",
-            waiting - 1
+            "only {POISON_ORDER} and the {} later orders from {POISONED_CUSTOMER} are parked",
+            waiting_count - 1
         ),
         is_parked,
     );
-    let count = Count::from_effects(&shop.effects(), &due);
+    let count = Count::from_effects(&shop.effects(), &expected_events);
     report.check(
         &format!(
             "the other {} ordering keys were not blocked: {} events processed so far",
-            due.len() - 1,
+            expected_events.len() - 1,
             count.effects
         ),
         count.is_exact(),
@@ -155,7 +157,7 @@ fn event_of(order: &str) -> String {
     format!("/acme/orders {order}")
 }
 
-fn by_key(events: &[Value]) -> Keys {
+fn group_by_key(events: &[Value]) -> Keys {
     let mut keys = Keys::new();
     for event in events {
         let text = |name: &str| event["attributes"][name].as_str().unwrap_or_default();
@@ -200,8 +202,8 @@ async fn show_command(directory: &Path, line: &str) -> Result<String, Failure> {
 }
 
 /// Returns the parked keys.
-async fn parked(directory: &Path) -> Result<Vec<Value>, Failure> {
+async fn parked_keys(directory: &Path) -> Result<Vec<Value>, Failure> {
     let [_, listed] = command(directory, "parked list --json").await?;
-    let mut listed: Value = serde_json::from_str(&listed)?;
-    Ok(serde_json::from_value(listed["keys"].take())?)
+    let mut parked_list: Value = serde_json::from_str(&listed)?;
+    Ok(serde_json::from_value(parked_list["keys"].take())?)
 }

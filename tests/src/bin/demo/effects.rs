@@ -32,12 +32,12 @@ impl Count {
             effects: effects.len(),
             ..Self::default()
         };
-        let mut seen = HashSet::new();
+        let mut seen_effects = HashSet::new();
         let mut latest = HashMap::new();
         for effect in effects {
             match positions.get(effect) {
                 None => count.unexpected += 1,
-                Some(_) if !seen.insert(effect) => count.duplicated += 1,
+                Some(_) if !seen_effects.insert(effect) => count.duplicated += 1,
                 Some(&(key, position)) => {
                     let latest = latest.entry(key).or_insert(position);
                     count.out_of_order += usize::from(position < *latest);
@@ -45,7 +45,7 @@ impl Count {
                 }
             }
         }
-        count.lost = positions.len() - seen.len();
+        count.lost = positions.len() - seen_effects.len();
         count
     }
 
@@ -82,7 +82,7 @@ impl fmt::Display for Count {
 mod tests {
     use super::*;
 
-    fn counted(effects: &str) -> String {
+    fn count_effects(effects: &str) -> String {
         let list = |text: &str| {
             text.split_whitespace()
                 .map(str::to_owned)
@@ -94,9 +94,12 @@ mod tests {
     }
 
     #[test]
-    fn keys_may_interleave() {
+    fn interleaved_effects_of_different_keys_are_not_a_violation() {
         for effects in ["a1 b1 a2 a3", "b1 a1 a2 a3", "a1 a2 a3 b1"] {
-            assert_eq!(counted(effects), "4 processed: each exactly once, in order");
+            assert_eq!(
+                count_effects(effects),
+                "4 processed: each exactly once, in order"
+            );
         }
     }
 
@@ -128,7 +131,7 @@ mod tests {
                 "4 processed: 1 lost, 1 duplicated, 0 out of order, 0 never accepted",
             ),
         ] {
-            assert_eq!(counted(effects), expected);
+            assert_eq!(count_effects(effects), expected);
         }
     }
 }

@@ -112,9 +112,13 @@ async fn deliver_fresh(report: &mut Report, connection: &mut Connection) -> Resu
         ("generic hmac", &new_order),
     ] {
         let response = connection.deliver(delivery).await?;
-        let same = first.get(name) == Some(&response.body) && response.duplicate;
+        let is_same_response = first.get(name) == Some(&response.body) && response.duplicate;
         let title = format!("{name}, sent again");
-        report.row(&title, &response, if same { &[200] } else { &[] });
+        report.row(
+            &title,
+            &response,
+            if is_same_response { &[200] } else { &[] },
+        );
     }
     let mut tampered = github.clone();
     tampered.body = issue.replace("opened", "closed").into();

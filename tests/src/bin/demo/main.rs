@@ -42,15 +42,19 @@ async fn run() -> Result<String, Failure> {
         return Err("no plugin names were given\nhint: run `make demo`, which passes the names as arguments".into());
     }
     let directory = tempfile::tempdir()?;
-    let story = Box::pin(story(directory.path(), &plugins));
+    let story = Box::pin(run_demo(directory.path(), &plugins));
     let reported = within(RUN_TIMEOUT, "the end of the demo", story).await;
     reported.map_err(|error| {
-        let kept = directory.keep();
-        format!("{error}\nhint: logs and data are in {}", kept.display()).into()
+        let kept_directory = directory.keep();
+        format!(
+            "{error}\nhint: logs and data are in {}",
+            kept_directory.display()
+        )
+        .into()
     })
 }
 
-async fn story(directory: &Path, plugins: &[String]) -> Result<String, Failure> {
+async fn run_demo(directory: &Path, plugins: &[String]) -> Result<String, Failure> {
     let mut report = Report::default();
     let published = site::configure(directory, plugins)?;
     let gateway = site::start(directory).await?;

@@ -18,12 +18,12 @@ use crate::{Failure, until};
 
 /// The customers. Each has its own simulated provider and its own ordering key.
 const CUSTOMERS: [&str; 8] = ["ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal"];
-const ORDERS_OF_EACH: usize = 40;
+const ORDERS_PER_CUSTOMER: usize = 40;
 
-/// The id of the order whose total is malformed; `POISONED` is its customer. Its signature is valid, so the gateway
+/// The id of the order whose total is malformed; `POISONED_CUSTOMER` is its customer. Its signature is valid, so the gateway
 /// accepts it.
-pub const POISON: &str = "ann-13";
-pub const POISONED: &str = "ann";
+pub const POISON_ORDER: &str = "ann-13";
+pub const POISONED_CUSTOMER: &str = "ann";
 
 /// The combined progress of all providers.
 #[derive(Default)]
@@ -42,14 +42,18 @@ pub async fn show(
     let (progress, mut seen) = watch::channel(Progress::default());
     let mut providers = JoinSet::new();
     for customer in CUSTOMERS {
-        providers.spawn(provide(customer, ingress.subscribe(), progress.clone()));
+        providers.spawn(deliver_orders(
+            customer,
+            ingress.subscribe(),
+            progress.clone(),
+        ));
     }
     drop(progress);
-    let total = CUSTOMERS.len() * ORDERS_OF_EACH;
-    let before = seen
+    let total = CUSTOMERS.len() * ORDERS_PER_CUSTOMER;
+    let accepted_before = seen
         .wait_for(|seen| seen.accepted_events >= total / 3)
         .await;
-    let before = before
+    let accepted_before = accepted_before
         .map_err(|_| "the gateway stopped accepting orders before it was killed")?
         .accepted_events;
     gateway.kill().await?;
@@ -61,9 +65,9 @@ pub async fn show(
     report.accepted_events += total;
     print_line(&format!(
         "\nKilling and restarting Hookgate while {} customers send {total} orders\n  \
-         {before} orders were accepted before the SIGKILL and {} after it; the senders retried {} times",
+         {accepted_before} orders were accepted before the SIGKILL and {} after it; the senders retried {} times",
         CUSTOMERS.len(),
-        total - before,
+        total - accepted_before,
         seen.borrow().retries
     ));
     show_queue(report, &gateway, &sent).await?;
@@ -71,16 +75,20 @@ pub async fn show(
 }
 
 /// Delivers a customer's orders, retrying each until a complete 2xx response arrives. Returns their ids.
-async fn provide(
+async fn deliver_orders(
     customer: &str,
     ingress: watch::Receiver<SocketAddr>,
     progress: watch::Sender<Progress>,
 ) -> Result<Vec<String>, Failure> {
-    let ids: Vec<_> = (1..=ORDERS_OF_EACH)
+    let ids: Vec<_> = (1..=ORDERS_PER_CUSTOMER)
         .map(|n| format!("{customer}-{n}"))
         .collect();
     for id in &ids {
-        let total = if id == POISON { TOTAL_AS_TEXT } else { TOTAL };
+        let total = if id == POISON_ORDER {
+            TOTAL_AS_TEXT
+        } else {
+            TOTAL
+        };
         let delivery = order(id, customer, total, now());
         let ingress = ingress.clone();
         let progress = progress.clone();

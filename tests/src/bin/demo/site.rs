@@ -61,20 +61,20 @@ pub fn configure(directory: &Path, names: &[String]) -> Result<Vec<Published>, F
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plugins");
     let sources = sources.canonicalize()?;
     let mut config = CONFIG.to_owned();
-    let mut all = Vec::new();
+    let mut published_vectors = Vec::new();
     for plugin in names {
-        all.extend(published::load(
+        published_vectors.extend(published::load(
             &sources,
             plugin,
             &directory.join("secrets"),
         )?);
     }
-    for published in &all {
+    for published in &published_vectors {
         config.push('\n');
         config.push_str(&published.config);
     }
     std::fs::write(directory.join("hookgate.toml"), config)?;
-    Ok(all)
+    Ok(published_vectors)
 }
 
 /// Starts `hookgate serve` and waits until it is ready.
@@ -89,9 +89,9 @@ pub async fn start(directory: &Path) -> Result<Gateway, Failure> {
 /// Adds the shop to the configuration as the destination of all events, and makes the running process reload the file.
 pub fn add_shop(directory: &Path, gateway: &Gateway, shop: SocketAddr) -> Result<(), Failure> {
     let file = directory.join("hookgate.toml");
-    let before = std::fs::read_to_string(&file)?;
+    let old_config = std::fs::read_to_string(&file)?;
     let config = format!(
-        r#"{before}
+        r#"{old_config}
 [destinations.shop]
 url = "http://{shop}/"
 secrets = ["file:signing.key"]
@@ -113,10 +113,13 @@ to = ["shop"]
 pub fn order(id: &str, customer: &str, total: &str, at: u64) -> Signed {
     let body =
         format!(r#"{{"id":"{id}","customer":"{customer}","total":{total},"note":"caf\u00e9"}}"#);
-    let at = at.to_string();
-    let signature = sign::hmac_sha256_hex(GITHUB_SECRET, &[at.as_bytes(), b".", body.as_bytes()]);
+    let timestamp = at.to_string();
+    let signature = sign::hmac_sha256_hex(
+        GITHUB_SECRET,
+        &[timestamp.as_bytes(), b".", body.as_bytes()],
+    );
     let headers = [
-        ("X-Orders-Timestamp", at.as_str()),
+        ("X-Orders-Timestamp", timestamp.as_str()),
         ("X-Orders-Signature", &signature),
     ];
     Signed::post("acme/orders", &headers, body)

@@ -47,18 +47,18 @@ pub async fn run_scenario() -> Result<[String; 4], Failure> {
 
     // `token` returns an error inside the writing transaction, so the premature token is taken on a second connection.
     let mut writer = short_wait.primary().get().await?;
-    let mut other = short_wait.primary().get().await?;
+    let mut other_connection = short_wait.primary().get().await?;
     writer
         .batch_execute("BEGIN; UPDATE users SET name = 'the new name'")
         .await?;
-    let early = short_wait.token(&mut other).await?;
+    let early_token = short_wait.token(&mut other_connection).await?;
     writer.batch_execute("COMMIT").await?;
-    let correct = short_wait.token(&mut writer).await?;
+    let correct_token = short_wait.token(&mut writer).await?;
     Ok([
         read(&short_wait, None).await?,
-        read(&long_wait, Some(early)).await?,
-        read(&short_wait, Some(correct)).await?,
-        read(&long_wait, Some(correct)).await?,
+        read(&long_wait, Some(early_token)).await?,
+        read(&short_wait, Some(correct_token)).await?,
+        read(&long_wait, Some(correct_token)).await?,
     ])
 }
 

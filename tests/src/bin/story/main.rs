@@ -26,7 +26,7 @@ use table::Table;
 /// The timeout for the whole run. It also ends a request to a program that hangs.
 const RUN_TIMEOUT: Duration = Duration::from_mins(4);
 
-const HEAD: &str = "# Six webhook mistakes
+const INTRODUCTION: &str = "# Six webhook mistakes
 
 This is the output of `make story`, which runs naive and correct solutions to six common webhook problems.
 It uses development builds of the real gateway, queue and worker, and a real PostgreSQL server. Handlers sleep to
@@ -49,22 +49,26 @@ async fn main() -> ExitCode {
 /// Runs all scenarios in a temporary directory, which is kept if the run fails.
 async fn run() -> Result<(), Failure> {
     let directory = tempfile::tempdir()?;
-    let story = Box::pin(story(directory.path()));
+    let story = Box::pin(run_scenarios(directory.path()));
     // Handle Ctrl-C so that PostgreSQL shuts down cleanly and leaves no shared memory behind.
     let reported = tokio::select! {
         reported = within(RUN_TIMEOUT, "the end of the story", story) => reported,
         _ = tokio::signal::ctrl_c() => return Err("interrupted".into()),
     };
     reported.map_err(|error| {
-        let kept = directory.keep();
-        format!("{error}\nhint: logs and data are in {}", kept.display()).into()
+        let kept_directory = directory.keep();
+        format!(
+            "{error}\nhint: logs and data are in {}",
+            kept_directory.display()
+        )
+        .into()
     })
 }
 
-async fn story(directory: &Path) -> Result<(), Failure> {
+async fn run_scenarios(directory: &Path) -> Result<(), Failure> {
     let started = Instant::now();
     let mut table = Table::default();
-    print_line(HEAD);
+    print_line(INTRODUCTION);
     let stage = Environment::new(directory)?;
     print_line(&table.add(
         &slow_handler::ROW,
@@ -102,7 +106,7 @@ mod tests {
     use super::*;
 
     /// Removes the parts of the output that vary between runs: the measurements in the last column, and the padding.
-    fn settled(text: &str) -> String {
+    fn strip_varying_output(text: &str) -> String {
         let line = |line: &str| match line.split('|').map(str::trim).collect::<Vec<_>>()[..] {
             [_, approach, reference, found, _] => {
                 format!("{approach}|{reference}|{}\n", outcome(found))
@@ -112,7 +116,7 @@ mod tests {
         text.lines().map(line).collect::<String>().replace('-', "")
     }
 
-    fn agreeing<const N: usize>(table: &mut Table, row: &Row<N>) -> String {
+    fn add_reference_row<const N: usize>(table: &mut Table, row: &Row<N>) -> String {
         table.add(
             row,
             row.approaches.map(|(_, reference)| reference.to_owned()),
@@ -120,21 +124,25 @@ mod tests {
     }
 
     #[test]
-    fn the_manual_has_a_run_of_this_story_that_passed() {
+    fn the_documented_story_output_matches_a_passing_run() {
         let mut table = Table::default();
         let parts = [
-            HEAD.to_owned(),
-            agreeing(&mut table, &slow_handler::ROW),
-            agreeing(&mut table, &two_handlers::ROW),
-            agreeing(&mut table, &order::ROW),
-            agreeing(&mut table, &spellings::ROW),
-            agreeing(&mut table, &poison::ROW),
-            agreeing(&mut table, &late_replica::ROW),
+            INTRODUCTION.to_owned(),
+            add_reference_row(&mut table, &slow_handler::ROW),
+            add_reference_row(&mut table, &two_handlers::ROW),
+            add_reference_row(&mut table, &order::ROW),
+            add_reference_row(&mut table, &spellings::ROW),
+            add_reference_row(&mut table, &poison::ROW),
+            add_reference_row(&mut table, &late_replica::ROW),
             format!("\n{}.", table.close().unwrap()),
         ];
         let manual = include_str!("../../../../docs/guides/story.md");
         let (manual, _) = manual.split_once(" This run took").unwrap_or_default();
         let hint = "hint: `make story UPDATE=1` regenerates docs/guides/story.md";
-        assert_eq!(settled(manual), settled(&parts.join("\n")), "{hint}");
+        assert_eq!(
+            strip_varying_output(manual),
+            strip_varying_output(&parts.join("\n")),
+            "{hint}"
+        );
     }
 }

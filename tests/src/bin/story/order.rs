@@ -101,20 +101,20 @@ impl Orders {
 
     async fn apply_if_next(self: Arc<Self>, change: Change) -> Handled {
         let version = "SELECT version FROM orders WHERE id = $1";
-        let has = self.sql.client.query_one(version, &[&change.order]).await?;
-        let has = has.try_get(0)?;
+        let version_row = self.sql.client.query_one(version, &[&change.order]).await?;
+        let stored_version = version_row.try_get(0)?;
         let state = &change.state;
-        let checked = guard::expect_next(has, change.version);
-        let verdict = match checked {
+        let guard_result = guard::expect_next(stored_version, change.version);
+        let verdict = match guard_result {
             Ok(()) => format!("accepts {state}"),
-            Err(_) => format!("rejects {state} at v{has}"),
+            Err(_) => format!("rejects {state} at v{stored_version}"),
         };
         let mut verdicts = self.verdicts.lock().await;
         if !verdicts.contains(&verdict) {
             verdicts.push(verdict);
         }
         drop(verdicts);
-        checked?;
+        guard_result?;
         self.apply(change).await
     }
 
@@ -131,15 +131,15 @@ impl Orders {
 
 pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     Ok([
-        naive(stage, "in-parallel", 4).await?,
-        naive(stage, "one-after-another", 1).await?,
-        per_key(stage).await?,
-        guarded(stage).await?,
+        run_naive(stage, "in-parallel", 4).await?,
+        run_naive(stage, "one-after-another", 1).await?,
+        run_per_key(stage).await?,
+        run_with_version_guard(stage).await?,
     ])
 }
 
 /// Starts a gateway and enqueues the four events.
-async fn filled(stage: &Environment, name: &str) -> Result<Instance, Failure> {
+async fn site_with_events(stage: &Environment, name: &str) -> Result<Instance, Failure> {
     let site = stage.site(name).await?;
     for step in [PAID, SHIPPED] {
         for order in ["o1", "o2"] {
@@ -150,8 +150,8 @@ async fn filled(stage: &Environment, name: &str) -> Result<Instance, Failure> {
 }
 
 /// Receives the four events as one batch and handles `concurrency` of them concurrently.
-async fn naive(stage: &Environment, name: &str, concurrency: usize) -> Result<String, Failure> {
-    let site = filled(stage, name).await?;
+async fn run_naive(stage: &Environment, name: &str, concurrency: usize) -> Result<String, Failure> {
+    let site = site_with_events(stage, name).await?;
     let orders = Orders::new(stage).await?;
     for messages in Queue::for_site(&site).batch().await?.chunks(concurrency) {
         let mut handlers = JoinSet::new();
@@ -163,13 +163,13 @@ async fn naive(stage: &Environment, name: &str, concurrency: usize) -> Result<St
     Ok(orders.result().await)
 }
 
-async fn per_key(stage: &Environment) -> Result<String, Failure> {
-    let site = filled(stage, "per-key").await?;
+async fn run_per_key(stage: &Environment) -> Result<String, Failure> {
+    let site = site_with_events(stage, "per-key").await?;
     let orders = Orders::new(stage).await?;
     let shared = Arc::clone(&orders);
     let handler = move |event| {
         let orders = Arc::clone(&shared);
-        async move { orders.apply(change(&event)?).await }
+        async move { orders.apply(parse_change(&event)?).await }
     };
     site.consume(handler, async { Ok(()) }).await?;
     Ok(match orders.max_active.load(Relaxed) {
@@ -180,13 +180,13 @@ async fn per_key(stage: &Environment) -> Result<String, Failure> {
 
 /// Delivers Shipped before Paid. The two events have different ordering keys, because otherwise Paid would wait for
 /// Shipped.
-async fn guarded(stage: &Environment) -> Result<String, Failure> {
+async fn run_with_version_guard(stage: &Environment) -> Result<String, Failure> {
     let site = stage.site("guard").await?;
     let orders = Orders::new(stage).await?;
     let shared = Arc::clone(&orders);
     let handler = move |event| {
         let orders = Arc::clone(&shared);
-        async move { orders.apply_if_next(change(&event)?).await }
+        async move { orders.apply_if_next(parse_change(&event)?).await }
     };
     let provider = async {
         site.send(&event("shipping", "o1", SHIPPED)).await?;
@@ -212,7 +212,7 @@ async fn guarded(stage: &Environment) -> Result<String, Failure> {
     })
 }
 
-fn change(event: &Webhook) -> Result<Change, hookgate_consumer::Failure> {
+fn parse_change(event: &Webhook) -> Result<Change, hookgate_consumer::Failure> {
     serde_json::from_slice(&event.body)
         .map_err(|error| hookgate_consumer::Failure::Permanent(error.to_string()))
 }

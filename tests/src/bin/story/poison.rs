@@ -39,7 +39,7 @@ fn body_check(body: &[u8]) -> Option<&'static str> {
 
 /// Sends the rounds of events, with one ordering key per customer or with `one_key` for all. Returns the consumer lag
 /// after each round, measured once `settled` completes.
-async fn rounds(
+async fn send_rounds(
     site: &Instance,
     one_key: Option<&str>,
     settled: impl AsyncFn() -> Result<(), Failure>,
@@ -58,7 +58,7 @@ async fn rounds(
 }
 
 pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
-    let naive = naive(stage).await?;
+    let naive = run_naive(stage).await?;
 
     let site = stage.site("parking").await?;
     let shop = Destination::default();
@@ -73,38 +73,38 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     );
     std::fs::write(site.directory.join("worker.toml"), config)?;
     let _worker = Worker::start(&site.directory, &[]).await?;
-    let lags = rounds(&site, None, async || site.until_drained().await).await?;
-    let have_all = |customer: &&str| effects(&shop, customer) == ROUNDS;
-    let others = if CUSTOMERS[1..].iter().all(have_all) {
-        format!("other keys continue (lag {})", listed(&lags))
+    let lags = send_rounds(&site, None, async || site.until_drained().await).await?;
+    let has_all_effects = |customer: &&str| effects(&shop, customer) == ROUNDS;
+    let other_keys_result = if CUSTOMERS[1..].iter().all(has_all_effects) {
+        format!("other keys continue (lag {})", join_numbers(&lags))
     } else {
         format!(
             "other keys are missing events; delivered: {:?}",
-            shop.called()
+            shop.accepted_events()
         )
     };
 
     let parked: Value =
         serde_json::from_slice(&run_command(&site, &["parked", "list", "--json"]).await?)?;
     let parked = &parked["keys"][0];
-    let done = effects(&shop, "ann");
-    let waiting = if parked["first"] == POISON && done == [1] {
+    let poisoned_key_effects = effects(&shop, "ann");
+    let poisoned_key_result = if parked["first"] == POISON && poisoned_key_effects == [1] {
         format!("are held ({} events, from {POISON})", parked["events"])
     } else {
-        format!("delivered: {done:?}; parked: {parked}")
+        format!("delivered: {poisoned_key_effects:?}; parked: {parked}")
     };
 
     shop.recover();
     run_command(&site, &["replay", "--key", "acme.shop.ann"]).await?;
     let replayed = match effects(&shop, "ann") {
-        all if all == ROUNDS => format!("delivered in order (ann-{})", listed(&all)),
+        all if all == ROUNDS => format!("delivered in order (ann-{})", join_numbers(&all)),
         all => format!("delivered in the order {all:?}"),
     };
-    Ok([naive, others, waiting, replayed])
+    Ok([naive, other_keys_result, poisoned_key_result, replayed])
 }
 
 /// Consumes a single message group in order, like a log partition, and retries a failing event forever.
-async fn naive(stage: &Environment) -> Result<String, Failure> {
+async fn run_naive(stage: &Environment) -> Result<String, Failure> {
     let site = stage.site("partition").await?;
     let rejections = AtomicUsize::new(0);
     let queue = Queue::for_site(&site);
@@ -120,15 +120,15 @@ async fn naive(stage: &Environment) -> Result<String, Failure> {
         }
     };
     let settled = async || {
-        let enough = rejections.load(Relaxed) + 20;
+        let rejection_limit = rejections.load(Relaxed) + 20;
         until("an empty queue, or 20 more rejections", async || {
-            Ok(site.lag().await? == 0 || rejections.load(Relaxed) >= enough)
+            Ok(site.lag().await? == 0 || rejections.load(Relaxed) >= rejection_limit)
         })
         .await
     };
-    let lags = with_consumer(consumer, rounds(&site, Some("partition"), settled)).await?;
+    let lags = with_consumer(consumer, send_rounds(&site, Some("partition"), settled)).await?;
     Ok(if lags.is_sorted_by(|before, after| before < after) {
-        format!("the lag grows ({})", listed(&lags))
+        format!("the lag grows ({})", join_numbers(&lags))
     } else {
         format!("the lag is {lags:?}")
     })
@@ -136,12 +136,12 @@ async fn naive(stage: &Environment) -> Result<String, Failure> {
 
 /// Returns the round numbers of a customer's events that reached the shop, in order of arrival.
 fn effects(shop: &Destination, customer: &str) -> Vec<usize> {
-    let begin = format!("/acme/shop {customer}-");
-    let round = |event: &String| event.strip_prefix(&begin)?.parse().ok();
-    shop.called().iter().filter_map(round).collect()
+    let event_prefix = format!("/acme/shop {customer}-");
+    let round = |event: &String| event.strip_prefix(&event_prefix)?.parse().ok();
+    shop.accepted_events().iter().filter_map(round).collect()
 }
 
-fn listed(numbers: &[usize]) -> String {
+fn join_numbers(numbers: &[usize]) -> String {
     let numbers: Vec<_> = numbers.iter().map(usize::to_string).collect();
     numbers.join(", ")
 }

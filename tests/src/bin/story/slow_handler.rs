@@ -14,8 +14,8 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::naive;
-use crate::stage::{Environment, signed};
-use crate::table::{Row, counted};
+use crate::stage::{Environment, signed_delivery};
+use crate::table::{Row, count_with_noun};
 
 pub const ROW: Row<2> = Row {
     title: "A slow handler",
@@ -50,7 +50,7 @@ async fn handle() {
     ACTIVE.fetch_sub(1, Relaxed);
 }
 
-async fn naive() -> Result<String, Failure> {
+async fn run_naive() -> Result<String, Failure> {
     let endpoint = naive::endpoint(async |_, _| {
         handle().await;
         StatusCode::OK
@@ -60,7 +60,7 @@ async fn naive() -> Result<String, Failure> {
 }
 
 pub async fn run_scenario(stage: &Environment) -> Result<[String; 2], Failure> {
-    let naive = naive().await?;
+    let naive = run_naive().await?;
 
     let site = stage.site("slow-handler").await?;
     let handler = async |_| {
@@ -84,7 +84,7 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 2], Failure> {
 /// This thread also runs the naive endpoint, and may stall for longer than the timeout. To prevent that from cancelling a
 /// request, the timeout starts once the request is sent, and the connection stays open until the response has arrived.
 async fn deliver(to: SocketAddr) -> Result<String, Failure> {
-    let delivery = signed(r#"{"id":"paid-1","key":"o1"}"#, now());
+    let delivery = signed_delivery(r#"{"id":"paid-1","key":"o1"}"#, now());
     let headers = delivery.headers.iter();
     let headers: Vec<_> = headers.map(|(name, value)| (&**name, &**value)).collect();
     let request = raw::request(&delivery.method, &delivery.target, &headers, &delivery.body);
@@ -96,12 +96,12 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
         stream.write_all(&request).await?;
         let sent = Instant::now();
         let mut response = Vec::new();
-        let read = timeout(PROVIDER_TIMEOUT, stream.read_to_end(&mut response)).await;
-        if read.ok().transpose()?.is_none() {
+        let read_result = timeout(PROVIDER_TIMEOUT, stream.read_to_end(&mut response)).await;
+        if read_result.ok().transpose()?.is_none() {
             timed_out.push(stream);
         } else if (200..300).contains(&raw::RawResponse::parse(&response)?.status) {
             let elapsed = sent.elapsed().as_millis();
-            result = format!("{} ({elapsed} ms)", counted(attempt, "attempt"));
+            result = format!("{} ({elapsed} ms)", count_with_noun(attempt, "attempt"));
             break;
         }
     }
@@ -118,7 +118,7 @@ async fn effects() -> Result<String, Failure> {
     })
     .await?;
     let effects = EFFECTS.iter().zip(["email", "call", "update"]);
-    let effects = effects.map(|(count, name)| counted(count.swap(0, Relaxed), name));
+    let effects = effects.map(|(count, name)| count_with_noun(count.swap(0, Relaxed), name));
     Ok(effects.collect::<Vec<_>>().join(", "))
 }
 
@@ -136,7 +136,7 @@ mod tests {
             }
         });
         assert_eq!(
-            naive().await.unwrap(),
+            run_naive().await.unwrap(),
             "4 emails, 4 calls, 4 updates; 4 attempts (no 2xx)"
         );
     }

@@ -10,7 +10,7 @@ use http::{HeaderMap, StatusCode};
 use serde_json::Value;
 
 use crate::naive;
-use crate::stage::{Environment, SIGNATURE, TIMESTAMP, signature, signed};
+use crate::stage::{Environment, SIGNATURE, TIMESTAMP, signature, signed_delivery};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
@@ -28,7 +28,7 @@ pub const ROW: Row<4> = Row {
     ],
 };
 
-const SPELLINGS: [&str; 4] = [
+const BODY_FORMATS: [&str; 4] = [
     r#"{"amount":100.5,"id":"paid-1","key":"café"}"#,
     r#"{"amount": 100.5, "id": "paid-1", "key": "café"}"#,
     r#"{"amount":100.50,"id":"paid-1","key":"café"}"#,
@@ -39,30 +39,34 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let endpoint = naive::endpoint(async |headers, body| verify_parsed(&headers, &body)).await?;
     let site = stage.site("spellings").await?;
     let gateway = site.gateway.ingress;
-    let spellings = SPELLINGS.map(|body| signed(body, now()));
+    let spellings = BODY_FORMATS.map(|body| signed_delivery(body, now()));
     let naive = statuses(endpoint, &spellings).await?;
-    let correct = statuses(gateway, &spellings).await?;
-    let old = statuses(gateway, &[signed(SPELLINGS[0], now() - 600)]).await?;
+    let gateway_statuses = statuses(gateway, &spellings).await?;
+    let old = statuses(gateway, &[signed_delivery(BODY_FORMATS[0], now() - 600)]).await?;
 
-    let mut cut = spellings[0].clone();
-    for (_, value) in cut.headers.iter_mut().filter(|(name, _)| name == SIGNATURE) {
+    let mut truncated_delivery = spellings[0].clone();
+    for (_, value) in truncated_delivery
+        .headers
+        .iter_mut()
+        .filter(|(name, _)| name == SIGNATURE)
+    {
         value.truncate(32);
     }
-    let cut = match &*statuses(gateway, &[cut]).await? {
+    let truncated_result = match &*statuses(gateway, &[truncated_delivery]).await? {
         "401" => "rejected without a crash (401)".to_owned(),
         other => other.to_owned(),
     };
     site.send(&serde_json::json!({"id": "after-the-cut"}))
         .await?;
-    Ok([naive, correct, old, cut])
+    Ok([naive, gateway_statuses, old, truncated_result])
 }
 
 /// Verifies the signature against re-serialized JSON, like a handler whose framework has already parsed the body.
 fn verify_parsed(headers: &HeaderMap, body: &Bytes) -> StatusCode {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
-    let at = header(TIMESTAMP).unwrap_or_default();
-    if header(SIGNATURE) == Some(&signature(at, parsed.to_string().as_bytes())) {
+    let timestamp = header(TIMESTAMP).unwrap_or_default();
+    if header(SIGNATURE) == Some(&signature(timestamp, parsed.to_string().as_bytes())) {
         StatusCode::OK
     } else {
         StatusCode::UNAUTHORIZED

@@ -81,10 +81,10 @@ impl Environment {
 }
 
 /// Returns a delivery with this body, signed with the timestamp `at`.
-pub fn signed(body: &str, at: u64) -> Signed {
-    let at = at.to_string();
-    let signature = signature(&at, body.as_bytes());
-    let headers = [(TIMESTAMP, &*at), (SIGNATURE, &signature)];
+pub fn signed_delivery(body: &str, at: u64) -> Signed {
+    let timestamp = at.to_string();
+    let signature = signature(&timestamp, body.as_bytes());
+    let headers = [(TIMESTAMP, &*timestamp), (SIGNATURE, &signature)];
     Signed::post("acme/shop", &headers, body.to_owned())
 }
 
@@ -99,7 +99,7 @@ impl Instance {
 
     /// Delivers a new event.
     pub async fn send(&self, event: &Value) -> Result<(), Failure> {
-        let delivery = signed(&event.to_string(), now());
+        let delivery = signed_delivery(&event.to_string(), now());
         let mut provider = Connection::to(self.gateway.ingress);
         match provider.deliver(&delivery).await?.status {
             202 => Ok(()),
@@ -136,12 +136,12 @@ impl Instance {
     where
         F: Future<Output = Result<(), hookgate_consumer::Failure>> + Send,
     {
-        let done = async {
+        let provider_and_drain = async {
             let result = provider.await?;
             self.until_drained().await.map(|()| result)
         };
         let consumer = self.consumer().run_until(handler, std::future::pending());
-        with_consumer(async { Ok(consumer.await?) }, done).await
+        with_consumer(async { Ok(consumer.await?) }, provider_and_drain).await
     }
 }
 

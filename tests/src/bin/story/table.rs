@@ -27,7 +27,7 @@ pub fn outcome(result: &str) -> &str {
 }
 
 /// Formats a count followed by the singular or plural noun.
-pub fn counted(count: usize, noun: &str) -> String {
+pub fn count_with_noun(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
@@ -61,10 +61,13 @@ impl Table {
 
     /// Returns the summary line, as an error if any outcome differs from the reference.
     pub fn close(&self) -> Result<String, Failure> {
-        let all = self.outcomes;
+        let outcome_count = self.outcomes;
         match self.differing {
-            0 => Ok(format!("All {all} outcomes match the reference")),
-            some => Err(format!("outcomes that differ from the reference: {some} of {all}").into()),
+            0 => Ok(format!("All {outcome_count} outcomes match the reference")),
+            some => Err(format!(
+                "outcomes that differ from the reference: {some} of {outcome_count}"
+            )
+            .into()),
         }
     }
 }
@@ -74,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_different_number_passes_but_a_different_outcome_fails_the_story() {
+    fn a_story_row_tolerates_different_measurements_but_not_a_different_outcome() {
         let row = Row {
             title: "Title",
             setting: "Setting.",

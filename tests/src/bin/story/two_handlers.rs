@@ -11,7 +11,7 @@ use tokio::sync::Barrier;
 use tokio::time::sleep;
 
 use crate::stage::{Environment, Instance, with_consumer};
-use crate::table::{Row, counted};
+use crate::table::{Row, count_with_noun};
 
 pub const ROW: Row<3> = Row {
     title: "Two handlers receive the same event",
@@ -35,37 +35,39 @@ pub const ROW: Row<3> = Row {
 };
 
 const READ_WRITE_GAP: Duration = Duration::from_millis(30);
-const WALLET: &str = "CREATE TABLE wallet AS SELECT 0 AS balance";
-const CREDIT: &str = "UPDATE wallet SET balance = balance + 100";
+const CREATE_WALLET_SQL: &str = "CREATE TABLE wallet AS SELECT 0 AS balance";
+const CREDIT_SQL: &str = "UPDATE wallet SET balance = balance + 100";
 
 /// The number of calls to the handler in the correct implementation.
 static CALLS: AtomicUsize = AtomicUsize::new(0);
 
 pub async fn run_scenario(stage: &Environment) -> Result<[String; 3], Failure> {
     Ok([
-        naive(stage, "").await?,
-        naive(stage, "PRIMARY KEY").await?,
-        correct(stage).await?,
+        run_naive(stage, "").await?,
+        run_naive(stage, "PRIMARY KEY").await?,
+        run_correct(stage).await?,
     ])
 }
 
-async fn naive(stage: &Environment, key: &str) -> Result<String, Failure> {
+async fn run_naive(stage: &Environment, key: &str) -> Result<String, Failure> {
     let sql = stage.postgres.database().await?;
-    sql.query(&format!("{WALLET}; CREATE TABLE processed (id text {key})"))
-        .await;
+    sql.query(&format!(
+        "{CREATE_WALLET_SQL}; CREATE TABLE processed (id text {key})"
+    ))
+    .await;
     // The barrier makes both handlers read before either writes, however slow the machine is.
-    let both = Barrier::new(2);
+    let barrier = Barrier::new(2);
     let handler = async || {
         let connection = stage.postgres.connect(&sql.name).await?;
-        let seen = connection
+        let processed_row = connection
             .query("BEGIN; SELECT id FROM processed WHERE id = 'paid-1'")
             .await;
-        both.wait().await;
-        if !seen.is_empty() {
+        barrier.wait().await;
+        if !processed_row.is_empty() {
             return Ok::<_, Failure>("skipped".to_owned());
         }
         sleep(READ_WRITE_GAP).await;
-        let write = format!("{CREDIT}; INSERT INTO processed VALUES ('paid-1'); COMMIT");
+        let write = format!("{CREDIT_SQL}; INSERT INTO processed VALUES ('paid-1'); COMMIT");
         match connection.client.batch_execute(&write).await {
             Ok(()) => Ok("applied".to_owned()),
             Err(error) => match error.code() {
@@ -74,14 +76,14 @@ async fn naive(stage: &Environment, key: &str) -> Result<String, Failure> {
             },
         }
     };
-    let mut ends: [_; 2] = tokio::try_join!(handler(), handler())?.into();
-    ends.sort();
-    result(&sql, &ends.join(", "), "processed").await
+    let mut outcomes: [_; 2] = tokio::try_join!(handler(), handler())?.into();
+    outcomes.sort();
+    result(&sql, &outcomes.join(", "), "processed").await
 }
 
-async fn correct(stage: &Environment) -> Result<String, Failure> {
+async fn run_correct(stage: &Environment) -> Result<String, Failure> {
     let sql = stage.postgres.database().await?;
-    sql.query(WALLET).await;
+    sql.query(CREATE_WALLET_SQL).await;
     let database = DatabaseSettings::from_url(&sql.url)?;
     database.migrate().await?;
     let consume = async |site: &Instance| {
@@ -93,31 +95,31 @@ async fn correct(stage: &Environment) -> Result<String, Failure> {
         );
         with_consumer(async { Ok(consumer.await?) }, site.until_drained()).await
     };
-    let one = stage.site("handler-1").await?;
-    let other = stage.site("handler-2").await?;
-    tokio::try_join!(consume(&one), consume(&other))?;
+    let first_site = stage.site("handler-1").await?;
+    let second_site = stage.site("handler-2").await?;
+    tokio::try_join!(consume(&first_site), consume(&second_site))?;
 
     let table = "hookgate.processed_events";
     let skips = sql
         .query(&format!("SELECT coalesce(sum(repeats), 0) FROM {table}"))
         .await;
-    let ends = [
+    let outcomes = [
         ["applied"].repeat(CALLS.load(Relaxed)),
         ["skipped"].repeat(skips.parse()?),
     ];
-    result(&sql, &ends.concat().join(", "), table).await
+    result(&sql, &outcomes.concat().join(", "), table).await
 }
 
 /// Credits the wallet, but first waits until the other consumer is blocked on this transaction. That proves that both
 /// consumers are processing the event concurrently.
 async fn credit(transaction: &Transaction<'_>) -> Result<(), hookgate_consumer::Failure> {
     CALLS.fetch_add(1, Relaxed);
-    let waiting = "SELECT FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted";
-    while transaction.query(waiting, &[]).await?.is_empty() && CALLS.load(Relaxed) < 2 {
+    let waiters_query = "SELECT FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted";
+    while transaction.query(waiters_query, &[]).await?.is_empty() && CALLS.load(Relaxed) < 2 {
         sleep(READ_WRITE_GAP).await;
     }
     sleep(READ_WRITE_GAP).await;
-    Ok(transaction.batch_execute(CREDIT).await?)
+    Ok(transaction.batch_execute(CREDIT_SQL).await?)
 }
 
 async fn result(sql: &Sql, ends: &str, table: &str) -> Result<String, Failure> {
@@ -125,6 +127,6 @@ async fn result(sql: &Sql, ends: &str, table: &str) -> Result<String, Failure> {
     let rows = sql.query(&format!("SELECT count(*) FROM {table}")).await;
     Ok(format!(
         "{ends}; balance {balance}; {}",
-        counted(rows.parse()?, "row")
+        count_with_noun(rows.parse()?, "row")
     ))
 }

@@ -66,14 +66,14 @@ pub fn event(id: &str) -> String {
 
 /// Returns a request as JSON, without the header values that depend on time, port or version.
 pub fn describe_request(headers: &HeaderMap, body: &[u8]) -> Value {
-    const VARYING: [&str; 4] = [
+    const VARYING_HEADERS: [&str; 4] = [
         "host",
         "user-agent",
         "webhook-signature",
         "webhook-timestamp",
     ];
     let headers = headers.iter().map(|(name, value)| {
-        let value = if VARYING.contains(&name.as_str()) {
+        let value = if VARYING_HEADERS.contains(&name.as_str()) {
             "(varies)"
         } else {
             value.to_str().expect("text")
@@ -161,7 +161,7 @@ impl Deployment {
     }
 
     pub async fn queued(&self) -> Vec<Value> {
-        self.gateway.queued().await
+        self.gateway.queued_events().await
     }
 
     /// Runs a command of the worker and expects this exit code.
@@ -180,7 +180,7 @@ impl Deployment {
 
     /// Returns the mailer's latest request.
     pub fn latest_request(&self) -> Value {
-        let (headers, body) = self.mailer.latest().expect("a request");
+        let (headers, body) = self.mailer.latest_request().expect("a request");
         describe_request(&headers, &body)
     }
 

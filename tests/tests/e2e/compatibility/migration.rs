@@ -24,8 +24,10 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use super::deployment::{
     ORDERS_SECRET, ParkingStore, QUEUE_SECRET, SECRETS, read_json, release_directory,
 };
-use super::{RELEASE, assert_intact, copy, has_fields, output_text, read, release, run};
-use crate::consume::client::{Consumer, code, ids, system};
+use super::{
+    RELEASE, assert_intact, copy, copy_release_fixtures, has_fields, output_text, read, run,
+};
+use crate::consume::client::{Consumer, error_code, ids, system_attribute};
 use crate::setup;
 use crate::tmpfs::Tmpfs;
 
@@ -53,7 +55,7 @@ const DEAD_LETTER: u64 = 7;
 
 /// Copies a data directory from release 0.1.0, and adds messages dated 2020 in that release's format until the queue
 /// has `count` messages.
-pub fn old_directory(data: &Path, count: u64) -> Result<(), Box<dyn Error>> {
+pub fn create_old_directory(data: &Path, count: u64) -> Result<(), Box<dyn Error>> {
     copy(&Path::new(RELEASE).join("drained/data"), data);
     let database = redb::Database::open(data.join(DATABASE))?;
     let transaction = database.begin_write()?;
@@ -79,7 +81,7 @@ pub fn old_directory(data: &Path, count: u64) -> Result<(), Box<dyn Error>> {
 
 /// Copies a data directory from release 0.2.0, and makes one message a dead letter and another in flight, in that
 /// release's format. Returns when the visibility timeout expires.
-fn consumed_directory(data: &Path) -> Result<u64, Box<dyn Error>> {
+fn create_consumed_directory(data: &Path) -> Result<u64, Box<dyn Error>> {
     let fixtures = ParkingStore::File.fixtures(SECOND_RELEASE);
     copy(&fixtures.join("data"), data);
     let now = UNIX_EPOCH.elapsed()?.as_secs() * 1000;
@@ -115,7 +117,7 @@ fn count_old_messages(data: &Path) -> Result<u64, Box<dyn Error>> {
 
 /// Returns a copy of the fixtures of 0.1.0, whose gateway compiles each plugin only once for all tests.
 fn first_release() -> (TempDir, PathBuf) {
-    let (directory, release) = release();
+    let (directory, release) = copy_release_fixtures();
     let file = release.join("hookgate.toml");
     let config = fs::read_to_string(&file).expect("a configuration");
     let cache = setup::PLUGIN_CACHE;
@@ -134,7 +136,7 @@ fn assert_format(data: &Path, version: u8) {
 }
 
 /// Starts a gateway, and checks that it has completed the migration.
-async fn migrated(directory: &Path) -> Gateway {
+async fn start_and_assert_migrated(directory: &Path) -> Gateway {
     let gateway = Gateway::serve(directory, &SECRETS).await;
     assert_format(&directory.join("data"), 2);
     assert!(!directory.join("data/MIGRATING").exists());
@@ -161,7 +163,7 @@ async fn kill_at_every_step(directory: &Path, original: &Path, check: impl Async
                     was_killed = false;
                 }
             }
-            let gateway = migrated(directory).await;
+            let gateway = start_and_assert_migrated(directory).await;
             check(&gateway).await;
             gateway.kill().await.expect("it is killed");
             fs::remove_dir_all(&data).expect("the data is removed");
@@ -184,7 +186,7 @@ async fn a_kill_at_any_step_keeps_the_messages_and_claims_of_the_first_release()
     .await;
 }
 
-/// Checks that a gateway has everything that [`consumed_directory`] left.
+/// Checks that a gateway has everything that [`create_consumed_directory`] left.
 async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
     let state = read_json(
         &ParkingStore::File
@@ -203,25 +205,28 @@ async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
             "{id}"
         );
     }
-    let events = gateway.queued().await;
-    let before = &state["queued"];
+    let events = gateway.queued_events().await;
+    let queued_before = &state["queued"];
     let in_flight = json!({"receives": 2, "visible_at": hidden_until});
     assert_eq!(events.len(), 2);
     assert!(
-        has_fields(&events[0], &before[0]) && has_fields(&events[0], &in_flight),
+        has_fields(&events[0], &queued_before[0]) && has_fields(&events[0], &in_flight),
         "{events:?}"
     );
-    assert!(has_fields(&events[1], &before[2]), "{events:?}");
+    assert!(has_fields(&events[1], &queued_before[2]), "{events:?}");
 
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", QUEUE_SECRET);
     assert_eq!(queue.depth().await, (1, 1));
     let received = Message::builder().receipt_handle(IN_FLIGHT.text()).build();
-    assert_eq!(code(queue.delete(&received).await), "ok");
+    assert_eq!(error_code(queue.delete(&received).await), "ok");
     assert_eq!(queue.drain().await, ["queued-2"]);
-    let dead = queue.dead().receive(10).await;
-    assert_eq!(ids(&dead), ["parked-3"]);
-    assert_eq!(dead[0].body(), before[1]["body"].as_str());
-    assert_eq!(system(&dead[0], "ApproximateReceiveCount"), "31");
+    let dead_letters = queue.dead_letter_consumer().receive(10).await;
+    assert_eq!(ids(&dead_letters), ["parked-3"]);
+    assert_eq!(dead_letters[0].body(), queued_before[1]["body"].as_str());
+    assert_eq!(
+        system_attribute(&dead_letters[0], "ApproximateReceiveCount"),
+        "31"
+    );
 }
 
 #[tokio::test]
@@ -232,7 +237,7 @@ async fn a_kill_at_any_step_keeps_dead_letters_and_messages_in_flight() {
     let config = config.replace("@PLUGIN_CACHE@", setup::PLUGIN_CACHE);
     fs::write(directory.path().join("hookgate.toml"), config).unwrap();
     let original = directory.path().join("original");
-    let hidden_until = consumed_directory(&original).unwrap();
+    let hidden_until = create_consumed_directory(&original).unwrap();
     kill_at_every_step(directory.path(), &original, async |gateway: &Gateway| {
         assert_consumed_state(gateway, hidden_until).await;
     })
@@ -250,10 +255,10 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
         eprintln!("skipped, because mounting is not permitted");
         return;
     };
-    old_directory(disk.path(), COUNT).unwrap();
-    let other = disk.path().join("other");
-    assert!(fs::write(&other, vec![1; DISK_KIB << 10]).is_err());
-    let file = fs::File::options().write(true).open(&other).unwrap();
+    create_old_directory(disk.path(), COUNT).unwrap();
+    let filler_file = disk.path().join("other");
+    assert!(fs::write(&filler_file, vec![1; DISK_KIB << 10]).is_err());
+    let file = fs::File::options().write(true).open(&filler_file).unwrap();
     file.set_len(file.metadata().unwrap().len() - FREE_BYTES)
         .unwrap();
 
@@ -274,7 +279,7 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
     assert_eq!(count_old_messages(disk.path()).unwrap(), COUNT);
 
     file.set_len(0).unwrap();
-    let gateway = migrated(&release).await;
+    let gateway = start_and_assert_migrated(&release).await;
     let fixtures = release.join("drained");
     let added = usize::try_from(COUNT).unwrap() - read(&fixtures.join("events.json")).len();
     assert_intact(&gateway, &fixtures, added).await;
@@ -301,8 +306,8 @@ async fn a_damaged_old_file_is_rejected_and_kept() {
     assert_contains(&stderr, "data/hookgate.redb is damaged");
     assert_format(&data, 1);
     // Any attempt to open the file changes the flags in byte 9.
-    let after = fs::read(data.join(DATABASE)).unwrap();
-    assert!(after[10..].eq(&damaged[10..]), "the file has changed");
+    let bytes_after = fs::read(data.join(DATABASE)).unwrap();
+    assert!(bytes_after[10..].eq(&damaged[10..]), "the file has changed");
 }
 
 #[tokio::test]
@@ -311,11 +316,11 @@ async fn a_backup_of_format_1_is_migrated_only_after_it_is_restored() {
     let data = release.join("data");
     let fixtures = release.join("killed");
     copy(&fixtures.join("data"), &data);
-    let before = fs::read(data.join(DATABASE)).unwrap();
+    let bytes_before = fs::read(data.join(DATABASE)).unwrap();
     let output = run(&release, &["backup", "copy"]).await;
     assert!(output.status.success(), "{}", output_text(&output));
     assert!(
-        fs::read(data.join(DATABASE)).unwrap().eq(&before),
+        fs::read(data.join(DATABASE)).unwrap().eq(&bytes_before),
         "the file has changed"
     );
     assert_format(&data, 1);
@@ -323,7 +328,7 @@ async fn a_backup_of_format_1_is_migrated_only_after_it_is_restored() {
     fs::remove_dir_all(&data).unwrap();
     fs::rename(release.join("copy/data"), &data).unwrap();
     assert_format(&data, 1);
-    assert_intact(&migrated(&release).await, &fixtures, 0).await;
+    assert_intact(&start_and_assert_migrated(&release).await, &fixtures, 0).await;
 }
 
 /// Starts a gateway whose tasks are delayed by the fail point action `delay`, and kills it once it has logged `text`.
@@ -339,10 +344,10 @@ async fn assert_logs_during_start(directory: &Path, delay: &str, text: &str) {
         .expect("a process");
     let mut stderr = BufReader::new(gateway.stderr.take().expect("a pipe"));
     let mut log = String::new();
-    let read = async {
+    let read_log = async {
         while !log.contains(text) && stderr.read_line(&mut log).await.expect("text") > 0 {}
     };
-    let _ = tokio::time::timeout(Duration::from_mins(1), read).await;
+    let _ = tokio::time::timeout(Duration::from_mins(1), read_log).await;
     gateway.kill().await.expect("it is killed");
     assert!(log.contains(text), "`{text}` is not in the log:\n{log}");
 }
@@ -358,6 +363,10 @@ async fn a_slow_check_migration_and_recovery_log_their_progress() {
         "migrating the claims percent=",
     )
     .await;
-    migrated(&release).await.kill().await.unwrap();
+    start_and_assert_migrated(&release)
+        .await
+        .kill()
+        .await
+        .unwrap();
     assert_logs_during_start(&release, "sleep(2000)", "reading the database percent=").await;
 }

@@ -95,8 +95,8 @@ impl RemoteStore {
             Self::DynamoDb { client, .. } => {
                 let scan = client.scan().table_name("parking").send().await;
                 let scan = scan.expect("the items");
-                let all = scan.items().iter().map(items::to_json).collect();
-                write_json(&fixtures.join("items.json"), &all);
+                let items_json = scan.items().iter().map(items::to_json).collect();
+                write_json(&fixtures.join("items.json"), &items_json);
             }
             Self::Postgres(database) => {
                 let mut dump = Command::new(postgres::program("pg_dump").expect("pg_dump"));

@@ -13,19 +13,19 @@ use hookgate_tests::{gateway, sign, worker};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use self::installation::{Installation, STORED_SECRET, normalize, succeed};
+use self::installation::{Installation, STORED_SECRET, normalize, run_expecting_success};
 pub use self::record::record;
 use super::deployment::{ParkingStore, SECRETS, describe_request, read_json, release_directory};
 use super::remote_store::RemoteStore;
-use super::upgrade::assert_keeps;
+use super::upgrade::assert_superset;
 use super::{copy, files, openapi};
 use crate::setup;
 
 /// The directories of `tests/compatibility` that have fixtures of the single program.
 const RELEASES: [&str; 1] = ["75e5b73"];
 
-const KILLED: &str = "killed.tar.gz";
-const BACKUP: &str = "backup.tar.gz";
+const KILLED_ARCHIVE: &str = "killed.tar.gz";
+const BACKUP_ARCHIVE: &str = "backup.tar.gz";
 
 /// The events that arrive without an operator's action, by path and ordering key.
 const AFTER_START: [(&str, &str); 5] = [
@@ -83,7 +83,7 @@ async fn assert_delivered(site: &Installation, events: &[(&str, &str)], waiting:
     let count = expected.values().flatten().count();
     let missing = || async { count.saturating_sub(deliveries(site).len()) };
     until_zero("missing requests", missing).await;
-    site.settle(waiting, parked).await;
+    site.until_settled(waiting, parked).await;
     let mut arrived = BTreeMap::<String, Vec<String>>::new();
     for request in deliveries(site) {
         let group = format!(
@@ -166,7 +166,7 @@ async fn assert_tokens_keep_their_roles(site: &Installation, state: &RecordedSta
     }
 }
 
-async fn takes_over(release: &str, store: ParkingStore, archive: &str) {
+async fn assert_upgrade_keeps_state(release: &str, store: ParkingStore, archive: &str) {
     let mut site = Installation::restore(release, store, archive).await;
     let state = read_json(&site.fixtures.join("state.json"));
     let state: RecordedState = serde_json::from_value(state).unwrap();
@@ -175,16 +175,16 @@ async fn takes_over(release: &str, store: ParkingStore, archive: &str) {
     site.start("serve --role gateway").await;
     let mut queue = site.queued().await;
     queue.truncate(state.queue.len());
-    assert_keeps(&json!(queue), &json!(state.queue));
+    assert_superset(&json!(queue), &json!(state.queue));
     for (query, before) in &state.queries {
-        assert_keeps(&site.query(query).await, before);
+        assert_superset(&site.query(query).await, before);
     }
     assert_tokens_keep_their_roles(&site, &state).await;
     site.stop().await;
 
     let requests = deliver_everything(&mut site).await;
     for (name, before) in &state.requests {
-        assert_keeps(&requests[name], before);
+        assert_superset(&requests[name], before);
     }
     // Duplicates come after the deliveries, because the duplicate of a large event would replace a lost body.
     for RecordedEvent {
@@ -209,28 +209,28 @@ async fn takes_over(release: &str, store: ParkingStore, archive: &str) {
 #[tokio::test]
 async fn embedded_stores_are_taken_over_after_a_kill() {
     for release in RELEASES {
-        takes_over(release, ParkingStore::File, KILLED).await;
+        assert_upgrade_keeps_state(release, ParkingStore::File, KILLED_ARCHIVE).await;
     }
 }
 
 #[tokio::test]
 async fn a_backup_is_restored_intact() {
     for release in RELEASES {
-        takes_over(release, ParkingStore::File, BACKUP).await;
+        assert_upgrade_keeps_state(release, ParkingStore::File, BACKUP_ARCHIVE).await;
     }
 }
 
 #[tokio::test]
 async fn backlogs_in_dynamodb_are_taken_over() {
     for release in RELEASES {
-        takes_over(release, ParkingStore::DynamoDb, KILLED).await;
+        assert_upgrade_keeps_state(release, ParkingStore::DynamoDb, KILLED_ARCHIVE).await;
     }
 }
 
 #[tokio::test]
 async fn backlogs_history_and_tenants_in_postgres_are_taken_over() {
     for release in RELEASES {
-        takes_over(release, ParkingStore::Postgres, KILLED).await;
+        assert_upgrade_keeps_state(release, ParkingStore::Postgres, KILLED_ARCHIVE).await;
     }
 }
 
@@ -263,7 +263,7 @@ async fn configurations_with_every_key_are_accepted() {
                 gateway::command(path)
             };
             check.args(["check", "--offline", "--config", &file]);
-            succeed(check.envs(SECRETS).envs(RemoteStore::None.environment())).await;
+            run_expecting_success(check.envs(SECRETS).envs(RemoteStore::None.environment())).await;
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hookgate_tests::cli;
-use hookgate_tests::gateway::{Gateway, built};
+use hookgate_tests::gateway::{Gateway, built_path};
 use hookgate_tests::worker::Worker;
 use tokio::process::Command;
 
@@ -13,7 +13,7 @@ use crate::setup;
 async fn output(line: &str) -> String {
     let directory = setup::directory();
     let mut words = line.split(' ');
-    let mut command = Command::new(built(words.next().expect("a program")));
+    let mut command = Command::new(built_path(words.next().expect("a program")));
     command.args(words).current_dir(directory.path());
     cli::expect(&mut command, 0).await.stdout
 }

@@ -15,7 +15,7 @@ const RELEASES: [&str; 2] = ["af32e6d", "75e5b73"];
 
 /// Returns whether `now` contains everything in `before`. Objects may gain members, and the order of message attributes
 /// is ignored.
-fn preserves(now: &Value, before: &Value) -> bool {
+fn is_superset(now: &Value, before: &Value) -> bool {
     match (now, before) {
         (Value::Object(now), Value::Object(before)) => {
             before.iter().all(
@@ -23,20 +23,20 @@ fn preserves(now: &Value, before: &Value) -> bool {
                     ("attributes", Some(Value::Array(now)), Value::Array(before)) => {
                         before.iter().all(|attribute| now.contains(attribute))
                     }
-                    (_, now, _) => now.is_some_and(|now| preserves(now, before)),
+                    (_, now, _) => now.is_some_and(|now| is_superset(now, before)),
                 },
             )
         }
         (Value::Array(now), Value::Array(before)) => {
-            now.len() == before.len() && now.iter().zip(before).all(|(a, b)| preserves(a, b))
+            now.len() == before.len() && now.iter().zip(before).all(|(a, b)| is_superset(a, b))
         }
         _ => now == before,
     }
 }
 
 #[track_caller]
-pub fn assert_keeps(now: &Value, before: &Value) {
-    assert!(preserves(now, before), "now: {now:#}\nbefore: {before:#}");
+pub fn assert_superset(now: &Value, before: &Value) {
+    assert!(is_superset(now, before), "now: {now:#}\nbefore: {before:#}");
 }
 
 /// Checks that a destination receives exactly these events, in the order of each key. `ids` is sorted by key.
@@ -44,12 +44,12 @@ async fn assert_called(destination: &Destination, ids: &[&str]) {
     let have_arrived = || async { destination.calls() >= ids.len() };
     until(&format!("{ids:?} arrive"), have_arrived).await;
     let expected: Vec<_> = ids.iter().map(|id| event(id)).collect();
-    let mut called = destination.called();
-    called.sort_by_key(|event| event.split_once('-').map(|(key, _)| key.to_owned()));
-    assert_eq!(called, expected);
+    let mut received_events = destination.accepted_events();
+    received_events.sort_by_key(|event| event.split_once('-').map(|(key, _)| key.to_owned()));
+    assert_eq!(received_events, expected);
 }
 
-async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
+async fn assert_upgrade_keeps_state(release: &str, store: ParkingStore) -> Deployment {
     let state = read_json(&store.fixtures(release).join("state.json"));
     let deployment = Deployment::start(release, store).await;
     deployment.load_parking().await;
@@ -62,9 +62,9 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
             "{id}"
         );
     }
-    assert_keeps(&json!(deployment.queued().await), &state["queued"]);
-    assert_keeps(&deployment.json("parked show").await, &state["parked"]);
-    assert_keeps(&deployment.json("parked audit").await, &state["audit"]);
+    assert_superset(&json!(deployment.queued().await), &state["queued"]);
+    assert_superset(&deployment.json("parked show").await, &state["parked"]);
+    assert_superset(&deployment.json("parked audit").await, &state["audit"]);
     deployment.run("check", 0).await;
 
     // The events of the `queued` key are delivered. The queued event of the `parked` key is parked after the earlier
@@ -74,11 +74,11 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     until("the queue is empty", is_empty).await;
     // With the backlog on, a key is parked only for the destination that failed, and the ledger has got `parked-2`.
     let has_backlog = release != "af32e6d" && store != ParkingStore::DynamoDb;
-    let all = ["parked-1", "parked-2", "parked-3", "queued-1", "queued-2"];
+    let all_ids = ["parked-1", "parked-2", "parked-3", "queued-1", "queued-2"];
     let (before_replay, after_replay) = if has_backlog {
-        (&all[2..], &all[2..])
+        (&all_ids[2..], &all_ids[2..])
     } else {
-        (&all[3..], &all[1..])
+        (&all_ids[3..], &all_ids[1..])
     };
     assert_called(&deployment.ledger, before_replay).await;
     assert_called(&deployment.mailer, &["queued-1", "queued-2"]).await;
@@ -86,13 +86,13 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     // A replay repeats the request that failed, with the same idempotency key.
     deployment.mailer.reject(&event("parked-1"), 422);
     deployment.run("replay --all", 1).await;
-    assert_keeps(&deployment.latest_request(), &state["request"]);
+    assert_superset(&deployment.latest_request(), &state["request"]);
 
     // The old worker already delivered `parked-1` to the ledger, so the ledger must not get it again.
     deployment.mailer.recover();
     deployment.run("replay --all", 0).await;
     assert_called(&deployment.ledger, after_replay).await;
-    assert_called(&deployment.mailer, &all).await;
+    assert_called(&deployment.mailer, &all_ids).await;
     worker.kill().await.expect("it is killed");
     deployment
 }
@@ -100,34 +100,38 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
 #[tokio::test]
 async fn a_queue_and_a_parking_file_are_taken_over_intact() {
     for release in RELEASES {
-        takes_over(release, ParkingStore::File).await;
+        assert_upgrade_keeps_state(release, ParkingStore::File).await;
     }
 }
 
 #[tokio::test]
 async fn a_queue_and_a_parking_table_in_dynamodb_are_taken_over_intact() {
     for release in RELEASES {
-        takes_over(release, ParkingStore::DynamoDb).await;
+        assert_upgrade_keeps_state(release, ParkingStore::DynamoDb).await;
     }
 }
 
 #[tokio::test]
 async fn a_queue_and_a_postgres_database_are_taken_over_intact_and_each_event_has_one_effect() {
-    const ALL: &str =
+    const ALL_EVENT_IDS: &str =
         "delivered-1 delivered-2 dropped-1 parked-1 parked-2 parked-3 queued-1 queued-2";
     for release in RELEASES {
-        let deployment = takes_over(release, ParkingStore::Postgres).await;
+        let deployment = assert_upgrade_keeps_state(release, ParkingStore::Postgres).await;
         for ids in [
             "SELECT id FROM public.shipments",
             "SELECT id FROM hookgate.webhook_events",
             "SELECT convert_from(body, 'UTF8')::json->>'id' FROM hookgate.outbox",
         ] {
-            let found = deployment
+            let stored_ids = deployment
                 .remote
                 .database()
                 .query(&format!("{ids} ORDER BY 1"))
                 .await;
-            assert_eq!(found.replace('\n', " "), ALL, "{release}: {ids}");
+            assert_eq!(
+                stored_ids.replace('\n', " "),
+                ALL_EVENT_IDS,
+                "{release}: {ids}"
+            );
         }
     }
 }
@@ -150,7 +154,7 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
             }
         }
         let now = surface::current_surface(&deployment.gateway, &worker).await;
-        let gone: Vec<_> = released.difference(&now).collect();
-        assert!(gone.is_empty(), "{release} had {gone:#?}");
+        let removed_items: Vec<_> = released.difference(&now).collect();
+        assert!(removed_items.is_empty(), "{release} had {removed_items:#?}");
     }
 }

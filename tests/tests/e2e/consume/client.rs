@@ -33,7 +33,7 @@ impl Consumer {
     }
 
     /// Returns a consumer of the dead-letter queue.
-    pub fn dead(&self) -> Self {
+    pub fn dead_letter_consumer(&self) -> Self {
         Self {
             sqs: self.sqs.clone(),
             url: self.url.replace("events.fifo", "events-dead.fifo"),
@@ -42,7 +42,7 @@ impl Consumer {
 
     /// Sets the `maxReceiveCount` that the Terraform in infra/ sets for a worker. The long poll of a killed worker uses a receive.
     pub async fn raise_receive_limit(&self) {
-        let policy = serde_json::json!({ "deadLetterTargetArn": self.dead().arn().await, "maxReceiveCount": 100 });
+        let policy = serde_json::json!({ "deadLetterTargetArn": self.dead_letter_consumer().arn().await, "maxReceiveCount": 100 });
         let set = self.sqs.set_queue_attributes().queue_url(&self.url);
         set.attributes("RedrivePolicy".into(), policy.to_string())
             .send()
@@ -51,7 +51,7 @@ impl Consumer {
     }
 
     /// Prepares a receive request that asks for all attributes and uses a visibility timeout longer than any test.
-    pub fn receiving(&self, max: i32) -> ReceiveMessageFluentBuilder {
+    pub fn receive_request(&self, max: i32) -> ReceiveMessageFluentBuilder {
         let receive = self.sqs.receive_message().queue_url(&self.url);
         receive
             .max_number_of_messages(max)
@@ -62,12 +62,12 @@ impl Consumer {
 
     /// Receives up to `max` messages without waiting.
     pub async fn receive(&self, max: i32) -> Vec<Message> {
-        messages(self.receiving(max)).await
+        messages(self.receive_request(max)).await
     }
 
     /// Receives messages with a long poll.
-    pub async fn wait(&self) -> Vec<Message> {
-        messages(self.receiving(10).wait_time_seconds(20)).await
+    pub async fn long_poll(&self) -> Vec<Message> {
+        messages(self.receive_request(10).wait_time_seconds(20)).await
     }
 
     pub async fn delete(&self, message: &Message) -> Result<(), Error> {
@@ -79,17 +79,20 @@ impl Consumer {
     /// Deletes the messages in one batch, numbering its entries from 0. Returns the failed entries as `ID CODE`.
     pub async fn delete_all(&self, messages: &[Message]) -> Result<Vec<String>, Error> {
         let entries = messages.iter().enumerate();
-        let entries = entries.map(|(n, message)| entry(&n.to_string(), receipt(message)));
+        let entries = entries.map(|(n, message)| delete_entry(&n.to_string(), receipt(message)));
         let batch = self.sqs.delete_message_batch().queue_url(&self.url);
-        let done = batch.set_entries(Some(entries.collect())).send().await?;
-        assert_eq!(done.successful.len() + done.failed.len(), messages.len());
-        let failed = done.failed.iter();
+        let batch_result = batch.set_entries(Some(entries.collect())).send().await?;
+        assert_eq!(
+            batch_result.successful.len() + batch_result.failed.len(),
+            messages.len()
+        );
+        let failed = batch_result.failed.iter();
         Ok(failed
             .map(|failure| format!("{} {}", failure.id, failure.code))
             .collect())
     }
 
-    pub async fn hide(&self, message: &Message, seconds: i32) -> Result<(), Error> {
+    pub async fn change_visibility(&self, message: &Message, seconds: i32) -> Result<(), Error> {
         let change = self.sqs.change_message_visibility().queue_url(&self.url);
         let change = change.receipt_handle(receipt(message));
         change.visibility_timeout(seconds).send().await?;
@@ -98,15 +101,15 @@ impl Consumer {
 
     /// Receives and deletes messages until none is visible. Returns their event ids in order.
     pub async fn drain(&self) -> Vec<String> {
-        let mut all = Vec::new();
+        let mut all_messages = Vec::new();
         loop {
             let received = self.receive(10).await;
             if received.is_empty() {
-                return all;
+                return all_messages;
             }
             let failed = self.delete_all(&received).await.expect("a response");
             assert!(failed.is_empty(), "{failed:?}");
-            all.extend(ids(&received).into_iter().map(str::to_owned));
+            all_messages.extend(ids(&received).into_iter().map(str::to_owned));
         }
     }
 
@@ -144,7 +147,7 @@ pub async fn messages(receive: ReceiveMessageFluentBuilder) -> Vec<Message> {
     received.messages.unwrap_or_default()
 }
 
-pub fn entry(id: &str, receipt: &str) -> DeleteMessageBatchRequestEntry {
+pub fn delete_entry(id: &str, receipt: &str) -> DeleteMessageBatchRequestEntry {
     let entry = DeleteMessageBatchRequestEntry::builder().id(id);
     entry.receipt_handle(receipt).build().expect("an entry")
 }
@@ -159,22 +162,23 @@ pub fn forged_message() -> Message {
 }
 
 /// Returns the value of one of a message's system attributes.
-pub fn system<'a>(message: &'a Message, name: &str) -> &'a str {
+pub fn system_attribute<'a>(message: &'a Message, name: &str) -> &'a str {
     let attributes = message.attributes().expect("attributes");
     attributes.get(&name.into()).expect(name)
 }
 
 /// Returns the ids of the messages' events.
 pub fn ids(messages: &[Message]) -> Vec<&str> {
-    let all = messages
+    let all_attributes = messages
         .iter()
         .map(|message| message.message_attributes().expect("attributes"));
-    all.map(|attributes| attributes["ce-id"].string_value().expect("text"))
+    all_attributes
+        .map(|attributes| attributes["ce-id"].string_value().expect("text"))
         .collect()
 }
 
 /// Returns the AWS error code of a failed call, or `ok`.
-pub fn code<T>(response: Result<T, impl ProvideErrorMetadata>) -> String {
+pub fn error_code<T>(response: Result<T, impl ProvideErrorMetadata>) -> String {
     match response {
         Ok(_) => "ok".into(),
         Err(error) => error.code().expect("a code").into(),

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use hookgate_tests::assert::assert_contains;
-use hookgate_tests::gateway::built;
+use hookgate_tests::gateway::built_path;
 use hookgate_tests::poll::until;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use tokio::process::Command;
 
-use super::python::{command, installed, python, run};
+use super::python::{command, python, require_installed, run};
 use super::{QueueSite, SECRET};
 
 const PYTHON: &str = concat!(
@@ -24,16 +24,16 @@ const TYPESCRIPT: &str = concat!(
 const RUST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../consumer/examples/sdk.rs");
 
 /// The configuration of a source that accepts arbitrary bytes as the body.
-const BYTES: &str = "[tenants.acme.sources.bytes]\nplugin = \"hmac\"\nsecrets.secret = [\"env:SECRET\"]\n\
+const BINARY_SOURCE_CONFIG: &str = "[tenants.acme.sources.bytes]\nplugin = \"hmac\"\nsecrets.secret = [\"env:SECRET\"]\n\
     options.header = \"X-Signature\"\noptions.id = \"header:X-Id\"\n";
 
 /// Runs a consumer on each queue until the queue is empty, and checks that each key's events arrive in order. Returns
 /// the consumer's output.
-async fn consumed_by(program: &Path, arguments: &[&str]) -> Vec<String> {
+async fn run_consumer(program: &Path, arguments: &[&str]) -> Vec<String> {
     let mut printed = Vec::new();
     for consumed in [
-        QueueSite::start(BYTES).await,
-        QueueSite::on_sqs(BYTES).await,
+        QueueSite::start(BINARY_SOURCE_CONFIG).await,
+        QueueSite::on_sqs(BINARY_SOURCE_CONFIG).await,
     ] {
         consumed.accept(&["a1", "b1", "a2"]).await;
         for (id, body) in [("binary", &b"a\xffz"[..]), ("empty", b"")] {
@@ -71,7 +71,7 @@ async fn assert_documented_behavior(source: &str, program: &Path, arguments: &[&
         .lines()
         .count();
     assert!(lines < 60, "{source} has {lines} lines");
-    for output in consumed_by(program, arguments).await {
+    for output in run_consumer(program, arguments).await {
         assert_eq!(output.lines().count(), 5, "{output}");
         assert_contains(&output, " hmac.event 3 a\u{fffd}z\n");
         assert_contains(&output, " hmac.event 0 \n");
@@ -85,12 +85,12 @@ async fn the_consumer_in_python_works_as_documented() {
 
 #[tokio::test]
 async fn the_consumer_in_rust_works_as_documented() {
-    assert_documented_behavior(RUST, &built("examples/sdk"), &[]).await;
+    assert_documented_behavior(RUST, &built_path("examples/sdk"), &[]).await;
 }
 
 #[tokio::test]
 async fn the_consumer_on_the_library_handles_each_order_once() {
-    for output in consumed_by(&built("examples/consume"), &[]).await {
+    for output in run_consumer(&built_path("examples/consume"), &[]).await {
         assert_eq!(
             output.matches("\"received an order\"").count(),
             3,
@@ -101,7 +101,7 @@ async fn the_consumer_on_the_library_handles_each_order_once() {
 
 /// Copies the TypeScript consumer next to the installed `node_modules`, so that Node finds its packages.
 pub fn typescript(name: &str) -> (PathBuf, String) {
-    let packages = installed("node/node_modules");
+    let packages = require_installed("node/node_modules");
     let sibling_path = packages.with_file_name(name);
     std::fs::copy(TYPESCRIPT, &sibling_path).expect("a copy");
     (packages, sibling_path.display().to_string())
@@ -110,7 +110,7 @@ pub fn typescript(name: &str) -> (PathBuf, String) {
 #[tokio::test]
 async fn the_consumer_in_typescript_type_checks_and_works_as_documented() {
     let (packages, consumer) = typescript("consume.mts");
-    let checked = Command::new("node")
+    let check_output = Command::new("node")
         .arg(packages.join("typescript/bin/tsc"))
         .args("--noEmit --strict --skipLibCheck --target es2022 --types node".split(' '))
         .args("--module nodenext --moduleResolution nodenext".split(' '))
@@ -119,8 +119,8 @@ async fn the_consumer_in_typescript_type_checks_and_works_as_documented() {
         .output()
         .await
         .expect("node runs");
-    let output = String::from_utf8_lossy(&checked.stdout).into_owned();
-    assert!(checked.status.success(), "{output}");
+    let output = String::from_utf8_lossy(&check_output.stdout).into_owned();
+    assert!(check_output.status.success(), "{output}");
     let loader = packages.join("tsx/dist/loader.mjs");
     let loader = format!("file://{}", loader.display());
     assert_documented_behavior(
@@ -133,17 +133,22 @@ async fn the_consumer_in_typescript_type_checks_and_works_as_documented() {
 
 #[tokio::test]
 async fn the_aws_cli_receives_and_deletes_a_message() {
-    let consumed = QueueSite::start("").await;
-    assert_eq!(consumed.deliver("a1", "ann").await, 202);
+    let queue_site = QueueSite::start("").await;
+    assert_eq!(queue_site.deliver("a1", "ann").await, 202);
     let python = python();
-    let aws = installed("venv/bin/aws");
+    let aws = require_installed("venv/bin/aws");
     let aws = aws.display().to_string();
-    let endpoint = format!("http://{}", consumed.queue());
+    let endpoint = format!("http://{}", queue_site.queue());
     let url = format!("{endpoint}/000000000000/events.fifo");
     let sqs = async |arguments: &[&str]| {
-        let at = ["--endpoint-url", &endpoint, "--queue-url", &url];
-        let all = [&[&aws, "sqs", arguments[0]][..], &at, &arguments[1..]].concat();
-        run(&consumed, &python, &all).await
+        let endpoint_flags = ["--endpoint-url", &endpoint, "--queue-url", &url];
+        let all_arguments = [
+            &[&aws, "sqs", arguments[0]][..],
+            &endpoint_flags,
+            &arguments[1..],
+        ]
+        .concat();
+        run(&queue_site, &python, &all_arguments).await
     };
     let names = ["--message-attribute-names", "All"];
     let received = sqs(&[&["receive-message"][..], &names].concat()).await;
@@ -152,6 +157,6 @@ async fn the_aws_cli_receives_and_deletes_a_message() {
     assert_eq!(message["MessageAttributes"]["ce-id"]["StringValue"], "a1");
     let receipt = message["ReceiptHandle"].as_str().expect("a receipt");
     sqs(&["delete-message", "--receipt-handle", receipt]).await;
-    let left = consumed.gateway.events().await;
-    assert!(left.expect("the queue's events").is_empty());
+    let remaining_events = queue_site.gateway.events().await;
+    assert!(remaining_events.expect("the queue's events").is_empty());
 }

@@ -6,12 +6,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
 
-use super::client::{Consumer, code};
-use super::{QueueSite, configured, hookgate};
+use super::client::{Consumer, error_code};
+use super::{QueueSite, configured_directory, hookgate};
 
-const FIRST: &str = "access_keys.first = \"file:first.key\"";
+const FIRST_KEY_CONFIG: &str = "access_keys.first = \"file:first.key\"";
 
-fn exported(lines: &str) -> BTreeMap<&str, &str> {
+fn parse_exports(lines: &str) -> BTreeMap<&str, &str> {
     let pairs = lines
         .lines()
         .filter_map(|line| line.strip_prefix("export ")?.split_once('='));
@@ -20,19 +20,19 @@ fn exported(lines: &str) -> BTreeMap<&str, &str> {
 
 /// Calls the queue with the credentials that the shell lines `lines` export, and returns the result.
 async fn receive_result(gateway: &QueueSite, lines: &str) -> String {
-    let exports = exported(lines);
+    let exports = parse_exports(lines);
     let consumer = Consumer::new(
         gateway.queue(),
         exports["AWS_ACCESS_KEY_ID"],
         exports["AWS_SECRET_ACCESS_KEY"],
     );
-    code(consumer.receiving(1).send().await)
+    error_code(consumer.receive_request(1).send().await)
 }
 
 #[tokio::test]
-async fn keys_are_made_replaced_and_revoked_without_a_restart() {
-    let directory = configured(&format!(
-        "[queue.listen]\naddress = \"127.0.0.1:0\"\n{FIRST}\n"
+async fn access_keys_are_created_replaced_and_revoked_without_a_restart() {
+    let directory = configured_directory(&format!(
+        "[queue.listen]\naddress = \"127.0.0.1:0\"\n{FIRST_KEY_CONFIG}\n"
     ));
     let [key, config] = ["first.key", "hookgate.toml"].map(|name| directory.path().join(name));
     let (_, output, _) = hookgate(&directory, "check").await;
@@ -70,7 +70,7 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
         .find_map(|line| line.strip_prefix("#   "))
         .expect("a line to add");
     let text = std::fs::read_to_string(&config).expect("the configuration");
-    std::fs::write(config, text.replace(FIRST, line)).expect("a change");
+    std::fs::write(config, text.replace(FIRST_KEY_CONFIG, line)).expect("a change");
     until("the new key works", async || {
         receive_result(&gateway, &third).await == "ok"
     })
@@ -82,7 +82,7 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
 }
 
 #[tokio::test]
-async fn the_output_names_the_listener_and_the_remaining_steps() {
+async fn new_key_prints_the_listener_address_and_the_remaining_steps() {
     let public_listener =
         "[queue.listen]\naddress = \"0.0.0.0:7\"\naccess_keys.a = \"env:KEY_OF_A\"\n";
     for (config, endpoint, message) in [
@@ -97,8 +97,8 @@ async fn the_output_names_the_listener_and_the_remaining_steps() {
             "Start the gateway with KEY_OF_A=",
         ),
     ] {
-        let (_, lines, output) = hookgate(&configured(config), "queue keys new").await;
-        let exports = exported(&lines);
+        let (_, lines, output) = hookgate(&configured_directory(config), "queue keys new").await;
+        let exports = parse_exports(&lines);
         assert_eq!(exports["AWS_ENDPOINT_URL_SQS"], endpoint);
         assert_eq!(
             exports["QUEUE_URL"],
@@ -128,8 +128,11 @@ async fn an_unusable_key_is_never_created() {
             "cannot write no/a",
         ),
     ] {
-        let (exit, lines, output) =
-            hookgate(&configured(config), &format!("queue keys new {id}")).await;
+        let (exit, lines, output) = hookgate(
+            &configured_directory(config),
+            &format!("queue keys new {id}"),
+        )
+        .await;
         assert!(
             exit == expected && lines.is_empty() && output.contains(message),
             "{exit}: {output}"
@@ -139,7 +142,7 @@ async fn an_unusable_key_is_never_created() {
 
 #[tokio::test]
 async fn a_non_text_secret_is_reported_and_does_not_prevent_startup() {
-    let directory = configured(&format!("[queue.listen]\n{FIRST}\n"));
+    let directory = configured_directory(&format!("[queue.listen]\n{FIRST_KEY_CONFIG}\n"));
     std::fs::write(directory.path().join("first.key"), [0xff; 32]).expect("a file");
     let (exit, output, _) = hookgate(&directory, "check").await;
     assert!(

@@ -5,13 +5,14 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
 use serde_json::{Value, json};
 
-use super::client::code;
-use super::{LISTEN, QueueSite, configured, hookgate};
-use crate::compatibility::migration::old_directory;
+use super::client::error_code;
+use super::{LISTEN, QueueSite, configured_directory, hookgate};
+use crate::compatibility::migration::create_old_directory;
 
-const MARKS: &str = "[queue.pressure]\nhigh_water = 3\nlow_water = 2\npoll = \"50ms\"\n";
+const WATER_MARKS_CONFIG: &str =
+    "[queue.pressure]\nhigh_water = 3\nlow_water = 2\npoll = \"50ms\"\n";
 const VISIBLE_DEPTH_METRIC: &str = "hookgate_queue_depth{state=\"visible\"}";
-const IN_FLIGHT: &str = "hookgate_queue_depth{state=\"in-flight\"}";
+const IN_FLIGHT_DEPTH_METRIC: &str = "hookgate_queue_depth{state=\"in-flight\"}";
 
 /// Delivers new events until one gets 429.
 async fn fill(gateway: &QueueSite) {
@@ -32,8 +33,8 @@ async fn fill(gateway: &QueueSite) {
 }
 
 #[tokio::test]
-async fn water_marks_apply_from_the_first_consumer_on() {
-    let gateway = QueueSite::start(MARKS).await;
+async fn water_marks_apply_once_the_first_consumer_has_connected() {
+    let gateway = QueueSite::start(WATER_MARKS_CONFIG).await;
     gateway.accept(&["a1", "a2", "a3", "a4"]).await;
     gateway.gateway.until_metric(VISIBLE_DEPTH_METRIC, 4).await;
     gateway.accept(&["a5"]).await;
@@ -42,7 +43,10 @@ async fn water_marks_apply_from_the_first_consumer_on() {
         "pending"
     );
     gateway.consumer().receive(10).await;
-    gateway.gateway.until_metric(IN_FLIGHT, 5).await;
+    gateway
+        .gateway
+        .until_metric(IN_FLIGHT_DEPTH_METRIC, 5)
+        .await;
     gateway.accept(&["b1"]).await;
 
     let gateway = gateway.restart().await;
@@ -59,7 +63,7 @@ async fn water_marks_apply_from_the_first_consumer_on() {
 async fn water_marks_apply_without_a_consumer_where_that_is_configured() {
     fill(
         &QueueSite::start(&format!(
-            "{MARKS}[queue.embedded]\nlimits_from = \"start\"\n"
+            "{WATER_MARKS_CONFIG}[queue.embedded]\nlimits_from = \"start\"\n"
         ))
         .await,
     )
@@ -68,14 +72,20 @@ async fn water_marks_apply_without_a_consumer_where_that_is_configured() {
 
 #[tokio::test]
 async fn metrics_readyz_and_the_list_report_depth_age_and_messages_in_flight() {
-    let gateway = QueueSite::start(&format!("{MARKS}[queue.embedded]\nmax_receives = 1\n")).await;
+    let gateway = QueueSite::start(&format!(
+        "{WATER_MARKS_CONFIG}[queue.embedded]\nmax_receives = 1\n"
+    ))
+    .await;
     gateway.accept(&["a1", "a2", "a3", "a4", "a5", "a6"]).await;
     let queue = gateway.consumer();
-    assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
+    assert_eq!(
+        error_code(queue.change_visibility(&queue.receive(1).await[0], 0).await),
+        "ok"
+    );
     queue.receive(2).await;
     for (metric, value) in [
         (VISIBLE_DEPTH_METRIC, 3),
-        (IN_FLIGHT, 2),
+        (IN_FLIGHT_DEPTH_METRIC, 2),
         ("hookgate_dead_letters", 1),
     ] {
         gateway.gateway.until_metric(metric, value).await;
@@ -93,12 +103,12 @@ async fn metrics_readyz_and_the_list_report_depth_age_and_messages_in_flight() {
         "5 events\n3 waiting, 2 in flight, 1 dead; the oldest arrived ",
     );
     let (_, text, _) = hookgate(&gateway.directory, &format!("{list} --json")).await;
-    let listed: Value = serde_json::from_str(&text).expect("JSON");
-    assert_eq!(listed["events"][0]["receives"], 1);
-    for reported in [listed, gateway.gateway.readiness().await] {
-        let of =
+    let listing: Value = serde_json::from_str(&text).expect("JSON");
+    assert_eq!(listing["events"][0]["receives"], 1);
+    for reported in [listing, gateway.gateway.readiness().await] {
+        let queue_fields =
             ["visible", "in_flight", "dead_letters", "limits"].map(|name| &reported["queue"][name]);
-        assert_eq!(json!(of), json!([3, 2, 1, "on"]));
+        assert_eq!(json!(queue_fields), json!([3, 2, 1, "on"]));
         assert!(
             reported["queue"]["oldest_seconds"].as_u64() > Some(0),
             "{reported}"
@@ -131,8 +141,8 @@ async fn check_reports_how_messages_are_retained() {
             "20days is too short",
         ),
     ] {
-        let directory = configured(config);
-        old_directory(&directory.path().join("data"), 50).expect("a directory of 0.1.0");
+        let directory = configured_directory(config);
+        create_old_directory(&directory.path().join("data"), 50).expect("a directory of 0.1.0");
         let (code, output, _) = hookgate(&directory, "check").await;
         assert!(code == exit && output.contains(message), "{code}: {output}");
     }
@@ -149,10 +159,11 @@ async fn a_directory_of_the_first_release_keeps_old_messages_beyond_the_high_wat
 }
 
 async fn assert_old_messages_are_kept(count: u32) {
-    let directory = configured(&format!(
-        "{LISTEN}{MARKS}[queue.embedded]\nretention = \"1h\"\n"
+    let directory = configured_directory(&format!(
+        "{LISTEN}{WATER_MARKS_CONFIG}[queue.embedded]\nretention = \"1h\"\n"
     ));
-    old_directory(&directory.path().join("data"), count.into()).expect("a directory of 0.1.0");
+    create_old_directory(&directory.path().join("data"), count.into())
+        .expect("a directory of 0.1.0");
     let (_, output, _) = hookgate(&directory, "check").await;
     assert_contains(
         &output,
@@ -166,7 +177,10 @@ async fn assert_old_messages_are_kept(count: u32) {
         .await;
     gateway.accept(&["a1"]).await;
     assert_eq!(gateway.consumer().receive(10).await.len(), 10);
-    gateway.gateway.until_metric(IN_FLIGHT, 10).await;
+    gateway
+        .gateway
+        .until_metric(IN_FLIGHT_DEPTH_METRIC, 10)
+        .await;
     gateway.accept(&["a2"]).await;
     let visible = count as usize + 2 - 10;
     assert_eq!(gateway.consumer().depth().await, (visible, 10));

@@ -73,14 +73,14 @@ except ClientError as error:
 "#;
 
 /// Finds a path that `make backends` installed.
-pub fn installed(at: &str) -> PathBuf {
-    hookgate_backends::installed(at)
+pub fn require_installed(at: &str) -> PathBuf {
+    hookgate_backends::installed_path(at)
         .unwrap_or_else(|| panic!("{at} is not installed: `make backends`"))
 }
 
 /// Returns the Python interpreter of the virtual environment that has boto3.
 pub fn python() -> PathBuf {
-    installed("venv/bin/python")
+    require_installed("venv/bin/python")
 }
 
 /// Returns a command that runs a consumer program with the queue's endpoint and access key.
@@ -109,10 +109,10 @@ pub async fn run(consumed: &QueueSite, program: &Path, arguments: &[&str]) -> St
 
 #[tokio::test]
 async fn boto3_consumes_accepted_events() {
-    let consumed = QueueSite::start("").await;
+    let queue_site = QueueSite::start("").await;
     for id in ["a1", "a2"] {
-        assert_eq!(consumed.deliver(id, "ann").await, 202);
+        assert_eq!(queue_site.deliver(id, "ann").await, 202);
     }
-    let output = run(&consumed, &python(), &["-c", SCRIPT]).await;
+    let output = run(&queue_site, &python(), &["-c", SCRIPT]).await;
     assert_eq!(output, "['a1', 'a2']\n");
 }

@@ -9,7 +9,7 @@ use hookgate_backend::failpoint::{AFTER_RELOCATION, BEFORE_CHECKPOINT, BEFORE_RE
 use hookgate_tests::poll::until;
 use serde_json::Value;
 
-use super::client::{code, ids};
+use super::client::{error_code, ids};
 use super::{QueueSite, hookgate};
 
 const CONFIG: &str = "[queue.pressure]\npoll = \"50ms\"\n[queue.embedded]\nmax_receives = 1\n";
@@ -35,7 +35,10 @@ impl SegmentContents {
         let gateway = QueueSite::start(CONFIG).await;
         let queue = gateway.consumer();
         gateway.accept(&RETAINED_IDS[..1]).await;
-        assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
+        assert_eq!(
+            error_code(queue.change_visibility(&queue.receive(1).await[0], 0).await),
+            "ok"
+        );
         gateway.accept(&RETAINED_IDS[1..2]).await;
         let mut received = queue.receive(10).await;
         assert_eq!(ids(&received), ["f1"]);
@@ -53,22 +56,25 @@ impl SegmentContents {
         let large = queue.receive(10).await;
         assert_eq!(large.len(), 10);
         gateway.accept(&RETAINED_IDS[2..]).await;
-        let mut kept = gateway.gateway.queued().await;
-        kept.retain(|event| event["group_id"] != "acme.orders.z");
-        assert_eq!(kept.len(), 3);
+        let mut retained_events = gateway.gateway.queued_events().await;
+        retained_events.retain(|event| event["group_id"] != "acme.orders.z");
+        assert_eq!(retained_events.len(), 3);
         let contents = Self {
             large,
             note,
             in_flight: received.remove(0),
-            retained: kept,
+            retained: retained_events,
         };
         (gateway, contents)
     }
 
     async fn assert_messages(&self, gateway: &QueueSite) {
-        assert_eq!(gateway.gateway.queued().await, self.retained);
+        assert_eq!(gateway.gateway.queued_events().await, self.retained);
         assert_eq!(gateway.consumer().depth().await, (2, 1));
-        assert_eq!(gateway.consumer().dead().depth().await, (1, 0));
+        assert_eq!(
+            gateway.consumer().dead_letter_consumer().depth().await,
+            (1, 0)
+        );
     }
 
     /// Checks the messages and the claims, and consumes both queues.
@@ -85,9 +91,9 @@ impl SegmentContents {
             );
         }
         let queue = gateway.consumer();
-        assert_eq!(code(queue.delete(&self.in_flight).await), "ok");
+        assert_eq!(error_code(queue.delete(&self.in_flight).await), "ok");
         assert_eq!(queue.drain().await, ["w1", "w2"]);
-        assert_eq!(queue.dead().drain().await, ["d1"]);
+        assert_eq!(queue.dead_letter_consumer().drain().await, ["d1"]);
     }
 }
 
@@ -99,7 +105,7 @@ async fn until_reclaimed(gateway: &QueueSite) {
     until("the first segment is deleted", async || !segment.exists()).await;
 }
 
-async fn survives_a_kill(point: &str, passes: u32) {
+async fn assert_survives_kill(point: &str, passes: u32) {
     let (gateway, contents) = SegmentContents::create().await;
     let gateway = gateway.restart_with_fail_point(point, passes).await;
     // The kill can precede the response. It cannot precede the commit, which is what makes the segment worth freeing.
@@ -113,18 +119,18 @@ async fn survives_a_kill(point: &str, passes: u32) {
 #[tokio::test]
 async fn a_kill_after_either_step_of_a_relocation_changes_no_message_or_claim() {
     for passes in 0..2 {
-        survives_a_kill(AFTER_RELOCATION, passes).await;
+        assert_survives_kill(AFTER_RELOCATION, passes).await;
     }
 }
 
 #[tokio::test]
 async fn a_kill_before_a_checkpoint_changes_no_message_or_claim() {
-    survives_a_kill(BEFORE_CHECKPOINT, 0).await;
+    assert_survives_kill(BEFORE_CHECKPOINT, 0).await;
 }
 
 #[tokio::test]
 async fn a_kill_before_a_segment_is_deleted_changes_no_message_or_claim() {
-    survives_a_kill(BEFORE_RECLAIM, 0).await;
+    assert_survives_kill(BEFORE_RECLAIM, 0).await;
 }
 
 #[tokio::test]

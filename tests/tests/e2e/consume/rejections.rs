@@ -5,7 +5,7 @@ use aws_sdk_sqs::error::ProvideErrorMetadata as _;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::provider::{Connection, Signed};
 
-use super::client::{Consumer, code};
+use super::client::{Consumer, error_code};
 use super::{ACCESS_SECRET, QueueSite};
 
 #[tokio::test]
@@ -20,8 +20,11 @@ async fn an_unknown_key_and_a_wrong_secret_receive_nothing() {
             "SignatureDoesNotMatch",
         ),
     ] {
-        let foreign = Consumer::new(gateway.queue(), id, secret);
-        assert_eq!(code(foreign.receiving(1).send().await), expected);
+        let unauthorized_consumer = Consumer::new(gateway.queue(), id, secret);
+        assert_eq!(
+            error_code(unauthorized_consumer.receive_request(1).send().await),
+            expected
+        );
     }
     let unsigned = Signed::post("", &[("x-amz-target", "AmazonSQS.ReceiveMessage")], "{}");
     let response = Connection::to(gateway.queue()).send(&unsigned).await;
@@ -92,20 +95,35 @@ async fn a_signed_request_for_an_unsupported_operation_is_rejected() {
 async fn a_receipt_of_another_queue_or_gateway_is_rejected() {
     let (one, other) = tokio::join!(QueueSite::start(""), QueueSite::start(""));
     other.accept(&["a1"]).await;
-    let foreign = &other.consumer().receive(1).await[0];
+    let foreign_message = &other.consumer().receive(1).await[0];
     assert_eq!(
-        code(other.consumer().dead().delete(foreign).await),
+        error_code(
+            other
+                .consumer()
+                .dead_letter_consumer()
+                .delete(foreign_message)
+                .await
+        ),
         "ReceiptHandleIsInvalid"
     );
     let queue = one.consumer();
-    assert_eq!(code(queue.delete(foreign).await), "ReceiptHandleIsInvalid");
+    assert_eq!(
+        error_code(queue.delete(foreign_message).await),
+        "ReceiptHandleIsInvalid"
+    );
 
     // After this event, the foreign receipt handle refers to a sequence number that this queue has also issued.
     one.accept(&["a1"]).await;
     let own_message = &queue.receive(1).await[0];
-    assert_eq!(code(queue.delete(foreign).await), "InvalidParameterValue");
-    assert_eq!(code(queue.delete(own_message).await), "ok");
-    assert_eq!(code(queue.delete(foreign).await), "InvalidParameterValue");
+    assert_eq!(
+        error_code(queue.delete(foreign_message).await),
+        "InvalidParameterValue"
+    );
+    assert_eq!(error_code(queue.delete(own_message).await), "ok");
+    assert_eq!(
+        error_code(queue.delete(foreign_message).await),
+        "InvalidParameterValue"
+    );
 }
 
 #[tokio::test]
@@ -133,15 +151,15 @@ async fn wildcards_and_names_of_queue_attributes_are_not_rejected() {
         gateway.accept(&["a1"]).await;
         let consumer = gateway.consumer();
         let receive = consumer
-            .receiving(1)
+            .receive_request(1)
             .set_message_attribute_names(Some(vec![name.to_owned()]))
             .set_message_system_attribute_names(Some(vec![name.into()]));
         let received = super::client::messages(receive).await;
-        let has = (
+        let has_attributes = (
             received[0].attributes().is_some(),
             received[0].message_attributes().is_some(),
         );
         let selects_all = name.ends_with('*');
-        assert_eq!(has, (selects_all, selects_all), "{name}");
+        assert_eq!(has_attributes, (selects_all, selects_all), "{name}");
     }
 }

@@ -9,10 +9,10 @@ use hookgate_backend::failpoint::{AFTER_COMMIT, BEFORE_COMMIT, INSIDE_COMMIT};
 use hookgate_tests::poll::{DEADLINE, until};
 
 use super::QueueSite;
-use super::client::{code, ids, messages, system};
+use super::client::{error_code, ids, messages, system_attribute};
 
 /// The fail points of the single transaction that each operation uses, and whether the change is durable at that point.
-const POINTS: [(&str, bool); 3] = [
+const FAIL_POINTS: [(&str, bool); 3] = [
     (BEFORE_COMMIT, false),
     (INSIDE_COMMIT, false),
     (AFTER_COMMIT, true),
@@ -28,7 +28,7 @@ async fn with_messages_in_flight(max_receives: u32) -> (QueueSite, Vec<Message>)
     gateway.accept(&["a0", "a1", "a2", "a3"]).await;
     let mut received = gateway.consumer().receive(3).await;
     assert_eq!(
-        code(gateway.consumer().delete(&received.remove(0)).await),
+        error_code(gateway.consumer().delete(&received.remove(0)).await),
         "ok"
     );
     (gateway, received)
@@ -38,7 +38,10 @@ async fn with_messages_in_flight(max_receives: u32) -> (QueueSite, Vec<Message>)
 async fn with_released_messages(max_receives: u32) -> QueueSite {
     let (gateway, received) = with_messages_in_flight(max_receives).await;
     for message in &received {
-        assert_eq!(code(gateway.consumer().hide(message, 0).await), "ok");
+        assert_eq!(
+            error_code(gateway.consumer().change_visibility(message, 0).await),
+            "ok"
+        );
     }
     gateway
 }
@@ -60,24 +63,24 @@ impl QueueSite {
 
 #[tokio::test]
 async fn a_killed_receive_loses_nothing() {
-    for (point, is_done) in POINTS {
+    for (point, is_done) in FAIL_POINTS {
         let gateway = with_released_messages(5)
             .await
             .restart_with_fail_point(point, 0)
             .await;
-        let receive = gateway.consumer().receiving(2).visibility_timeout(1);
+        let receive = gateway.consumer().receive_request(2).visibility_timeout(1);
         assert!(receive.send().await.is_err(), "{point}");
         let gateway = gateway.restart_after_crash().await;
-        let received = gateway.consumer().wait().await;
+        let received = gateway.consumer().long_poll().await;
         assert_eq!(ids(&received), ["a1", "a2", "a3"], "{point}");
-        let receives = system(&received[0], "ApproximateReceiveCount");
+        let receives = system_attribute(&received[0], "ApproximateReceiveCount");
         assert_eq!(receives, if is_done { "3" } else { "2" }, "{point}");
     }
 }
 
 #[tokio::test]
 async fn a_killed_delete_is_atomic_and_can_be_repeated() {
-    for (point, is_done) in POINTS {
+    for (point, is_done) in FAIL_POINTS {
         let (gateway, received) = with_messages_in_flight(5).await;
         let gateway = gateway.restart_with_fail_point(point, 0).await;
         assert!(
@@ -106,11 +109,15 @@ async fn a_killed_delete_is_atomic_and_can_be_repeated() {
 
 #[tokio::test]
 async fn a_killed_change_of_visibility_loses_nothing() {
-    for (point, is_done) in POINTS {
+    for (point, is_done) in FAIL_POINTS {
         let (gateway, received) = with_messages_in_flight(5).await;
         let gateway = gateway.restart_with_fail_point(point, 0).await;
         assert!(
-            gateway.consumer().hide(&received[1], 0).await.is_err(),
+            gateway
+                .consumer()
+                .change_visibility(&received[1], 0)
+                .await
+                .is_err(),
             "{point}"
         );
         let gateway = gateway.restart_after_crash().await;
@@ -130,18 +137,21 @@ async fn a_killed_change_of_visibility_loses_nothing() {
 
 #[tokio::test]
 async fn a_killed_move_to_the_dead_letters_leaves_each_message_in_one_queue() {
-    for (point, is_done) in POINTS {
+    for (point, is_done) in FAIL_POINTS {
         let gateway = with_released_messages(1)
             .await
             .restart_with_fail_point(point, 0)
             .await;
         assert!(
-            gateway.consumer().receiving(1).send().await.is_err(),
+            gateway.consumer().receive_request(1).send().await.is_err(),
             "{point}"
         );
         let gateway = gateway.restart_after_crash().await;
         let queue = gateway.consumer();
-        let depths = [queue.depth().await, queue.dead().depth().await];
+        let depths = [
+            queue.depth().await,
+            queue.dead_letter_consumer().depth().await,
+        ];
         assert_eq!(
             depths,
             if is_done {
@@ -152,16 +162,20 @@ async fn a_killed_move_to_the_dead_letters_leaves_each_message_in_one_queue() {
             "{point}"
         );
         queue.receive(1).await;
-        assert_eq!(queue.dead().drain().await, ["a1", "a2"], "{point}");
+        assert_eq!(
+            queue.dead_letter_consumer().drain().await,
+            ["a1", "a2"],
+            "{point}"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_move_task_killed_half_way_is_finished_by_the_next() {
-    for (point, is_done) in POINTS {
+async fn a_message_move_task_killed_half_way_is_finished_by_the_next_task() {
+    for (point, is_done) in FAIL_POINTS {
         let gateway = with_released_messages(1).await;
         assert_eq!(gateway.consumer().drain().await, ["a3"]);
-        let arn = gateway.consumer().dead().arn().await;
+        let arn = gateway.consumer().dead_letter_consumer().arn().await;
         let start = |gateway: &QueueSite| {
             let task = gateway
                 .consumer()
@@ -177,13 +191,13 @@ async fn a_move_task_killed_half_way_is_finished_by_the_next() {
         let gateway = gateway.restart_after_crash().await;
         let queue = gateway.consumer();
         assert_eq!(
-            queue.dead().depth().await,
+            queue.dead_letter_consumer().depth().await,
             (usize::from(!is_done), 0),
             "{point}"
         );
-        assert_eq!(code(start(&gateway).await), "ok");
+        assert_eq!(error_code(start(&gateway).await), "ok");
         until("all are moved", async || {
-            queue.dead().depth().await == (0, 0)
+            queue.dead_letter_consumer().depth().await == (0, 0)
         })
         .await;
         assert_eq!(queue.drain().await, ["a1", "a2"], "{point}");
@@ -195,22 +209,22 @@ async fn a_long_poll_on_an_empty_queue_commits_nothing() {
     let gateway = QueueSite::start("").await;
     gateway.consumer().receive(1).await;
     let gateway = gateway.restart_with_fail_point(BEFORE_COMMIT, 0).await;
-    let poll = gateway.consumer().receiving(1).wait_time_seconds(1);
+    let poll = gateway.consumer().receive_request(1).wait_time_seconds(1);
     assert_eq!(messages(poll.receive_request_attempt_id("first")).await, []);
 }
 
 #[tokio::test]
 async fn a_long_poll_does_not_block_a_drain() {
-    let consumed = QueueSite::start("").await;
-    let queue = consumed.consumer();
-    let waiting = tokio::spawn(async move { queue.wait().await });
-    consumed
+    let queue_site = QueueSite::start("").await;
+    let queue = queue_site.consumer();
+    let long_poll = tokio::spawn(async move { queue.long_poll().await });
+    queue_site
         .gateway
         .until_metric("hookgate_consumers_waiting", 1)
         .await;
     let started = Instant::now();
-    let status = consumed.gateway.terminate().await.expect("it ends");
+    let status = queue_site.gateway.terminate().await.expect("it ends");
     assert!(status.success(), "{status}");
     assert!(started.elapsed() < Duration::from_secs(15));
-    assert_eq!(waiting.await.expect("a response"), []);
+    assert_eq!(long_poll.await.expect("a response"), []);
 }

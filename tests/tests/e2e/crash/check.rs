@@ -57,10 +57,10 @@ pub fn violations(events: &[Event], seen: &[EventLog], queue: &[Message]) -> Vec
         let positions = positions
             .remove(&(event.source, event.id.as_str()))
             .unwrap_or_default();
-        errors.extend(miscounted(event, seen, positions.len()));
+        errors.extend(check_copy_count(event, seen, positions.len()));
         let first = positions.first().copied();
-        errors.extend(first.and_then(|position| altered(event, seen, &queue[position])));
-        errors.extend(inconsistent(event, seen));
+        errors.extend(first.and_then(|position| check_unaltered(event, seen, &queue[position])));
+        errors.extend(check_consistent_responses(event, seen));
         first_positions.push(first);
     }
     errors.extend(
@@ -68,8 +68,8 @@ pub fn violations(events: &[Event], seen: &[EventLog], queue: &[Message]) -> Vec
             .keys()
             .map(|key| format!("{key:?} is in the queue and was never sent")),
     );
-    errors.extend(mixed_groups(events, &first_positions, queue));
-    errors.extend(out_of_order(events, seen, &first_positions));
+    errors.extend(check_groups(events, &first_positions, queue));
+    errors.extend(check_order(events, seen, &first_positions));
     errors
 }
 
@@ -77,7 +77,7 @@ fn name(event: &Event) -> String {
     format!("{} {}", event.source, event.id)
 }
 
-fn miscounted(event: &Event, seen: &EventLog, times: usize) -> Option<String> {
+fn check_copy_count(event: &Event, seen: &EventLog, times: usize) -> Option<String> {
     let event = name(event);
     match times {
         0 if seen.acknowledged.is_some() => Some(format!("{event} is LOST: it got a 2xx")),
@@ -87,13 +87,13 @@ fn miscounted(event: &Event, seen: &EventLog, times: usize) -> Option<String> {
 }
 
 /// Checks that the message has the event's original body and comes from the delivery that every response names.
-fn altered(event: &Event, seen: &EventLog, message: &Message) -> Option<String> {
+fn check_unaltered(event: &Event, seen: &EventLog, message: &Message) -> Option<String> {
     if message.body.as_bytes() != &event.signed.body[..] {
         return Some(format!("{} has another body in the queue", name(event)));
     }
     let success = seen.successes.first()?;
-    let named: Value = serde_json::from_slice(&success.body).unwrap_or_default();
-    (named["delivery_id"] != message.delivery.as_str()).then(|| {
+    let response_body: Value = serde_json::from_slice(&success.body).unwrap_or_default();
+    (response_body["delivery_id"] != message.delivery.as_str()).then(|| {
         format!(
             "{}: the answer is of another delivery than the message",
             name(event)
@@ -102,7 +102,7 @@ fn altered(event: &Event, seen: &EventLog, message: &Message) -> Option<String> 
 }
 
 /// Checks that all 2xx responses for an event have the same body, and that all but the first are marked as duplicates.
-fn inconsistent(event: &Event, seen: &EventLog) -> Option<String> {
+fn check_consistent_responses(event: &Event, seen: &EventLog) -> Option<String> {
     let bodies: HashSet<_> = seen
         .successes
         .iter()
@@ -110,12 +110,12 @@ fn inconsistent(event: &Event, seen: &EventLog) -> Option<String> {
         .collect();
     let is_expected =
         |response: &Response| response.status == if response.duplicate { 200 } else { 202 };
-    let firsts = seen
+    let non_duplicate_count = seen
         .successes
         .iter()
         .filter(|response| !response.duplicate)
         .count();
-    if bodies.len() <= 1 && firsts <= 1 && seen.successes.iter().all(is_expected) {
+    if bodies.len() <= 1 && non_duplicate_count <= 1 && seen.successes.iter().all(is_expected) {
         return None;
     }
     Some(format!(
@@ -125,18 +125,18 @@ fn inconsistent(event: &Event, seen: &EventLog) -> Option<String> {
     ))
 }
 
-fn mixed_groups(events: &[Event], positions: &[Option<usize>], queue: &[Message]) -> Vec<String> {
-    let mut ours: BTreeMap<&str, HashSet<(&str, &str)>> = BTreeMap::new();
-    let mut theirs: BTreeMap<(&str, &str), HashSet<&str>> = BTreeMap::new();
+fn check_groups(events: &[Event], positions: &[Option<usize>], queue: &[Message]) -> Vec<String> {
+    let mut keys_by_group: BTreeMap<&str, HashSet<(&str, &str)>> = BTreeMap::new();
+    let mut groups_by_key: BTreeMap<(&str, &str), HashSet<&str>> = BTreeMap::new();
     for (event, position) in events.iter().zip(positions) {
         let Some(position) = position else { continue };
         let group = (event.source, event.group.as_str());
         let queued = queue[*position].group.as_str();
-        ours.entry(queued).or_default().insert(group);
-        theirs.entry(group).or_default().insert(queued);
+        keys_by_group.entry(queued).or_default().insert(group);
+        groups_by_key.entry(group).or_default().insert(queued);
     }
-    let mixed = ours.iter().filter(|(_, groups)| groups.len() > 1);
-    let split = theirs.iter().filter(|(_, groups)| groups.len() > 1);
+    let mixed = keys_by_group.iter().filter(|(_, groups)| groups.len() > 1);
+    let split = groups_by_key.iter().filter(|(_, groups)| groups.len() > 1);
     mixed
         .map(|mixed| format!("groups meet: {mixed:?}"))
         .chain(split.map(|split| format!("a group is split: {split:?}")))
@@ -145,7 +145,7 @@ fn mixed_groups(events: &[Event], positions: &[Option<usize>], queue: &[Message]
 
 /// Checks the ordering guarantee: if one event's 2xx was read before another event's first request started, the first
 /// event precedes the second in their message group.
-fn out_of_order(events: &[Event], seen: &[EventLog], positions: &[Option<usize>]) -> Vec<String> {
+fn check_order(events: &[Event], seen: &[EventLog], positions: &[Option<usize>]) -> Vec<String> {
     let mut errors = Vec::new();
     for (a, first) in events.iter().enumerate() {
         for (b, second) in events.iter().enumerate() {
@@ -154,8 +154,8 @@ fn out_of_order(events: &[Event], seen: &[EventLog], positions: &[Option<usize>]
                 (seen[a].acknowledged, seen[b].first_sent),
                 (Some(acknowledged), Some(sent)) if acknowledged < sent
             );
-            let kept = !matches!((positions[a], positions[b]), (Some(a), Some(b)) if a >= b);
-            if same_group && accepted && !kept {
+            let is_in_order = !matches!((positions[a], positions[b]), (Some(a), Some(b)) if a >= b);
+            if same_group && accepted && !is_in_order {
                 let first = name(first);
                 let second = name(second);
                 errors.push(format!(
@@ -170,14 +170,18 @@ fn out_of_order(events: &[Event], seen: &[EventLog], positions: &[Option<usize>]
 /// Counts the pairs of events to which the ordering guarantee applies. With no such pairs, the order check proves
 /// nothing.
 pub fn ordered_pairs(events: &[Event], seen: &[EventLog]) -> usize {
-    let all = || events.iter().zip(seen);
-    let follows = |(a, first): (&Event, &EventLog), (b, second): (&Event, &EventLog)| {
+    let events_with_logs = || events.iter().zip(seen);
+    let must_precede = |(a, first): (&Event, &EventLog), (b, second): (&Event, &EventLog)| {
         a.source == b.source
             && a.group == b.group
             && matches!((first.acknowledged, second.first_sent), (Some(x), Some(y)) if x < y)
     };
-    all()
-        .map(|first| all().filter(|second| follows(first, *second)).count())
+    events_with_logs()
+        .map(|first| {
+            events_with_logs()
+                .filter(|second| must_precede(first, *second))
+                .count()
+        })
         .sum()
 }
 
@@ -224,8 +228,8 @@ mod tests {
     /// sent.
     fn describe_errors(queue: &[Message]) -> String {
         let events = [event("a"), event("b")];
-        let seen = [event_log(0, 1, "d-a"), event_log(2, 3, "d-b")];
-        violations(&events, &seen, queue).join("; ")
+        let event_logs = [event_log(0, 1, "d-a"), event_log(2, 3, "d-b")];
+        violations(&events, &event_logs, queue).join("; ")
     }
 
     #[test]
@@ -263,10 +267,12 @@ mod tests {
 
     #[test]
     fn inconsistent_responses_are_detected() {
-        let mut twice = event_log(0, 1, "d-a");
-        twice.successes.extend(event_log(0, 1, "d-a").successes);
+        let mut accepted_twice = event_log(0, 1, "d-a");
+        accepted_twice
+            .successes
+            .extend(event_log(0, 1, "d-a").successes);
         let queue = [message("a", "d-a")];
-        let output = violations(&[event("a")], &[twice], &queue).join("; ");
+        let output = violations(&[event("a")], &[accepted_twice], &queue).join("; ");
         assert_contains(&output, "answers that do not agree");
     }
 }

@@ -113,8 +113,8 @@ impl Plan {
 
     /// Returns the configuration that all gateways of this run use.
     pub fn config(&self) -> String {
-        let orders = setup::orders(&self.tenant, "orders", "SECRET");
-        setup::head() + &orders + &setup::github(&self.tenant, "SECRET")
+        let orders = setup::orders_source(&self.tenant, "orders", "SECRET");
+        setup::base_config() + &orders + &setup::github_source(&self.tenant, "SECRET")
     }
 
     fn provider(&mut self, rng: &mut Rng) -> Vec<Step> {
@@ -155,8 +155,8 @@ impl Plan {
         });
         let is_order = rng.u8(0..3) > 0;
         let source = if is_order { "orders" } else { "github" };
-        let before = self.events.iter().filter(|event| event.source == source);
-        let id = format!("event-{}", before.count());
+        let earlier_events = self.events.iter().filter(|event| event.source == source);
+        let id = format!("event-{}", earlier_events.count());
         let path = format!("{}/{source}", self.tenant);
         let (group, signed) = if is_order {
             let customer = format!("customer-{group}");

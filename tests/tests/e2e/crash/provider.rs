@@ -58,25 +58,25 @@ impl Providers {
     }
 
     /// Starts all providers concurrently.
-    pub fn begin(self: &Arc<Self>) -> JoinSet<()> {
-        let mut all = JoinSet::new();
+    pub fn start_all(self: &Arc<Self>) -> JoinSet<()> {
+        let mut tasks = JoinSet::new();
         for (number, steps) in self.plan.providers.iter().enumerate() {
             let providers = Arc::clone(self);
             let steps = steps.clone();
             let mut line = Sender::new(Arc::clone(self), number as u64);
-            all.spawn(async move {
+            tasks.spawn(async move {
                 for step in steps {
                     providers.step(step, &mut line).await;
                 }
             });
         }
-        all
+        tasks
     }
 
     /// Returns the journal entry for an event.
     pub fn event_log(&self, event: usize) -> EventLog {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.get(&event).cloned().unwrap_or_default()
+        let event_logs = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        event_logs.get(&event).cloned().unwrap_or_default()
     }
 
     /// Returns the observed violations, which are not allowed even from a gateway that is being killed.
@@ -106,13 +106,13 @@ impl Providers {
 
     /// Delivers concurrent copies of an event. Each copy has its own connection and retries independently.
     async fn deliver(self: &Arc<Self>, event: usize, copies: usize, line: &mut Sender) {
-        let mut others = JoinSet::new();
+        let mut copy_tasks = JoinSet::new();
         for copy in 1..copies {
             let mut line = Sender::new(Arc::clone(self), (event * 10 + copy) as u64);
-            others.spawn(async move { line.retry_until_accepted(event).await });
+            copy_tasks.spawn(async move { line.retry_until_accepted(event).await });
         }
         line.retry_until_accepted(event).await;
-        while others.join_next().await.is_some() {}
+        while copy_tasks.join_next().await.is_some() {}
     }
 
     fn record_error(&self, description: String) {
@@ -124,9 +124,9 @@ impl Providers {
         self.time.fetch_add(1, Ordering::SeqCst)
     }
 
-    fn note(&self, event: usize, change: impl FnOnce(&mut EventLog)) {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        change(seen.entry(event).or_default());
+    fn update_event_log(&self, event: usize, change: impl FnOnce(&mut EventLog)) {
+        let mut event_logs = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        change(event_logs.entry(event).or_default());
     }
 }
 
@@ -168,14 +168,14 @@ impl Sender {
     pub async fn attempt(&mut self, event: usize) -> Option<Response> {
         let providers = Arc::clone(&self.providers);
         let sent = providers.now();
-        providers.note(event, |seen| {
+        providers.update_event_log(event, |seen| {
             seen.first_sent = Some(seen.first_sent.unwrap_or(sent));
         });
         let response = self.send(&providers.plan.events[event].signed).await?;
-        let read = providers.now();
+        let response_time = providers.now();
         match response.status {
-            200..300 => providers.note(event, |seen| {
-                seen.acknowledged = Some(seen.acknowledged.unwrap_or(read));
+            200..300 => providers.update_event_log(event, |seen| {
+                seen.acknowledged = Some(seen.acknowledged.unwrap_or(response_time));
                 seen.successes.push(response.clone());
             }),
             // A 404 comes from another run's gateway that has reused the killed gateway's port.

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use hookgate_tests::poll::until;
 
-use super::pki::presented;
+use super::pki::presented_certificate;
 use super::*;
 
 const BINDING_KEY: &str = "the-key-of-an-external-account-for-the-tests";
@@ -71,9 +71,11 @@ async fn start(lifetime: u32, requires_binding: bool) -> (AppSite, Pebble) {
 
 impl Pebble {
     /// Waits until the gateway has a valid certificate for `name`.
-    async fn certifies(&self, gateway: &Gateway, name: &str) {
+    async fn until_certificate_issued(&self, gateway: &Gateway, name: &str) {
         until(name, async || {
-            presented(&self.root, gateway.ingress, name).await.is_some()
+            presented_certificate(&self.root, gateway.ingress, name)
+                .await
+                .is_some()
         })
         .await;
     }
@@ -84,9 +86,9 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
     let (site, pebble) = start(90 * 86_400, false).await;
     assert_contains(&site.run("check").await, "443");
     let gateway = site.serve().await;
-    pebble.certifies(&gateway, HOST).await;
-    site.logs("the certificate was issued").await;
-    let first = presented(&pebble.root, gateway.ingress, HOST).await;
+    pebble.until_certificate_issued(&gateway, HOST).await;
+    site.until_logged("the certificate was issued").await;
+    let first = presented_certificate(&pebble.root, gateway.ingress, HOST).await;
     let stored = fs::read_dir(site.path().join("data/acme"))
         .unwrap()
         .next()
@@ -106,7 +108,10 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
     gateway.kill().await.unwrap();
 
     let gateway = site.serve().await;
-    assert_eq!(presented(&pebble.root, gateway.ingress, HOST).await, first);
+    assert_eq!(
+        presented_certificate(&pebble.root, gateway.ingress, HOST).await,
+        first
+    );
     let client = TlsClient::new(&pebble.root, None, &rustls::version::TLS12);
     assert_eq!(client.deliver(&gateway).await, Some(202));
     gateway.stop().await;
@@ -117,14 +122,17 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
 
     edit(&site, "domains = [", "domains = ['more.example.test', ");
     let gateway = site.serve().await;
-    pebble.certifies(&gateway, "more.example.test").await;
+    pebble
+        .until_certificate_issued(&gateway, "more.example.test")
+        .await;
     gateway.kill().await.unwrap();
 
     // The stored certificate stays in use while an order fails.
     drop(pebble);
     edit(&site, "more.example.test", "other.example.test");
     let gateway = site.serve().await;
-    site.logs("the certificate could not be ordered").await;
+    site.until_logged("the certificate could not be ordered")
+        .await;
     assert_eq!(client.deliver(&gateway).await, Some(202));
 }
 
@@ -135,8 +143,8 @@ async fn a_certificate_of_an_external_account_is_renewed_without_a_restart() {
     let binding = "external_account_id = 'one', external_account_key = 'file:binding.key'";
     edit(&site, "email =", &format!("{binding}, email ="));
     let gateway = site.serve().await;
-    pebble.certifies(&gateway, HOST).await;
-    let current = async || presented(&pebble.root, gateway.ingress, HOST).await;
+    pebble.until_certificate_issued(&gateway, HOST).await;
+    let current = async || presented_certificate(&pebble.root, gateway.ingress, HOST).await;
     let first = current().await.unwrap();
     until("the certificate is renewed", async || {
         current().await.is_some_and(|new| new != first)
@@ -153,7 +161,8 @@ async fn an_unreachable_authority_is_reported_and_the_gateway_keeps_running() {
     drop(pebble);
     site.run("check").await;
     let gateway = site.serve().await;
-    site.logs("the certificate could not be ordered").await;
+    site.until_logged("the certificate could not be ordered")
+        .await;
     gateway
         .until_metric(&gauge("renewal_failing", "server.acme"), 1)
         .await;

@@ -32,7 +32,7 @@ async fn sighup_replaces_the_certificate_of_every_listener() {
             .until_metric(&gauge("expiry_timestamp_seconds", name), next.expiry)
             .await;
     }
-    site.logs("the certificate was replaced").await;
+    site.until_logged("the certificate was replaced").await;
 }
 
 #[tokio::test]
@@ -49,27 +49,27 @@ async fn symlink_swaps_under_load_fail_no_request() {
     swap("0");
     let gateway = site.serve().await;
     let client = authority.client(None);
-    let done = Cell::new(false);
+    let is_done = Cell::new(false);
     let sent = Cell::new(0_u32);
     let open = client
         .handshake(connect(1, gateway.ingress).await, HOST)
         .await
         .unwrap();
     let load = join_all((0..4).map(|_| async {
-        while !done.get() {
+        while !is_done.get() {
             assert_eq!(authority.client(None).deliver(&gateway).await, Some(202));
             sent.set(sent.get() + 1);
         }
     }));
     let swaps = async {
         for version in ["1", "2", "3"] {
-            let before = sent.get();
-            until("requests are served", async || sent.get() > before + 8).await;
+            let sent_before = sent.get();
+            until("requests are served", async || sent.get() > sent_before + 8).await;
             authority
                 .until_presented(gateway.ingress, HOST, &swap(version))
                 .await;
         }
-        done.set(true);
+        is_done.set(true);
     };
     tokio::join!(load, swaps);
     assert_eq!(exchange(open, &delivery(&[])).await.unwrap().status, 202);
@@ -118,7 +118,7 @@ async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
         install(&good);
         gateway.until_metric(&failing, 0).await;
     }
-    site.logs("the new certificate is rejected; the previous one stays in use")
+    site.until_logged("the new certificate is rejected; the previous one stays in use")
         .await;
     assert!(!site.read("log").contains(good.key.lines().nth(2).unwrap()));
 }
@@ -182,7 +182,7 @@ async fn expiry_is_a_warning_unless_most_of_a_short_lifetime_is_left() {
         authority.issue_for(HOST, days).install(&site, "hooks");
         assert_contains(&site.run("check").await, warning);
         let gateway = site.serve().await;
-        site.logs(warning).await;
+        site.until_logged(warning).await;
         gateway.until_metric(&gauge("expiring", "server"), 1).await;
         authority.issue_for(HOST, [-1, 5]).install(&site, "hooks");
         gateway.until_metric(&gauge("expiring", "server"), 0).await;
@@ -207,8 +207,8 @@ async fn a_certificate_in_secrets_manager_is_rotated() {
     let first = store("CreateSecret").await;
     let keys =
         "[server]\ntls_certificate = 'secretsmanager:tls#pem'\ntls_key = 'secretsmanager:tls#key'";
-    let head = setup::head().replace("[server]", keys);
-    let source = setup::github("acme", "SECRET");
+    let head = setup::base_config().replace("[server]", keys);
+    let source = setup::github_source("acme", "SECRET");
     aws.upload(&format!("{head}[aws]\nsecret_refresh = '100ms'\n{source}"))
         .await;
     let gateway = aws.serve().await;
@@ -228,12 +228,12 @@ async fn a_reload_cannot_leave_a_listener_without_a_valid_certificate() {
     authority.issue_for(HOST, [-9, -1]).install(&site, "next");
     let renamed = "server.certificates.next = { certificate = 'next.pem', key = 'next.key' }";
     edit(&site, TLS, renamed);
-    site.logs("server.certificates.next: the certificate expired")
+    site.until_logged("server.certificates.next: the certificate expired")
         .await;
     edit(&site, renamed, "");
-    site.logs("changes in [server] take effect at the next start")
+    site.until_logged("changes in [server] take effect at the next start")
         .await;
     authority.issue(HOST).install(&site, "hooks");
-    site.logs("the certificate was replaced").await;
+    site.until_logged("the certificate was replaced").await;
     assert_eq!(authority.client(None).deliver(&gateway).await, Some(202));
 }

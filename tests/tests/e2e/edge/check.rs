@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn mistakes_are_errors_that_name_their_key() {
+async fn invalid_network_settings_are_errors_that_name_their_key() {
     let (site, authority) = tls_site(&[]).await;
     authority.issue(HOST).install(&site, "other");
     let url = format!("https://{}/dir", site.application.address);
@@ -21,9 +21,12 @@ async fn mistakes_are_errors_that_name_their_key() {
         (TLS.replace("hooks.key", "other.key"), "tls_"),
         (TLS.replace("hooks.pem", "missing.pem"), "missing.pem"),
         ("server.proxy_protocol = true".into(), "trusted_proxies"),
-        (TRUSTED.replace("/8", "/33"), "trusted_proxies"),
         (
-            format!("{TRUSTED}\nserver.forwarded_header = 'via'"),
+            TRUSTED_PROXIES_CONFIG.replace("/8", "/33"),
+            "trusted_proxies",
+        ),
+        (
+            format!("{TRUSTED_PROXIES_CONFIG}\nserver.forwarded_header = 'via'"),
             "x-forwarded-for",
         ),
         (format!("{SOURCE}.allow_from = []"), "allow_from"),

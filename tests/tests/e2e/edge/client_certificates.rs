@@ -7,12 +7,12 @@ use super::senders::call;
 use super::*;
 
 const NAME: &str = "provider.test";
-const REQUIRED: &str = "tenants.acme.sources.events.client_certificate = \
+const CLIENT_CERTIFICATE_CONFIG: &str = "tenants.acme.sources.events.client_certificate = \
     { authority = 'ca.pem', names = ['provider.test', 'spiffe://x/y'] }";
 
 #[tokio::test]
-async fn only_the_right_certificate_passes_and_other_sources_are_unaffected() {
-    let (site, authority) = tls_site(&[TLS, REQUIRED]).await;
+async fn only_a_matching_client_certificate_is_accepted_and_other_sources_are_unaffected() {
+    let (site, authority) = tls_site(&[TLS, CLIENT_CERTIFICATE_CONFIG]).await;
     let gateway = site.serve().await;
     let with_common_name = |names, usages| {
         let mut params = CertificateParams::default();
@@ -50,22 +50,25 @@ async fn only_the_right_certificate_passes_and_other_sources_are_unaffected() {
                 "{case}, {session}"
             );
         }
-        let other = serialize(&github(case, 200), &[]);
+        let other_source_request = serialize(&github(case, 200), &[]);
         assert_eq!(
-            client.send(connect(1, gateway.ingress).await, &other).await,
+            client
+                .send(connect(1, gateway.ingress).await, &other_source_request)
+                .await,
             Some(202),
             "{case}"
         );
     }
     gateway
-        .until_metric(&rejected("client-certificate"), 12)
+        .until_metric(&rejected_metric("client-certificate"), 12)
         .await;
-    site.prints("rejects show", "client-certificate").await;
+    site.until_prints("rejects show", "client-certificate")
+        .await;
 }
 
 #[tokio::test]
 async fn a_certificate_needs_its_key_and_does_not_replace_the_signature() {
-    let (site, authority) = tls_site(&[TLS, REQUIRED]).await;
+    let (site, authority) = tls_site(&[TLS, CLIENT_CERTIFICATE_CONFIG]).await;
     let gateway = site.serve().await;
     let [own, mut copied] = [NAME; 2].map(|name| authority.issue(name));
     copied.certificate.clone_from(&own.certificate);
@@ -75,46 +78,46 @@ async fn a_certificate_needs_its_key_and_does_not_replace_the_signature() {
         assert_eq!(owner.deliver(&gateway).await, Some(202));
         assert!(matches!(other.deliver(&gateway).await, None | Some(403)));
     }
-    let mut altered = small_event("a1");
-    altered.body = "altered".into();
+    let mut altered_event = small_event("a1");
+    altered_event.body = "altered".into();
     let stream = connect(1, gateway.ingress).await;
     assert_eq!(
         authority
             .client(Some(&own))
-            .send(stream, &serialize(&altered, &[]))
+            .send(stream, &serialize(&altered_event, &[]))
             .await,
         Some(401)
     );
 }
 
 #[tokio::test]
-async fn a_reload_adds_the_requirement_and_replaces_the_authority() {
+async fn a_reload_can_require_client_certificates_and_replace_their_authority() {
     let (site, authority) = tls_site(&[TLS, "# more"]).await;
     let gateway = site.serve().await;
     let next = Authority::new();
     let [old, new] = [&authority, &next].map(|issuer| authority.client(Some(&issuer.issue(NAME))));
     // This session has no client certificate. Resuming it must not lock the provider out.
     assert_eq!(old.deliver(&gateway).await, Some(202));
-    let gets = async |client: &TlsClient, code: u16| {
+    let until_status = async |client: &TlsClient, code: u16| {
         until(&format!("the status is {code}"), async || {
             client.deliver(&gateway).await == Some(code)
         })
         .await;
     };
-    edit(&site, "# more", REQUIRED);
-    gets(&authority.client(None), 403).await;
-    gets(&old, 202).await;
+    edit(&site, "# more", CLIENT_CERTIFICATE_CONFIG);
+    until_status(&authority.client(None), 403).await;
+    until_status(&old, 202).await;
     write(&site, "ca.pem", &next.pem());
-    gets(&new, 202).await;
+    until_status(&new, 202).await;
     assert_eq!(old.deliver(&gateway).await, Some(403));
 }
 
 #[tokio::test]
-async fn only_an_admin_adds_the_requirement_and_an_older_connection_must_reconnect() {
+async fn only_an_admin_can_require_client_certificates_and_open_connections_must_reconnect() {
     let (site, authority) = tls_site(&[TLS, API]).await;
     let gateway = site.serve().await;
     let client = authority.client(Some(&authority.issue(NAME)));
-    let older = client
+    let old_connection = client
         .handshake(connect(1, gateway.ingress).await, HOST)
         .await
         .unwrap();
@@ -142,7 +145,11 @@ async fn only_an_admin_adds_the_requirement_and_an_older_connection_must_reconne
         .await;
     }
     // Nothing in this request asks for the connection to be closed.
-    let response = exchange(older, b"GET /in/shop/github HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    let response = exchange(
+        old_connection,
+        b"GET /in/shop/github HTTP/1.1\r\nHost: a\r\n\r\n",
+    )
+    .await;
     assert_eq!(response.unwrap().status, 503);
     let request = serialize(
         &Signed {

@@ -72,7 +72,10 @@ impl Authority {
     pub async fn until_presented(&self, to: SocketAddr, name: &str, identity: &Identity) {
         until(
             &format!("{to} has the certificate for {name}"),
-            async || presented(&self.pem(), to, name).await == Some(der(&identity.certificate)),
+            async || {
+                presented_certificate(&self.pem(), to, name).await
+                    == Some(der(&identity.certificate))
+            },
         )
         .await;
     }
@@ -91,7 +94,11 @@ fn der(pem: &str) -> CertificateDer<'static> {
 }
 
 /// Returns the certificate of a full handshake, if it is valid for `name` under `root`.
-pub async fn presented(root: &str, to: SocketAddr, name: &str) -> Option<CertificateDer<'static>> {
+pub async fn presented_certificate(
+    root: &str,
+    to: SocketAddr,
+    name: &str,
+) -> Option<CertificateDer<'static>> {
     let client = TlsClient::new(root, None, &rustls::version::TLS13);
     let stream = client.handshake(connect(1, to).await, name).await?;
     Some(

@@ -12,7 +12,7 @@ fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
 
 /// Returns the `[server]` settings below a heading of the guide, and an allowlist.
 fn settings(heading: &str) -> String {
-    let block = setup::blocks(GUIDE.split_once(heading).unwrap().1, "toml")[0];
+    let block = setup::code_blocks(GUIDE.split_once(heading).unwrap().1, "toml")[0];
     let keys: String = block
         .lines()
         .skip(1)
@@ -22,7 +22,7 @@ fn settings(heading: &str) -> String {
 }
 
 fn snippet(language: &str, gateway: &Gateway) -> String {
-    setup::blocks(GUIDE, language)[0].replace("127.0.0.1:8080", &gateway.ingress.to_string())
+    setup::code_blocks(GUIDE, language)[0].replace("127.0.0.1:8080", &gateway.ingress.to_string())
 }
 
 async fn assert_senders_are_known(authority: &Authority, proxy: SocketAddr) {

@@ -5,13 +5,13 @@ use hookgate_tests::provider::Connection;
 
 use super::*;
 
-const ALLOW: &str =
+const ALLOWLIST_CONFIG: &str =
     "tenants.acme.sources.events.allow_from = ['192.0.2.0/24', '2001:db8::/32', '127.0.0.3']";
 const XFF: &str = "X-Forwarded-For";
 
 #[tokio::test]
 async fn forwarding_headers_count_only_from_a_trusted_peer() {
-    let site = AppSite::new(&[TRUSTED, ALLOW]).await;
+    let site = AppSite::new(&[TRUSTED_PROXIES_CONFIG, ALLOWLIST_CONFIG]).await;
     let gateway = site.serve().await;
     let conflicting = [(XFF, "198.51.100.1"), ("Forwarded", "for=192.0.2.1")];
     for (headers, expected) in [
@@ -42,7 +42,11 @@ async fn forwarding_headers_count_only_from_a_trusted_peer() {
     let gateway = site
         .restart(
             gateway,
-            &[TRUSTED, ALLOW, "server.forwarded_header = 'forwarded'"],
+            &[
+                TRUSTED_PROXIES_CONFIG,
+                ALLOWLIST_CONFIG,
+                "server.forwarded_header = 'forwarded'",
+            ],
         )
         .await;
     assert_eq!(
@@ -57,7 +61,7 @@ async fn forwarding_headers_count_only_from_a_trusted_peer() {
 
 #[tokio::test]
 async fn the_allowlist_is_checked_before_the_body_is_read() {
-    let site = AppSite::new(&[ALLOW]).await;
+    let site = AppSite::new(&[ALLOWLIST_CONFIG]).await;
     let gateway = site.serve().await;
     for expect in ["", "Expect: 100-continue\r\n"] {
         let head = format!(
@@ -72,7 +76,7 @@ async fn the_allowlist_is_checked_before_the_body_is_read() {
             .unwrap();
         assert_eq!(String::from_utf8_lossy(&line), "HTTP/1.1 403");
     }
-    gateway.until_metric(&rejected("address"), 2).await;
+    gateway.until_metric(&rejected_metric("address"), 2).await;
     assert_eq!(
         status(2, &gateway, &serialize(&github("a1", 200), &[])).await,
         Some(202)
@@ -81,7 +85,13 @@ async fn the_allowlist_is_checked_before_the_body_is_read() {
 
 #[tokio::test]
 async fn the_sender_appears_in_the_log_the_rejections_and_the_history() {
-    let site = AppSite::new(&[TRUSTED, ALLOW, DELIVER, "[history]"]).await;
+    let site = AppSite::new(&[
+        TRUSTED_PROXIES_CONFIG,
+        ALLOWLIST_CONFIG,
+        DESTINATION_CONFIG,
+        "[history]",
+    ])
+    .await;
     let gateway = site.serve().await;
     for sender in ["192.0.2.1", "2001:db8::2", "198.51.100.3"] {
         status(
@@ -92,12 +102,13 @@ async fn the_sender_appears_in_the_log_the_rejections_and_the_history() {
         .await
         .unwrap();
     }
-    site.prints("history show a1", "from 192.0.2.1").await;
-    site.prints("history show a1", "from 2001:db8::2").await;
-    site.prints("rejects show", "198.51.100.3").await;
-    let shown: Value = serde_json::from_str(&site.run("rejects show --json").await).unwrap();
-    assert_eq!(shown["sender"], "198.51.100.3");
-    assert_eq!(shown["kind"], "address");
+    site.until_prints("history show a1", "from 192.0.2.1").await;
+    site.until_prints("history show a1", "from 2001:db8::2")
+        .await;
+    site.until_prints("rejects show", "198.51.100.3").await;
+    let show_output: Value = serde_json::from_str(&site.run("rejects show --json").await).unwrap();
+    assert_eq!(show_output["sender"], "198.51.100.3");
+    assert_eq!(show_output["kind"], "address");
     until("the sender is logged", async || {
         site.read("log")
             .replace('"', "")

@@ -12,15 +12,20 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 
 use super::*;
-use crate::payloads::backends::in_sqs;
+use crate::payloads::backends::sqs_config_and_consumer;
 
 /// The sender's `traceparent`, which asks for sampling.
-const FOREIGN: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+const SENDER_TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 const NEVER_SAMPLE: &str = "TRACES_SAMPLER=parentbased_traceidratio TRACES_SAMPLER_ARG=0";
-const DELIVERED: &str = "hookgate_worker_delivery_seconds_count";
+const DELIVERY_COUNT_METRIC: &str = "hookgate_worker_delivery_seconds_count";
 
 /// Returns a command that exports to `collector`. `variables` are assignments without the prefix `OTEL_`.
-fn traced(site: &AppSite, arguments: &str, collector: SocketAddr, variables: &str) -> Command {
+fn traced_command(
+    site: &AppSite,
+    arguments: &str,
+    collector: SocketAddr,
+    variables: &str,
+) -> Command {
     let mut command = site.command(arguments);
     command.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{collector}"));
     for assignment in variables.split_whitespace() {
@@ -31,14 +36,21 @@ fn traced(site: &AppSite, arguments: &str, collector: SocketAddr, variables: &st
 }
 
 async fn serve(site: &AppSite, collector: SocketAddr, variables: &str) -> Gateway {
-    Gateway::launch(traced(site, "serve", collector, variables), site.path()).await
+    Gateway::launch(
+        traced_command(site, "serve", collector, variables),
+        site.path(),
+    )
+    .await
 }
 
-/// Sends an event with [`FOREIGN`], and returns the id of its own trace.
+/// Sends an event with [`SENDER_TRACEPARENT`], and returns the id of its own trace.
 async fn send(gateway: &Gateway) -> String {
-    let response = raw::exchange(gateway.ingress, &delivery(&[("traceparent", FOREIGN)]))
-        .await
-        .unwrap();
+    let response = raw::exchange(
+        gateway.ingress,
+        &delivery(&[("traceparent", SENDER_TRACEPARENT)]),
+    )
+    .await
+    .unwrap();
     assert_eq!(response.status, 202);
     response
         .header("hookgate-delivery")
@@ -47,17 +59,17 @@ async fn send(gateway: &Gateway) -> String {
 }
 
 /// Waits for the application's first request, and returns its `traceparent`.
-async fn forwarded(site: &AppSite) -> String {
+async fn forwarded_traceparent(site: &AppSite) -> String {
     site.application.until_requests(1).await;
     site.application.requests()[0].header("traceparent")
 }
 
 /// Stops the gateway, and returns all exported spans, sorted by name and start.
-async fn finish(gateway: Gateway, collector: &MockServer) -> Vec<Value> {
+async fn stop_and_collect_spans(gateway: Gateway, collector: &MockServer) -> Vec<Value> {
     gateway.stop().await;
     let mut file = tempfile::NamedTempFile::new().unwrap();
     for request in collector.requests() {
-        assert_eq!(request.line(), "POST /v1/traces");
+        assert_eq!(request.request_line(), "POST /v1/traces");
         assert_eq!(request.header("content-type"), "application/x-protobuf");
         let mut body = &request.body[..];
         match request.header("content-encoding").as_str() {
@@ -66,7 +78,7 @@ async fn finish(gateway: Gateway, collector: &MockServer) -> Vec<Value> {
         };
     }
     let mut python =
-        Command::new(hookgate_backends::in_venv("python").expect("run `make backends`"));
+        Command::new(hookgate_backends::venv_program("python").expect("run `make backends`"));
     python
         .args(["-c", include_str!("decode_spans.py")])
         .arg(file.path());
@@ -83,7 +95,7 @@ fn assert_trace(spans: &[Value], trace: &str, expected: &str) {
     assert_eq!(names.join(" "), expected);
     let root = spans.iter().find(|span| span["parent"] == "").unwrap();
     let fields = json!({
-        "name": "delivery", "kind": "SPAN_KIND_SERVER", "links": [FOREIGN], "client.address": "127.0.0.1",
+        "name": "delivery", "kind": "SPAN_KIND_SERVER", "links": [SENDER_TRACEPARENT], "client.address": "127.0.0.1",
         "hookgate.tenant": "acme", "hookgate.source": "events", "http.response.status_code": 202,
     });
     for (name, value) in fields.as_object().unwrap() {
@@ -108,13 +120,13 @@ async fn one_trace_reaches_the_application_and_is_flushed_at_shutdown() {
     });
     let application = application.await.unwrap();
     let url = format!("http://{}/private", application.address);
-    let site = AppSite::new(&[&DELIVER.replace("@APPLICATION@", &url)]).await;
+    let site = AppSite::new(&[&DESTINATION_CONFIG.replace("@APPLICATION@", &url)]).await;
     let collector = MockServer::with_status(200).await.unwrap();
     let gateway = serve(&site, collector.address, "BSP_SCHEDULE_DELAY=60000").await;
     let trace = send(&gateway).await;
-    gateway.until_metric(DELIVERED, 1).await;
+    gateway.until_metric(DELIVERY_COUNT_METRIC, 1).await;
     assert!(collector.requests().is_empty());
-    let spans = finish(gateway, &collector).await;
+    let spans = stop_and_collect_spans(gateway, &collector).await;
     assert_trace(
         &spans,
         &trace,
@@ -137,7 +149,7 @@ async fn one_trace_reaches_the_application_and_is_flushed_at_shutdown() {
 async fn two_backends_have_a_span_for_each_step() {
     let aws = Aws::start().unwrap();
     let redis = Redis::start(&[]).unwrap();
-    let (sqs, _) = in_sqs(&aws, "traces").await;
+    let (sqs, _) = sqs_config_and_consumer(&aws, "traces").await;
     let store = format!(
         "store = {{ kind = 'redis', redis.nodes = ['{}'] }}",
         redis.url()
@@ -151,7 +163,7 @@ async fn two_backends_have_a_span_for_each_step() {
     gateway
         .until_metric("hookgate_trace_spans_exported_total", 6)
         .await;
-    let spans = finish(gateway, &collector).await;
+    let spans = stop_and_collect_spans(gateway, &collector).await;
     assert_trace(
         &spans,
         &trace,
@@ -164,23 +176,23 @@ async fn two_backends_have_a_span_for_each_step() {
 }
 
 #[tokio::test]
-async fn a_worker_follows_the_gateways_sampling_and_never_the_senders() {
+async fn a_worker_uses_the_gateways_trace_sampling_decision_and_never_the_senders() {
     for (gateway_settings, worker_settings, flags, count) in [
         (NEVER_SAMPLE, "", "-00", 0),
         ("SDK_DISABLED=true", NEVER_SAMPLE, "-00", 0),
         ("", NEVER_SAMPLE, "-01", 5),
     ] {
         let admin = format!("worker.admin_listen = '{}'", free_address());
-        let site = AppSite::new(&[LISTEN, DELIVER, &admin]).await;
+        let site = AppSite::new(&[QUEUE_LISTENER_CONFIG, DESTINATION_CONFIG, &admin]).await;
         let collector = MockServer::with_status(200).await.unwrap();
-        let command = traced(
+        let command = traced_command(
             &site,
             "serve --role gateway",
             collector.address,
             gateway_settings,
         );
         let gateway = Gateway::launch(command, site.path()).await;
-        let command = traced(
+        let command = traced_command(
             &site,
             "serve --role worker",
             collector.address,
@@ -188,11 +200,11 @@ async fn a_worker_follows_the_gateways_sampling_and_never_the_senders() {
         );
         let worker = Worker::spawn(command, site.path()).await.unwrap();
         send(&gateway).await;
-        let parent = forwarded(&site).await;
+        let parent = forwarded_traceparent(&site).await;
         assert!(parent.ends_with(flags), "{gateway_settings}: {parent}");
         worker.stop().await;
         assert_eq!(
-            finish(gateway, &collector).await.len(),
+            stop_and_collect_spans(gateway, &collector).await.len(),
             count,
             "{gateway_settings}"
         );
@@ -201,21 +213,21 @@ async fn a_worker_follows_the_gateways_sampling_and_never_the_senders() {
 
 #[tokio::test]
 async fn an_unusable_variable_turns_tracing_off_but_not_the_histogram() {
-    let site = AppSite::new(&[DELIVER]).await;
+    let site = AppSite::new(&[DESTINATION_CONFIG]).await;
     let collector = MockServer::with_status(200).await.unwrap();
     let grpc = "EXPORTER_OTLP_PROTOCOL=grpc";
-    let output = traced(&site, "check", collector.address, grpc)
+    let output = traced_command(&site, "check", collector.address, grpc)
         .output()
         .await
         .unwrap();
     assert!(output.status.success());
     assert_contains(&format!("{output:?}"), "OTEL_EXPORTER_OTLP_PROTOCOL");
     let gateway = serve(&site, collector.address, grpc).await;
-    site.logs("tracing is off").await;
+    site.until_logged("tracing is off").await;
     send(&gateway).await;
-    assert_eq!(forwarded(&site).await, FOREIGN);
-    gateway.until_metric(DELIVERED, 1).await;
-    assert!(finish(gateway, &collector).await.is_empty());
+    assert_eq!(forwarded_traceparent(&site).await, SENDER_TRACEPARENT);
+    gateway.until_metric(DELIVERY_COUNT_METRIC, 1).await;
+    assert!(stop_and_collect_spans(gateway, &collector).await.is_empty());
 }
 
 #[tokio::test]
@@ -238,8 +250,11 @@ async fn a_hanging_collector_blocks_no_request_and_excess_spans_are_dropped() {
             );
         }
     });
-    let kept = finish(gateway, &collector).await.len();
-    assert!((1..=16).contains(&kept), "{kept} of 200 spans");
+    let exported_spans = stop_and_collect_spans(gateway, &collector).await.len();
+    assert!(
+        (1..=16).contains(&exported_spans),
+        "{exported_spans} of 200 spans"
+    );
 }
 
 #[tokio::test]
@@ -253,7 +268,7 @@ async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
     )
     .await;
     send(&gateway).await;
-    site.logs("spans cannot be exported").await;
+    site.until_logged("spans cannot be exported").await;
     assert!(
         gateway
             .metric("hookgate_trace_export_failures_total")
@@ -275,7 +290,7 @@ async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
 
 #[tokio::test]
 async fn the_separate_worker_program_continues_the_trace() {
-    let site = AppSite::new(&[LISTEN]).await;
+    let site = AppSite::new(&[QUEUE_LISTENER_CONFIG]).await;
     let collector = MockServer::with_status(200).await.unwrap();
     let gateway = serve(&site, collector.address, "").await;
     let config = format!(
@@ -290,9 +305,9 @@ async fn the_separate_worker_program_continues_the_trace() {
     variables.push(("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint));
     let worker = Worker::start(site.path(), &variables).await.unwrap();
     let trace = send(&gateway).await;
-    assert_contains(&forwarded(&site).await, &trace);
+    assert_contains(&forwarded_traceparent(&site).await, &trace);
     worker.stop().await;
-    let spans = finish(gateway, &collector).await;
+    let spans = stop_and_collect_spans(gateway, &collector).await;
     assert_trace(&spans, &trace, "accept attempt authenticate delivery read");
     assert_eq!(spans[1]["service.name"], "hookgate-worker");
 }

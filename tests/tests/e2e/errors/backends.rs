@@ -14,7 +14,7 @@ use http::{HeaderMap, HeaderValue, Method};
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{ENVIRONMENT, serving, stopped, transcript};
+use super::{ENVIRONMENT, start_gateway, stop_transcript, transcript};
 use crate::setup;
 
 /// Returns the address of the shared AWS emulator. Each test uses its own table and queue names.
@@ -45,7 +45,7 @@ async fn call(target: &str, body: Value) -> Value {
     serde_json::from_slice(&reply.body).unwrap_or_default()
 }
 
-async fn table(name: &str, key: &str) {
+async fn create_table(name: &str, key: &str) {
     let body = json!({
         "TableName": name,
         "KeySchema": [{ "AttributeName": key, "KeyType": "HASH" }],
@@ -60,14 +60,14 @@ async fn table(name: &str, key: &str) {
 
 /// Creates a FIFO queue that retains messages for `days` days, with a dead-letter queue that retains them for
 /// `dead_days` days.
-async fn queue(name: &str, days: u64, dead_days: u64) {
+async fn create_queue(name: &str, days: u64, dead_days: u64) {
     let seconds = |days: u64| (days * 86_400).to_string();
     let body = json!({
         "QueueName": format!("{name}-dead.fifo"),
         "Attributes": { "FifoQueue": "true", "MessageRetentionPeriod": seconds(dead_days) },
     });
-    let dead = call("AmazonSQS.CreateQueue", body).await;
-    let body = json!({ "QueueUrl": dead["QueueUrl"], "AttributeNames": ["All"] });
+    let dead_letter_queue = call("AmazonSQS.CreateQueue", body).await;
+    let body = json!({ "QueueUrl": dead_letter_queue["QueueUrl"], "AttributeNames": ["All"] });
     let attributes = call("AmazonSQS.GetQueueAttributes", body).await;
     let arn = &attributes["Attributes"]["QueueArn"];
     let policy = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": 3 });
@@ -86,8 +86,8 @@ async fn queue(name: &str, days: u64, dead_days: u64) {
 
 /// Returns a configuration that stores claims in `table` and sends events to `queue`, at the AWS endpoint `at`.
 fn config(at: SocketAddr, table: &str, queue: &str, extra_config: &str) -> String {
-    let source = setup::orders("acme", "good", "SECRET");
-    let head = setup::head();
+    let source = setup::orders_source("acme", "good", "SECRET");
+    let head = setup::base_config();
     format!(
         "{head}\n[store]\nkind = \"dynamodb\"\ndynamodb.table = \"{table}\"\n{extra_config}\n[queue]\nkind = \"sqs\"\n\
          sqs.url = \"http://{at}/123456789012/{queue}.fifo\"\n\n[aws]\nregion = \"eu-central-1\"\n\
@@ -97,14 +97,14 @@ fn config(at: SocketAddr, table: &str, queue: &str, extra_config: &str) -> Strin
 
 /// Returns the output of `check` and `serve` for this configuration, with the address replaced by a placeholder.
 async fn failure_transcript(config: &str, at: SocketAddr) -> String {
-    let directory = setup::configured(config);
+    let directory = setup::configured_directory(config);
     let check = transcript(directory.path(), &["check"]).await;
     let serve = transcript(directory.path(), &["serve"]).await;
     (check + &serve).replace(&at.to_string(), "AT")
 }
 
 /// Starts a proxy to the emulator that responds to `operations` with the AWS error `code`.
-async fn denying(operations: &[&str], code: &str) -> FaultProxy {
+async fn denying_proxy(operations: &[&str], code: &str) -> FaultProxy {
     let plan = Plan::always(Fault::aws(400, code));
     let plan = operations
         .iter()
@@ -115,62 +115,70 @@ async fn denying(operations: &[&str], code: &str) -> FaultProxy {
 
 #[tokio::test]
 async fn a_table_and_a_queue_that_are_not_there_are_rejected() {
-    let at = emulator();
-    assert_snapshot!(failure_transcript(&config(at, "nowhere", "nowhere", ""), at).await);
+    let aws_address = emulator();
+    assert_snapshot!(
+        failure_transcript(&config(aws_address, "nowhere", "nowhere", ""), aws_address).await
+    );
 }
 
 #[tokio::test]
 async fn a_table_with_another_key_is_rejected() {
-    let at = emulator();
-    table("by-id", "id").await;
-    queue("by-id", 4, 14).await;
-    assert_snapshot!(failure_transcript(&config(at, "by-id", "by-id", ""), at).await);
+    let aws_address = emulator();
+    create_table("by-id", "id").await;
+    create_queue("by-id", 4, 14).await;
+    assert_snapshot!(
+        failure_transcript(&config(aws_address, "by-id", "by-id", ""), aws_address).await
+    );
 }
 
 #[tokio::test]
 async fn a_standard_queue_is_rejected() {
-    let at = emulator();
-    let config = config(at, "claims", "events", "").replace("events.fifo", "events");
-    assert_snapshot!(failure_transcript(&config, at).await);
+    let aws_address = emulator();
+    let config = config(aws_address, "claims", "events", "").replace("events.fifo", "events");
+    assert_snapshot!(failure_transcript(&config, aws_address).await);
 }
 
 #[tokio::test]
 async fn a_region_that_differs_from_the_queues_is_rejected() {
-    let at = emulator();
-    let url = format!("http://{at}/");
-    let config = config(at, "claims", "events", "");
+    let aws_address = emulator();
+    let url = format!("http://{aws_address}/");
+    let config = config(aws_address, "claims", "events", "");
     let config = config.replacen(&url, "https://sqs.us-east-1.amazonaws.com/", 1);
-    assert_snapshot!(failure_transcript(&config, at).await);
+    assert_snapshot!(failure_transcript(&config, aws_address).await);
 }
 
 #[tokio::test]
 async fn missing_permissions_are_rejected_by_name() {
-    table("denied", "pk").await;
-    queue("denied", 4, 14).await;
-    let proxy = denying(
+    create_table("denied", "pk").await;
+    create_queue("denied", 4, 14).await;
+    let proxy = denying_proxy(
         &["PutItem", "DeleteItem", "SendMessageBatch"],
         "AccessDeniedException",
     )
     .await;
-    let at = proxy.address();
-    assert_snapshot!(failure_transcript(&config(at, "denied", "denied", ""), at).await);
+    let aws_address = proxy.address();
+    assert_snapshot!(
+        failure_transcript(&config(aws_address, "denied", "denied", ""), aws_address).await
+    );
 }
 
 #[tokio::test]
 async fn expired_credentials_are_rejected() {
-    let proxy = denying(
+    let proxy = denying_proxy(
         &["DescribeTable", "GetQueueAttributes"],
         "ExpiredTokenException",
     )
     .await;
-    let at = proxy.address();
-    assert_snapshot!(failure_transcript(&config(at, "claims", "events", ""), at).await);
+    let aws_address = proxy.address();
+    assert_snapshot!(
+        failure_transcript(&config(aws_address, "claims", "events", ""), aws_address).await
+    );
 }
 
 #[tokio::test]
 async fn missing_credentials_are_reported_with_their_possible_sources() {
-    let at = emulator();
-    let directory = setup::configured(&config(at, "claims", "events", ""));
+    let aws_address = emulator();
+    let directory = setup::configured_directory(&config(aws_address, "claims", "events", ""));
     let mut command = gateway::command(directory.path());
     command.arg("check").env("HOME", directory.path());
     command
@@ -187,11 +195,11 @@ async fn missing_credentials_are_reported_with_their_possible_sources() {
 
 #[tokio::test]
 async fn a_ttl_shorter_than_the_queue_retention_is_rejected_with_both_values() {
-    let at = emulator();
-    table("brief", "pk").await;
-    queue("brief", 4, 14).await;
-    let config = config(at, "brief", "brief", "claim_ttl = \"7days\"\n");
-    assert_snapshot!(failure_transcript(&config, at).await);
+    let aws_address = emulator();
+    create_table("brief", "pk").await;
+    create_queue("brief", 4, 14).await;
+    let config = config(aws_address, "brief", "brief", "claim_ttl = \"7days\"\n");
+    assert_snapshot!(failure_transcript(&config, aws_address).await);
 }
 
 #[tokio::test]
@@ -200,26 +208,26 @@ async fn a_redis_that_may_evict_claims_is_rejected_unless_that_is_allowed() {
     let redis = redis.unwrap_or_else(|error| panic!("{error}"));
     let url = redis.url();
     let config = |extra_config: &str| {
-        let head = setup::head() + &setup::orders("acme", "good", "SECRET");
+        let head = setup::base_config() + &setup::orders_source("acme", "good", "SECRET");
         format!(
             "{head}\n[store]\nkind = \"redis\"\nredis.nodes = [\"{url}\"]\n{extra_config}\n[queue]\nkind = \"memory\"\n"
         )
     };
-    let at = url.strip_prefix("redis://").unwrap_or(&url).to_owned();
-    let directory = setup::configured(&config(""));
+    let redis_address = url.strip_prefix("redis://").unwrap_or(&url).to_owned();
+    let directory = setup::configured_directory(&config(""));
     let mut text = transcript(directory.path(), &["check"]).await;
     text += &transcript(directory.path(), &["serve"]).await;
-    let allowed = setup::configured(&config("redis.allow_eviction = true\n"));
+    let allowed = setup::configured_directory(&config("redis.allow_eviction = true\n"));
     text += &transcript(allowed.path(), &["check"]).await;
-    assert_snapshot!(text.replace(&at, "AT"));
+    assert_snapshot!(text.replace(&redis_address, "AT"));
 }
 
 #[tokio::test]
 async fn startup_waits_for_unreachable_backends() {
     let closed_address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    let directory = setup::configured(&config(closed_address, "claims", "events", ""));
+    let directory = setup::configured_directory(&config(closed_address, "claims", "events", ""));
     let directory = directory.path();
-    let gateway = serving(directory).await;
+    let gateway = start_gateway(directory).await;
     let (status, ready) = client::get(gateway.admin, "/readyz")
         .await
         .expect("a response");
@@ -227,7 +235,7 @@ async fn startup_waits_for_unreachable_backends() {
     assert_eq!((status.as_u16(), &ready["ready"]), (503, &json!(false)));
     let problems = ready["troubles"].as_array().expect("troubles");
     assert_eq!(problems.len(), 2, "{ready}");
-    let log = stopped(gateway, directory).await;
+    let log = stop_transcript(gateway, directory).await;
     assert_contains(&log, "Connection refused");
     // Unlike `serve`, `check` does not wait. It reports the current state as an error.
     let check = transcript(directory, &["check"]).await;

@@ -9,7 +9,7 @@ use crate::setup;
 
 /// Returns the output of `check` and `serve`, which both reject a malformed configuration.
 async fn failure_transcript(config: &str) -> String {
-    let directory = setup::configured(config);
+    let directory = setup::configured_directory(config);
     let check = transcript(directory.path(), &["check"]).await;
     let serve = transcript(directory.path(), &["serve"]).await;
     check + &serve
@@ -22,7 +22,7 @@ async fn text_that_is_not_toml_is_rejected() {
 
 #[tokio::test]
 async fn an_unknown_key_is_rejected() {
-    let config = setup::head() + "\n[store]\npaht = \"data\"\n";
+    let config = setup::base_config() + "\n[store]\npaht = \"data\"\n";
     assert_snapshot!(failure_transcript(&config).await);
 }
 
@@ -35,62 +35,79 @@ async fn a_missing_file_is_rejected() {
 
 #[tokio::test]
 async fn a_configuration_in_an_environment_variable_is_checked_like_a_file() {
-    let directory = setup::configured("");
-    let config = setup::head() + &setup::orders("acme", "good", "SECRET");
+    let directory = setup::configured_directory("");
+    let config = setup::base_config() + &setup::orders_source("acme", "good", "SECRET");
     let check = async |text: Option<&str>| {
         let mut command = gateway::command(directory.path());
         command.args(["check", "--config", "env:HOOKGATE_CONFIG"]);
         command.envs(text.map(|text| ("HOOKGATE_CONFIG", text)));
         output_of(command, directory.path()).await
     };
-    let good = check(Some(&config)).await;
-    let bad = check(Some(&config.replace("plugin =", "plugni ="))).await;
-    assert_snapshot!(good + &bad + &check(None).await);
+    let valid_output = check(Some(&config)).await;
+    let invalid_output = check(Some(&config.replace("plugin =", "plugni ="))).await;
+    assert_snapshot!(valid_output + &invalid_output + &check(None).await);
 }
 
 #[tokio::test]
 async fn a_certificate_and_its_key_may_be_in_environment_variables() {
     let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let tls = "tls_certificate = \"env:CERTIFICATE\"\ntls_key = \"env:CERTIFICATE_KEY\"\n";
-    let config = setup::head().replace("[server]\n", &format!("[server]\n{tls}"));
-    let directory = setup::configured(&config);
+    let config = setup::base_config().replace("[server]\n", &format!("[server]\n{tls}"));
+    let directory = setup::configured_directory(&config);
     let check = async |key: Option<String>| {
         let mut command = gateway::command(directory.path());
         command.arg("check").env("CERTIFICATE", created.cert.pem());
         command.envs(key.map(|key| ("CERTIFICATE_KEY", key)));
         output_of(command, directory.path()).await
     };
-    let good = check(Some(created.signing_key.serialize_pem())).await;
-    assert_snapshot!(good + &check(None).await);
+    let valid_output = check(Some(created.signing_key.serialize_pem())).await;
+    assert_snapshot!(valid_output + &check(None).await);
 }
 
 #[tokio::test]
 async fn a_good_file_has_no_problems() {
-    let directory = setup::configured(&(setup::head() + &setup::orders("acme", "good", "SECRET")));
+    let directory = setup::configured_directory(
+        &(setup::base_config() + &setup::orders_source("acme", "good", "SECRET")),
+    );
     assert_snapshot!(transcript(directory.path(), &["check"]).await);
 }
 
 /// Returns a configuration with one valid source, followed by `bad`.
 fn with_valid_source(bad: &str) -> String {
-    setup::head() + &setup::orders("acme", "good", "SECRET") + bad
+    setup::base_config() + &setup::orders_source("acme", "good", "SECRET") + bad
 }
 
 #[tokio::test]
 async fn an_unknown_plugin_stops_only_its_source() {
-    let bad = setup::orders("acme", "bad", "SECRET").replace("\"hmac\"", "\"hmca\"");
-    assert_snapshot!(bad_source_transcript(&setup::configured(&with_valid_source(&bad))).await);
+    let bad_source = setup::orders_source("acme", "bad", "SECRET").replace("\"hmac\"", "\"hmca\"");
+    assert_snapshot!(
+        bad_source_transcript(&setup::configured_directory(&with_valid_source(
+            &bad_source
+        )))
+        .await
+    );
 }
 
 #[tokio::test]
 async fn a_missing_secret_stops_only_its_source() {
-    let bad = setup::orders("acme", "bad", "MISSING");
-    assert_snapshot!(bad_source_transcript(&setup::configured(&with_valid_source(&bad))).await);
+    let bad_source = setup::orders_source("acme", "bad", "MISSING");
+    assert_snapshot!(
+        bad_source_transcript(&setup::configured_directory(&with_valid_source(
+            &bad_source
+        )))
+        .await
+    );
 }
 
 #[tokio::test]
 async fn a_short_key_stops_only_its_source() {
-    let bad = setup::orders("acme", "bad", "SHORT");
-    assert_snapshot!(bad_source_transcript(&setup::configured(&with_valid_source(&bad))).await);
+    let bad_source = setup::orders_source("acme", "bad", "SHORT");
+    assert_snapshot!(
+        bad_source_transcript(&setup::configured_directory(&with_valid_source(
+            &bad_source
+        )))
+        .await
+    );
 }
 
 /// Covers mistakes from every loading stage: an unknown key, a value of the wrong type, a duplicate table, a missing
@@ -98,32 +115,38 @@ async fn a_short_key_stops_only_its_source() {
 #[tokio::test]
 async fn every_problem_is_reported_at_once_whatever_the_stage() {
     let tls = "tls_certificate = \"none.pem\"\ntls_key = \"none.key\"\nmax_body = \"2MiB\"\nmax_headers = \"many\"\n";
-    let head = setup::head().replace("[server]\n", &format!("[server]\n{tls}"));
+    let head = setup::base_config().replace("[server]\n", &format!("[server]\n{tls}"));
     let sources = [
         "\n[store]\npath = \"file/below\"\npaht = \"data\"\n",
-        &setup::orders("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\""),
-        &setup::orders("acme", "unset", "NO_SUCH_VARIABLE"),
-        &setup::orders("acme", "option", "SECRET").replace("json:/id", "jsn:/id"),
+        &setup::orders_source("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\""),
+        &setup::orders_source("acme", "unset", "NO_SUCH_VARIABLE"),
+        &setup::orders_source("acme", "option", "SECRET").replace("json:/id", "jsn:/id"),
         "\n[tenants.acme.sources.shape]\nplugin = \"hmac\"\nsecrets = [\"env:SECRET\"]\noptions.header = \"X-S\"\n",
         "\n[tenants.acme.sources.shape]\nordering = \"kye\"\n",
-        &setup::orders("acme", "good", "SECRET"),
+        &setup::orders_source("acme", "good", "SECRET"),
     ];
-    let directory = setup::configured(&(head + &sources.concat()));
+    let directory = setup::configured_directory(&(head + &sources.concat()));
     std::fs::write(directory.path().join("file"), "").unwrap();
     assert_snapshot!(transcript(directory.path(), &["check"]).await);
 }
 
 #[tokio::test]
 async fn an_invalid_plugin_limit_does_not_hide_source_errors() {
-    let sources = setup::orders("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\"")
-        + &setup::orders("acme", "unset", "NO_SUCH_VARIABLE");
+    let sources = setup::orders_source("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\"")
+        + &setup::orders_source("acme", "unset", "NO_SUCH_VARIABLE");
     let mut text = String::new();
     // With `fuel = 0`, the list of available plugins is unknown, but a misspelling of a shipped plugin's name is still
     // reported.
     for mistake in ["fuel = \"lots\"", "fuel = 0"] {
-        let head = setup::head().replace("[plugins]\n", &format!("[plugins]\n{mistake}\n"));
-        let all = transcript(setup::configured(&(head + &sources)).path(), &["check"]).await;
-        let errors = all.lines().filter(|line| line.contains(": error: "));
+        let head = setup::base_config().replace("[plugins]\n", &format!("[plugins]\n{mistake}\n"));
+        let check_output = transcript(
+            setup::configured_directory(&(head + &sources)).path(),
+            &["check"],
+        )
+        .await;
+        let errors = check_output
+            .lines()
+            .filter(|line| line.contains(": error: "));
         text.extend(errors.flat_map(|line| [line, "\n"]).chain(["\n"]));
     }
     assert_snapshot!(text);
@@ -137,7 +160,11 @@ async fn a_truncated_list_of_errors_mentions_the_rest() {
             .into_iter()
             .chain(keys)
             .collect::<String>();
-        let text = transcript(setup::configured(&config).path(), &["check", "--offline"]).await;
+        let text = transcript(
+            setup::configured_directory(&config).path(),
+            &["check", "--offline"],
+        )
+        .await;
         assert_eq!(text.matches("unknown key").count(), 50, "{text}");
         assert_eq!(
             text.contains("more than 50 invalid entries"),
@@ -150,7 +177,7 @@ async fn a_truncated_list_of_errors_mentions_the_rest() {
 #[tokio::test]
 async fn a_sample_that_fails_in_its_plugin_causes_a_warning() {
     // Verifying a token alone costs more fuel than this.
-    let head = setup::head().replace("[plugins]\n", "[plugins]\nfuel = 20000\n");
+    let head = setup::base_config().replace("[plugins]\n", "[plugins]\nfuel = 20000\n");
     let secret = [("secret", SECRET.as_bytes())];
     let url = "public_url = \"https://h.test/\"";
     let site = Site::new(&head).source("s", "messagebird", &secret, url);
@@ -163,13 +190,18 @@ async fn a_sample_that_fails_in_its_plugin_causes_a_warning() {
 async fn an_unusable_certificate_is_reported_with_its_line() {
     let tls = "tls_certificate = \"none.pem\"\ntls_key = \"none.key\"\n";
     assert_snapshot!(
-        failure_transcript(&setup::head().replace("[server]\n", &format!("[server]\n{tls}"))).await
+        failure_transcript(
+            &setup::base_config().replace("[server]\n", &format!("[server]\n{tls}"))
+        )
+        .await
     );
 }
 
 #[tokio::test]
 async fn check_reports_the_same_in_json_and_text() {
-    let directory = setup::configured(&with_valid_source(&setup::orders("acme", "bad", "SHORT")));
+    let directory = setup::configured_directory(&with_valid_source(&setup::orders_source(
+        "acme", "bad", "SHORT",
+    )));
     let text = transcript(directory.path(), &["check", "--json"]).await;
     let json = text
         .split_once("--- standard output\n")

@@ -10,18 +10,18 @@ use hookgate_tests::provider::Connection;
 use insta::assert_snapshot;
 use tempfile::TempDir;
 
-use super::{SECRET, serving, transcript};
+use super::{SECRET, start_gateway, transcript};
 use crate::compatibility::RELEASE;
 use crate::setup;
 
 fn config() -> String {
-    setup::head() + &setup::orders("acme", "orders", "SECRET")
+    setup::base_config() + &setup::orders_source("acme", "orders", "SECRET")
 }
 
 /// Returns a gateway that has accepted 20 orders.
-async fn used() -> (TempDir, Gateway) {
-    let directory = setup::configured(&config());
-    let gateway = serving(directory.path()).await;
+async fn gateway_with_orders() -> (TempDir, Gateway) {
+    let directory = setup::configured_directory(&config());
+    let gateway = start_gateway(directory.path()).await;
     let mut connection = Connection::to(gateway.ingress);
     for number in 0..20 {
         let order = setup::order("acme/orders", SECRET, &format!("o-{number}"), "c-1", "note");
@@ -35,13 +35,16 @@ const CHECKPOINT: &str = "data/segments/CHECKPOINT";
 
 /// Applies `change` to a file of the database while no gateway has it open, and returns the resulting startup error.
 async fn failure_transcript(file: &str, change: impl FnOnce(&Path)) -> String {
-    let (directory, gateway) = used().await;
+    let (directory, gateway) = gateway_with_orders().await;
     gateway.terminate().await.expect("the gateway ends");
     change(&directory.path().join(file));
-    let before = contents(directory.path());
+    let files_before = contents(directory.path());
     let rejection = transcript(directory.path(), &["serve"]).await;
-    let after = contents(directory.path());
-    assert!(before.eq(&after), "the refusal changed the files");
+    let files_after = contents(directory.path());
+    assert!(
+        files_before.eq(&files_after),
+        "the refusal changed the files"
+    );
     let second_output = transcript(directory.path(), &["serve"]).await;
     assert!(
         second_output.starts_with("$ hookgate serve\nexit code 1\n"),
@@ -80,7 +83,7 @@ fn find(segment: &Path, id: &str) -> (Vec<u8>, usize) {
     (bytes, offset.expect("the order is in the segment"))
 }
 
-fn flip(segment: &Path, id: &str) {
+fn flip_bit(segment: &Path, id: &str) {
     let (mut bytes, offset) = find(segment, id);
     bytes[offset + 7] ^= 1;
     fs::write(segment, bytes).expect("the segment is writable");
@@ -88,33 +91,33 @@ fn flip(segment: &Path, id: &str) {
 
 #[tokio::test]
 async fn a_store_path_that_is_a_file_is_rejected() {
-    let directory = setup::configured(&(config() + "\n[store]\npath = \"file\"\n"));
+    let directory = setup::configured_directory(&(config() + "\n[store]\npath = \"file\"\n"));
     fs::write(directory.path().join("file"), "not a directory").unwrap();
     assert_snapshot!(transcript(directory.path(), &["serve"]).await);
 }
 
 #[tokio::test]
 async fn a_store_path_below_a_file_is_rejected() {
-    let directory = setup::configured(&(config() + "\n[store]\npath = \"file/data\"\n"));
+    let directory = setup::configured_directory(&(config() + "\n[store]\npath = \"file/data\"\n"));
     fs::write(directory.path().join("file"), "not a directory").unwrap();
     assert_snapshot!(transcript(directory.path(), &["serve"]).await);
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_a_message_is_found_at_the_start() {
-    assert_snapshot!(failure_transcript(SEGMENT, |file| flip(file, "o-7")).await);
+    assert_snapshot!(failure_transcript(SEGMENT, |file| flip_bit(file, "o-7")).await);
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_message_is_found_after_a_clean_stop() {
-    assert_snapshot!(failure_transcript(SEGMENT, |file| flip(file, "o-19")).await);
+    assert_snapshot!(failure_transcript(SEGMENT, |file| flip_bit(file, "o-19")).await);
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_message_is_found_after_a_kill() {
-    let (directory, gateway) = used().await;
+    let (directory, gateway) = gateway_with_orders().await;
     gateway.kill().await.unwrap();
-    flip(&directory.path().join(SEGMENT), "o-19");
+    flip_bit(&directory.path().join(SEGMENT), "o-19");
     assert_snapshot!(transcript(directory.path(), &["serve"]).await);
 }
 
@@ -178,11 +181,11 @@ async fn another_format_is_rejected() {
 
 #[tokio::test]
 async fn a_second_process_is_rejected_and_the_first_keeps_serving() {
-    let (directory, gateway) = used().await;
+    let (directory, gateway) = gateway_with_orders().await;
     let rejection = transcript(directory.path(), &["serve"]).await;
     let order = setup::order("acme/orders", SECRET, "after", "c-1", "");
     let response = gateway.send(&order).await;
     assert_eq!(response.status, 202);
-    assert_eq!(gateway.queued().await.len(), 21);
+    assert_eq!(gateway.queued_events().await.len(), 21);
     assert_snapshot!(rejection);
 }

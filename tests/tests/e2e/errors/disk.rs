@@ -16,8 +16,8 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::{ENVIRONMENT, SECRET, serving};
-use crate::consume::client::{Consumer, code};
+use super::{ENVIRONMENT, SECRET, start_gateway};
+use crate::consume::client::{Consumer, error_code};
 use crate::setup;
 use crate::tmpfs::Tmpfs;
 
@@ -65,7 +65,10 @@ impl SmallDisk {
             "trap '' XFSZ; ulimit -f {}; exec \"$0\" serve",
             DISK_KIB * 2
         );
-        command.arg("-c").arg(limit).arg(gateway::built("hookgate"));
+        command
+            .arg("-c")
+            .arg(limit)
+            .arg(gateway::built_path("hookgate"));
         command
             .current_dir(directory)
             .stdin(Stdio::null())
@@ -83,7 +86,7 @@ impl SmallDisk {
     }
 }
 
-fn large(id: &str) -> Signed {
+fn large_order(id: &str) -> Signed {
     setup::order("acme/orders", SECRET, id, "c-1", &"n".repeat(10_000))
 }
 
@@ -92,7 +95,7 @@ async fn fill(connection: &mut Connection) -> (Vec<String>, Response) {
     let mut accepted = Vec::new();
     for number in 0..ORDERS {
         let id = format!("o-{number}");
-        let order = large(&id);
+        let order = large_order(&id);
         let response = connection.send(&order).await;
         if !response.is_success() {
             return (accepted, response);
@@ -110,7 +113,7 @@ async fn status(gateway: &Gateway, id: &str) -> u16 {
 /// Returns how often each order is in the queue.
 async fn queued_counts(gateway: &Gateway) -> BTreeMap<String, usize> {
     let mut queued = BTreeMap::new();
-    for event in gateway.queued().await {
+    for event in gateway.queued_events().await {
         let id = event["attributes"]["ce-id"].as_str().unwrap_or_default();
         *queued.entry(id.to_owned()).or_default() += 1;
     }
@@ -140,20 +143,20 @@ async fn start_again(disk: &SmallDisk, directory: &Path, accepted: &[String]) {
 async fn a_full_disk_rejects_deliveries_and_keeps_acknowledged_events() {
     let (directory, disk) = with_small_disk().await;
     eprintln!("the disk is full by {}", disk.name());
-    fills_up(directory.path(), &disk, false).await;
+    assert_survives_full_disk(directory.path(), &disk, false).await;
 }
 
 #[tokio::test]
 async fn a_running_gateway_recovers_once_there_is_space() {
     let (directory, disk) = with_small_disk().await;
     eprintln!("the disk is full by {}", disk.name());
-    fills_up(directory.path(), &disk, true).await;
+    assert_survives_full_disk(directory.path(), &disk, true).await;
 }
 
 #[tokio::test]
 async fn a_file_that_may_not_grow_rejects_deliveries_and_keeps_acknowledged_events() {
-    let directory = setup::configured(&config());
-    fills_up(directory.path(), &SmallDisk::Limit, false).await;
+    let directory = setup::configured_directory(&config());
+    assert_survives_full_disk(directory.path(), &SmallDisk::Limit, false).await;
 }
 
 /// Enables the queue listener for consumers, with the source's secret as their access key secret.
@@ -166,10 +169,10 @@ fn listen(directory: &Path) {
 /// Consumes all accepted events without any failed call, and waits until new events are accepted again.
 async fn assert_drains(gateway: &Gateway, accepted: &[String]) {
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", SECRET);
-    gateway.assert_status(&large(&accepted[0]), 200).await;
+    gateway.assert_status(&large_order(&accepted[0]), 200).await;
     let first = &queue.receive(1).await[0];
-    assert_eq!(code(queue.hide(first, 60).await), "ok");
-    assert_eq!(code(queue.delete(first).await), "ok");
+    assert_eq!(error_code(queue.change_visibility(first, 60).await), "ok");
+    assert_eq!(error_code(queue.delete(first).await), "ok");
     assert_eq!(queue.drain().await, accepted[1..]);
     until("there is room again", async || {
         status(gateway, "after").await == 202
@@ -187,7 +190,7 @@ async fn consumers_free_space_on_a_full_disk() {
         let (accepted, rejection) = fill(&mut Connection::to(gateway.ingress)).await;
         assert_eq!((rejection.status, rejection.retry_after), (503, Some(5)));
         gateway.until_metric("hookgate_disk_full", 1).await;
-        let status_page = gateway.page("/status").await;
+        let status_page = gateway.admin_page("/status").await;
         assert_contains(&status_page, "the queue's disk is full");
         if let SmallDisk::Mount(data) = &disk {
             // Another program fills all the space that the `RESERVE` file does not occupy.
@@ -216,7 +219,7 @@ async fn consumers_free_space_on_a_full_disk() {
 
 #[tokio::test]
 async fn consumers_empty_a_file_that_may_not_grow() {
-    let directory = setup::configured(&config());
+    let directory = setup::configured_directory(&config());
     listen(directory.path());
     let gateway = SmallDisk::Limit.serve(directory.path()).await;
     let (accepted, rejection) = fill(&mut Connection::to(gateway.ingress)).await;
@@ -225,18 +228,18 @@ async fn consumers_empty_a_file_that_may_not_grow() {
 }
 
 fn config() -> String {
-    setup::head() + &setup::orders("acme", "orders", "SECRET")
+    setup::base_config() + &setup::orders_source("acme", "orders", "SECRET")
 }
 
 async fn with_small_disk() -> (TempDir, SmallDisk) {
-    let directory = setup::configured(&config());
+    let directory = setup::configured_directory(&config());
     let disk = SmallDisk::mounted_below(directory.path()).await;
     (directory, disk.unwrap_or(SmallDisk::Limit))
 }
 
 /// Fills the disk, adds space while the gateway runs (if `adds_space`) or after killing it, and checks that every accepted
 /// event is in the queue exactly once.
-async fn fills_up(directory: &Path, disk: &SmallDisk, adds_space: bool) {
+async fn assert_survives_full_disk(directory: &Path, disk: &SmallDisk, adds_space: bool) {
     let gateway = disk.serve(directory).await;
     let (mut accepted, rejection) = fill(&mut Connection::to(gateway.ingress)).await;
     assert!(accepted.len() > 10, "{accepted:?}");
@@ -257,7 +260,7 @@ async fn fills_up(directory: &Path, disk: &SmallDisk, adds_space: bool) {
         start_again(disk, directory, &accepted).await;
         disk.grow().await;
     }
-    let gateway = serving(directory).await;
+    let gateway = start_gateway(directory).await;
     let queued = queued_counts(&gateway).await;
     for id in &accepted {
         assert_eq!(queued.get(id), Some(&1), "{id} of {accepted:?}");

@@ -14,7 +14,7 @@ use hookgate_tests::worker;
 use insta::assert_snapshot;
 use tokio::process::Command;
 
-use super::{SECRET, output_of, serving, transcript};
+use super::{SECRET, output_of, start_gateway, transcript};
 use crate::setup::{self, port};
 
 async fn worker_transcript(directory: &Path, arguments: &[&str]) -> String {
@@ -25,9 +25,9 @@ async fn worker_transcript(directory: &Path, arguments: &[&str]) -> String {
 }
 
 /// Runs a program as a user who is subject to file permissions, and returns its output.
-async fn unprivileged(at: &Path, program: &str, arguments: &[&str]) -> String {
+async fn run_unprivileged(at: &Path, program: &str, arguments: &[&str]) -> String {
     // Run the binary through a file descriptor, because another user may not have access to the build directory.
-    let binary = fs::File::open(gateway::built(program)).expect("it is built");
+    let binary = fs::File::open(gateway::built_path(program)).expect("it is built");
     let mut command = std::process::Command::new("/proc/self/fd/0");
     command.args(arguments).current_dir(at).stdin(binary);
     if rustix::process::geteuid().is_root() {
@@ -43,19 +43,19 @@ fn read(directory: &Path, name: &str) -> String {
 #[tokio::test]
 async fn init_writes_valid_files_and_never_overwrites_them() {
     let directory = setup::directory();
-    let at = directory.path();
-    let mut text = transcript(at, &["serve"]).await + &transcript(at, &["init"]).await;
-    text += &worker_transcript(at, &["init"]).await;
-    let files = files::names(at);
-    let before: Vec<_> = files.iter().map(|name| read(at, name)).collect();
-    text += &transcript(at, &["init"]).await;
-    text += &worker_transcript(at, &["init"]).await;
-    text += &transcript(at, &["init", "--config", "second.toml"]).await;
-    text += &transcript(at, &["init", "--config", "env:CONFIG"]).await;
-    text += &transcript(at, &["check", "--offline"]).await;
-    text += &worker_transcript(at, &["check", "--offline"]).await;
-    let after: Vec<_> = files.iter().map(|name| read(at, name)).collect();
-    assert_eq!(before, after);
+    let work_dir = directory.path();
+    let mut text = transcript(work_dir, &["serve"]).await + &transcript(work_dir, &["init"]).await;
+    text += &worker_transcript(work_dir, &["init"]).await;
+    let files = files::names(work_dir);
+    let files_before: Vec<_> = files.iter().map(|name| read(work_dir, name)).collect();
+    text += &transcript(work_dir, &["init"]).await;
+    text += &worker_transcript(work_dir, &["init"]).await;
+    text += &transcript(work_dir, &["init", "--config", "second.toml"]).await;
+    text += &transcript(work_dir, &["init", "--config", "env:CONFIG"]).await;
+    text += &transcript(work_dir, &["check", "--offline"]).await;
+    text += &worker_transcript(work_dir, &["check", "--offline"]).await;
+    let files_after: Vec<_> = files.iter().map(|name| read(work_dir, name)).collect();
+    assert_eq!(files_before, files_after);
     assert_snapshot!(text);
 }
 
@@ -63,9 +63,10 @@ async fn init_writes_valid_files_and_never_overwrites_them() {
 async fn secrets_are_unique_readable_only_by_their_owner_and_never_printed() {
     let mut secrets = std::collections::BTreeSet::new();
     for directory in [setup::directory(), setup::directory()] {
-        let at = directory.path();
-        let text = transcript(at, &["init"]).await + &worker_transcript(at, &["init"]).await;
-        let text = text + &read(at, "hookgate.toml") + &read(at, "worker.toml");
+        let work_dir = directory.path();
+        let text =
+            transcript(work_dir, &["init"]).await + &worker_transcript(work_dir, &["init"]).await;
+        let text = text + &read(work_dir, "hookgate.toml") + &read(work_dir, "worker.toml");
         for name in [
             "github.key",
             "worker.key",
@@ -73,9 +74,12 @@ async fn secrets_are_unique_readable_only_by_their_owner_and_never_printed() {
             "admin.key",
             "encryption.key",
         ] {
-            let mode = fs::metadata(at.join(name)).unwrap().permissions().mode();
+            let mode = fs::metadata(work_dir.join(name))
+                .unwrap()
+                .permissions()
+                .mode();
             assert_eq!(mode & 0o777, 0o600, "{name}");
-            let secret = read(at, name).trim_end().to_owned();
+            let secret = read(work_dir, name).trim_end().to_owned();
             assert!(secret.len() >= 40 && !text.contains(&secret), "{name}");
             assert!(secrets.insert(secret), "{name}");
         }
@@ -85,48 +89,48 @@ async fn secrets_are_unique_readable_only_by_their_owner_and_never_printed() {
 #[tokio::test]
 async fn an_unwritable_directory_is_reported_in_one_line() {
     let directory = setup::directory();
-    let at = directory.path();
-    fs::set_permissions(at, fs::Permissions::from_mode(0o555)).unwrap();
+    let work_dir = directory.path();
+    fs::set_permissions(work_dir, fs::Permissions::from_mode(0o555)).unwrap();
     let mut text = String::new();
     for program in ["hookgate", "hookgate-worker"] {
-        text += &unprivileged(at, program, &["init"]).await;
+        text += &run_unprivileged(work_dir, program, &["init"]).await;
     }
-    assert_eq!(files::names(at), [""; 0]);
+    assert_eq!(files::names(work_dir), [""; 0]);
     assert_snapshot!(text);
 }
 
 #[tokio::test]
 async fn commands_before_the_workers_first_start_leave_no_conflicting_file() {
     let directory = setup::directory();
-    let at = directory.path();
-    worker_transcript(at, &["init"]).await;
-    let before = files::names(at);
+    let work_dir = directory.path();
+    worker_transcript(work_dir, &["init"]).await;
+    let files_before = files::names(work_dir);
     for (line, words) in [
         ("parked list", "0 keys"),
         ("parked audit", "0 records"),
         ("parked drop --all", "0 keys"),
         ("replay --all", "no worker is running here"),
     ] {
-        let text = worker_transcript(at, &line.split(' ').collect::<Vec<_>>()).await;
+        let text = worker_transcript(work_dir, &line.split(' ').collect::<Vec<_>>()).await;
         assert_contains(&text, words);
-        assert_eq!(files::names(at), before, "{line}");
+        assert_eq!(files::names(work_dir), files_before, "{line}");
     }
 }
 
 #[tokio::test]
 async fn an_unwritable_parking_store_is_not_reported_as_a_disk_problem() {
     let directory = setup::directory();
-    let at = directory.path();
-    fs::create_dir(at.join("parking")).unwrap();
-    fs::write(at.join("parking/parking.redb"), "not empty").unwrap();
+    let work_dir = directory.path();
+    fs::create_dir(work_dir.join("parking")).unwrap();
+    fs::write(work_dir.join("parking/parking.redb"), "not empty").unwrap();
     for (path, mode) in [
         ("", 0o755),
         ("parking", 0o755),
         ("parking/parking.redb", 0o444),
     ] {
-        fs::set_permissions(at.join(path), fs::Permissions::from_mode(mode)).unwrap();
+        fs::set_permissions(work_dir.join(path), fs::Permissions::from_mode(mode)).unwrap();
     }
-    let text = unprivileged(at, "hookgate-worker", &["parked", "drop", "--all"]).await;
+    let text = run_unprivileged(work_dir, "hookgate-worker", &["parked", "drop", "--all"]).await;
     let words = "cannot use parking/parking.redb: Permission denied (os error 13)\n\
         hint: check `parking.path`, and that this user may write there";
     assert_contains(&text, words);
@@ -166,28 +170,28 @@ async fn the_workers_file_names_the_queue_of_the_gateway_beside_it() {
             text.contains("set your queue in [queue]"),
             gateway.is_empty()
         );
-        let written = read(directory.path(), "worker.toml");
-        assert_contains(&written, lines);
+        let worker_config = read(directory.path(), "worker.toml");
+        assert_contains(&worker_config, lines);
     }
 }
 
 #[tokio::test]
 async fn the_only_source_need_not_be_named_and_a_directory_of_plugins_may_come_later() {
     let directory = setup::directory();
-    let at = directory.path();
-    transcript(at, &["init"]).await;
-    let mut config = read(at, "hookgate.toml");
+    let work_dir = directory.path();
+    transcript(work_dir, &["init"]).await;
+    let mut config = read(work_dir, "hookgate.toml");
     for usual in [":8080", ":8081", ":8082", ":9324"] {
         config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
     }
-    fs::write(at.join("hookgate.toml"), &config).unwrap();
-    let gateway = Gateway::serve(at, &[]).await;
-    let sent = transcript(at, &["send"]).await;
+    fs::write(work_dir.join("hookgate.toml"), &config).unwrap();
+    let gateway = Gateway::serve(work_dir, &[]).await;
+    let sent = transcript(work_dir, &["send"]).await;
     assert_contains(&sent, "\n202 Accepted\n");
 
-    fs::create_dir(at.join("plugins")).unwrap();
+    fs::create_dir(work_dir.join("plugins")).unwrap();
     let preset = r#"{"v":1,"name":"forge","version":"1","of":"github","options":{}}"#;
-    fs::write(at.join("plugins/forge.json"), preset).unwrap();
+    fs::write(work_dir.join("plugins/forge.json"), preset).unwrap();
     for (name, plugin) in [("own", "forge"), ("shop", "shopify")] {
         config += "\n[tenants.acme.sources.";
         config.extend([
@@ -197,28 +201,29 @@ async fn the_only_source_need_not_be_named_and_a_directory_of_plugins_may_come_l
             "'\nsecrets.secret = ['file:github.key']\n",
         ]);
     }
-    fs::write(at.join("hookgate.toml"), &config).unwrap();
+    fs::write(work_dir.join("hookgate.toml"), &config).unwrap();
     for source in ["acme/own", "acme/shop"] {
         until("the gateway has taken the source", || async {
-            transcript(at, &["send", source])
+            transcript(work_dir, &["send", source])
                 .await
                 .contains("202 Accepted")
         })
         .await;
     }
-    assert_eq!(gateway.queued().await.len(), 3);
-    assert_snapshot!(transcript(at, &["send"]).await);
+    assert_eq!(gateway.queued_events().await.len(), 3);
+    assert_snapshot!(transcript(work_dir, &["send"]).await);
 }
 
 #[tokio::test]
 async fn a_shipped_provider_takes_over_from_a_file_that_is_removed_and_this_is_logged() {
-    let directory =
-        setup::configured(&(setup::head() + &setup::orders("acme", "orders", "SECRET")));
-    let at = directory.path();
-    let gateway = serving(at).await;
-    fs::remove_file(at.join("plugins/hmac.wasm")).unwrap();
+    let directory = setup::configured_directory(
+        &(setup::base_config() + &setup::orders_source("acme", "orders", "SECRET")),
+    );
+    let work_dir = directory.path();
+    let gateway = start_gateway(work_dir).await;
+    fs::remove_file(work_dir.join("plugins/hmac.wasm")).unwrap();
     until("the log tells", || async {
-        read(at, "log")
+        read(work_dir, "log")
             .contains("the built-in plugin `hmac` is now used instead of plugins/hmac.wasm")
     })
     .await;
@@ -227,9 +232,9 @@ async fn a_shipped_provider_takes_over_from_a_file_that_is_removed_and_this_is_l
 }
 
 #[tokio::test]
-async fn a_mistake_among_the_limits_hides_no_misspelt_provider() {
+async fn an_invalid_limit_does_not_hide_the_error_for_a_misspelled_provider() {
     let directory = setup::directory();
-    let source = setup::github("acme", "SECRET").replace("\"github\"", "\"githb\"");
+    let source = setup::github_source("acme", "SECRET").replace("\"github\"", "\"githb\"");
     let config = format!("plugins.fuel = 'much'\n{source}");
     fs::write(directory.path().join("hookgate.toml"), config).unwrap();
     let text = transcript(directory.path(), &["check"]).await;
@@ -248,24 +253,24 @@ async fn a_dangling_default_plugin_directory_is_an_error() {
 #[tokio::test]
 async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
     let directory = setup::directory();
-    let at = directory.path();
-    let listed = transcript(at, &["providers"]).await;
-    let rows = listed
+    let work_dir = directory.path();
+    let listing = transcript(work_dir, &["providers"]).await;
+    let rows = listing
         .lines()
         .skip_while(|line| !line.starts_with("PROVIDER"));
     assert_eq!(rows.count(), 1 + hookgate_providers::shipped::all().count());
-    assert_contains(&listed, "\ngithub ");
-    let shown = transcript(at, &["plugin", "inspect", "whatsapp"]).await;
-    assert_contains(&shown, "\nname              whatsapp\n");
+    assert_contains(&listing, "\ngithub ");
+    let show_output = transcript(work_dir, &["plugin", "inspect", "whatsapp"]).await;
+    assert_contains(&show_output, "\nname              whatsapp\n");
     let mut text = String::new();
     for name in ["whatsapp", "whatsapp", "watsapp"] {
-        text += &transcript(at, &["plugin", "export", name, "--out", "plugins"]).await;
+        text += &transcript(work_dir, &["plugin", "export", name, "--out", "plugins"]).await;
     }
-    let file_output = transcript(at, &["plugin", "inspect", "plugins/whatsapp.json"]).await;
-    assert!(file_output.lines().skip(1).eq(shown.lines().skip(1)));
-    fs::write(at.join("plugins/whatsapp.json"), "changed").unwrap();
-    text += &transcript(at, &["plugin", "export", "--out", "plugins"]).await;
-    assert_eq!(files::names(&at.join("plugins")), ["whatsapp.json"]);
-    assert_eq!(read(at, "plugins/whatsapp.json"), "changed");
+    let file_output = transcript(work_dir, &["plugin", "inspect", "plugins/whatsapp.json"]).await;
+    assert!(file_output.lines().skip(1).eq(show_output.lines().skip(1)));
+    fs::write(work_dir.join("plugins/whatsapp.json"), "changed").unwrap();
+    text += &transcript(work_dir, &["plugin", "export", "--out", "plugins"]).await;
+    assert_eq!(files::names(&work_dir.join("plugins")), ["whatsapp.json"]);
+    assert_eq!(read(work_dir, "plugins/whatsapp.json"), "changed");
     assert_snapshot!(text);
 }

@@ -11,16 +11,19 @@ use insta::assert_snapshot;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{SECRET, output_of, serving, transcript};
+use super::{SECRET, output_of, start_gateway, transcript};
 use crate::setup;
 
 /// Returns the startup error of a gateway whose listener in `section` has a port that is already in use.
 async fn port_conflict_transcript(section: &str) -> String {
-    let occupied = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = occupied.local_addr().expect("its address");
-    let free = format!("[{section}]\nlisten = \"127.0.0.1:0\"");
-    let head = setup::head().replace(&free, &format!("[{section}]\nlisten = \"{address}\""));
-    let directory = setup::configured(&head);
+    let blocking_listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = blocking_listener.local_addr().expect("its address");
+    let any_port_config = format!("[{section}]\nlisten = \"127.0.0.1:0\"");
+    let head = setup::base_config().replace(
+        &any_port_config,
+        &format!("[{section}]\nlisten = \"{address}\""),
+    );
+    let directory = setup::configured_directory(&head);
     let text = transcript(directory.path(), &["serve"]).await;
     text.replace(&address.port().to_string(), "PORT")
 }
@@ -47,9 +50,9 @@ async fn events_without_a_gateway_reports_the_address_it_tried() {
 /// no gateway.
 #[tokio::test]
 async fn health_exits_with_0_if_ready_and_otherwise_with_1_and_the_reason() {
-    let head = setup::head().replace("drain_delay = \"0s\"", "drain_delay = \"1h\"");
-    let directory = setup::configured(&head);
-    let gateway = serving(directory.path()).await;
+    let head = setup::base_config().replace("drain_delay = \"0s\"", "drain_delay = \"1h\"");
+    let directory = setup::configured_directory(&head);
+    let gateway = start_gateway(directory.path()).await;
     let admin = gateway.admin.to_string();
     let run_health = async || {
         let text = transcript(directory.path(), &["health", "--admin", &admin]).await;
@@ -65,8 +68,8 @@ async fn health_exits_with_0_if_ready_and_otherwise_with_1_and_the_reason() {
     text += &run_health().await;
     // The delivery listener is still serving, but it has no health endpoint.
     let ingress = gateway.ingress.to_string();
-    let other = transcript(directory.path(), &["health", "--admin", &ingress]).await;
-    text += &other.replace(&ingress, "INGRESS");
+    let wrong_port_output = transcript(directory.path(), &["health", "--admin", &ingress]).await;
+    text += &wrong_port_output.replace(&ingress, "INGRESS");
     gateway.kill().await.expect("it ends");
     text += &run_health().await;
     assert_snapshot!(text);
@@ -74,11 +77,11 @@ async fn health_exits_with_0_if_ready_and_otherwise_with_1_and_the_reason() {
 
 #[tokio::test]
 async fn health_finds_the_admin_listener_by_the_configuration_in_the_environment() {
-    let free = std::net::SocketAddr::from(([127, 0, 0, 1], setup::port()));
-    let everywhere = format!("[admin]\nlisten = \"0.0.0.0:{}\"", free.port());
-    let head = setup::head().replace("[admin]\nlisten = \"127.0.0.1:0\"", &everywhere);
-    let directory = setup::configured(&head);
-    let _gateway = serving(directory.path()).await;
+    let free_address = std::net::SocketAddr::from(([127, 0, 0, 1], setup::port()));
+    let wildcard_config = format!("[admin]\nlisten = \"0.0.0.0:{}\"", free_address.port());
+    let head = setup::base_config().replace("[admin]\nlisten = \"127.0.0.1:0\"", &wildcard_config);
+    let directory = setup::configured_directory(&head);
+    let _gateway = start_gateway(directory.path()).await;
     let mut command = gateway::command(directory.path());
     command.args(["health", "--config", "env:HOOKGATE_CONFIG"]);
     command.env("HOOKGATE_CONFIG", &head);
@@ -88,21 +91,22 @@ async fn health_finds_the_admin_listener_by_the_configuration_in_the_environment
 
 #[tokio::test]
 async fn events_reports_an_unknown_admin_port() {
-    let directory = setup::configured(&setup::head());
+    let directory = setup::configured_directory(&setup::base_config());
     assert_snapshot!(transcript(directory.path(), &["events", "list"]).await);
 }
 
 #[tokio::test]
 async fn events_with_a_bad_configuration_are_rejected_as_check_rejects_it() {
-    let directory = setup::configured("[admin]\nlistne = \"127.0.0.1:0\"\n");
+    let directory = setup::configured_directory("[admin]\nlistne = \"127.0.0.1:0\"\n");
     assert_snapshot!(transcript(directory.path(), &["events", "list"]).await);
 }
 
 #[tokio::test]
 async fn events_are_listed_and_shown_and_an_unknown_one_is_rejected() {
-    let directory =
-        setup::configured(&(setup::head() + &setup::orders("acme", "orders", "SECRET")));
-    let gateway = serving(directory.path()).await;
+    let directory = setup::configured_directory(
+        &(setup::base_config() + &setup::orders_source("acme", "orders", "SECRET")),
+    );
+    let gateway = start_gateway(directory.path()).await;
     let mut connection = Connection::to(gateway.ingress);
     for id in ["o-1", "o-2"] {
         let order = setup::order("acme/orders", SECRET, id, "c-1", "");
@@ -110,19 +114,19 @@ async fn events_are_listed_and_shown_and_an_unknown_one_is_rejected() {
     }
     let admin = gateway.admin.to_string();
     let run_health = async |arguments: &[&str]| {
-        let all = [arguments, &["--admin", &admin]].concat();
-        transcript(directory.path(), &all)
+        let all_arguments = [arguments, &["--admin", &admin]].concat();
+        transcript(directory.path(), &all_arguments)
             .await
             .replace(&admin, "ADMIN")
     };
     let list = run_health(&["events", "list"]).await;
-    let rest = run_health(&["events", "list", "--after", "1", "--limit", "1"]).await;
+    let next_page = run_health(&["events", "list", "--after", "1", "--limit", "1"]).await;
     let unknown = run_health(&["events", "show", "99"]).await;
-    assert_snapshot!(list + &rest + &unknown);
-    let shown = run_health(&["events", "show", "2"]).await;
-    let json = shown.split_once("--- standard output\n").unwrap().1;
-    let shown: Value = serde_json::from_str(json).unwrap();
-    assert_eq!(shown["attributes"]["ce-id"], "o-2");
+    assert_snapshot!(list + &next_page + &unknown);
+    let show_output = run_health(&["events", "show", "2"]).await;
+    let json = show_output.split_once("--- standard output\n").unwrap().1;
+    let show_output: Value = serde_json::from_str(json).unwrap();
+    assert_eq!(show_output["attributes"]["ce-id"], "o-2");
 }
 
 #[tokio::test]

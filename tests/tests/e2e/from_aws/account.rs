@@ -17,7 +17,7 @@ use tokio::process::Command;
 
 use crate::setup;
 
-pub const OBJECT: &str = "s3://gateways/eu/hookgate.toml";
+pub const CONFIG_OBJECT_URL: &str = "s3://gateways/eu/hookgate.toml";
 
 pub struct Account {
     pub proxy: FaultProxy,
@@ -75,9 +75,9 @@ impl Account {
                 "application/x-amz-json-1.1".parse().unwrap(),
             );
         }
-        let to = self.address.into();
+        let endpoint = self.address.into();
         let body = body.to_owned().into();
-        let reply = client::deliver(&to, &method, path, &headers, body)
+        let reply = client::deliver(&endpoint, &method, path, &headers, body)
             .await
             .unwrap();
         assert!(reply.status.is_success(), "{target:?}: {:?}", reply.body);
@@ -87,13 +87,13 @@ impl Account {
     /// Uploads the configuration object and returns its ETag.
     pub async fn upload(&self, text: &str) -> String {
         let headers = self
-            .request("s3", Method::PUT, &OBJECT[4..], None, text)
+            .request("s3", Method::PUT, &CONFIG_OBJECT_URL[4..], None, text)
             .await;
         headers["etag"].to_str().unwrap().to_owned()
     }
 
     pub async fn delete_object(&self) {
-        self.request("s3", Method::DELETE, &OBJECT[4..], None, "")
+        self.request("s3", Method::DELETE, &CONFIG_OBJECT_URL[4..], None, "")
             .await;
     }
 
@@ -115,7 +115,9 @@ impl Account {
     /// Returns a `hookgate` command that uses the configuration in S3.
     pub fn command(&self, words: &str) -> Command {
         let mut command = gateway::command(self.directory.path());
-        command.args(words.split(' ')).args(["--config", OBJECT]);
+        command
+            .args(words.split(' '))
+            .args(["--config", CONFIG_OBJECT_URL]);
         self.use_emulator(&mut command);
         command
     }
@@ -132,7 +134,7 @@ impl Account {
             .env("AWS_ACCESS_KEY_ID", &self.id)
             .env("AWS_SECRET_ACCESS_KEY", "none")
             .env("AWS_EC2_METADATA_DISABLED", "true")
-            .env("SECRET", super::OLD);
+            .env("SECRET", super::OLD_SECRET);
     }
 
     pub async fn serve(&self) -> Gateway {
@@ -151,13 +153,13 @@ impl Account {
     }
 
     /// Waits until the log contains `text`.
-    pub async fn logs(&self, text: &str) {
+    pub async fn until_logged(&self, text: &str) {
         until(text, async || self.log().contains(text)).await;
     }
 
     /// Waits until both the log and the `/readyz` field `field` contain `text`. Returns whether the gateway is ready at
     /// that point.
-    pub async fn reports(&self, gateway: &Gateway, field: &str, text: &str) -> bool {
+    pub async fn until_reported(&self, gateway: &Gateway, field: &str, text: &str) -> bool {
         let is_reported = async || gateway.readiness().await[field].to_string().contains(text);
         until(text, async || {
             is_reported().await && self.log().contains(text)

@@ -18,7 +18,7 @@ fn destination(server: &MockServer, table: &str, parameter: &str) -> String {
 /// Sends events until one reaches the server with this value of the secret header.
 async fn until_sends(gateway: &Gateway, tenant: usize, server: &MockServer, value: &str) {
     until(value, async || {
-        assert_eq!(status(gateway, tenant, OLD).await, 202);
+        assert_eq!(status(gateway, tenant, OLD_SECRET).await, 202);
         server
             .requests()
             .iter()
@@ -42,7 +42,7 @@ async fn a_rotated_secret_reaches_its_destination_even_if_another_is_unusable() 
     until_sends(&gateway, 0, &server, "hush-a1").await;
 
     aws.put_parameter("/b", "hush\nb2").await;
-    aws.reports(
+    aws.until_reported(
         &gateway,
         "troubles",
         "a destination cannot use its new secret",
@@ -53,11 +53,11 @@ async fn a_rotated_secret_reaches_its_destination_even_if_another_is_unusable() 
     until_sends(&gateway, 1, &server, "hush-b1").await;
     aws.put_parameter("/b", "hush-b3").await;
     until_sends(&gateway, 1, &server, "hush-b3").await;
-    recovers(&gateway).await;
+    until_healthy(&gateway).await;
 
     aws.upload(&sources).await;
     assert!(
-        aws.reports(&gateway, "refused_change", "no routes any more")
+        aws.until_reported(&gateway, "refused_change", "no routes any more")
             .await
     );
 }
@@ -108,7 +108,7 @@ async fn commands_read_the_secrets_of_the_historys_and_the_parking_stores_databa
     aws.upload(&(config(&["env:SECRET"]) + sections)).await;
     aws.expect("migrate", 0, "was migrated").await;
     let gateway = aws.serve().await;
-    assert_eq!(status(&gateway, 0, OLD).await, 202);
+    assert_eq!(status(&gateway, 0, OLD_SECRET).await, 202);
     gateway.stop().await;
     aws.expect("history search", 0, "1 event").await;
     aws.expect("parked drop --all", 0, "key").await;

@@ -6,15 +6,15 @@ use hookgate_tests::gateway::Gateway;
 use hookgate_tests::worker;
 
 use super::account::Account;
-use super::{OLD, config, status};
+use super::{OLD_SECRET, config, status};
 
 #[tokio::test]
 async fn a_source_accepts_a_variable_with_and_without_its_trailing_newline() {
     let aws = Account::new().await;
     aws.upload(&config(&["env:LF", "env:CRLF", "env:SHORT", "env:SECRET"]))
         .await;
-    let lf = format!("{OLD}\n");
-    let crlf = format!("{OLD}\r\n");
+    let lf = format!("{OLD_SECRET}\n");
+    let crlf = format!("{OLD_SECRET}\r\n");
     let short = "fifteen-bytes-x\n";
     let mut command = aws.command("serve");
     command
@@ -23,9 +23,9 @@ async fn a_source_accepts_a_variable_with_and_without_its_trailing_newline() {
         .env("SHORT", short);
     let gateway = Gateway::launch(command, aws.directory.path()).await;
     for (tenant, secret, expected) in [
-        (0, OLD, 202),
+        (0, OLD_SECRET, 202),
         (0, lf.as_str(), 202),
-        (1, OLD, 202),
+        (1, OLD_SECRET, 202),
         (1, crlf.as_str(), 202),
         // Without its newline, this value is too short to be a key.
         (2, short, 202),
@@ -49,8 +49,8 @@ async fn the_worker_ignores_the_newline_of_a_variable_except_in_an_access_key() 
     aws.use_emulator(&mut command);
     command
         .args(["check", "--offline"])
-        .env("ACCESS", format!("{OLD}\n"))
-        .env("TOKEN", format!("{OLD}\n"))
+        .env("ACCESS", format!("{OLD_SECRET}\n"))
+        .env("TOKEN", format!("{OLD_SECRET}\n"))
         .env("SIGNING", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\n");
     let output = cli::expect(&mut command, 0).await.text();
     assert_eq!(output.matches("looks wrong").count(), 1, "{output}");

@@ -52,7 +52,7 @@ async fn a_profile_with_sso_provides_credentials_after_a_login() {
         role.len()
     );
     aws.proxy
-        .set(Plan::script([Fault::Respond(response.into())]));
+        .set_plan(Plan::script([Fault::Respond(response.into())]));
     let (code, printed) = check().await;
     assert_eq!(code, Some(0), "{printed}");
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use super::account::Account;
-use super::{NEW, OLD};
+use super::{NEW_SECRET, OLD_SECRET};
 
 const CONFIG: &str = r#"
 [queue]
@@ -56,10 +56,10 @@ async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_re
         assert_contains(&missing, key);
     }
 
-    let value = json!({ "token": OLD, "signing": NEW }).to_string();
+    let value = json!({ "token": OLD_SECRET, "signing": NEW_SECRET }).to_string();
     let input = json!({ "Name": "worker", "SecretString": value });
     account.secrets_manager("CreateSecret", input).await;
-    account.put_parameter("/worker/queue", OLD).await;
+    account.put_parameter("/worker/queue", OLD_SECRET).await;
     let _worker = Worker::spawn(command(&account, "run"), directory)
         .await
         .unwrap();
@@ -70,7 +70,7 @@ async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_re
     );
 
     // The running worker has the token that it read at its start.
-    let value = json!({ "token": NEW, "signing": NEW }).to_string();
+    let value = json!({ "token": NEW_SECRET, "signing": NEW_SECRET }).to_string();
     let input = json!({ "SecretId": "worker", "SecretString": value });
     account.secrets_manager("PutSecretValue", input).await;
     assert!(
@@ -79,7 +79,7 @@ async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_re
             .contains("`admin.token`")
     );
 
-    account.proxy.set(Plan::always(Fault::CutBefore));
+    account.proxy.set_plan(Plan::always(Fault::CutBefore));
     output(&account, "health", 0).await;
     let outage = output(&account, "run", 78).await;
     assert_eq!(
@@ -105,7 +105,7 @@ async fn a_database_url_and_the_gateways_access_key_can_be_in_aws_too() {
 
     let listen = "[queue.listen]\naddress = '127.0.0.1:1'\naccess_keys = { a = 'ssm:/missing', worker = 'ssm:/worker/queue' }\n";
     write("hookgate.toml", listen);
-    account.put_parameter("/worker/queue", OLD).await;
+    account.put_parameter("/worker/queue", OLD_SECRET).await;
     let run = command(&account, "run --to http://localhost:1/");
     Worker::spawn(run, account.directory.path()).await.unwrap();
 }

@@ -31,14 +31,14 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the client's connection preface and its initial SETTINGS frame.
-pub fn opening() -> Vec<u8> {
+pub fn connection_preface() -> Vec<u8> {
     let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     bytes.extend(frame(SETTINGS, 0, 0, &[]));
     bytes
 }
 
 /// Encodes a header with HPACK (RFC 7541), using a name from the static table and a literal value, without indexing.
-fn literal(name: u8, value: &str) -> Vec<u8> {
+fn hpack_literal(name: u8, value: &str) -> Vec<u8> {
     // A name index above 14 continues in a second byte.
     let mut bytes = match name.checked_sub(15) {
         None => vec![name],
@@ -52,7 +52,12 @@ fn literal(name: u8, value: &str) -> Vec<u8> {
 fn post(path: &str) -> Vec<u8> {
     // `:method: POST` and `:scheme: http` are static table entries. `:path` and `:authority` have indexed names and
     // literal values.
-    [vec![0x83, 0x86], literal(4, path), literal(1, "gateway")].concat()
+    [
+        vec![0x83, 0x86],
+        hpack_literal(4, path),
+        hpack_literal(1, "gateway"),
+    ]
+    .concat()
 }
 
 /// Returns a request without a body.
@@ -62,7 +67,7 @@ pub fn request(stream: u32, path: &str) -> Vec<u8> {
 
 /// Returns the headers of a request that declares a body of `length` bytes, followed by the first byte of that body.
 pub fn upload(stream: u32, path: &str, length: usize) -> Vec<u8> {
-    let head = [post(path), literal(28, &length.to_string())].concat();
+    let head = [post(path), hpack_literal(28, &length.to_string())].concat();
     [
         frame(HEADERS, END_HEADERS, stream, &head),
         frame(DATA, 0, stream, b"{"),
@@ -76,7 +81,7 @@ pub fn reset(stream: u32) -> Vec<u8> {
 }
 
 /// Parses all complete frames in `bytes`.
-pub fn read(mut bytes: &[u8]) -> Vec<Frame> {
+pub fn parse_frames(mut bytes: &[u8]) -> Vec<Frame> {
     let mut frames = Vec::new();
     while let Some((head, rest)) = bytes.split_first_chunk::<9>() {
         let Some((payload, rest)) = rest.split_at_checked(length(*head)) else {

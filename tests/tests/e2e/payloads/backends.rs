@@ -21,7 +21,7 @@ pub fn shared_s3() -> String {
 }
 
 /// Returns the settings of a payload store in S3.
-pub fn in_s3(endpoint: &str, prefix: &str) -> String {
+pub fn s3_config(endpoint: &str, prefix: &str) -> String {
     let bucket = S3Server::BUCKET;
     format!("payloads = {{ url = 's3://{bucket}/{prefix}', endpoint = '{endpoint}' }}")
 }
@@ -30,7 +30,7 @@ pub fn in_s3(endpoint: &str, prefix: &str) -> String {
 pub async fn failing_s3() -> (MockServer, String) {
     const EMPTY: &str = "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>";
     let server = MockServer::start(|request| {
-        Some(if request.line().contains("list-type") {
+        Some(if request.request_line().contains("list-type") {
             (200, EMPTY.to_owned())
         } else {
             (500, "<Error><Code>InternalError</Code></Error>".to_owned())
@@ -42,7 +42,7 @@ pub async fn failing_s3() -> (MockServer, String) {
 }
 
 /// Creates a queue in the emulator. Returns its settings and a consumer.
-pub async fn in_sqs(aws: &Aws, name: &str) -> (String, Consumer) {
+pub async fn sqs_config_and_consumer(aws: &Aws, name: &str) -> (String, Consumer) {
     let address = SocketAddr::from(([127, 0, 0, 1], aws.port()));
     let mut queue = Consumer::new(address, S3Server::ACCESS_KEY, S3Server::SECRET_KEY);
     queue.url = queue.url.replace("events", name);
@@ -66,7 +66,8 @@ pub fn embedded_queue(gateway: &Gateway) -> Consumer {
 
 /// Returns a Python command whose SQS and S3 clients both use the queue's endpoint.
 pub fn python(queue: &Consumer) -> Command {
-    let program = hookgate_backends::in_venv("python").expect("`make backends` installs Python");
+    let program =
+        hookgate_backends::venv_program("python").expect("`make backends` installs Python");
     let (endpoint, _) = queue.url.split_once("/000000000000").unwrap();
     let mut command = Command::new(program);
     command

@@ -2,7 +2,7 @@
 
 use hookgate_tests::assert::assert_contains;
 
-use super::backends::{failing_s3, in_s3, shared_s3};
+use super::backends::{failing_s3, s3_config, shared_s3};
 use super::*;
 
 #[tokio::test]
@@ -16,22 +16,24 @@ async fn a_missing_or_altered_object_parks_its_event_with_the_reason() {
     fs::write(&site.objects("large")[0], large_event("b2").body).unwrap();
     accept(&gateway, &large_event("c1")).await;
 
-    let _gateway = site.restart(gateway, &[DIRECTORY, DELIVER]).await;
-    site.prints("parked show --id a1", "is missing from the payload store")
+    let _gateway = site
+        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG])
         .await;
-    site.prints("parked show --id b1", "does not match its digest")
+    site.until_prints("parked show --id a1", "is missing from the payload store")
         .await;
-    site.receives(&large_event("c1"), 1).await;
+    site.until_prints("parked show --id b1", "does not match its digest")
+        .await;
+    site.until_received(&large_event("c1"), 1).await;
     assert_eq!(site.application.requests().len(), 1);
 }
 
 #[tokio::test]
 async fn a_body_that_looks_like_a_pointer_is_delivered_as_it_is() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let queue = backends::embedded_queue(&gateway);
-    let messages = queue.wait().await;
+    let messages = queue.long_poll().await;
     queue.delete(&messages[0]).await.unwrap();
     let pointer = messages[0].body().unwrap();
     assert_contains(
@@ -39,24 +41,26 @@ async fn a_body_that_looks_like_a_pointer_is_delivered_as_it_is() {
         "software.amazon.payloadoffloading.PayloadS3Pointer",
     );
 
-    let gateway = site.restart(gateway, &[DIRECTORY, DELIVER]).await;
+    let gateway = site
+        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG])
+        .await;
     let request = event("b1", pointer.as_bytes());
     accept(&gateway, &request).await;
-    site.receives(&request, 1).await;
+    site.until_received(&request, 1).await;
 }
 
 #[tokio::test]
 async fn a_pointer_outside_the_prefix_is_never_fetched() {
-    let site = AppSite::new(&[&in_s3(&shared_s3(), "outside"), SMALL_QUEUE]).await;
+    let site = AppSite::new(&[&s3_config(&shared_s3(), "outside"), SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
 
     // `out` is a prefix of the key as a string, but not as a path.
     let (server, endpoint) = failing_s3().await;
     let _gateway = site
-        .restart(gateway, &[&in_s3(&endpoint, "out"), DELIVER])
+        .restart(gateway, &[&s3_config(&endpoint, "out"), DESTINATION_CONFIG])
         .await;
-    site.prints("parked show", "is outside the configured payload store")
+    site.until_prints("parked show", "is outside the configured payload store")
         .await;
     for request in server.requests() {
         let head = format!("{:?}", request.head);
@@ -70,12 +74,14 @@ async fn a_worker_without_a_payload_store_parks_the_event_until_it_has_one() {
     let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
-    let gateway = site.restart(gateway, &[DELIVER]).await;
-    site.prints("parked show", "no payload store is configured")
+    let gateway = site.restart(gateway, &[DESTINATION_CONFIG]).await;
+    site.until_prints("parked show", "no payload store is configured")
         .await;
     assert!(site.application.requests().is_empty());
 
-    let _gateway = site.restart(gateway, &[DIRECTORY, DELIVER]).await;
+    let _gateway = site
+        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG])
+        .await;
     site.run("parked replay --all").await;
-    site.receives(&large_event("a1"), 1).await;
+    site.until_received(&large_event("a1"), 1).await;
 }

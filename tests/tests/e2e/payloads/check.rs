@@ -3,7 +3,7 @@
 use hookgate_backends::s3::S3Server;
 use hookgate_tests::assert::assert_contains;
 
-use super::backends::{failing_s3, in_s3};
+use super::backends::{failing_s3, s3_config};
 use super::*;
 
 #[tokio::test]
@@ -16,7 +16,7 @@ async fn a_provider_that_never_retries_gets_a_warning_unless_it_spills() {
 }
 
 #[tokio::test]
-async fn a_directory_in_memory_gets_a_warning() {
+async fn a_payload_directory_on_tmpfs_gets_a_warning() {
     let memory = tempfile::tempdir_in("/dev/shm").unwrap();
     let site = AppSite::new(&[&format!(
         "payloads.directory = '{}'",
@@ -30,12 +30,12 @@ async fn a_directory_in_memory_gets_a_warning() {
 async fn invalid_settings_and_an_unusable_store_are_errors() {
     let (_server, endpoint) = failing_s3().await;
     for (settings, key) in [
-        (SPILL.to_owned(), "overload"),
+        (SPILL_CONFIG.to_owned(), "overload"),
         (
             format!("{DIRECTORY}\ntenants.acme.sources.events.max_body = '33MiB'"),
             "max_body",
         ),
-        (in_s3(&endpoint, "check"), "payload"),
+        (s3_config(&endpoint, "check"), "payload"),
     ] {
         let site = AppSite::new(&[&settings]).await;
         let (succeeded, report) = site.try_run("check").await;
@@ -48,7 +48,7 @@ async fn invalid_settings_and_an_unusable_store_are_errors() {
 async fn a_lifecycle_rule_that_is_missing_too_short_or_too_broad_gets_a_warning() {
     // Lifecycle rules belong to the whole bucket, so this test does not share its server.
     let server = S3Server::start().unwrap_or_else(|error| panic!("{error}"));
-    let site = AppSite::new(&[&in_s3(&server.endpoint(), "p"), LISTEN]).await;
+    let site = AppSite::new(&[&s3_config(&server.endpoint(), "p"), QUEUE_LISTENER_CONFIG]).await;
     assert_contains(&site.run("check").await, "lifecycle rule");
     let rule = |prefix: &str, days: u32| {
         format!(

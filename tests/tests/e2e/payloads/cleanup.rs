@@ -23,7 +23,7 @@ fn create(path: &Path) {
 
 #[tokio::test]
 async fn large_objects_and_temporary_files_are_removed_by_age() {
-    let site = AppSite::new(&[DIRECTORY, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, QUEUE_LISTENER_CONFIG]).await;
     let object = |digit: &str| format!("large/acme/events/{}", digit.repeat(64));
     // The queue and the dead-letter queue each keep a message for 14 days.
     let ages = [
@@ -55,20 +55,23 @@ async fn only_old_unreferenced_copies_of_the_workers_own_store_are_removed() {
     backdate(&referenced, 400);
     let name = referenced.file_name().unwrap().to_str().unwrap();
     let parts: Vec<_> = name.split('.').collect();
-    let earlier = |hours: u64| {
+    let backdated_name = |hours: u64| {
         let created = parts[1].parse::<u64>().unwrap() - hours * 3_600_000;
         format!("{}.{created}.{}", parts[0], parts[2])
     };
-    let old = referenced.with_file_name(earlier(48));
-    let recent = referenced.with_file_name(earlier(1));
-    let foreign = site.path().join("payloads/kept/another").join(earlier(48));
-    for path in [&old, &recent, &foreign] {
+    let old = referenced.with_file_name(backdated_name(48));
+    let recent = referenced.with_file_name(backdated_name(1));
+    let other_store_object = site
+        .path()
+        .join("payloads/kept/another")
+        .join(backdated_name(48));
+    for path in [&old, &recent, &other_store_object] {
         create(path);
     }
     let gateway = site.serve().await;
     until("the orphan is removed", async || !old.exists()).await;
     gateway.terminate().await.unwrap();
-    for path in [&referenced, &recent, &foreign] {
+    for path in [&referenced, &recent, &other_store_object] {
         assert!(path.exists(), "{}", path.display());
     }
 }
@@ -86,16 +89,16 @@ async fn a_large_body_stays_until_its_message_is_gone() {
     fs::set_permissions(&orphan, fs::Permissions::from_mode(0o400)).unwrap();
     until("the orphan is removed", async || !orphan.exists()).await;
     let _gateway = site
-        .restart(gateway, &[DIRECTORY, SMALL_QUEUE, DELIVER])
+        .restart(gateway, &[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG])
         .await;
-    site.receives(&large_event("a1"), 1).await;
+    site.until_received(&large_event("a1"), 1).await;
     until("the body is removed", async || !queued.exists()).await;
     assert!(foreign.exists());
 }
 
 #[tokio::test]
 async fn with_other_consumers_only_a_fetched_body_is_removed_early() {
-    let routes = DELIVER.replace(
+    let routes = DESTINATION_CONFIG.replace(
         "{ to =",
         "{ source = 'github', to = [] }, { source = 'events', to =",
     );
@@ -107,5 +110,5 @@ async fn with_other_consumers_only_a_fetched_body_is_removed_early() {
         site.until_objects("large/acme/events", 0).await;
         site.until_objects("large/acme/github", count).await;
     };
-    tokio::join!(remaining("", 0), remaining(LISTEN, 1));
+    tokio::join!(remaining("", 0), remaining(QUEUE_LISTENER_CONFIG, 1));
 }

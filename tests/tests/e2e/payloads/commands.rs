@@ -7,18 +7,19 @@ use super::*;
 
 #[tokio::test]
 async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER, "history = {}"]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG, "history = {}"]).await;
     let gateway = site.serve().await;
     let request = event("a1", &vec![0xff; 50_000]);
     accept(&gateway, &request).await;
-    site.receives(&request, 1).await;
-    site.prints("history search --state delivered --json", "\"a1\"")
+    site.until_received(&request, 1).await;
+    site.until_prints("history search --state delivered --json", "\"a1\"")
         .await;
     let encoded = data_encoding::BASE64.encode(&request.body);
-    site.prints("history export --tenant acme", &encoded).await;
+    site.until_prints("history export --tenant acme", &encoded)
+        .await;
     site.until_objects("large", 0).await;
     site.run("history replay --all").await;
-    site.receives(&request, 2).await;
+    site.until_received(&request, 2).await;
 }
 
 #[tokio::test]
@@ -28,7 +29,7 @@ async fn listen_forwards_the_real_body() {
     accept(&gateway, &large_event("a1")).await;
     let mut command = site.command(&format!("listen --after 0 --to {}", site.url()));
     let _listen = command.stdout(Stdio::null()).spawn().unwrap();
-    site.receives(&large_event("a1"), 1).await;
+    site.until_received(&large_event("a1"), 1).await;
 }
 
 #[tokio::test]
@@ -36,13 +37,13 @@ async fn a_backup_restores_parked_queued_and_spilled_events() {
     let (site, gateway) = with_parked_event().await;
     site.expire_large_objects();
     let gateway = site
-        .restart(gateway, &[DIRECTORY, SMALL_QUEUE, SPILL, RATE_LIMIT])
+        .restart(gateway, &[DIRECTORY, SMALL_QUEUE, SPILL_CONFIG, RATE_LIMIT])
         .await;
     accept(&gateway, &large_event("b1")).await;
     accept(&gateway, &large_event("b2")).await;
     gateway.terminate().await.unwrap();
     assert_eq!(site.objects("spill").len(), 1);
-    let settings = [DIRECTORY, SMALL_QUEUE, SPILL, DELIVER];
+    let settings = [DIRECTORY, SMALL_QUEUE, SPILL_CONFIG, DESTINATION_CONFIG];
     site.configure(&settings);
     site.run("backup copy").await;
 
@@ -57,6 +58,6 @@ async fn a_backup_restores_parked_queued_and_spilled_events() {
     let _gateway = restored.serve().await;
     restored.run("parked replay --all").await;
     for id in ["a1", "b1", "b2"] {
-        restored.receives(&large_event(id), 1).await;
+        restored.until_received(&large_event(id), 1).await;
     }
 }

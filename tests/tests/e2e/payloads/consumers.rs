@@ -42,7 +42,14 @@ sys.stdout.buffer.write(body)
 
 #[tokio::test]
 async fn get_object_serves_only_large_objects_and_only_with_the_access_key() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN, SPILL, RATE_LIMIT]).await;
+    let site = AppSite::new(&[
+        DIRECTORY,
+        SMALL_QUEUE,
+        QUEUE_LISTENER_CONFIG,
+        SPILL_CONFIG,
+        RATE_LIMIT,
+    ])
+    .await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     accept(&gateway, &small_event("a2")).await;
@@ -55,7 +62,7 @@ async fn get_object_serves_only_large_objects_and_only_with_the_access_key() {
 
 #[tokio::test]
 async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
     let sent = [large_event("a1"), event("a2", &b"a\xffz".repeat(20_000))];
     for request in &sent {
@@ -82,7 +89,7 @@ async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
 
 #[tokio::test]
 async fn the_example_consumer_in_typescript_leaves_a_large_event_in_the_queue() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let (packages, consumer) = typescript("large.mts");
@@ -107,5 +114,5 @@ async fn the_example_consumer_in_typescript_leaves_a_large_event_in_the_queue() 
             .contains("this is a large event")
     })
     .await;
-    assert_eq!(queued(&gateway).await, ["a1"]);
+    assert_eq!(queued_ids(&gateway).await, ["a1"]);
 }

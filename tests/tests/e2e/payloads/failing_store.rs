@@ -4,7 +4,7 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::http_server::MockServer;
 use hookgate_tests::poll::{DEADLINE, until, until_within};
 
-use super::backends::{failing_s3, in_s3, shared_s3};
+use super::backends::{failing_s3, s3_config, shared_s3};
 use super::*;
 use crate::tmpfs::Tmpfs;
 
@@ -14,7 +14,7 @@ fn closed_endpoint() -> String {
 
 #[tokio::test]
 async fn an_unreachable_store_gives_503_and_the_retry_is_not_a_duplicate() {
-    let site = AppSite::new(&[&in_s3(&closed_endpoint(), "retry"), SMALL_QUEUE]).await;
+    let site = AppSite::new(&[&s3_config(&closed_endpoint(), "retry"), SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(503));
     assert!(
@@ -28,13 +28,13 @@ async fn an_unreachable_store_gives_503_and_the_retry_is_not_a_duplicate() {
 
     let gateway = site.restart(gateway, &[DIRECTORY, SMALL_QUEUE]).await;
     accept(&gateway, &large_event("a1")).await;
-    assert_eq!(queued(&gateway).await, ["b1", "a1"]);
+    assert_eq!(queued_ids(&gateway).await, ["b1", "a1"]);
 }
 
 #[tokio::test]
 async fn an_event_that_cannot_be_spilled_gets_503() {
     let (_server, endpoint) = failing_s3().await;
-    let site = AppSite::new(&[&in_s3(&endpoint, "failing"), SPILL, RATE_LIMIT]).await;
+    let site = AppSite::new(&[&s3_config(&endpoint, "failing"), SPILL_CONFIG, RATE_LIMIT]).await;
     let gateway = site.serve().await;
     accept(&gateway, &small_event("a1")).await;
     assert_eq!(status(&gateway, &small_event("a2")).await, Some(503));
@@ -45,7 +45,7 @@ async fn an_event_that_cannot_be_spilled_gets_503() {
 
 #[tokio::test]
 async fn a_full_directory_gives_503_until_it_has_space() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, SPILL, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, SPILL_CONFIG, DESTINATION_CONFIG]).await;
     let Some(disk) = Tmpfs::mount(site.path().join("payloads"), 32).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");
     };
@@ -56,32 +56,36 @@ async fn a_full_directory_gives_503_until_it_has_space() {
     site.until_objects("tmp", 0).await;
     assert!(disk.grow().await);
     accept(&gateway, &request).await;
-    site.receives(&request, 1).await;
+    site.until_received(&request, 1).await;
 }
 
 #[tokio::test]
 async fn the_worker_waits_for_an_unreachable_store_instead_of_parking() {
-    let reachable = in_s3(&shared_s3(), "waiting");
+    let reachable = s3_config(&shared_s3(), "waiting");
     let site = AppSite::new(&[&reachable, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
 
-    let closed = in_s3(&closed_endpoint(), "waiting");
-    let gateway = site.restart(gateway, &[&closed, DELIVER]).await;
+    let unreachable_store = s3_config(&closed_endpoint(), "waiting");
+    let gateway = site
+        .restart(gateway, &[&unreachable_store, DESTINATION_CONFIG])
+        .await;
     until("the worker fails repeatedly", async || {
         let errors = gateway.metric("hookgate_worker_payload_errors_total").await;
         errors.is_ok_and(|errors| errors >= 2)
     })
     .await;
     assert_contains(&site.run("parked list").await, "0 keys");
-    let _gateway = site.restart(gateway, &[&reachable, DELIVER]).await;
-    site.receives(&large_event("a1"), 1).await;
+    let _gateway = site
+        .restart(gateway, &[&reachable, DESTINATION_CONFIG])
+        .await;
+    site.until_received(&large_event("a1"), 1).await;
 }
 
 #[tokio::test]
 async fn a_bucket_that_loses_its_objects_is_reported() {
     let server = MockServer::start(|request| {
-        Some(if request.line().starts_with("PUT") {
+        Some(if request.request_line().starts_with("PUT") {
             (200, String::new())
         } else {
             (404, "<Error><Code>NoSuchKey</Code></Error>".to_owned())
@@ -89,7 +93,7 @@ async fn a_bucket_that_loses_its_objects_is_reported() {
     });
     let server = server.await.unwrap();
     let endpoint = format!("http://{}", server.address);
-    let site = AppSite::new(&[&in_s3(&endpoint, "lost"), DELIVER]).await;
+    let site = AppSite::new(&[&s3_config(&endpoint, "lost"), DESTINATION_CONFIG]).await;
     let _gateway = site.serve().await;
     let is_reported =
         async || site.log().contains("s3://payloads/lost") && site.log().contains("was emptied");

@@ -5,16 +5,16 @@ use hookgate_tests::raw;
 
 use super::*;
 
-const OTHER: &str =
+const OTHER_DESTINATION_CONFIG: &str =
     "\ntenants.acme.destinations.other = { url = '@APPLICATION@other', allow_private = true }";
 
 /// Starts a gateway and parks the large event `a1`. The application accepts events afterwards.
 pub(super) async fn with_parked_event() -> (AppSite, Gateway) {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG]).await;
     site.respond_with(422);
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
-    site.prints("parked list", "422 Unprocessable").await;
+    site.until_prints("parked list", "422 Unprocessable").await;
     gateway.until_dequeued().await;
     site.until_objects("kept", 1).await;
     site.respond_with(200);
@@ -23,7 +23,7 @@ pub(super) async fn with_parked_event() -> (AppSite, Gateway) {
 
 #[tokio::test]
 async fn a_backlog_entry_outlives_the_large_object() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG]).await;
     let gateway = site.serve().await;
     site.run("destinations pause acme/app").await;
     accept(&gateway, &large_event("a1")).await;
@@ -31,7 +31,7 @@ async fn a_backlog_entry_outlives_the_large_object() {
     assert_eq!(site.objects("kept").len(), 1);
     site.expire_large_objects();
     site.run("destinations resume acme/app").await;
-    site.receives(&large_event("a1"), 1).await;
+    site.until_received(&large_event("a1"), 1).await;
     site.until_objects("kept", 0).await;
 }
 
@@ -41,12 +41,12 @@ async fn parked_events_outlive_their_large_objects() {
     accept(&gateway, &large_event("a2")).await;
     gateway.until_dequeued().await;
     site.expire_large_objects();
-    let shown = site.run("parked show").await;
-    assert_contains(&shown, "kept/");
-    assert!(!shown.contains("xxxxxxxx"));
+    let show_output = site.run("parked show").await;
+    assert_contains(&show_output, "kept/");
+    assert!(!show_output.contains("xxxxxxxx"));
     site.run("parked replay --all").await;
-    site.receives(&large_event("a1"), 2).await;
-    site.receives(&large_event("a2"), 1).await;
+    site.until_received(&large_event("a1"), 2).await;
+    site.until_received(&large_event("a2"), 1).await;
     site.until_objects("kept", 0).await;
 }
 
@@ -61,24 +61,25 @@ async fn dropping_or_skipping_a_parked_event_deletes_its_copy() {
 
 #[tokio::test]
 async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
-    let unrouted = DELIVER.replace("{ to =", "{ source = 'github', to =");
+    let unrouted = DESTINATION_CONFIG.replace("{ to =", "{ source = 'github', to =");
     let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, &unrouted]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     gateway.until_dequeued().await;
     site.expire_large_objects();
-    let both = DELIVER.replace("['app']", "['app', 'other']") + OTHER;
-    let gateway = site.restart(gateway, &[&both]).await;
+    let two_destinations =
+        DESTINATION_CONFIG.replace("['app']", "['app', 'other']") + OTHER_DESTINATION_CONFIG;
+    let gateway = site.restart(gateway, &[&two_destinations]).await;
     site.try_run("parked replay --all").await;
-    site.prints("parked show", "no payload store is configured")
+    site.until_prints("parked show", "no payload store is configured")
         .await;
-    let _gateway = site.restart(gateway, &[DIRECTORY, &both]).await;
+    let _gateway = site.restart(gateway, &[DIRECTORY, &two_destinations]).await;
     site.run("destinations pause acme/other").await;
     let _replay = site.command("parked replay --all").spawn().unwrap();
-    site.receives(&large_event("a1"), 1).await;
+    site.until_received(&large_event("a1"), 1).await;
     site.until_objects("kept", 1).await;
     site.run("destinations resume acme/other").await;
-    site.receives(&large_event("a1"), 2).await;
+    site.until_received(&large_event("a1"), 2).await;
     site.until_objects("kept", 0).await;
 }
 
@@ -89,7 +90,9 @@ async fn the_api_reports_the_size_of_a_parked_large_body() {
     site.write("admin.key", &key);
     site.write("encryption.key", "fedcba9876543210".repeat(4));
     let api = "api = { listen = '127.0.0.1:0', admin_token = 'file:admin.key', encryption_keys = ['file:encryption.key'] }";
-    let gateway = site.restart(gateway, &[DIRECTORY, DELIVER, api]).await;
+    let gateway = site
+        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG, api])
+        .await;
     let request = raw::request(
         "GET",
         "/api/v1/tenants/acme/parked?key=acme.events.a",

@@ -13,13 +13,13 @@ async fn a_kill_during_an_upload_leaves_no_claim_and_no_partial_object() {
         let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
         let victim = site.serve_with(&format!("{point}=2*off->return")).await;
         let (mut ids, unanswered) = send_until_killed(victim, 'a', large_event).await;
-        site.configure(&[DIRECTORY, SMALL_QUEUE, DELIVER]);
+        site.configure(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG]);
         let _retained = site.retain_large_objects();
         let gateway = site.serve().await;
         accept(&gateway, &large_event(&unanswered)).await;
         ids.push(unanswered);
         for id in &ids {
-            site.receives(&large_event(id), 1).await;
+            site.until_received(&large_event(id), 1).await;
         }
         assert_eq!(site.objects("large").len(), ids.len(), "{point}");
     }
@@ -32,14 +32,14 @@ async fn a_kill_while_spilling_loses_no_accepted_event() {
         ("before-rename", false),
         ("after-spill", true),
     ] {
-        let site = AppSite::new(&[DIRECTORY, SPILL, RATE_LIMIT]).await;
+        let site = AppSite::new(&[DIRECTORY, SPILL_CONFIG, RATE_LIMIT]).await;
         let victim = site.serve_with(&format!("{point}=2*off->return")).await;
         let (mut ids, unanswered) = send_until_killed(victim, 'a', small_event).await;
         ids.extend(is_written.then_some(unanswered));
-        site.configure(&[DIRECTORY, SPILL]);
+        site.configure(&[DIRECTORY, SPILL_CONFIG]);
         let gateway = site.serve().await;
         site.until_objects("spill", 0).await;
-        assert_eq!(queued(&gateway).await, ids, "{point}");
+        assert_eq!(queued_ids(&gateway).await, ids, "{point}");
     }
 }
 
@@ -47,14 +47,14 @@ async fn a_kill_while_spilling_loses_no_accepted_event() {
 async fn a_kill_while_draining_neither_loses_nor_repeats_an_event() {
     let (site, gateway) = with_spilled(DIRECTORY, &["a1", "a2"]).await;
     gateway.kill().await.unwrap();
-    site.configure(&[DIRECTORY, SPILL]);
+    site.configure(&[DIRECTORY, SPILL_CONFIG]);
     for point in ["before-unspill", "after-unspill"] {
-        site.killed_at(point).await;
+        site.until_killed_at(point).await;
         assert_eq!(site.objects("spill").len(), 2, "{point}");
     }
     let gateway = site.serve().await;
     site.until_objects("spill", 0).await;
-    assert_eq!(queued(&gateway).await, ["a0", "a1", "a2"]);
+    assert_eq!(queued_ids(&gateway).await, ["a0", "a1", "a2"]);
 }
 
 #[tokio::test]
@@ -63,13 +63,13 @@ async fn a_kill_between_the_copy_and_its_record_leaves_the_event_in_the_queue() 
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     gateway.kill().await.unwrap();
-    site.configure(&[DIRECTORY, DELIVER]);
+    site.configure(&[DIRECTORY, DESTINATION_CONFIG]);
     site.respond_with(422);
-    site.killed_at("after-keep").await;
+    site.until_killed_at("after-keep").await;
     assert_eq!(site.objects("kept").len(), 1);
     site.respond_with(200);
     let _gateway = site.serve().await;
-    site.receives(&large_event("a1"), 2).await;
+    site.until_received(&large_event("a1"), 2).await;
 }
 
 #[tokio::test]
@@ -85,7 +85,7 @@ async fn a_kill_before_a_copy_is_deleted_does_not_repeat_the_event() {
 
     let gateway = site.serve().await;
     accept(&gateway, &small_event("a2")).await;
-    site.receives(&small_event("a2"), 1).await;
-    site.receives(&large_event("a1"), 2).await;
+    site.until_received(&small_event("a2"), 1).await;
+    site.until_received(&large_event("a1"), 2).await;
     assert_eq!(site.application.requests().len(), 3);
 }

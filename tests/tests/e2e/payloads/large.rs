@@ -2,7 +2,7 @@
 
 use hookgate_tests::worker::Worker;
 
-use super::backends::{in_s3, in_sqs, output_of, python, shared_s3};
+use super::backends::{output_of, python, s3_config, shared_s3, sqs_config_and_consumer};
 use super::site::ENVIRONMENT;
 use super::*;
 use crate::remote::site::emulator;
@@ -21,12 +21,12 @@ sys.stdout.buffer.write(message["Body"].encode())
 
 #[tokio::test]
 async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
-    let site = AppSite::new(&[DIRECTORY, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, DESTINATION_CONFIG]).await;
     let gateway = site.serve().await;
     let request = github("a1", GITHUB_MAXIMUM);
     let _retained = site.retain_large_objects();
     accept(&gateway, &request).await;
-    site.receives(&request, 1).await;
+    site.until_received(&request, 1).await;
     gateway.until_metric("hookgate_large_events_total", 1).await;
     assert_eq!(site.objects("large/acme/github").len(), 1);
 }
@@ -42,8 +42,8 @@ async fn a_2_mb_delivery_on_sqs_and_s3_reaches_the_extended_client_and_the_appli
 }
 
 async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
-    let (sqs, queue) = in_sqs(emulator(), name).await;
-    let s3 = in_s3(&shared_s3(), name);
+    let (sqs, queue) = sqs_config_and_consumer(emulator(), name).await;
+    let s3 = s3_config(&shared_s3(), name);
     let site = AppSite::new(&[&sqs, &s3]).await;
     let gateway = site.serve().await;
     let request = github("a1", length);
@@ -55,27 +55,29 @@ async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
     let is_unchanged = request.body == body;
     assert!(is_unchanged, "the client read {} bytes", body.len());
 
-    let _gateway = site.restart(gateway, &[&sqs, &s3, DELIVER]).await;
-    site.receives(&request, 1).await;
+    let _gateway = site
+        .restart(gateway, &[&sqs, &s3, DESTINATION_CONFIG])
+        .await;
+    site.until_received(&request, 1).await;
 }
 
 #[tokio::test]
 async fn binary_bodies_arrive_unchanged() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG]).await;
     let gateway = site.serve().await;
     // The first body exceeds the queue's limit only because it is encoded in base64.
     for (id, length) in [("a1", 26_000), ("a2", 100_001)] {
         let body: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
         let request = event(id, &body);
         accept(&gateway, &request).await;
-        site.receives(&request, 1).await;
+        site.until_received(&request, 1).await;
     }
     assert_eq!(site.objects("large").len(), 2);
 }
 
 #[tokio::test]
 async fn a_separate_worker_delivers_large_and_small_events_once_and_in_order() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
     let sent = [large_event("a1"), small_event("a2"), large_event("a3")];
     for request in &sent {
@@ -85,7 +87,7 @@ async fn a_separate_worker_delivers_large_and_small_events_once_and_in_order() {
     let _worker = Worker::start_with(site.path(), &["--to", &site.url()], &ENVIRONMENT)
         .await
         .unwrap();
-    site.receives(&sent[2], 1).await;
+    site.until_received(&sent[2], 1).await;
     gateway.until_dequeued().await;
     let received = site.application.requests().into_iter();
     assert!(

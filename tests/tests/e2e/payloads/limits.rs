@@ -45,8 +45,8 @@ async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
     accept(&gateway, &github("warm-up", 2 * MIB)).await;
     let mut requests: Vec<_> = (0..32).map(|n| github(&format!("a{n}"), 2 * MIB)).collect();
     requests.push(github("small", 1000));
-    let before = gateway.memory().unwrap();
-    let mut peak = before;
+    let memory_before = gateway.memory().unwrap();
+    let mut peak = memory_before;
     let mut burst = pin!(join_all(
         requests.iter().map(|request| accept(&gateway, request))
     ));
@@ -56,9 +56,12 @@ async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
     {
         peak = peak.max(gateway.memory().unwrap());
     }
-    assert!(peak - before < 32 * MIB, "from {before} to {peak} bytes");
+    assert!(
+        peak - memory_before < 32 * MIB,
+        "from {memory_before} to {peak} bytes"
+    );
     site.until_objects("spill", 0).await;
-    assert_eq!(queued(&gateway).await.len(), 34);
+    assert_eq!(queued_ids(&gateway).await.len(), 34);
 }
 
 #[tokio::test]
@@ -91,18 +94,18 @@ async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
 #[tokio::test]
 async fn a_hanging_destination_uses_only_half_of_the_workers_memory() {
     let hanging = MockServer::start(|_| None).await.unwrap();
-    let settings = DELIVER.replace(
+    let settings = DESTINATION_CONFIG.replace(
         "{ to =",
         "{ source = 'events', to = ['slow'] }, { source = 'github', to =",
     );
-    let slow = format!(
+    let slow_destination = format!(
         "tenants.acme.destinations.slow = {{ url = 'http://{}/', allow_private = true, timeout = '10m' }}",
         hanging.address
     );
     let site = AppSite::new(&[
         DIRECTORY,
         &settings,
-        &slow,
+        &slow_destination,
         "worker.max_bytes = '8MiB'\ntenants.acme.sources.events.max_body = '2MiB'",
     ])
     .await;
@@ -111,8 +114,8 @@ async fn a_hanging_destination_uses_only_half_of_the_workers_memory() {
         accept(&gateway, &event(id, id.repeat(MIB).as_bytes())).await;
     }
     until("two attempts hang", async || hanging.requests().len() >= 2).await;
-    let other = github("f1", 2 * MIB);
-    accept(&gateway, &other).await;
-    site.receives(&other, 1).await;
+    let other_event = github("f1", 2 * MIB);
+    accept(&gateway, &other_event).await;
+    site.until_received(&other_event, 1).await;
     assert_eq!(hanging.requests().len(), 2);
 }

@@ -7,7 +7,7 @@ use hookgate_backends::aws::Aws;
 use hookgate_backends::redis::Redis;
 use rustix::process::Signal;
 
-use super::backends::in_sqs;
+use super::backends::sqs_config_and_consumer;
 use super::events::send_until_killed;
 use super::*;
 use crate::consume::client::Consumer;
@@ -25,10 +25,10 @@ impl OutageFixture {
     async fn start() -> Self {
         let aws = Aws::start().unwrap();
         let redis = Redis::start(&[]).unwrap();
-        let (sqs, queue) = in_sqs(&aws, "events").await;
+        let (sqs, queue) = sqs_config_and_consumer(&aws, "events").await;
         let site = AppSite::new(&[]).await;
         let settings = format!(
-            "{sqs}\n{SPILL}\nstore = {{ kind = 'redis', redis.nodes = ['{}'] }}\npayloads.directory = '{}/payloads'",
+            "{sqs}\n{SPILL_CONFIG}\nstore = {{ kind = 'redis', redis.nodes = ['{}'] }}\npayloads.directory = '{}/payloads'",
             redis.url(),
             site.path().display()
         );
@@ -54,9 +54,9 @@ impl OutageFixture {
     }
 
     /// Waits for the spill to drain. The queue must then hold each of these events once, in order within its key.
-    async fn drains(&self, expected: &[String]) {
+    async fn assert_spill_drains(&self, expected: &[String]) {
         self.site.until_objects("spill", 0).await;
-        assert_eq!(by_key(self.queue.drain().await), expected);
+        assert_eq!(sort_by_key(self.queue.drain().await), expected);
         setup::report_totals([expected.len(), 0, 0]);
     }
 }
@@ -98,7 +98,7 @@ async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
     deployment.signal(Signal::CONT);
     accept(&second, &small_event("d-last")).await;
     sent.push("d-last".to_owned());
-    deployment.drains(&sent).await;
+    deployment.assert_spill_drains(&sent).await;
 }
 
 #[tokio::test]
@@ -118,13 +118,13 @@ async fn kills_during_and_after_an_outage_lose_no_accepted_event() {
         });
     }
     deployment.signal(Signal::STOP);
-    let written = join_all(senders).await.concat();
+    let accepted_ids = join_all(senders).await.concat();
     deployment.signal(Signal::CONT);
     for point in ["before-unspill", "after-unspill"] {
-        deployment.site.killed_at(point).await;
+        deployment.site.until_killed_at(point).await;
     }
     let _gateway = deployment.serve("").await;
-    deployment.drains(&written).await;
+    deployment.assert_spill_drains(&accepted_ids).await;
 }
 
 #[tokio::test]
@@ -136,5 +136,5 @@ async fn a_gateway_that_starts_during_an_outage_is_ready_and_spills() {
     assert_eq!(readiness.unwrap().0, 200);
     let sent = send_for(&gateway, 'a', Duration::ZERO).await;
     deployment.signal(Signal::CONT);
-    deployment.drains(&sent).await;
+    deployment.assert_spill_drains(&sent).await;
 }

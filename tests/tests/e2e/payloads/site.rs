@@ -31,7 +31,7 @@ pub const ENVIRONMENT: [(&str, &str); 7] = [
     ("AWS_EC2_METADATA_DISABLED", "true"),
 ];
 
-const BASE: &str = "server.listen = '127.0.0.1:0'
+const BASE_CONFIG: &str = "server.listen = '127.0.0.1:0'
 server.drain_delay = '0s'
 plugins.directory = 'plugins'
 plugins.watch = '0s'
@@ -59,7 +59,7 @@ impl std::ops::Deref for AppSite {
 
 impl AppSite {
     pub async fn new(settings: &[&str]) -> Self {
-        let (application, response) = MockServer::switchable(200).await;
+        let (application, response) = MockServer::with_switchable_status(200).await;
         let site = Self {
             site: Site::for_gateway(setup::directory(), &ENVIRONMENT),
             application,
@@ -78,7 +78,7 @@ impl AppSite {
             .replace("@QUEUE@", &queue)
             .replace("@APPLICATION@", &self.url());
         let config = format!(
-            "{BASE}admin.listen = '{admin}'\nplugins.cache = '{PLUGIN_CACHE}'\n{settings}\n"
+            "{BASE_CONFIG}admin.listen = '{admin}'\nplugins.cache = '{PLUGIN_CACHE}'\n{settings}\n"
         );
         fs::write(self.path().join("hookgate.toml"), config).unwrap();
     }
@@ -111,7 +111,7 @@ impl AppSite {
     }
 
     /// Runs a gateway until it is killed at a fail point, which may happen before it is ready.
-    pub async fn killed_at(&self, point: &str) {
+    pub async fn until_killed_at(&self, point: &str) {
         let mut command = self.command("serve");
         command.env("FAILPOINTS", format!("{point}=return"));
         let output = timeout(STEP_TIMEOUT, command.output())
@@ -135,7 +135,7 @@ impl AppSite {
     }
 
     /// Repeats a command until its output contains `part`.
-    pub async fn prints(&self, arguments: &str, part: &str) {
+    pub async fn until_prints(&self, arguments: &str, part: &str) {
         let description = format!("`{arguments}` prints {part:.80}");
         until(&description, async || {
             self.try_run(arguments).await.1.contains(part)
@@ -144,7 +144,7 @@ impl AppSite {
     }
 
     /// Waits until the application has received exactly this event's body at least `times` times.
-    pub async fn receives(&self, event: &Signed, times: usize) {
+    pub async fn until_received(&self, event: &Signed, times: usize) {
         until_within(
             STEP_TIMEOUT,
             "the application receives the body",

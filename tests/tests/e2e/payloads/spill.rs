@@ -3,37 +3,37 @@
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
 
-use super::backends::{embedded_queue, in_s3, shared_s3};
+use super::backends::{embedded_queue, s3_config, shared_s3};
 use super::*;
 
 /// Starts a gateway, uses up its rate limit with the event `a0`, and spills these events.
 pub(super) async fn with_spilled(store: &str, ids: &[&str]) -> (AppSite, Gateway) {
-    let site = AppSite::new(&[store, SPILL, RATE_LIMIT]).await;
+    let site = AppSite::new(&[store, SPILL_CONFIG, RATE_LIMIT]).await;
     let gateway = site.serve().await;
     accept(&gateway, &small_event("a0")).await;
     for id in ids {
         accept(&gateway, &small_event(id)).await;
     }
-    assert_eq!(queued(&gateway).await, ["a0"]);
+    assert_eq!(queued_ids(&gateway).await, ["a0"]);
     (site, gateway)
 }
 
 #[tokio::test]
 async fn spilled_events_are_drained_once_and_in_order_after_a_restart() {
-    for store in [DIRECTORY.to_owned(), in_s3(&shared_s3(), "order")] {
+    for store in [DIRECTORY.to_owned(), s3_config(&shared_s3(), "order")] {
         let (site, gateway) = with_spilled(&store, &["a1", "b1", "a2", "a1", "b2", "a3"]).await;
-        let gateway = site.restart(gateway, &[&store, SPILL]).await;
+        let gateway = site.restart(gateway, &[&store, SPILL_CONFIG]).await;
         accept(&gateway, &small_event("a4")).await;
         until("all events are queued", async || {
-            queued(&gateway).await.len() >= 7
+            queued_ids(&gateway).await.len() >= 7
         })
         .await;
         gateway.until_metric("hookgate_spill_events", 0).await;
         assert_eq!(
-            by_key(queued(&gateway).await),
+            sort_by_key(queued_ids(&gateway).await),
             ["a0", "a1", "a2", "a3", "a4", "b1", "b2"]
         );
-        let messages = gateway.queued().await;
+        let messages = gateway.queued_events().await;
         let context = |n: usize| messages[n]["attributes"]["hookgate"].as_str().unwrap();
         assert!(!context(0).contains("\"spilled\""));
         assert_contains(context(1), "\"spilled\"");
@@ -43,7 +43,7 @@ async fn spilled_events_are_drained_once_and_in_order_after_a_restart() {
 #[tokio::test]
 async fn a_deep_queue_spills_github_by_default_and_rejects_other_sources() {
     let marks = "queue.pressure.high_water = 3\nqueue.pressure.low_water = 2\nqueue.embedded.limits_from = 'start'";
-    let site = AppSite::new(&[DIRECTORY, LISTEN, marks]).await;
+    let site = AppSite::new(&[DIRECTORY, QUEUE_LISTENER_CONFIG, marks]).await;
     let gateway = site.serve().await;
     let next = std::cell::Cell::new(0);
     until("the queue is too deep", async || {
@@ -52,14 +52,14 @@ async fn a_deep_queue_spills_github_by_default_and_rejects_other_sources() {
             && gateway.metric("hookgate_pressure").await.unwrap() == 2
     })
     .await;
-    let depth = queued(&gateway).await.len();
+    let depth = queued_ids(&gateway).await.len();
     accept(&gateway, &github("g1", 1000)).await;
     assert_eq!(site.objects("spill/acme/github").len(), 1);
 
     let queue = embedded_queue(&gateway);
-    let consumed = queue.drain().await.len();
+    let consumed_count = queue.drain().await.len();
     site.until_objects("spill", 0).await;
-    assert_eq!(consumed + queue.drain().await.len(), depth + 1);
+    assert_eq!(consumed_count + queue.drain().await.len(), depth + 1);
 }
 
 #[tokio::test]
@@ -67,16 +67,16 @@ async fn status_and_metrics_report_the_spill() {
     let (site, gateway) = with_spilled(DIRECTORY, &["a1", "a2"]).await;
     gateway.until_metric("hookgate_spilled_total", 2).await;
     gateway.until_metric("hookgate_spill_events", 2).await;
-    site.prints("status", "Spill:   2 events").await;
+    site.until_prints("status", "Spill:   2 events").await;
     let page = gateway.json("/status").await;
     assert_eq!(page["spill"]["events"], 2);
     assert!(page["spill"]["bytes"].as_u64().unwrap() > 0);
 
-    let gateway = site.restart(gateway, &[DIRECTORY, SPILL]).await;
+    let gateway = site.restart(gateway, &[DIRECTORY, SPILL_CONFIG]).await;
     gateway
         .until_metric("hookgate_spill_drained_total", 2)
         .await;
-    site.prints("status", "Spill:   nothing").await;
+    site.until_prints("status", "Spill:   nothing").await;
 }
 
 #[tokio::test]
@@ -105,11 +105,11 @@ async fn a_damaged_object_is_set_aside_and_does_not_block_its_key() {
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&object, &bytes).unwrap();
 
-    site.configure(&[DIRECTORY, SPILL]);
+    site.configure(&[DIRECTORY, SPILL_CONFIG]);
     let gateway = site.serve().await;
     gateway.until_metric("hookgate_spill_damaged", 1).await;
     gateway.until_metric("hookgate_spill_events", 0).await;
-    assert_eq!(queued(&gateway).await, ["a0", "a2"]);
+    assert_eq!(queued_ids(&gateway).await, ["a0", "a2"]);
     assert_eq!(
         fs::read(format!("{}.damaged", object.display())).unwrap(),
         bytes
@@ -126,12 +126,12 @@ async fn the_events_of_a_removed_source_are_still_drained() {
     fs::write(file, config.replace("sources.events", "sources.other")).unwrap();
     let gateway = site.serve().await;
     site.until_objects("spill", 0).await;
-    assert_eq!(queued(&gateway).await, ["a0", "a1", "a2"]);
+    assert_eq!(queued_ids(&gateway).await, ["a0", "a1", "a2"]);
 }
 
 #[tokio::test]
 async fn a_stored_record_of_version_1_is_drained() {
-    let site = AppSite::new(&[DIRECTORY, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, DESTINATION_CONFIG]).await;
     let directory = site.path().join("payloads/spill/acme/events");
     fs::create_dir_all(&directory).unwrap();
     for file in fs::read_dir(concat!(
@@ -144,7 +144,7 @@ async fn a_stored_record_of_version_1_is_drained() {
         fs::copy(file.path(), directory.join(file.file_name())).unwrap();
     }
     let gateway = site.serve().await;
-    site.receives(&small_event("a2"), 1).await;
+    site.until_received(&small_event("a2"), 1).await;
     gateway
         .until_metric("hookgate_spill_drained_total", 1)
         .await;

@@ -12,12 +12,12 @@ use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair as _
 use super::{JSON, KEY, body, messages, post, post_hex, site};
 
 /// The DER prefix that precedes the point in a P-256 public key (RFC 5480).
-const P256: [u8; 26] = [
+const P256_KEY_PREFIX: [u8; 26] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a,
     0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00,
 ];
 
-fn line(ids: &[&str]) -> Signed {
+fn line_batch(ids: &[&str]) -> Signed {
     let event = |id: &&str| {
         format!(
             r#"{{"type":"message","webhookEventId":"{id}","deliveryContext":{{"isRedelivery":false}},"timestamp":1,"source":{{"userId":"u"}}}}"#
@@ -47,7 +47,7 @@ async fn a_new_event_in_a_batch_after_a_known_one_is_in_the_queue() {
     let gateway = site.serve().await;
     let batches: [&[&str]; 4] = [&["A"], &["A", "B"], &["C", "D"], &["C"]];
     for ids in batches {
-        assert!(gateway.send(&line(ids)).await.is_success(), "{ids:?}");
+        assert!(gateway.send(&line_batch(ids)).await.is_success(), "{ids:?}");
     }
     for ids in [&["EV1"][..], &["EV1", "EV2"]] {
         let response = gateway.send(&gocardless(ids)).await;
@@ -58,8 +58,11 @@ async fn a_new_event_in_a_batch_after_a_known_one_is_in_the_queue() {
         ("gocardless", r#""id":"EV2""#),
     ] {
         let bodies: Vec<_> = messages(&gateway, source).await.iter().map(body).collect();
-        let has = |body: &Vec<u8>| String::from_utf8_lossy(body).contains(event);
-        assert!(bodies.iter().any(has), "{source}: {event} in {bodies:?}");
+        let contains_event = |body: &Vec<u8>| String::from_utf8_lossy(body).contains(event);
+        assert!(
+            bodies.iter().any(contains_event),
+            "{source}: {event} in {bodies:?}"
+        );
     }
     gateway.terminate().await.unwrap();
 }
@@ -89,7 +92,7 @@ async fn batches_of_ten_thousand_that_differ_in_the_last_item_are_both_in_the_qu
 }
 
 /// Returns a HubSpot event. `attempt` is its retry counter.
-fn contact(id: usize, attempt: u8, property: &str) -> String {
+fn hubspot_contact_event(id: usize, attempt: u8, property: &str) -> String {
     format!(
         r#"{{"eventId":{id},"subscriptionId":1,"portalId":2,"occurredAt":1700000000000,"subscriptionType":"contact.propertyChange","attemptNumber":{attempt},"objectId":3,"propertyName":"{property}"}}"#
     )
@@ -97,16 +100,16 @@ fn contact(id: usize, attempt: u8, property: &str) -> String {
 
 fn hubspot(public_url: &str, events: &[String]) -> Signed {
     let body = format!("[{}]", events.join(","));
-    let at = sign::timestamp() + "000";
+    let timestamp = sign::timestamp() + "000";
     let pieces = [
         b"POST",
         public_url.as_bytes(),
         body.as_bytes(),
-        at.as_bytes(),
+        timestamp.as_bytes(),
     ];
     let signature = hmac_sha256_base64(KEY.as_bytes(), &pieces);
     let headers = [
-        ("X-HubSpot-Request-Timestamp", &*at),
+        ("X-HubSpot-Request-Timestamp", &*timestamp),
         ("X-HubSpot-Signature-v3", &signature),
     ];
     post("hubspot", &headers, &body)
@@ -120,35 +123,44 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("hubspot", "hubspot", &secret, &lines);
     let gateway = site.serve().await;
-    let hundred: Vec<_> = (0..100).map(|id| contact(id, 0, "c")).collect();
+    let large_batch: Vec<_> = (0..100)
+        .map(|id| hubspot_contact_event(id, 0, "c"))
+        .collect();
     for events in [
-        &[contact(100, 0, "a")][..],
-        &[contact(100, 0, "b")],
-        &[contact(100, 1, "a")],
-        &hundred,
+        &[hubspot_contact_event(100, 0, "a")][..],
+        &[hubspot_contact_event(100, 0, "b")],
+        &[hubspot_contact_event(100, 1, "a")],
+        &large_batch,
     ] {
         let response = gateway.send(&hubspot(URL, events)).await;
         assert!(response.is_success(), "{response:?}");
     }
-    let found: Vec<_> = messages(&gateway, "hubspot")
+    let queued_bodies: Vec<_> = messages(&gateway, "hubspot")
         .await
         .iter()
         .map(body)
         .collect();
-    let has = |event: &str| {
+    let count_containing = |event: &str| {
         let condition = |body: &&Vec<u8>| String::from_utf8_lossy(body).contains(event);
-        found.iter().filter(condition).count()
+        queued_bodies.iter().filter(condition).count()
     };
     // A retry's different `attemptNumber` may produce an extra message, but must never cause one to be lost.
-    assert!((1..=2).contains(&has(r#""propertyName":"a""#)), "{found:?}");
-    assert_eq!(has(r#""propertyName":"b""#), 1, "{found:?}");
-    assert_eq!(has(r#""eventId":99,"#), 1, "{found:?}");
+    assert!(
+        (1..=2).contains(&count_containing(r#""propertyName":"a""#)),
+        "{queued_bodies:?}"
+    );
+    assert_eq!(
+        count_containing(r#""propertyName":"b""#),
+        1,
+        "{queued_bodies:?}"
+    );
+    assert_eq!(count_containing(r#""eventId":99,"#), 1, "{queued_bodies:?}");
     gateway.terminate().await.unwrap();
 }
 
 /// From komoju/komoju-woocommerce#107: one endpoint receives events from both test mode and live mode.
 #[tokio::test]
-async fn an_id_of_the_test_mode_does_not_swallow_the_live_event() {
+async fn a_live_event_is_not_a_duplicate_of_a_test_mode_event_with_the_same_id() {
     const URL: &str = "https://hooks.example.test/in/acme/square";
     let test = "whsec_test_0123456789abcdef";
     let live = "whsec_live_0123456789abcdef";
@@ -180,12 +192,12 @@ async fn events_that_share_an_object_are_all_queued() {
     let site = site().source("calendly", "calendly", &secret, "");
     let gateway = site.serve().await;
     for invitee in ["inv1", "inv2"] {
-        let at = sign::timestamp();
+        let timestamp = sign::timestamp();
         let body = format!(
             r#"{{"event":"invitee.created","payload":{{"uri":"https://api.example.test/scheduled_events/E1/invitees/{invitee}","event":"E1"}}}}"#
         );
-        let pieces = [at.as_bytes(), b".", body.as_bytes()];
-        let header = format!("t={at},v1={}", hmac_sha256_hex(KEY, &pieces));
+        let pieces = [timestamp.as_bytes(), b".", body.as_bytes()];
+        let header = format!("t={timestamp},v1={}", hmac_sha256_hex(KEY, &pieces));
         let headers = [("Calendly-Webhook-Signature", &*header)];
         let response = gateway.send(&post("calendly", &headers, &body)).await;
         assert_eq!(response.status, 202, "{invitee}");
@@ -201,20 +213,20 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_all_queue
     let algorithm = &ECDSA_P256_SHA256_ASN1_SIGNING;
     let pkcs8 = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
     let key = EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap();
-    let public = BASE64.encode(&[&P256, key.public_key().as_ref()].concat());
+    let public = BASE64.encode(&[&P256_KEY_PREFIX, key.public_key().as_ref()].concat());
     let secrets = [("public_key", public.as_bytes())];
     let gateway = site()
         .source("sendgrid", "sendgrid", &secrets, "")
         .serve()
         .await;
     let signed = |body: &str| {
-        let at = sign::timestamp();
-        let signature = key.sign(&random, &[at.as_bytes(), body.as_bytes()].concat());
+        let timestamp = sign::timestamp();
+        let signature = key.sign(&random, &[timestamp.as_bytes(), body.as_bytes()].concat());
         let signature = BASE64.encode(signature.unwrap().as_ref());
         let headers = [
             JSON,
             ("X-Twilio-Email-Event-Webhook-Signature", &*signature),
-            ("X-Twilio-Email-Event-Webhook-Timestamp", &*at),
+            ("X-Twilio-Email-Event-Webhook-Timestamp", &*timestamp),
         ];
         Signed::post("acme/sendgrid", &headers, body.to_owned())
     };
@@ -226,10 +238,10 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_all_queue
     }
     let mut batch = String::from("[");
     for n in 0..100 {
-        let between = if n == 0 { "" } else { ",\r\n" };
+        let separator = if n == 0 { "" } else { ",\r\n" };
         let _ = write!(
             batch,
-            r#"{between}{{"sg_event_id":"e{n}","event":"delivered","timestamp":1700000000}}"#
+            r#"{separator}{{"sg_event_id":"e{n}","event":"delivered","timestamp":1700000000}}"#
         );
     }
     batch += "]\r\n";

@@ -21,7 +21,7 @@ const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded")
 const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
 
 /// Creates a site with these sources, each given as name, plugin and configuration lines. All use the same secret.
-fn sources(all: &[(&str, &str, &str)]) -> Site {
+fn site_with_sources(all: &[(&str, &str, &str)]) -> Site {
     let add = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
         site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
     };
@@ -34,7 +34,7 @@ fn hmac_sha1(text: &str) -> Vec<u8> {
 
 /// Returns a delivery from a provider that signs `url`. `to` is the source's name, followed by the rest of the request
 /// target.
-fn signing(plugin: &str, url: &str, to: &str) -> Signed {
+fn url_signed_delivery(plugin: &str, url: &str, to: &str) -> Signed {
     let sha1 = |text: String| BASE64.encode(&hmac_sha1(&text));
     let square = hmac_sha256_base64(KEY.as_bytes(), &[url.as_bytes(), BODY.as_bytes()]);
     let (kind, header, signature, body) = match plugin {
@@ -66,7 +66,7 @@ fn signing(plugin: &str, url: &str, to: &str) -> Signed {
 async fn a_public_url_is_used_exactly_as_configured() {
     // Each case has the suffix of the configured `public_url`, of the URL that the provider signs, and of the request
     // target that arrives.
-    let ends = [
+    let path_suffixes = [
         ("/", "/", "/"),
         ("/", "/", ""),
         ("/", "/more", "/more"),
@@ -79,16 +79,20 @@ async fn a_public_url_is_used_exactly_as_configured() {
         ("#rc=3&rp=all", "?step=2", "?step=2"),
     ];
     // Twilio never retries, so `check` expects a payload store.
-    let mut site = Site::new(&format!("payloads = {{}}\n{}", setup::head()));
+    let mut site = Site::new(&format!("payloads = {{}}\n{}", setup::base_config()));
     let mut deliveries = Vec::new();
     for plugin in ["square", "twilio", "mandrill", "trello"] {
-        for (number, (reported, called, result)) in ends.iter().enumerate() {
+        for (number, (reported, called, result)) in path_suffixes.iter().enumerate() {
             let name = format!("{plugin}-{number}");
             let url = format!("https://hooks.example.test/in/acme/{name}");
             let secret = [("secret", KEY.as_bytes())];
             let line = format!("public_url = \"{url}{reported}\"");
             site = site.source(&name, plugin, &secret, &line);
-            deliveries.push(signing(plugin, &(url + called), &(name + result)));
+            deliveries.push(url_signed_delivery(
+                plugin,
+                &(url + called),
+                &(name + result),
+            ));
         }
     }
     let (is_good, output) = site.check().await;
@@ -107,14 +111,14 @@ async fn a_public_url_is_used_exactly_as_configured() {
 #[tokio::test]
 async fn a_replay_with_the_configured_query_reordered_is_a_duplicate() {
     let url = "https://h.test/a?b=2&a=1&c=3";
-    let site = sources(&[("s", "square", &format!("public_url = \"{url}\""))]);
+    let site = site_with_sources(&[("s", "square", &format!("public_url = \"{url}\""))]);
     let gateway = site.serve().await;
     for (query, status) in [
         ("b=2&a=1&c=3", 202),
         ("a=1&b=2&c=3", 200),
         ("c=3&a=1&b=2", 200),
     ] {
-        let delivery = signing("square", url, &format!("s?{query}"));
+        let delivery = url_signed_delivery("square", url, &format!("s?{query}"));
         assert_eq!(gateway.status_of(&delivery).await, status, "{query}");
     }
     assert_eq!(messages(&gateway, "s").await.len(), 1);
@@ -182,7 +186,7 @@ async fn a_url_mismatch_is_reported_with_the_url_that_was_signed() {
     let gateway = site.serve().await;
     let mut rejections = RejectionLog::for_site(&site);
     for (name, plugin, (_, rest, signed, tried, is_expected)) in cases {
-        let delivery = signing(plugin, signed, &format!("{name}{rest}"));
+        let delivery = url_signed_delivery(plugin, signed, &format!("{name}{rest}"));
         assert_eq!(gateway.status_of(&delivery).await, 401, "{name}");
         let line = rejections.next().await;
         let message = format!("url=\"{tried}\" would_fit=\"with the URL {is_expected}\"");
@@ -196,14 +200,14 @@ async fn a_url_mismatch_is_reported_with_the_url_that_was_signed() {
 /// path is removed).
 #[tokio::test]
 async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
-    let site = sources(&[("s", "github", "")]);
+    let site = site_with_sources(&[("s", "github", "")]);
     let gateway = site.serve().await;
     let mut rejections = RejectionLog::for_site(&site);
-    let near = " near=\"/in/acme/s\"";
+    let near_field = " near=\"/in/acme/s\"";
     for (path, near) in [
-        ("/prod/in/acme/s", near),
-        ("/acme/s", near),
-        ("//in/Acme/s", near),
+        ("/prod/in/acme/s", near_field),
+        ("/acme/s", near_field),
+        ("//in/Acme/s", near_field),
         ("/in/acme/githb", ""),
     ] {
         let request = raw::request("POST", &format!("{path}?key=hush"), &[JSON], b"{}");
@@ -220,13 +224,13 @@ async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
 /// From slackapi/bolt-python#195: a wrong clock is the last cause that people check.
 #[tokio::test]
 async fn clock_skew_is_logged_with_its_size_and_direction() {
-    let timed = "options.header = \"X-Sig\"\noptions.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
-    let brief = format!("{timed}options.max_age = \"60\"");
+    let timestamp_options = "options.header = \"X-Sig\"\noptions.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
+    let short_age_options = format!("{timestamp_options}options.max_age = \"60\"");
     let jwt = "options.token = \"header:X-Sig\"\noptions.algorithms = \"HS256\"";
-    let site = sources(&[
+    let site = site_with_sources(&[
         ("stripe", "stripe", ""),
-        ("timed", "hmac", timed),
-        ("brief", "hmac", &brief),
+        ("timed", "hmac", timestamp_options),
+        ("brief", "hmac", &short_age_options),
         ("jwt", "jwt", jwt),
     ]);
     let gateway = site.serve().await;
@@ -240,7 +244,7 @@ async fn clock_skew_is_logged_with_its_size_and_direction() {
             BODY,
         )
     };
-    let timed = |to, at: u64| {
+    let signed_at = |to, at: u64| {
         post(
             to,
             &[("X-Sig", &mac(at)), ("X-Time", &at.to_string())],
@@ -267,11 +271,11 @@ async fn clock_skew_is_logged_with_its_size_and_direction() {
         (stripe(now + 3650), ["signed 36", " s in the future"]),
         (stripe(now - 3650), ["signed 36", " s ago"]),
         (
-            timed("timed", now * 1000),
+            signed_at("timed", now * 1000),
             ["in the future", "with the time read as milliseconds"],
         ),
         (
-            timed("brief", now - 3650),
+            signed_at("brief", now - 3650),
             ["signed 36", " s ago; the option max_age allows 60 s"],
         ),
         (
@@ -348,23 +352,23 @@ async fn a_suspicious_variable_is_reported_by_check_at_startup_and_on_rejection(
 
 /// From supabase/cli#3031: the dashboard shows a secret as `v1,whsec_…`, and separates several secrets with `|`.
 #[tokio::test]
-async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
-    let shown = format!("v1,whsec_{}", BASE64.encode(KEY.as_bytes()));
-    let two = format!("v1,whsec_{}|{shown}", BASE64.encode(&[7; 32]));
-    let marked = format!("\u{feff}{shown}");
+async fn a_secret_in_supabases_display_format_verifies_or_is_reported() {
+    let displayed_secret = format!("v1,whsec_{}", BASE64.encode(KEY.as_bytes()));
+    let two_secrets = format!("v1,whsec_{}|{displayed_secret}", BASE64.encode(&[7; 32]));
+    let secret_with_bom = format!("\u{feff}{displayed_secret}");
     let rows = [
-        ("one", &shown, "", 202, ""),
-        ("two", &two, "", 202, ""),
+        ("one", &displayed_secret, "", 202, ""),
+        ("two", &two_secrets, "", 202, ""),
         (
             "raw",
-            &shown,
+            &displayed_secret,
             "key_forms.secret = \"raw\"",
             401,
             "the value begins with the version `v1,`",
         ),
         (
             "marked",
-            &marked,
+            &secret_with_bom,
             "",
             503,
             "which its key form requires; the value begins with a byte order mark",
@@ -377,12 +381,15 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     let (_, output) = site.check().await;
     let gateway = site.serve().await;
     let mut rejections = RejectionLog::for_site(&site);
-    let at = sign::timestamp();
-    let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("m1.{at}.{BODY}").as_bytes()]);
+    let timestamp = sign::timestamp();
+    let signature = hmac_sha256_base64(
+        KEY.as_bytes(),
+        &[format!("m1.{timestamp}.{BODY}").as_bytes()],
+    );
     let signature = format!("v1,{signature}");
     let headers = [
         ("webhook-id", "m1"),
-        ("webhook-timestamp", &*at),
+        ("webhook-timestamp", &*timestamp),
         ("webhook-signature", &*signature),
     ];
     for (name, _, _, status, message) in rows {
@@ -399,15 +406,18 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
             );
         }
     }
-    let all = output + &site.log();
-    assert!(!all.contains(&shown["v1,whsec_".len()..]), "{all}");
+    let output_and_log = output + &site.log();
+    assert!(
+        !output_and_log.contains(&displayed_secret["v1,whsec_".len()..]),
+        "{output_and_log}"
+    );
 }
 
 /// From Patreon/patreon-php#20: Patreon signs with HMAC-MD5. The signature was computed with `openssl dgst -md5 -hmac`.
 #[tokio::test]
 async fn an_hmac_with_md5_is_verified() {
     let options = "options = { header = 'X-Patreon-Signature', algorithm = 'hmac-md5' }";
-    let site = sources(&[("s", "hmac", options)]);
+    let site = site_with_sources(&[("s", "hmac", options)]);
     let gateway = site.serve().await;
     let signature = [("X-Patreon-Signature", "d3d2e3791810b696987b7524825b1e79")];
     for (body, status) in [("{}", 202), ("[]", 401)] {
@@ -421,7 +431,7 @@ async fn an_hmac_with_md5_is_verified() {
 #[tokio::test]
 async fn an_unknown_algorithm_is_reported_before_the_first_delivery() {
     let options = "options.header = \"X-Patreon-Signature\"\noptions.algorithm = \"hmac-md4\"";
-    let site = sources(&[("s", "hmac", options)]);
+    let site = site_with_sources(&[("s", "hmac", options)]);
     let (is_good, output) = site.check().await;
     assert!(
         !is_good && output.contains("s.options.algorithm: "),
@@ -429,8 +439,8 @@ async fn an_unknown_algorithm_is_reported_before_the_first_delivery() {
     );
     let gateway = site.serve().await;
     let mut rejections = RejectionLog::for_site(&site);
-    let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
-    gateway.assert_status(&pledge, 503).await;
+    let patreon_request = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
+    gateway.assert_status(&patreon_request, 503).await;
     let line = rejections.next().await;
     assert_contains(&line, "kind=\"source-unavailable\"");
     assert_contains(&line, "options.algorithm");
@@ -439,7 +449,7 @@ async fn an_unknown_algorithm_is_reported_before_the_first_delivery() {
 /// From opensearch-project/notifications#219 and baserow/baserow#351: users can choose a webhook's HTTP method.
 #[tokio::test]
 async fn put_and_patch_are_accepted_like_post() {
-    let site = sources(&[(
+    let site = site_with_sources(&[(
         "s",
         "hmac",
         "options.header = \"X-Sig\"\noptions.id = \"json:/id\"",
@@ -483,7 +493,7 @@ async fn put_and_patch_are_accepted_like_post() {
 async fn a_missing_header_is_reported_with_the_received_headers() {
     let prefixed = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
     let webhooks = ("svix", "svix", "key_forms.secret = \"raw\"");
-    let site = sources(&[
+    let site = site_with_sources(&[
         ("github", "github", ""),
         webhooks,
         ("prefixed", "hmac", prefixed),
@@ -531,8 +541,8 @@ async fn a_missing_header_is_reported_with_the_received_headers() {
 async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
     let hex = |text: &str| hmac_sha256_hex(KEY, &[text.as_bytes()]);
     let base64 = hmac_sha256_base64(KEY.as_bytes(), &[BODY.as_bytes()]);
-    let plain = r#"{"a":"é/b"}"#;
-    let coded = BASE64.encode(BODY.as_bytes());
+    let unescaped_body = r#"{"a":"é/b"}"#;
+    let base64_body = BASE64.encode(BODY.as_bytes());
     // Each row has the signature, the body as received, its content encoding, and the expected log text.
     let rows = [
         (
@@ -550,25 +560,30 @@ async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
         ),
         (
             hex(r#"{"a": "é/b"}"#),
-            plain,
+            unescaped_body,
             "identity",
             "with a space after each , and :",
         ),
         (
             hex("{\n  \"a\": \"é/b\"\n}"),
-            plain,
+            unescaped_body,
             "identity",
             "indented by two spaces",
         ),
         (
             hex(r#"{"a":"\u00e9/b"}"#),
-            plain,
+            unescaped_body,
             "identity",
             "non-ASCII characters",
         ),
-        (hex(r#"{"a":"é\/b"}"#), plain, "identity", "with / as"),
+        (
+            hex(r#"{"a":"é\/b"}"#),
+            unescaped_body,
+            "identity",
+            "with / as",
+        ),
         (hex("a\r\nb"), "a\nb", "identity", "with LF as CR LF"),
-        (hex(BODY), &*coded, "identity", "base64 decoded"),
+        (hex(BODY), &*base64_body, "identity", "base64 decoded"),
         (
             hex(BODY),
             "?",
@@ -583,11 +598,11 @@ async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
         ),
     ];
     let names: Vec<_> = (0..rows.len()).map(|number| format!("s{number}")).collect();
-    let all: Vec<_> = names
+    let source_specs: Vec<_> = names
         .iter()
         .map(|name| (&**name, "hmac", "options.header = \"X-Sig\""))
         .collect();
-    let site = sources(&all);
+    let site = site_with_sources(&source_specs);
     let gateway = site.serve().await;
     let mut rejections = RejectionLog::for_site(&site);
     for (name, (signature, body, coding, message)) in names.iter().zip(&rows) {

@@ -40,12 +40,12 @@ fn unsigned(method: &str, source: &str, body: &str) -> Signed {
 
 /// Formats a response's status and body as they appear in `docs/guides/sources.md`.
 fn summarize(response: &Response) -> String {
-    let both = format!(
+    let status_and_body = format!(
         "{} {}",
         response.status,
         String::from_utf8_lossy(&response.body)
     );
-    both.trim_end().into()
+    status_and_body.trim_end().into()
 }
 
 /// From VivaPayments/API#2329, vercel.com/docs/drains, woocommerce#15642 and runatlantis/atlantis#474.
@@ -81,7 +81,7 @@ async fn pings_get_the_response_their_provider_requires_and_are_never_queued() {
             request.target
         );
     }
-    assert!(gateway.queued().await.is_empty());
+    assert!(gateway.queued_events().await.is_empty());
 }
 
 /// From zulip/zulip#24001.
@@ -103,7 +103,7 @@ async fn intercom_probes_with_head_and_then_pings_without_an_id() {
         let event = post("intercom", &[("X-Hub-Signature", &signature)], body);
         assert_eq!(gateway.status_of(&event).await, 202, "{body}");
     }
-    assert_eq!(gateway.queued().await.len(), 2);
+    assert_eq!(gateway.queued_events().await.len(), 2);
 }
 
 /// From slackapi/bolt-js#614 and #2899.
@@ -111,12 +111,12 @@ async fn intercom_probes_with_head_and_then_pings_without_an_id() {
 async fn the_ssl_check_of_slack_is_handled_and_lets_no_command_through() {
     let site = site_of(&[("slack", "")]);
     let gateway = site.serve().await;
-    let at = sign::timestamp();
+    let timestamp = sign::timestamp();
     let command = "ssl_check=1&command=%2Fpay&channel_id=C1";
-    let mac = hmac_sha256_hex(KEY, &[format!("v0:{at}:{command}").as_bytes()]);
+    let mac = hmac_sha256_hex(KEY, &[format!("v0:{timestamp}:{command}").as_bytes()]);
     let signed = [
         FORM,
-        ("X-Slack-Request-Timestamp", &at),
+        ("X-Slack-Request-Timestamp", &timestamp),
         ("X-Slack-Signature", &format!("v0={mac}")),
     ];
     for (headers, body, expected) in [
@@ -127,7 +127,10 @@ async fn the_ssl_check_of_slack_is_handled_and_lets_no_command_through() {
         let response = gateway
             .send(&Signed::post("acme/slack", headers, body))
             .await;
-        assert_eq!((response.status, gateway.queued().await.len()), expected);
+        assert_eq!(
+            (response.status, gateway.queued_events().await.len()),
+            expected
+        );
     }
 }
 
@@ -154,7 +157,7 @@ async fn salesforce_gets_its_ack_for_queued_events_also_after_a_crash() {
             summarize(&rejection),
             r#"401 {"error":"signature does not match"}"#
         );
-        assert_eq!(gateway.queued().await.len(), 1);
+        assert_eq!(gateway.queued_events().await.len(), 1);
         gateway.kill().await.unwrap();
     }
 }
@@ -169,7 +172,7 @@ async fn a_secret_in_the_header_of_a_handshake_stays_out_of_the_queue() {
         r#"{"uuid":"u1"}"#,
     );
     gateway.assert_status(&event, 200).await;
-    let queued = gateway.queued().await;
+    let queued = gateway.queued_events().await;
     assert!(
         matches!(&queued[..], [one] if !one.to_string().contains(KEY)),
         "{queued:?}"
@@ -186,16 +189,16 @@ async fn an_event_of_standard_webhooks_has_its_own_response() {
         "options.accepted_status = 204",
     );
     let gateway = site.serve().await;
-    let at = sign::timestamp();
-    let mac = hmac_sha256(KEY.as_bytes(), &[format!("m1.{at}.{{}}").as_bytes()]);
+    let timestamp = sign::timestamp();
+    let mac = hmac_sha256(KEY.as_bytes(), &[format!("m1.{timestamp}.{{}}").as_bytes()]);
     let signature = format!("v1,{}", BASE64.encode(&mac));
     let headers = [
         ("webhook-id", "m1"),
-        ("webhook-timestamp", &at),
+        ("webhook-timestamp", &timestamp),
         ("webhook-signature", &signature),
     ];
     gateway.assert_status(&post("s", &headers, "{}"), 204).await;
-    assert_eq!(gateway.queued().await.len(), 1);
+    assert_eq!(gateway.queued_events().await.len(), 1);
 }
 
 #[tokio::test]
@@ -230,7 +233,7 @@ async fn a_challenge_is_logged_only_where_it_is_entered_by_hand() {
         !log.contains("of-smartsheet") && !log.contains("\nforged"),
         "{log}"
     );
-    assert!(gateway.queued().await.is_empty());
+    assert!(gateway.queued_events().await.is_empty());
 }
 
 #[tokio::test]
@@ -272,14 +275,22 @@ async fn the_manuals_examples_work_as_documented_and_lose_no_event() {
 
 #[tokio::test]
 async fn invalid_response_options_cause_warnings() {
-    const LOST: &str = "such events get 200 and are lost";
+    const LOST_EVENTS_WARNING: &str = "such events get 200 and are lost";
     // Each case has the options, the warning about the first option, and the status that a signed event gets.
     let cases = [
-        ("challenge_if = 'method=POST'", Some(LOST), 202),
-        ("challenge_if = '!header:x-sig'", Some(LOST), 202),
+        (
+            "challenge_if = 'method=POST'",
+            Some(LOST_EVENTS_WARNING),
+            202,
+        ),
+        (
+            "challenge_if = '!header:x-sig'",
+            Some(LOST_EVENTS_WARNING),
+            202,
+        ),
         (
             "challenge = 'json:/id'; challenge_signed = true",
-            Some(LOST),
+            Some(LOST_EVENTS_WARNING),
             200,
         ),
         ("challenge_if = '!json:/event'", None, 202),
@@ -320,7 +331,7 @@ async fn invalid_response_options_cause_warnings() {
 }
 
 #[tokio::test]
-async fn viva_gets_its_key_for_the_token_which_no_message_repeats() {
+async fn the_viva_handshake_returns_its_key_and_the_token_is_in_no_message() {
     let site = site_of(&[("viva", r#"options.answer = '{"Key":"k1"}'"#)]);
     let gateway = site.serve().await;
     let url = format!("viva?secret={KEY}");

@@ -22,8 +22,8 @@ fn adyen_platform() -> Row {
         let signature = hmac_sha256_base64(&key, &[body.as_bytes()]);
         post("adyen-platform", &[("HmacSignature", &signature)], &body)
     };
-    let from = "docs.adyen.com, transfer webhooks: data.id is the resource's, sequenceNumber counts its webhooks";
-    Row::new(from, "adyen-platform", KEY, states.map(transfer).into())
+    let citation = "docs.adyen.com, transfer webhooks: data.id is the resource's, sequenceNumber counts its webhooks";
+    Row::new(citation, "adyen-platform", KEY, states.map(transfer).into())
 }
 
 fn gitlab() -> Row {
@@ -41,8 +41,8 @@ fn gitlab() -> Row {
         post("gitlab", &headers, &body)
     };
     let hooks = [("Push Hook", "push"), ("Pipeline Hook", "pipeline")];
-    let from = "gitlab-org/gitlab!75821 and #388692: a hook that a hook's own call sets off has the first one's UUID";
-    Row::new(from, "gitlab", KEY, hooks.map(hook).into())
+    let citation = "gitlab-org/gitlab!75821 and #388692: a hook that a hook's own call sets off has the first one's UUID";
+    Row::new(citation, "gitlab", KEY, hooks.map(hook).into())
 }
 
 fn instagram() -> Row {
@@ -54,13 +54,18 @@ fn instagram() -> Row {
         let signature = format!("sha256={}", hmac_sha256_hex(KEY, &[body.as_bytes()]));
         post("instagram", &[("X-Hub-Signature-256", &signature)], &body)
     };
-    let both = [
+    let message_bodies = [
         r#"{"mid":"m_1","text":"hello"}"#,
         r#"{"mid":"m_1","is_deleted":true}"#,
     ];
-    let from =
+    let citation =
         "airyhq/airy#2139 and chatwoot/chatwoot#4119: an unsend has the id of the unsent message";
-    let mut row = Row::new(from, "instagram", KEY, both.map(message).into());
+    let mut row = Row::new(
+        citation,
+        "instagram",
+        KEY,
+        message_bodies.map(message).into(),
+    );
     row.secrets
         .push(("verify_token", b"verify-token-0123456789".into()));
     row
@@ -79,8 +84,9 @@ fn jira() -> Row {
         ];
         post("jira", &headers, &body)
     };
-    let from = "MrRefactoring/jira.js#294: the identifier is unique within one site of Jira's only";
-    Row::new(from, "jira", KEY, ["one", "other"].map(update).into())
+    let citation =
+        "MrRefactoring/jira.js#294: the identifier is unique within one site of Jira's only";
+    Row::new(citation, "jira", KEY, ["one", "other"].map(update).into())
 }
 
 fn katana() -> Row {
@@ -91,27 +97,32 @@ fn katana() -> Row {
         );
         post_hex("katana", "x-sha2-signature", KEY, body.as_bytes())
     };
-    let from =
+    let citation =
         "developer.katanamrp.com/docs/webhook-payload: webhook_id is the registered webhook's";
-    Row::new(from, "katana", KEY, [9000, 9001, 9002].map(order).into())
+    Row::new(
+        citation,
+        "katana",
+        KEY,
+        [9000, 9001, 9002].map(order).into(),
+    )
 }
 
 fn knock() -> Row {
     const KEY: &str = "knock-signing-key-0123456789";
     let state = |state: &str| {
-        let at = sign::timestamp() + "000";
+        let timestamp = sign::timestamp() + "000";
         let body = format!(
             r#"{{"type":"message.{state}","created_at":"2026-01-01T00:00:00Z","data":{{"__typename":"Message","id":"2FVHPWxRqNuXQ9krvNP5A6Z4qXe","recipient":"user_1","status":"{state}"}}}}"#
         );
-        let pieces = [at.as_bytes(), b".", body.as_bytes()];
+        let pieces = [timestamp.as_bytes(), b".", body.as_bytes()];
         let signature = hmac_sha256_base64(KEY.as_bytes(), &pieces);
-        let header = format!("t={at},s={signature}");
+        let header = format!("t={timestamp},s={signature}");
         post("knock", &[("x-knock-signature", &header)], &body)
     };
     let states = ["sent", "delivered", "bounced"];
-    let from =
+    let citation =
         "docs.knock.app/developer-tools/outbound-webhooks: data is the entity that the event is of";
-    Row::new(from, "knock", KEY, states.map(state).into())
+    Row::new(citation, "knock", KEY, states.map(state).into())
 }
 
 fn netlify() -> Row {
@@ -128,9 +139,9 @@ fn netlify() -> Row {
         let token = format!("{signed}.{}", BASE64URL_NOPAD.encode(&signature));
         post("netlify", &[("X-Webhook-Signature", &token)], &body)
     };
-    let from = "zulip/zulip#10364: the body is the deploy, whose id stays from state to state";
+    let citation = "zulip/zulip#10364: the body is the deploy, whose id stays from state to state";
     Row::new(
-        from,
+        citation,
         "netlify",
         KEY,
         ["building", "ready"].map(deploy).into(),
@@ -146,24 +157,26 @@ fn pipedrive() -> Row {
         );
         post("pipedrive", &[("Authorization", &authorization)], &body)
     };
-    let from = "pipedrive.readme.io, webhooks v2 migration guide: in v1 meta.id is the object's id";
-    Row::new(from, "pipedrive", KEY, [100, 200].map(update).into())
+    let citation =
+        "pipedrive.readme.io, webhooks v2 migration guide: in v1 meta.id is the object's id";
+    Row::new(citation, "pipedrive", KEY, [100, 200].map(update).into())
 }
 
 fn stripe() -> Row {
     const KEY: &str = "whsec_test_0123456789abcdef";
     let test = |kind: &str| {
-        let at = sign::timestamp();
+        let timestamp = sign::timestamp();
         let body = format!(
             r#"{{"id":"evt_00000000000000","object":"event","type":"{kind}","livemode":false,"data":{{"object":{{"id":"x_00000000000000"}}}}}}"#
         );
-        let pieces = [at.as_bytes(), b".", body.as_bytes()];
-        let header = format!("t={at},v1={}", hmac_sha256_hex(KEY, &pieces));
+        let pieces = [timestamp.as_bytes(), b".", body.as_bytes()];
+        let header = format!("t={timestamp},v1={}", hmac_sha256_hex(KEY, &pieces));
         post("stripe", &[("Stripe-Signature", &header)], &body)
     };
     let kinds = ["invoice.paid", "customer.created"];
-    let from = "cloudcreativity/laravel-stripe#2: every test webhook has the id evt_00000000000000";
-    Row::new(from, "stripe", KEY, kinds.map(test).into())
+    let citation =
+        "cloudcreativity/laravel-stripe#2: every test webhook has the id evt_00000000000000";
+    Row::new(citation, "stripe", KEY, kinds.map(test).into())
 }
 
 /// Stripe's upgrade guide uses two endpoints with the same URL, so each event arrives once per API version.
@@ -185,10 +198,10 @@ fn stripe_upgrade() -> Row {
         ),
     ];
     let invoice = |(key, query, fields): (&str, &str, &str)| {
-        let at = sign::timestamp();
+        let timestamp = sign::timestamp();
         let body = format!(r#"{{"id":"evt_1","object":"event","type":"invoice.paid",{fields}}}"#);
-        let signature = hmac_sha256_hex(key, &[at.as_bytes(), b".", body.as_bytes()]);
-        let header = format!("t={at},v1={signature}");
+        let signature = hmac_sha256_hex(key, &[timestamp.as_bytes(), b".", body.as_bytes()]);
+        let header = format!("t={timestamp},v1={signature}");
         let source = format!("stripe-upgrade{query}");
         post(&source, &[("Stripe-Signature", &header)], &body)
     };

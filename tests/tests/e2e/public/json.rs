@@ -80,27 +80,30 @@ fn unusual_bodies() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
 #[tokio::test]
 async fn bytes_that_queues_and_strict_readers_reject_are_kept_and_their_ids_are_read() {
     let (_site, gateway) = super::hmac_gateway("options.type = \"json:/type\"").await;
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for (n, (description, bytes, id)) in unusual_bodies().into_iter().enumerate() {
         let response = gateway.send(&post_hex("s", "X-Sig", KEY, &bytes)).await;
-        let found = messages(&gateway, "s").await;
-        let kept = found.len() == n + 1 && body(&found[n]) == bytes;
-        let known = found
+        let queued = messages(&gateway, "s").await;
+        let is_body_intact = queued.len() == n + 1 && body(&queued[n]) == bytes;
+        let queued_id = queued
             .last()
             .map(|message| provider_id(&message["attributes"]));
-        if response.status != 202 || !kept || id.is_some_and(|id| known.as_deref() != Some(id)) {
-            wrong.push(format!(
-                "{description}: {response:?}, kept {kept}, id {known:?}"
+        if response.status != 202
+            || !is_body_intact
+            || id.is_some_and(|id| queued_id.as_deref() != Some(id))
+        {
+            failures.push(format!(
+                "{description}: {response:?}, kept {is_body_intact}, id {queued_id:?}"
             ));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
     gateway.terminate().await.unwrap();
 }
 
 /// From neuvector/neuvector#1750: the key `level` appears twice, with different values.
 #[tokio::test]
-async fn a_repeated_label_loses_no_event() {
+async fn duplicate_json_keys_lose_no_event() {
     let rows = [
         ("none", ""),
         ("type", "options.type = \"json:/level\""),
@@ -119,15 +122,15 @@ async fn a_repeated_label_loses_no_event() {
         let delivery = post(source, &[("X-Token", KEY)], violation);
         let response = gateway.send(&delivery).await;
         assert_eq!(response.status, 202, "{source}: {response:?}");
-        let found = messages(&gateway, source).await;
-        let id = provider_id(&found[0]["attributes"]);
+        let queued = messages(&gateway, source).await;
+        let id = provider_id(&queued[0]["attributes"]);
         assert_eq!(id, "c844d75d", "{source}");
     }
     gateway.terminate().await.unwrap();
 }
 
 /// Delivers a body whose `id` field is the JSON text `id`.
-async fn with_id(gateway: &Gateway, id: &str) -> Response {
+async fn send_with_id(gateway: &Gateway, id: &str) -> Response {
     let body = format!(r#"{{"id":{id}}}"#);
     gateway
         .send(&post_hex("s", "X-Sig", KEY, body.as_bytes()))
@@ -138,17 +141,17 @@ async fn with_id(gateway: &Gateway, id: &str) -> Response {
 #[tokio::test]
 async fn different_ids_are_different_events_and_an_unreadable_id_is_ignored() {
     let (_site, gateway) = super::hmac_gateway("").await;
-    let long = "x".repeat(599);
-    let long = ["x", "y"].map(|last| format!("\"{long}{last}\""));
-    let different = [
+    let long_prefix = "x".repeat(599);
+    let long_ids = ["x", "y"].map(|last| format!("\"{long_prefix}{last}\""));
+    let distinct_ids = [
         "9007199254740993",
         "9007199254740992",
         "\"evt_A\"",
         "\"evt_a\"",
         "\"evt_a \"",
         "\" evt_a\"",
-        &long[0],
-        &long[1],
+        &long_ids[0],
+        &long_ids[1],
         "\"~1\"",
         "\"a~1\"",
         "\"a\"",
@@ -159,19 +162,19 @@ async fn different_ids_are_different_events_and_an_unreadable_id_is_ignored() {
         "\"\"",
         "[\"a\"]",
     ];
-    for id in different {
-        let response = with_id(&gateway, id).await;
+    for id in distinct_ids {
+        let response = send_with_id(&gateway, id).await;
         assert!(
             response.status == 202 && !response.duplicate,
             "{id}: {response:?}"
         );
     }
     for id in ["1", "1.0", "1e0", "\"1\"", "true", "-0"] {
-        let response = with_id(&gateway, id).await;
+        let response = send_with_id(&gateway, id).await;
         assert!(response.is_success(), "{id}: {response:?}");
     }
     // The id is the same but the body's bytes differ, so the gateway cannot rule out a different event.
-    let unescaped = with_id(&gateway, "\"evt_u\"").await;
+    let unescaped = send_with_id(&gateway, "\"evt_u\"").await;
     assert_eq!((unescaped.status, unescaped.duplicate), (202, false));
     gateway.terminate().await.unwrap();
 }
@@ -196,9 +199,9 @@ async fn json_after_a_byte_order_mark_is_read_and_its_bytes_stay() {
         .send(&post_hex("s", "X-Sig", KEY, event.as_bytes()))
         .await;
     assert_eq!(response.status, 202, "{response:?}");
-    let found = messages(&gateway, "s").await;
-    assert_eq!(provider_id(&found[0]["attributes"]), "evt_1");
-    assert_eq!(body(&found[0]), event.as_bytes());
+    let queued = messages(&gateway, "s").await;
+    assert_eq!(provider_id(&queued[0]["attributes"]), "evt_1");
+    assert_eq!(body(&queued[0]), event.as_bytes());
     gateway.terminate().await.unwrap();
 }
 
@@ -210,18 +213,28 @@ async fn header_whitespace_and_duplicates_are_ignored_and_conflicting_headers_ar
     let gateway = site().source("github", "github", &secret, "").serve().await;
     let body = r#"{"zen":"x"}"#;
     let digest = hmac_sha256_hex(KEY, &[body.as_bytes()]);
-    let good = format!("sha256={digest}");
+    let valid_signature = format!("sha256={digest}");
     let upper = format!("sha256={}", digest.to_uppercase());
-    let bad = format!("sha256={}", "0".repeat(64));
-    let spaced = format!(" {good} ");
+    let invalid_signature = format!("sha256={}", "0".repeat(64));
+    let padded_signature = format!(" {valid_signature} ");
     // Status 200 means a duplicate.
     let rows: [(&str, &[&str], &[&str], u16); 6] = [
-        ("spaces", &["  d1  "], &[&spaced], 202),
-        ("twice equal", &["d1", "d1"], &[&good, &good], 200),
-        ("upper case id", &["D1"], &[&good], 202),
+        ("spaces", &["  d1  "], &[&padded_signature], 202),
+        (
+            "twice equal",
+            &["d1", "d1"],
+            &[&valid_signature, &valid_signature],
+            200,
+        ),
+        ("upper case id", &["D1"], &[&valid_signature], 202),
         ("upper case hexadecimal", &["d2"], &[&upper], 202),
-        ("two different ids", &["d3", "d4"], &[&good], 400),
-        ("good and bad signature", &["d5"], &[&good, &bad], 400),
+        ("two different ids", &["d3", "d4"], &[&valid_signature], 400),
+        (
+            "good and bad signature",
+            &["d5"],
+            &[&valid_signature, &invalid_signature],
+            400,
+        ),
     ];
     for (description, ids, signatures, status) in rows {
         let ids = ids.iter().map(|id| ("X-GitHub-Delivery", *id));
@@ -232,8 +245,8 @@ async fn header_whitespace_and_duplicates_are_ignored_and_conflicting_headers_ar
             .await;
         assert_eq!(response.status, status, "{description}: {response:?}");
     }
-    let found = messages(&gateway, "github").await;
-    let ids: Vec<_> = found
+    let queued = messages(&gateway, "github").await;
+    let ids: Vec<_> = queued
         .iter()
         .map(|message| provider_id(&message["attributes"]))
         .collect();

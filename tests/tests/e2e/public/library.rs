@@ -20,19 +20,19 @@ fn linear() -> Row {
         r#"{{"action":"update","type":"Issue","data":{{"id":"i1"}},"webhookTimestamp":{}}}"#,
         hour_old_millis()
     );
-    let from = "vercel/eve#1570: retries after an hour carry the first attempt's time";
+    let citation = "vercel/eve#1570: retries after an hour carry the first attempt's time";
     let deliveries = vec![post_hex("linear", "Linear-Signature", KEY, body.as_bytes())];
-    Row::new(from, "linear", KEY, deliveries)
+    Row::new(citation, "linear", KEY, deliveries)
 }
 
 fn paymongo() -> Row {
-    let at = sign::timestamp();
+    let timestamp = sign::timestamp();
     let body = r#"{"data":{"id":"evt_1","attributes":{"type":"payment.paid"}}}"#;
-    let signature = hmac_sha256_hex(KEY, &[at.as_bytes(), b".", body.as_bytes()]);
-    let header = format!("t={at},te={signature},li=");
-    let from = "developers.paymongo.com/docs/securing-webhook: test mode signs in te";
+    let signature = hmac_sha256_hex(KEY, &[timestamp.as_bytes(), b".", body.as_bytes()]);
+    let header = format!("t={timestamp},te={signature},li=");
+    let citation = "developers.paymongo.com/docs/securing-webhook: test mode signs in te";
     let deliveries = vec![post("paymongo", &[("Paymongo-Signature", &header)], body)];
-    Row::new(from, "paymongo", KEY, deliveries)
+    Row::new(citation, "paymongo", KEY, deliveries)
 }
 
 fn easypost() -> Row {
@@ -42,9 +42,14 @@ fn easypost() -> Row {
         &[body.as_bytes()],
     );
     let header = format!("hmac-sha256-hex={}", HEXLOWER.encode(&signature));
-    let from = "EasyPost/easypost-java#172: the key is the secret's NFKD";
+    let citation = "EasyPost/easypost-java#172: the key is the secret's NFKD";
     let deliveries = vec![post("easypost", &[("X-Hmac-Signature", &header)], body)];
-    Row::new(from, "easypost", "s\u{e9}cret-of-easypost-01", deliveries)
+    Row::new(
+        citation,
+        "easypost",
+        "s\u{e9}cret-of-easypost-01",
+        deliveries,
+    )
 }
 
 fn twilio() -> Row {
@@ -70,25 +75,28 @@ fn twilio() -> Row {
 
 fn paddle() -> Row {
     let off_by = |seconds: i64| {
-        let at = sign::timestamp().parse::<i64>().unwrap() + seconds;
+        let timestamp = sign::timestamp().parse::<i64>().unwrap() + seconds;
         let body = format!(r#"{{"event_id":"e{seconds}"}}"#);
-        let signature = hmac_sha256_hex(KEY, &[format!("{at}:{body}").as_bytes()]);
+        let signature = hmac_sha256_hex(KEY, &[format!("{timestamp}:{body}").as_bytes()]);
         post(
             "paddle",
-            &[("Paddle-Signature", &format!("ts={at};h1={signature}"))],
+            &[(
+                "Paddle-Signature",
+                &format!("ts={timestamp};h1={signature}"),
+            )],
             &body,
         )
     };
-    let from = "PaddleHQ/paddle-node-sdk#30: tunnels and clocks are off by more than 5 s";
+    let citation = "PaddleHQ/paddle-node-sdk#30: tunnels and clocks are off by more than 5 s";
     let deliveries = [-7, 7].map(off_by).into();
-    Row::new(from, "paddle", KEY, deliveries)
+    Row::new(citation, "paddle", KEY, deliveries)
 }
 
 fn recharge() -> Row {
-    let at = hour_old_millis() / 1000;
+    let timestamp = hour_old_millis() / 1000;
     let header = format!(
-        "t={at},v1={}",
-        hmac_sha256_hex(KEY, &[format!("{at}.{{}}").as_bytes()])
+        "t={timestamp},v1={}",
+        hmac_sha256_hex(KEY, &[format!("{timestamp}.{{}}").as_bytes()])
     );
     let for_topic = |topic| {
         post(
@@ -100,10 +108,10 @@ fn recharge() -> Row {
             "{}",
         )
     };
-    let from =
+    let citation =
         "docs.getrecharge.com: signatures count for two days; a body does not name its topic";
     let deliveries = ["charge/paid", "charge/updated"].map(for_topic).into();
-    Row::new(from, "recharge", KEY, deliveries)
+    Row::new(citation, "recharge", KEY, deliveries)
 }
 
 fn polar() -> Row {
@@ -112,15 +120,15 @@ fn polar() -> Row {
     let decoded = BASE64
         .decode(format!("{}A=", "B".repeat(42)).as_bytes())
         .unwrap();
-    let under = |(id, key): (&str, &[u8])| {
-        let at = sign::timestamp();
-        let mac = hmac_sha256(key, &[format!("{id}.{at}.{{}}").as_bytes()]);
+    let signed_with = |(id, key): (&str, &[u8])| {
+        let timestamp = sign::timestamp();
+        let mac = hmac_sha256(key, &[format!("{id}.{timestamp}.{{}}").as_bytes()]);
         let signature = format!("v1,{}", BASE64.encode(&mac));
         post(
             "polar",
             &[
                 ("webhook-id", id),
-                ("webhook-timestamp", &at),
+                ("webhook-timestamp", &timestamp),
                 ("webhook-signature", &signature),
             ],
             "{}",
@@ -131,7 +139,7 @@ fn polar() -> Row {
         source: "polar",
         plugin: "polar",
         deliveries: [("old", secret.as_bytes()), ("new", &decoded)]
-            .map(under)
+            .map(signed_with)
             .into(),
         secrets: vec![("secret", secret.into())],
         lines: "",
@@ -145,13 +153,19 @@ async fn only_a_source_with_basic_credentials_requests_them() {
     let site = site().source("basic", "bandwidth", &secret, "");
     let site = site.source("other", "telegram", &secret, "");
     let gateway = site.serve().await;
-    let to = gateway.ingress.into();
-    let none = http::HeaderMap::new();
+    let endpoint = gateway.ingress.into();
+    let no_headers = http::HeaderMap::new();
     for (path, expected) in [
         ("/in/acme/basic", Some("Basic realm=\"\"")),
         ("/in/acme/other", None),
     ] {
-        let reply = client::deliver(&to, &http::Method::POST, path, &none, "{}".into());
+        let reply = client::deliver(
+            &endpoint,
+            &http::Method::POST,
+            path,
+            &no_headers,
+            "{}".into(),
+        );
         let reply = reply.await.unwrap();
         let challenge = reply
             .headers
@@ -180,13 +194,13 @@ async fn real_deliveries_are_accepted_with_presets_alone() {
 #[tokio::test]
 async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
     let secret = [("secret", KEY.as_bytes())];
-    let timed = "options = { header = \"query:signature\", timestamp = \"query:t\", signed = \"{timestamp}.{body}\" }";
+    let timestamp_options = "options = { header = \"query:signature\", timestamp = \"query:t\", signed = \"{timestamp}.{body}\" }";
     let site = site().source("pandadoc", "pandadoc", &secret, "");
-    let site = site.source("timed", "hmac", &secret, timed);
+    let site = site.source("timed", "hmac", &secret, timestamp_options);
     let gateway = site.serve().await;
     let body = r#"[{"event":"document_state_changed","data":{"id":"doc-1"}}]"#;
     let sign = |before: &str| hmac_sha256_hex(KEY, &[before.as_bytes(), body.as_bytes()]);
-    let at = |time: u64| {
+    let target_at = |time: u64| {
         format!(
             "timed?t={time}&signature={}&shop=1",
             sign(&format!("{time}."))
@@ -202,14 +216,14 @@ async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
             format!("pandadoc?shop=1&signature={}", sign("x")),
             (401, false),
         ),
-        (at(time), (202, false)),
-        (at(time + 1), (200, true)),
+        (target_at(time), (202, false)),
+        (target_at(time + 1), (200, true)),
     ] {
         let response = gateway.send(&post(&target, &[], body)).await;
         assert_eq!((response.status, response.duplicate), expected, "{target}");
     }
-    let all = gateway.queued().await;
-    let queries: Vec<_> = all
+    let queued_messages = gateway.queued_events().await;
+    let queries: Vec<_> = queued_messages
         .iter()
         .map(|item| context(item)["query"].clone())
         .collect();
@@ -241,11 +255,11 @@ async fn cursors_delivery_id_is_not_the_event_id_unless_configured() {
 
 /// Compresses `bytes` with gzip, writing the timestamp `at` into the gzip header.
 fn gzip(bytes: &[u8], at: u32) -> Vec<u8> {
-    let mut coded = flate2::GzBuilder::new()
+    let mut encoder = flate2::GzBuilder::new()
         .mtime(at)
         .write(Vec::new(), flate2::Compression::best());
-    coded.write_all(bytes).unwrap();
-    coded.finish().unwrap()
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
 }
 
 /// From Nylas' change log of 2026-04-16: bodies may be compressed, and the compressed bytes are signed.

@@ -15,58 +15,58 @@ fn sent_twice(from: &'static str, name: &'static str, secret: &str, delivery: Si
 fn clickup() -> Row {
     const KEY: &str = "app-secret-of-0123456789";
     let body = br#"{"event":"folderUpdated","folder_id":"96772212","webhook_id":"7fa3ec74-69a8-4530-a251-8a13730bd204"}"#;
-    let from = "developer.clickup.com/docs/webhookfolderpayloads: folderUpdated names the folder and no more";
+    let citation = "developer.clickup.com/docs/webhookfolderpayloads: folderUpdated names the folder and no more";
     let delivery = post_hex("clickup", "X-Signature", KEY, body);
-    sent_twice(from, "clickup", KEY, delivery)
+    sent_twice(citation, "clickup", KEY, delivery)
 }
 
 fn dropbox() -> Row {
     const KEY: &str = "app-secret-of-0123456789";
     let body = br#"{"list_folder": {"accounts": ["dbid:AAH"]}, "delta": {"users": [12345678]}}"#;
-    let from = "prismatic.io, example payload of Dropbox: ids of accounts only";
+    let citation = "prismatic.io, example payload of Dropbox: ids of accounts only";
     let delivery = post_hex("dropbox", "X-Dropbox-Signature", KEY, body);
-    sent_twice(from, "dropbox", KEY, delivery)
+    sent_twice(citation, "dropbox", KEY, delivery)
 }
 
 fn graph_drive() -> Row {
     let body = format!(
         r##"{{"value":[{{"subscriptionId":"aa269f87-2a92-4cff-a43e-2771878c3727","clientState":"{CLIENT_STATE}","resource":"me/drive/root","tenantId":"t","resourceData":{{"@odata.type":"#Microsoft.Graph.DriveItem"}},"subscriptionExpirationDateTime":"2026-12-30T03:28:25+00:00","changeType":"updated"}}]}}"##
     );
-    let from = "microsoftgraph/microsoft-graph-docs#11776: resourceData is empty for drives";
+    let citation = "microsoftgraph/microsoft-graph-docs#11776: resourceData is empty for drives";
     let delivery = post("microsoft-graph", &[], &body);
-    sent_twice(from, "microsoft-graph", CLIENT_STATE, delivery)
+    sent_twice(citation, "microsoft-graph", CLIENT_STATE, delivery)
 }
 
 fn nuvemshop() -> Row {
     const KEY: &str = "nuvemshop-app-secret-0123";
     let body = br#"{"store_id":123456,"event":"product/updated","id":34879}"#;
-    let from =
+    let citation =
         "tiendanube.github.io/api-documentation/resources/webhook: store, event and id, no more";
     let delivery = post_hex("nuvemshop", "X-Linkedstore-Hmac-Sha256", KEY, body);
-    sent_twice(from, "nuvemshop", KEY, delivery)
+    sent_twice(citation, "nuvemshop", KEY, delivery)
 }
 
 fn sharepoint() -> Row {
     let body = format!(
         r#"{{"value":[{{"subscriptionId":"91779246-afe9-4525-b122-6c199ae89211","clientState":"{CLIENT_STATE}","expirationDateTime":"2026-12-30T17:27:00.0000000Z","resource":"b9f6f714-9df8-470b-b22e-653855e1c181","tenantId":"00000000-0000-0000-0000-000000000000","siteUrl":"/","webId":"dbc5a806-e4d4-46e5-951c-6344d70b62fa"}}]}}"#
     );
-    let from =
+    let citation =
         "learn.microsoft.com/sharepoint/dev/apis/webhooks: it names the list, not what changed";
     let delivery = post("sharepoint", &[], &body);
-    sent_twice(from, "sharepoint", CLIENT_STATE, delivery)
+    sent_twice(citation, "sharepoint", CLIENT_STATE, delivery)
 }
 
 fn mollie_classic() -> Row {
     const KEY: &str = "a-token-in-the-url-01234";
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
     let source = format!("acme/mollie-classic?secret={KEY}");
-    let from =
+    let citation =
         "docs.mollie.com, classic webhooks: id=tr_..., the same for every change of the payment";
     let delivery = Signed::post(&source, &form, "id=tr_d0b0E3EA3v");
     Row {
         plugin: "token",
         lines: "options.token = \"query:secret\"\nrepeat = \"deliver\"",
-        ..sent_twice(from, "mollie-classic", KEY, delivery)
+        ..sent_twice(citation, "mollie-classic", KEY, delivery)
     }
 }
 
@@ -88,9 +88,9 @@ async fn identical_pings_are_all_queued() {
 #[tokio::test]
 async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
     const KEY: &str = "a-bearer-token-0123456789";
-    let plain = "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"";
+    let bearer_options = "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"";
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("plain", "token", &secret, plain);
+    let site = site().source("plain", "token", &secret, bearer_options);
     let (passed, output) = site.check().await;
     assert!(passed, "{output}");
     let warning = "warning: tenants.acme.sources.plain.repeat: ";

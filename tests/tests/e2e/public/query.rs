@@ -10,7 +10,7 @@ use super::{KEY, context, github, messages, post, site};
 
 const TWILIO: &str = "12345678901234567890123456789012";
 
-fn is_about(message: &Value, description: &str) -> bool {
+fn message_mentions(message: &Value, description: &str) -> bool {
     context(message).to_string().contains(description)
 }
 
@@ -45,10 +45,13 @@ async fn get_deliveries_are_identified_by_their_query_and_queued_with_it() {
         );
     }
     for (source, kinds) in [("token", texts), ("twilio", calls)] {
-        let found = messages(&gateway, source).await;
-        assert_eq!(found.len(), 2, "{source}");
-        for (message, description) in found.iter().zip(kinds) {
-            assert!(is_about(message, description), "{description}: {message}");
+        let queued = messages(&gateway, source).await;
+        assert_eq!(queued.len(), 2, "{source}");
+        for (message, description) in queued.iter().zip(kinds) {
+            assert!(
+                message_mentions(message, description),
+                "{description}: {message}"
+            );
         }
     }
     gateway.terminate().await.unwrap();
@@ -61,9 +64,9 @@ async fn the_rest_of_the_path_and_the_query_are_in_the_message() {
     let gateway = site().source("github", "github", &secret, "").serve().await;
     let delivery = github("github/customer-7?team=3", KEY, "d1", r#"{"zen":"x"}"#);
     gateway.assert_status(&delivery, 202).await;
-    let found = messages(&gateway, "github").await;
-    assert!(is_about(&found[0], "customer-7"), "{found:?}");
-    assert!(is_about(&found[0], "team=3"), "{found:?}");
+    let queued = messages(&gateway, "github").await;
+    assert!(message_mentions(&queued[0], "customer-7"), "{queued:?}");
+    assert!(message_mentions(&queued[0], "team=3"), "{queued:?}");
     gateway.terminate().await.unwrap();
 }
 
@@ -71,16 +74,19 @@ async fn the_rest_of_the_path_and_the_query_are_in_the_message() {
 async fn a_query_of_thirty_kib_is_in_the_message_intact() {
     let secret = [("secret", KEY.as_bytes())];
     let gateway = site().source("github", "github", &secret, "").serve().await;
-    let long = "q".repeat(30 << 10);
+    let long_value = "q".repeat(30 << 10);
     for last in ["1", "2"] {
-        let target = format!("github?note={long}{last}");
+        let target = format!("github?note={long_value}{last}");
         let delivery = github(&target, KEY, "d1", r#"{"zen":"x"}"#);
         assert_eq!(gateway.status_of(&delivery).await, 202, "{last}");
     }
-    let found = messages(&gateway, "github").await;
-    assert_eq!(found.len(), 2);
-    for (message, last) in found.iter().zip(["1", "2"]) {
-        assert!(is_about(message, &format!("note={long}{last}\"")), "{last}");
+    let queued = messages(&gateway, "github").await;
+    assert_eq!(queued.len(), 2);
+    for (message, last) in queued.iter().zip(["1", "2"]) {
+        assert!(
+            message_mentions(message, &format!("note={long_value}{last}\"")),
+            "{last}"
+        );
     }
     gateway.terminate().await.unwrap();
 }
@@ -93,9 +99,12 @@ async fn notifications_whose_content_is_their_signed_query_are_all_queued() {
     let gateway = site.serve().await;
     let payments = ["111", "222"];
     for payment in payments {
-        let at = sign::timestamp();
-        let signed = format!("id:{payment};request-id:r{payment};ts:{at};");
-        let signature = format!("ts={at},v1={}", hmac_sha256_hex(KEY, &[signed.as_bytes()]));
+        let timestamp = sign::timestamp();
+        let signed = format!("id:{payment};request-id:r{payment};ts:{timestamp};");
+        let signature = format!(
+            "ts={timestamp},v1={}",
+            hmac_sha256_hex(KEY, &[signed.as_bytes()])
+        );
         let request = format!("r{payment}");
         let headers = [("x-signature", &*signature), ("x-request-id", &request)];
         let target = format!("acme/mercado-pago?data.id={payment}&type=payment");
@@ -106,10 +115,10 @@ async fn notifications_whose_content_is_their_signed_query_are_all_queued() {
             "{payment}"
         );
     }
-    let found = messages(&gateway, "mercado-pago").await;
-    assert_eq!(found.len(), 2);
-    for (message, payment) in found.iter().zip(payments) {
-        assert!(is_about(message, payment), "{payment}: {message}");
+    let queued = messages(&gateway, "mercado-pago").await;
+    assert_eq!(queued.len(), 2);
+    for (message, payment) in queued.iter().zip(payments) {
+        assert!(message_mentions(message, payment), "{payment}: {message}");
     }
     gateway.terminate().await.unwrap();
 }
@@ -117,7 +126,7 @@ async fn notifications_whose_content_is_their_signed_query_are_all_queued() {
 /// From microsoftgraph/microsoft-graph-docs#21160 and #9660: the token arrives URL-encoded and must be returned
 /// decoded, as plain text.
 #[tokio::test]
-async fn a_validation_token_of_graph_is_handled_decoded() {
+async fn a_microsoft_graph_validation_token_is_echoed_url_decoded() {
     const TOKEN: &str =
         "Validation: Testing client application reachability for subscription Request-Id: 877cb92e";
     let encoded = TOKEN.replace(':', "%3A").replace(' ', "+");
@@ -134,7 +143,7 @@ async fn a_validation_token_of_graph_is_handled_decoded() {
     assert_eq!(String::from_utf8_lossy(&response.body), TOKEN);
     let kind = response.header("content-type").unwrap_or_default();
     assert!(kind.starts_with("text/plain"), "{kind}");
-    assert!(gateway.queued().await.is_empty());
+    assert!(gateway.queued_events().await.is_empty());
     gateway.terminate().await.unwrap();
 }
 
@@ -151,11 +160,11 @@ async fn a_lifecycle_notification_of_graph_is_accepted_and_a_batch_with_a_foreig
     );
     let response = gateway.send(&post("graph", &[], &lifecycle)).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let foreign = format!(
+    let mixed_batch = format!(
         r#"{{"value":[{{"subscriptionId":"s","clientState":"{KEY}"}},{{"subscriptionId":"s2","clientState":null}}]}}"#
     );
-    let response = gateway.send(&post("graph", &[], &foreign)).await;
+    let response = gateway.send(&post("graph", &[], &mixed_batch)).await;
     assert_eq!(response.status, 401, "{response:?}");
-    assert_eq!(gateway.queued().await.len(), 1);
+    assert_eq!(gateway.queued_events().await.len(), 1);
     gateway.terminate().await.unwrap();
 }

@@ -19,16 +19,19 @@ impl<'a> RejectionLog<'a> {
     /// Waits for the next rejection to be logged and returns its line.
     pub(super) async fn next(&mut self) -> String {
         let site = self.site;
-        let seen = self.seen;
+        let seen_count = self.seen;
         let line = || {
             let log = site.log();
             assert!(!log.contains(KEY), "{log}");
-            let whole = log
+            let complete_lines = log
                 .split_inclusive('\n')
                 .filter(|line| line.ends_with('\n'));
             let is_rejection =
                 |line: &&str| line.contains(": rejected ") || line.contains(" refused ");
-            whole.filter(is_rejection).nth(seen).map(str::to_owned)
+            complete_lines
+                .filter(is_rejection)
+                .nth(seen_count)
+                .map(str::to_owned)
         };
         until("a refusal's line", async || line().is_some()).await;
         self.seen += 1;

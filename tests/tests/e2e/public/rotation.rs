@@ -10,13 +10,13 @@ use hookgate_tests::site::Site;
 use super::{github, messages};
 use crate::setup;
 
-const OLD: &str = "the-old-secret-0123456789";
-const NEW: &str = "the-new-secret-0123456789";
+const OLD_SECRET: &str = "the-old-secret-0123456789";
+const NEW_SECRET: &str = "the-new-secret-0123456789";
 const BODY: &str = r#"{"zen":"x"}"#;
 
 /// Creates a site that checks for configuration changes every 100 ms.
-fn watching() -> Site {
-    Site::new(&(setup::head() + "watch = \"100ms\"\n"))
+fn site_with_config_watch() -> Site {
+    Site::new(&(setup::base_config() + "watch = \"100ms\"\n"))
 }
 
 async fn send(gateway: &Gateway, source: &str, id: &str, key: &str) -> Response {
@@ -27,50 +27,56 @@ async fn send(gateway: &Gateway, source: &str, id: &str, key: &str) -> Response 
 /// dropped as a duplicate.
 #[tokio::test]
 async fn a_redelivery_is_reported_as_a_duplicate_or_sent_again_on_request() {
-    let secret = [("secret", OLD.as_bytes())];
+    let secret = [("secret", OLD_SECRET.as_bytes())];
     let lines = "redelivery = \"forward\"\nredelivery_after = \"1s\"";
-    let site = watching().source("plain", "github", &secret, "");
+    let site = site_with_config_watch().source("plain", "github", &secret, "");
     let site = site.source("again", "github", &secret, lines);
     let gateway = site.serve().await;
     for source in ["plain", "again"] {
-        let first = send(&gateway, source, "d1", OLD).await;
+        let first = send(&gateway, source, "d1", OLD_SECRET).await;
         assert_eq!((first.status, first.duplicate), (202, false), "{source}");
     }
     until("a redelivery is sent again after a second", || async {
-        let response = send(&gateway, "again", "d1", OLD).await;
+        let response = send(&gateway, "again", "d1", OLD_SECRET).await;
         assert!(response.is_success(), "{response:?}");
         messages(&gateway, "again").await.len() == 2
     })
     .await;
-    let plain = send(&gateway, "plain", "d1", OLD).await;
-    assert!(plain.is_success() && plain.duplicate, "{plain:?}");
+    let duplicate_response = send(&gateway, "plain", "d1", OLD_SECRET).await;
+    assert!(
+        duplicate_response.is_success() && duplicate_response.duplicate,
+        "{duplicate_response:?}"
+    );
     assert_eq!(messages(&gateway, "plain").await.len(), 1);
-    let both = messages(&gateway, "again").await;
-    let ids = both
+    let queued = messages(&gateway, "again").await;
+    let ids = queued
         .iter()
         .map(|message| message["attributes"]["ce-id"].as_str());
     let ids: Vec<_> = ids.collect();
-    assert_eq!(ids[0], ids[1], "{both:?}");
-    assert_ne!(both[0]["deduplication_id"], both[1]["deduplication_id"]);
+    assert_eq!(ids[0], ids[1], "{queued:?}");
+    assert_ne!(queued[0]["deduplication_id"], queued[1]["deduplication_id"]);
     gateway.terminate().await.unwrap();
 }
 
 /// Applies `change` and waits until the gateway counts one more reload with this `result`.
 async fn reload(gateway: &Gateway, result: &str, change: impl FnOnce()) {
-    let before = gateway.reloads(result).await;
+    let reloads_before = gateway.reload_count(result).await;
     change();
-    until(result, || async { gateway.reloads(result).await > before }).await;
+    until(result, || async {
+        gateway.reload_count(result).await > reloads_before
+    })
+    .await;
 }
 
 /// From TabaPay's documentation at Hookdeck (both secrets sign for 48 hours). The source has the old secret, then both,
 /// then the new one.
 #[tokio::test]
 async fn no_delivery_is_rejected_while_a_secret_is_rotated() {
-    let secret = [("secret", OLD.as_bytes())];
-    let site = watching().source("rot", "github", &secret, "");
+    let secret = [("secret", OLD_SECRET.as_bytes())];
+    let site = site_with_config_watch().source("rot", "github", &secret, "");
     let gateway = site.serve().await;
     let new = site.path().join("rot.secret.1.key");
-    fs::write(&new, NEW).unwrap();
+    fs::write(&new, NEW_SECRET).unwrap();
     let files = |files: &str| {
         let config = site.config().replace("[\"file:rot.secret.0.key\"]", files);
         assert_ne!(config, site.config());
@@ -80,18 +86,21 @@ async fn no_delivery_is_rejected_while_a_secret_is_rotated() {
         files("[\"file:rot.secret.1.key\", \"file:rot.secret.0.key\"]");
     })
     .await;
-    let both = [
-        send(&gateway, "rot", "r1", OLD).await.status,
-        send(&gateway, "rot", "r2", NEW).await.status,
+    let statuses = [
+        send(&gateway, "rot", "r1", OLD_SECRET).await.status,
+        send(&gateway, "rot", "r2", NEW_SECRET).await.status,
     ];
-    assert_eq!(both, [202, 202], "both are configured");
-    let retry = send(&gateway, "rot", "r1", NEW).await;
+    assert_eq!(statuses, [202, 202], "both are configured");
+    let retry = send(&gateway, "rot", "r1", NEW_SECRET).await;
     assert!(retry.duplicate, "the same event, signed anew: {retry:?}");
     reload(&gateway, "taken", || files("[\"file:rot.secret.1.key\"]")).await;
-    let old = send(&gateway, "rot", "r3", OLD).await;
+    let old = send(&gateway, "rot", "r3", OLD_SECRET).await;
     assert_eq!(old.status, 401, "the old secret was taken away");
     reload(&gateway, "refused", || fs::write(&new, "").unwrap()).await;
-    let kept = send(&gateway, "rot", "r4", NEW).await;
-    assert_eq!(kept.status, 202, "an emptied file leaves the key of before");
+    let response = send(&gateway, "rot", "r4", NEW_SECRET).await;
+    assert_eq!(
+        response.status, 202,
+        "an emptied file leaves the key of before"
+    );
     gateway.terminate().await.unwrap();
 }

@@ -11,7 +11,7 @@ use super::{JSON, KEY, github, post, site};
 
 /// From millw14/merrymen#80 and navali-creations/soothsayer#139: editors and shells add extra bytes to a secret file.
 #[tokio::test]
-async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
+async fn a_secret_file_with_extra_characters_verifies_or_is_reported_by_check() {
     const SECRET: &str = "an-ordinary-secret-0123456789";
     let mut utf16 = vec![0xff, 0xfe];
     utf16.extend(SECRET.encode_utf16().flat_map(u16::to_le_bytes));
@@ -55,15 +55,21 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
 }
 
 /// Sends a Svix delivery signed with `key` and returns the response status.
-async fn svix(gateway: &Gateway, source: &str, key: &[u8]) -> u16 {
-    let at = sign::timestamp();
+async fn send_svix_delivery(gateway: &Gateway, source: &str, key: &[u8]) -> u16 {
+    let timestamp = sign::timestamp();
     let id = format!("m{}", fastrand::u64(..));
     let body = r#"{"type":"x"}"#;
-    let pieces = [id.as_bytes(), b".", at.as_bytes(), b".", body.as_bytes()];
+    let pieces = [
+        id.as_bytes(),
+        b".",
+        timestamp.as_bytes(),
+        b".",
+        body.as_bytes(),
+    ];
     let signature = format!("v1,{}", hmac_sha256_base64(key, &pieces));
     let headers = [
         ("svix-id", &*id),
-        ("svix-timestamp", &*at),
+        ("svix-timestamp", &*timestamp),
         ("svix-signature", &*signature),
     ];
     gateway.status_of(&post(source, &headers, body)).await
@@ -74,30 +80,33 @@ async fn svix(gateway: &Gateway, source: &str, key: &[u8]) -> u16 {
 #[tokio::test]
 async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
     let bytes: Vec<u8> = (1..25).collect();
-    let whole = format!("whsec_{}", BASE64.encode(&bytes));
-    let odd: Vec<u8> = (1..26).collect();
-    let unpadded = format!("whsec_{}", BASE64_NOPAD.encode(&odd));
-    let high = [251, 255, 190].repeat(8);
-    let url_safe = format!("whsec_{}", BASE64URL.encode(&high));
+    let prefixed_secret = format!("whsec_{}", BASE64.encode(&bytes));
+    let odd_length_key: Vec<u8> = (1..26).collect();
+    let unpadded = format!("whsec_{}", BASE64_NOPAD.encode(&odd_length_key));
+    let high_byte_key = [251, 255, 190].repeat(8);
+    let url_safe = format!("whsec_{}", BASE64URL.encode(&high_byte_key));
     let hexadecimal = format!("whsec_{}", HEXLOWER.encode(&bytes));
     let rows = [
-        ("default", &*whole, "", &*bytes),
-        ("noprefix", &whole[6..], "", &bytes),
+        ("default", &*prefixed_secret, "", &*bytes),
+        ("noprefix", &prefixed_secret[6..], "", &bytes),
         (
             "raw",
-            &whole,
+            &prefixed_secret,
             "key_forms.secret = \"raw\"",
-            whole.as_bytes(),
+            prefixed_secret.as_bytes(),
         ),
-        ("urlsafe", &url_safe, "", &high),
-        ("unpadded", &unpadded, "", &odd),
+        ("urlsafe", &url_safe, "", &high_byte_key),
+        ("unpadded", &unpadded, "", &odd_length_key),
     ];
     let mut site = site();
     for (source, secret, lines, _) in rows {
         let secret = [("secret", secret.as_bytes())];
         site = site.source(source, "svix", &secret, lines);
     }
-    let extra_cases = [("hex", "svix", &hexadecimal), ("stripe", "stripe", &whole)];
+    let extra_cases = [
+        ("hex", "svix", &hexadecimal),
+        ("stripe", "stripe", &prefixed_secret),
+    ];
     for (source, plugin, secret) in extra_cases {
         let secret = [("secret", secret.as_bytes())];
         site = site.source(source, plugin, &secret, "");
@@ -105,11 +114,11 @@ async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
     let (_, output) = site.check().await;
     let gateway = site.serve().await;
     for (source, _, _, key) in rows {
-        let status = svix(&gateway, source, key).await;
+        let status = send_svix_delivery(&gateway, source, key).await;
         let documented = ["default", "noprefix", "raw"].contains(&source);
         let reported = output.contains(&format!(".{source}.secrets.secret: "));
-        let good = status == 202 || (reported && !documented);
-        assert!(good, "{source}: {status}\n{output}");
+        let is_as_expected = status == 202 || (reported && !documented);
+        assert!(is_as_expected, "{source}: {status}\n{output}");
     }
     gateway.terminate().await.unwrap();
 }
@@ -136,15 +145,19 @@ async fn xeros_intent_to_receive_gets_an_empty_response_and_a_forged_one_is_reje
     const BODY: &[u8] = br#"{"events":[],"firstEventSequence": 0,"lastEventSequence": 0, "entropy": "WXUAMNYXPMQEDHQLSISU"}"#;
     let site = site().source("xero", "xero", &[("secret", SECRET)], "");
     let gateway = site.serve().await;
-    let good = hmac_sha256_base64(SECRET, &[BODY]);
-    let other = if good.starts_with('A') { "B" } else { "A" };
-    let forged = format!("{other}{}", &good[1..]);
+    let valid_signature = hmac_sha256_base64(SECRET, &[BODY]);
+    let wrong_first_char = if valid_signature.starts_with('A') {
+        "B"
+    } else {
+        "A"
+    };
+    let forged = format!("{wrong_first_char}{}", &valid_signature[1..]);
     let send = async |signature: &str| {
         let headers = [JSON, ("x-xero-signature", signature)];
         let request = raw::request("POST", "/in/acme/xero", &headers, BODY);
         raw::exchange(gateway.ingress, &request).await.unwrap()
     };
-    let response = send(&good).await;
+    let response = send(&valid_signature).await;
     assert_eq!(
         (response.status, response.body.len()),
         (200, 0),
@@ -152,6 +165,6 @@ async fn xeros_intent_to_receive_gets_an_empty_response_and_a_forged_one_is_reje
     );
     assert_eq!(response.header("set-cookie"), None);
     assert_eq!(send(&forged).await.status, 401);
-    assert!(gateway.queued().await.is_empty());
+    assert!(gateway.queued_events().await.is_empty());
     gateway.terminate().await.unwrap();
 }

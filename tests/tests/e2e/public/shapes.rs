@@ -45,7 +45,7 @@ async fn a_delivery_that_is_too_large_is_logged() {
 #[tokio::test]
 async fn a_large_delivery_is_accepted_where_the_limits_are_raised() {
     let server = "[server]\nmax_body = \"25MiB\"\n";
-    let head = setup::head().replace("[server]\n", server);
+    let head = setup::base_config().replace("[server]\n", server);
     let head = head + "\n[queue]\nmax_message = \"25MiB\"\n";
     let secret = [("secret", KEY.as_bytes())];
     let site = Site::new(&head).source("github", "github", &secret, "");
@@ -65,7 +65,7 @@ fn event(id: &str) -> String {
 }
 
 /// Returns a request line and headers, including the body's signature and the extra header `lines`.
-fn head(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
+fn request_head(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
     let signature = hmac_sha256_hex(KEY, &[body.as_bytes()]);
     let mut head = format!(
         "{line}\r\nConnection: close\r\nContent-Type: application/json\r\nx-SIG: {signature}\r\n"
@@ -82,7 +82,7 @@ fn head(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
 fn complete_request(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
     let length = format!("Content-Length: {}", body.len());
     let lines = [lines, &[&*length]].concat();
-    [head(line, body, &lines), body.into()].concat()
+    [request_head(line, body, &lines), body.into()].concat()
 }
 
 const POST: &str = "POST /in/acme/s HTTP/1.1";
@@ -93,7 +93,7 @@ const HOST: &str = "Host: hooks.example.test";
 fn chunked() -> Vec<u8> {
     let body = event("chunked");
     let lines = [HOST, "Transfer-Encoding: chunked", "Trailer: X-Sig"];
-    let mut request = head(POST, &body, &lines);
+    let mut request = request_head(POST, &body, &lines);
     for piece in [&body[..3], &body[3..4], &body[4..]] {
         request.extend(format!("{:x};a=b\r\n{piece}\r\n", piece.len()).bytes());
     }
@@ -135,14 +135,14 @@ async fn unusual_http_requests_keep_their_bodies_unchanged() {
     let target = event("absolute");
     let slash = event("slash");
     let h2c = event("h2c");
-    let expecting = [HOST, "Expect: 100-continue"];
+    let expect_headers = [HOST, "Expect: 100-continue"];
     let slashes = "POST /in/acme/s// HTTP/1.1";
     let rows = [
         ("chunked", event("chunked"), chunked()),
         (
             "Expect, body at once",
             expect.clone(),
-            complete_request(POST, &expect, &expecting),
+            complete_request(POST, &expect, &expect_headers),
         ),
         (
             "HTTP/1.0 without Host",
@@ -180,8 +180,8 @@ async fn unusual_http_requests_keep_their_bodies_unchanged() {
     let body_of_two = event("h2");
     assert_eq!(http2(gateway.ingress, body_of_two.clone()).await, 202);
     sent.push(body_of_two.into_bytes());
-    let found: Vec<_> = messages(&gateway, "s").await.iter().map(body).collect();
-    assert_eq!(found, sent);
+    let queued_bodies: Vec<_> = messages(&gateway, "s").await.iter().map(body).collect();
+    assert_eq!(queued_bodies, sent);
     gateway.terminate().await.unwrap();
 }
 
@@ -191,7 +191,7 @@ async fn a_sender_that_expects_100_continue_receives_it() {
     let (_site, gateway) = super::hmac_gateway("").await;
     let body = event("expect");
     let length = format!("Content-Length: {}", body.len());
-    let head = head(POST, &body, &[HOST, "Expect: 100-continue", &length]);
+    let head = request_head(POST, &body, &[HOST, "Expect: 100-continue", &length]);
     let response = exchange_with_pause(gateway.ingress, &head, body.as_bytes()).await;
     assert_eq!(response.unwrap().status, 202);
     assert_eq!(messages(&gateway, "s").await.len(), 1);

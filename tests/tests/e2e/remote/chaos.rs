@@ -69,18 +69,18 @@ impl Totals {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() {
+async fn every_acknowledged_event_is_queued_once_and_in_order_despite_random_faults() {
     let _exclusive = super::HEAVY_LOAD.lock().await;
-    let from = setup::env_number("CHAOS_REMOTE_FROM", 0);
+    let first_seed = setup::env_number("CHAOS_REMOTE_FROM", 0);
     let seeds = setup::env_number("CHAOS_REMOTE_SEEDS", SEEDS);
     let started = Instant::now();
-    let mut left = from..from + seeds;
+    let mut remaining_seeds = first_seed..first_seed + seeds;
     let mut runs = JoinSet::new();
     let mut totals = Totals::default();
     let mut failures = Vec::new();
     loop {
         while runs.len() < CONCURRENCY
-            && let Some(seed) = left.next()
+            && let Some(seed) = remaining_seeds.next()
         {
             runs.spawn(run_seed(seed));
         }
@@ -94,7 +94,7 @@ async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() 
         }
     }
     eprintln!(
-        "{seeds} runs from seed {from} in {:?}: {totals:?}",
+        "{seeds} runs from seed {first_seed} in {:?}: {totals:?}",
         started.elapsed()
     );
     setup::report_totals([totals.deliveries, totals.lost, totals.duplicated]);
@@ -140,7 +140,7 @@ async fn run(plan: Plan, totals: &mut Totals) -> Vec<String> {
     let seed = plan.seed;
     let providers = Arc::new(Providers::new(plan, Arc::clone(&site)));
     let (done, done_receiver) = watch::channel(false);
-    let mut lives = JoinSet::new();
+    let mut gateway_tasks = JoinSet::new();
     for (number, crashes) in crashes.into_iter().enumerate() {
         let proxies = site.proxies().await;
         let directory = site.directory(&proxies.endpoints(), "");
@@ -152,11 +152,11 @@ async fn run(plan: Plan, totals: &mut Totals) -> Vec<String> {
             proxies,
             directory,
         };
-        lives.spawn(slot.live(crashes, done_receiver.clone()));
+        gateway_tasks.spawn(slot.run_slot(crashes, done_receiver.clone()));
     }
     let mut errors = providers.deliver_everything().await;
     done.send_replace(true);
-    while let Some(result) = lives.join_next().await {
+    while let Some(result) = gateway_tasks.join_next().await {
         match result {
             Ok(result) => {
                 totals.add(&result.totals);
@@ -180,12 +180,12 @@ async fn verify_queue(
     providers: &Arc<Providers>,
     totals: &mut Totals,
 ) -> Vec<String> {
-    let last = site.node(&site.direct(), "").await;
+    let last = site.node(&site.direct_endpoints(), "").await;
     let mut errors = providers.deliver_again(last.gateway.ingress).await;
     if let Err(error) = last.gateway.terminate().await {
         errors.push(error.to_string());
     }
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     let events = providers.plan.events.iter();
     let events: Vec<_> = events
         .map(|event| (event.clone(), event.signed(site).body))
@@ -223,13 +223,18 @@ struct SlotResult {
 }
 
 impl Slot {
-    async fn live(self, crashes: Vec<Crash>, done: watch::Receiver<bool>) -> SlotResult {
+    async fn run_slot(self, crashes: Vec<Crash>, done: watch::Receiver<bool>) -> SlotResult {
         let mut totals = Totals::default();
         let errors = self
             .crash_repeatedly(crashes, done, &mut totals)
             .await
             .err();
-        for fired in [self.proxies.aws.fired(), self.proxies.redis.fired()].concat() {
+        for fired in [
+            self.proxies.aws.injected_faults(),
+            self.proxies.redis.injected_faults(),
+        ]
+        .concat()
+        {
             *totals.faults.entry(name(&fired.fault)).or_default() += 1;
         }
         SlotResult {
@@ -249,12 +254,12 @@ impl Slot {
         for incarnation in 0.. {
             let crash = crashes.next();
             let seed = self.seed << 8 | incarnation;
-            self.proxies.aws.set(plan::faults_of_aws(seed, false));
-            self.proxies.redis.set(plan::faults_of_redis(seed));
+            self.proxies.aws.set_plan(plan::aws_faults(seed, false));
+            self.proxies.redis.set_plan(plan::redis_faults(seed));
             let failpoints = crash.as_ref().map_or(String::new(), Crash::failpoints);
             let started = self.site.serve(self.directory.path(), &failpoints).await;
             let mut gateway = started.map_err(|error| format!("no start: {error}"))?;
-            self.proxies.aws.set(plan::faults_of_aws(seed, true));
+            self.proxies.aws.set_plan(plan::aws_faults(seed, true));
             self.providers.gateways[self.number].send_replace(Some(gateway.ingress));
             let mut responses = self.providers.responses.subscribe();
             let target = match crash {
@@ -273,14 +278,14 @@ impl Slot {
                     gateway.kill().await.map_err(|error| error.to_string())?;
                     *totals.crashes.entry("sigkill").or_default() += 1;
                 }
-                () = wait_until(&mut done, |done| *done) => return self.end(gateway).await,
+                () = wait_until(&mut done, |done| *done) => return self.stop_last_gateway(gateway).await,
             }
         }
         Ok(())
     }
 
     /// Ends a slot's last gateway, gracefully for even seeds and with SIGKILL for odd seeds.
-    async fn end(&self, gateway: Gateway) -> Result<(), String> {
+    async fn stop_last_gateway(&self, gateway: Gateway) -> Result<(), String> {
         let is_reported = self.seed.is_multiple_of(2);
         let exit = if is_reported {
             gateway.terminate().await

@@ -10,7 +10,10 @@ async fn a_claim_is_found_by_the_delivery_id_of_github_in_every_remote_store() {
     for kind in StoreKind::ALL {
         let site = RemoteSite::new(kind).await;
         let tenant = site.tenant();
-        let directory = site.directory(&site.direct(), &setup::github(&tenant, "SECRET"));
+        let directory = site.directory(
+            &site.direct_endpoints(),
+            &setup::github_source(&tenant, "SECRET"),
+        );
         let node = site.node_in(directory, "").await;
         let source = format!("{tenant}/github");
         for (id, body) in [("d-1", "{}"), ("d-2", "{}"), ("d-2", r#"{"n":2}"#)] {
@@ -43,14 +46,21 @@ async fn a_command_scans_at_most_once_and_only_for_keys_that_include_the_content
     let site = RemoteSite::new(StoreKind::DynamoDb).await;
     let tenant = site.tenant();
     let proxies = site.proxies().await;
-    let directory = site.directory(&proxies.endpoints(), &setup::github(&tenant, "SECRET"));
+    let directory = site.directory(
+        &proxies.endpoints(),
+        &setup::github_source(&tenant, "SECRET"),
+    );
     // Each of the two events takes one lookup. The scan of an empty table takes one more request.
     for (source, requests) in [("orders", 2), ("github", 3)] {
-        let before = proxies.aws.requests();
+        let requests_before = proxies.aws.requests();
         let [first, second] = ["a", "b"].map(|id| format!("{tenant}/{source}/{id}"));
         let arguments = ["claims", "forget", first.as_str(), second.as_str()];
         let output = site.run(directory.path(), &arguments).await;
         assert_eq!(output.matches("nothing is known").count(), 2, "{output}");
-        assert_eq!(proxies.aws.requests() - before, requests, "{source}");
+        assert_eq!(
+            proxies.aws.requests() - requests_before,
+            requests,
+            "{source}"
+        );
     }
 }

@@ -10,18 +10,18 @@ use super::site::{RemoteSite, StoreKind, deliver};
 /// The total number of copies. Each of the two gateways gets half.
 const COPIES: usize = 32;
 
-async fn copies(kind: StoreKind) {
+async fn assert_one_copy_accepted(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let first = site.node(&site.direct(), "").await;
-    let second = site.node(&site.direct(), "").await;
+    let first = site.node(&site.direct_endpoints(), "").await;
+    let second = site.node(&site.direct_endpoints(), "").await;
     let gateways = [first.gateway.ingress, second.gateway.ingress];
     for signed in [site.order("o-1", "c-1"), site.letter("l-1", "c-1")] {
-        let mut all = JoinSet::new();
+        let mut tasks = JoinSet::new();
         for copy in 0..COPIES {
             let signed = signed.clone();
-            all.spawn(async move { deliver(gateways[copy % 2], &signed).await });
+            tasks.spawn(async move { deliver(gateways[copy % 2], &signed).await });
         }
-        let responses = all.join_all().await;
+        let responses = tasks.join_all().await;
         let mut reported: BTreeMap<u16, usize> = BTreeMap::new();
         for response in &responses {
             *reported.entry(response.status).or_default() += 1;
@@ -42,7 +42,7 @@ async fn copies(kind: StoreKind) {
     for node in [first, second] {
         node.gateway.stop().await;
     }
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     let ids: Vec<_> = messages.iter().map(|message| message.id.as_str()).collect();
     assert_eq!(ids, ["o-1", "l-1"], "{kind:?}");
 }
@@ -50,6 +50,6 @@ async fn copies(kind: StoreKind) {
 #[tokio::test]
 async fn one_of_many_copies_at_two_gateways_is_accepted() {
     for kind in StoreKind::ALL {
-        copies(kind).await;
+        assert_one_copy_accepted(kind).await;
     }
 }

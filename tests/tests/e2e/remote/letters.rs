@@ -36,15 +36,15 @@ pub fn add_plugin(directory: &Path) {
 pub fn letter(tenant: &str, id: &str, contact: &str) -> Signed {
     let body =
         format!(r#"{{"type":"contact.created","data":{{"id":"{contact}"}},"event":"{id}"}}"#);
-    let at = (SystemClock.wall_ms() / 1000).to_string();
-    let pieces = [id, ".", &at, ".", &body].map(str::as_bytes);
+    let timestamp = (SystemClock.wall_ms() / 1000).to_string();
+    let pieces = [id, ".", &timestamp, ".", &body].map(str::as_bytes);
     let signature = sign::hmac_sha256_hex(SECRET, &pieces);
     let signature = HEXLOWER.decode(signature.as_bytes()).expect("hexadecimal");
     let signature = format!("v1,{}", BASE64.encode(&signature));
     let headers = [
         ("content-type", "application/json"),
         ("webhook-id", id),
-        ("webhook-timestamp", &at),
+        ("webhook-timestamp", &timestamp),
         ("webhook-signature", &signature),
     ];
     Signed::post(&format!("{tenant}/letters"), &headers, body)

@@ -17,13 +17,13 @@ async fn behind_proxies(site: &RemoteSite, letters: &str) -> (Node, Proxies) {
     (site.node_in(directory, "").await, proxies)
 }
 
-fn every_kind<F: Future<Output = ()> + Send + 'static>(
+fn spawn_for_each_store<F: Future<Output = ()> + Send + 'static>(
     run: fn(StoreKind) -> F,
 ) -> tokio::task::JoinSet<()> {
     StoreKind::PROXIED.into_iter().map(run).collect()
 }
 
-async fn store_outage_rejects(kind: StoreKind) {
+async fn assert_store_outage_rejects(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
     let (node, proxies) = behind_proxies(&site, "").await;
     proxies.break_store(Plan::always(Fault::CutBefore));
@@ -35,18 +35,20 @@ async fn store_outage_rejects(kind: StoreKind) {
     );
     proxies.recover();
     node.deliver_until_accepted(&signed).await;
-    assert_eq!(site.messages().await.len(), 1, "{kind:?}");
+    assert_eq!(site.drain_messages().await.len(), 1, "{kind:?}");
 }
 
 #[tokio::test]
 async fn without_the_claim_store_deliveries_get_a_retry_response() {
-    every_kind(store_outage_rejects).join_all().await;
+    spawn_for_each_store(assert_store_outage_rejects)
+        .join_all()
+        .await;
 }
 
-async fn store_is_down_and_forwarded(kind: StoreKind) {
+async fn assert_forwards_without_store(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
     let (node, proxies) = behind_proxies(&site, "claim_outage = \"forward\"\n").await;
-    let other = site.node(&site.direct(), "").await;
+    let other_node = site.node(&site.direct_endpoints(), "").await;
     proxies.break_store(Plan::always(Fault::CutBefore));
     let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
@@ -58,19 +60,19 @@ async fn store_is_down_and_forwarded(kind: StoreKind) {
     );
     proxies.recover();
     until("the claim is settled after the outage", async || {
-        site.state(other.directory.path(), "letters/l-1")
+        site.claim_state(other_node.directory.path(), "letters/l-1")
             .await
             .as_deref()
             == Some("accepted")
     })
     .await;
-    let other_response = other.deliver(&site.letter("l-1", "c-1")).await;
+    let other_response = other_node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
         (other_response.status, &other_response.body),
         (200, &first.body),
         "{kind:?}"
     );
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     let flags: Vec<_> = messages
         .iter()
         .map(super::site::Message::is_flagged)
@@ -80,12 +82,14 @@ async fn store_is_down_and_forwarded(kind: StoreKind) {
 
 #[tokio::test]
 async fn if_configured_events_are_forwarded_without_the_claim_store_and_settled_later() {
-    every_kind(store_is_down_and_forwarded).join_all().await;
+    spawn_for_each_store(assert_forwards_without_store)
+        .join_all()
+        .await;
 }
 
 /// Applies the fault plan to the queue during one delivery. Returns the state of the event's claim after the gateway
 /// has given up.
-async fn queue_is_broken(kind: StoreKind, plan: Plan) -> Option<String> {
+async fn claim_state_after_queue_fault(kind: StoreKind, plan: Plan) -> Option<String> {
     let site = RemoteSite::new(kind).await.with_long_timeouts();
     let (node, proxies) = behind_proxies(&site, "").await;
     proxies.break_queue(plan.clone());
@@ -101,59 +105,59 @@ async fn queue_is_broken(kind: StoreKind, plan: Plan) -> Option<String> {
         running.expect("the metric") == 0
     })
     .await;
-    let state = site.state(node.directory.path(), "letters/l-1").await;
+    let state = site.claim_state(node.directory.path(), "letters/l-1").await;
     proxies.recover();
     node.deliver_until_accepted(&signed).await;
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     assert_eq!(messages.len(), 1, "{kind:?} {plan:?}");
     assert!(!messages[0].is_flagged(), "{kind:?} {plan:?}");
     state
 }
 
-async fn queue_is_down(kind: StoreKind) {
+async fn check_queue_outage(kind: StoreKind) {
     let rejection = Fault::aws(403, "AccessDenied");
-    let cut = Fault::CutAfter;
+    let cut_fault = Fault::CutAfter;
     let throttle = Fault::aws(400, "ThrottlingException");
     let nothing_sent = [rejection.clone(), throttle].map(Plan::always);
-    let perhaps_sent = [
-        Plan::always(cut.clone()),
+    let ambiguous_plans = [
+        Plan::always(cut_fault.clone()),
         Plan::always(Fault::Blackhole),
         Plan::always(Fault::aws(500, "InternalFailure")),
         // A rejected retry does not reveal whether the earlier attempt succeeded.
-        Plan::script([cut, rejection]),
+        Plan::script([cut_fault, rejection]),
     ];
-    let mut all = tokio::task::JoinSet::new();
+    let mut tasks = tokio::task::JoinSet::new();
     let plans = nothing_sent.map(|plan| (plan, None)).into_iter();
-    for (plan, state) in plans.chain(perhaps_sent.map(|plan| (plan, Some("processing")))) {
-        all.spawn(async move {
-            let found = queue_is_broken(kind, plan.clone()).await;
-            assert_eq!(found.as_deref(), state, "{kind:?} {plan:?}");
+    for (plan, state) in plans.chain(ambiguous_plans.map(|plan| (plan, Some("processing")))) {
+        tasks.spawn(async move {
+            let actual_state = claim_state_after_queue_fault(kind, plan.clone()).await;
+            assert_eq!(actual_state.as_deref(), state, "{kind:?} {plan:?}");
         });
     }
-    all.join_all().await;
+    tasks.join_all().await;
 }
 
 #[tokio::test]
 async fn without_the_queue_a_claim_is_released_only_where_nothing_can_have_been_sent() {
     let _exclusive = super::HEAVY_LOAD.lock().await;
-    every_kind(queue_is_down).join_all().await;
+    spawn_for_each_store(check_queue_outage).join_all().await;
 }
 
-async fn store_is_throttled(kind: StoreKind) {
+async fn check_throttled_store(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
     let (node, proxies) = behind_proxies(&site, "").await;
-    let busy = match kind {
+    let busy_fault = match kind {
         StoreKind::DynamoDb => Fault::aws(400, "ProvisionedThroughputExceededException"),
         _ => Fault::redis("LOADING Redis is loading the dataset in memory"),
     };
     // Two busy replies in a row must not fail the delivery.
-    proxies.break_store(Plan::script([busy.clone(), busy.clone()]));
+    proxies.break_store(Plan::script([busy_fault.clone(), busy_fault.clone()]));
     assert_eq!(
         node.deliver(&site.letter("l-1", "c-1")).await.status,
         202,
         "{kind:?}"
     );
-    proxies.break_store(Plan::always(busy));
+    proxies.break_store(Plan::always(busy_fault));
     let rejected = node.deliver(&site.letter("l-2", "c-1")).await;
     assert!(
         rejected.status == 503 && rejected.retry_after.is_some(),
@@ -162,17 +166,17 @@ async fn store_is_throttled(kind: StoreKind) {
     proxies.recover();
     node.deliver_until_accepted(&site.letter("l-2", "c-1"))
         .await;
-    assert_eq!(site.messages().await.len(), 2, "{kind:?}");
+    assert_eq!(site.drain_messages().await.len(), 2, "{kind:?}");
 }
 
 #[tokio::test]
 async fn a_throttled_claim_store_is_retried_and_then_deliveries_get_a_retry_response() {
-    every_kind(store_is_throttled).join_all().await;
+    spawn_for_each_store(check_throttled_store).join_all().await;
 }
 
 /// Starts a gateway with a broken backend. The gateway must report the problem, and must stop reporting it once the
 /// backend is fixed.
-async fn starts_during_outage(kind: StoreKind, breaks: fn(&Proxies)) {
+async fn assert_starts_during_outage(kind: StoreKind, breaks: fn(&Proxies)) {
     let site = RemoteSite::new(kind).await;
     let proxies = site.proxies().await;
     breaks(&proxies);
@@ -196,25 +200,27 @@ async fn starts_during_outage(kind: StoreKind, breaks: fn(&Proxies)) {
     assert_eq!(accepted.status, 202, "{kind:?}");
 }
 
-async fn backends_are_silent(kind: StoreKind) {
-    starts_during_outage(kind, |proxies| {
-        proxies.aws.set(Plan::always(Fault::Blackhole));
-        proxies.redis.set(Plan::always(Fault::Blackhole));
+async fn check_unresponsive_backends(kind: StoreKind) {
+    assert_starts_during_outage(kind, |proxies| {
+        proxies.aws.set_plan(Plan::always(Fault::Blackhole));
+        proxies.redis.set_plan(Plan::always(Fault::Blackhole));
     })
     .await;
 }
 
 #[tokio::test]
 async fn unresponsive_backends_block_neither_startup_nor_later_probes() {
-    every_kind(backends_are_silent).join_all().await;
+    spawn_for_each_store(check_unresponsive_backends)
+        .join_all()
+        .await;
 }
 
-async fn store_fails_its_probe(kind: StoreKind) {
-    starts_during_outage(kind, |proxies| {
-        let cut = Plan::always(Fault::CutBefore);
+async fn check_failed_store_probe(kind: StoreKind) {
+    assert_starts_during_outage(kind, |proxies| {
+        let cut_plan = Plan::always(Fault::CutBefore);
         match proxies.kind {
-            StoreKind::DynamoDb => proxies.break_store(cut),
-            _ => proxies.break_store(cut.for_operation("EVALSHA").for_operation("EVAL")),
+            StoreKind::DynamoDb => proxies.break_store(cut_plan),
+            _ => proxies.break_store(cut_plan.for_operation("EVALSHA").for_operation("EVAL")),
         }
     })
     .await;
@@ -222,21 +228,25 @@ async fn store_fails_its_probe(kind: StoreKind) {
 
 #[tokio::test]
 async fn a_disconnect_during_the_store_probe_does_not_prevent_startup() {
-    every_kind(store_fails_its_probe).join_all().await;
+    spawn_for_each_store(check_failed_store_probe)
+        .join_all()
+        .await;
 }
 
 /// The store grants a claim, but its response is lost. The retried claim must be recognized as belonging to the same
 /// delivery.
-async fn claim_response_is_lost(kind: StoreKind) {
+async fn check_lost_claim_response(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
     let (node, proxies) = behind_proxies(&site, "").await;
     proxies.break_store(Plan::script([Fault::CutAfter]));
     let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
-    assert_eq!(site.messages().await.len(), 1, "{kind:?}");
+    assert_eq!(site.drain_messages().await.len(), 1, "{kind:?}");
 }
 
 #[tokio::test]
 async fn a_delivery_still_owns_its_claim_after_a_lost_response() {
-    every_kind(claim_response_is_lost).join_all().await;
+    spawn_for_each_store(check_lost_claim_response)
+        .join_all()
+        .await;
 }

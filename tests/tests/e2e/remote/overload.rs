@@ -116,32 +116,36 @@ async fn send_burst(
         if !run.should_continue() {
             break;
         }
-        let known = rng
+        let duplicate_id = rng
             .choice(&herd.accepted)
             .filter(|_| rng.u8(0..4) == 0)
             .cloned();
-        let id = known
+        let id = duplicate_id
             .clone()
             .unwrap_or_else(|| format!("event-{number}-{event}"));
         let response = connection.deliver(&site.order(&id, &id)).await;
         let response = response.expect("nobody is cut off");
         let is_expected = match response.status {
-            202 => known.is_none(),
-            200 => known.is_some() && response.duplicate,
+            202 => duplicate_id.is_none(),
+            200 => duplicate_id.is_some() && response.duplicate,
             // A duplicate must never be rejected because of overload.
-            429 => known.is_none() && response.retry_after.is_some(),
+            429 => duplicate_id.is_none() && response.retry_after.is_some(),
             503 => response.retry_after.is_some(),
             _ => false,
         };
-        assert!(is_expected, "{id}, known {}: {response:?}", known.is_some());
-        let statuses = if known.is_some() {
+        assert!(
+            is_expected,
+            "{id}, known {}: {response:?}",
+            duplicate_id.is_some()
+        );
+        let statuses = if duplicate_id.is_some() {
             &mut herd.known
         } else {
             &mut herd.new
         };
         *statuses.entry(response.status).or_default() += 1;
         run.offered
-            .fetch_add(usize::from(known.is_none()), Ordering::Relaxed);
+            .fetch_add(usize::from(duplicate_id.is_none()), Ordering::Relaxed);
         if response.status == 202 {
             run.accepted.fetch_add(1, Ordering::Relaxed);
             herd.accepted.push(id);
@@ -165,38 +169,38 @@ async fn overload_gets_retry_responses_and_loses_no_acknowledged_event() {
             .with_long_timeouts(),
     );
     let node = site
-        .node_in(with_small_budget(&site, &site.direct()), "")
+        .node_in(with_small_budget(&site, &site.direct_endpoints()), "")
         .await;
     assert_eq!(node.deliver(&site.order("warm", "warm")).await.status, 202);
-    let before = node.gateway.memory().expect("its memory");
+    let memory_before = node.gateway.memory().expect("its memory");
     let run = Arc::new(Run {
         until: Instant::now() + Duration::from_secs(seconds),
         offered: AtomicUsize::new(0),
         accepted: AtomicUsize::new(0),
     });
     let consumer = tokio::spawn(consume(Arc::clone(&site), Arc::clone(&run)));
-    let mut all = JoinSet::new();
+    let mut tasks = JoinSet::new();
     for number in 0..CONNECTIONS {
         let site = Arc::clone(&site);
         let run = Arc::clone(&run);
-        all.spawn(send_burst(site, node.gateway.ingress, number, run));
+        tasks.spawn(send_burst(site, node.gateway.ingress, number, run));
     }
     let mut herd = BurstResult::default();
-    let mut max = before;
-    while !all.is_empty() {
-        if let Ok(Some(one)) = timeout(Duration::from_millis(50), all.join_next()).await {
+    let mut max = memory_before;
+    while !tasks.is_empty() {
+        if let Ok(Some(one)) = timeout(Duration::from_millis(50), tasks.join_next()).await {
             herd.add(one.unwrap_or_else(|panic| panic!("{panic}")));
         }
         max = max.max(node.gateway.memory().expect("its memory"));
     }
-    let additional = max - before;
+    let memory_growth = max - memory_before;
     eprintln!(
-        "{seconds} s: new {:?}, known {:?}, {additional} bytes more",
+        "{seconds} s: new {:?}, known {:?}, {memory_growth} bytes more",
         herd.new, herd.known
     );
-    let offered: usize = herd.new.values().sum();
+    let new_event_count: usize = herd.new.values().sum();
     assert!(
-        offered >= 10 * herd.accepted.len(),
+        new_event_count >= 10 * herd.accepted.len(),
         "no herd: {:?}",
         herd.new
     );
@@ -205,42 +209,42 @@ async fn overload_gets_retry_responses_and_loses_no_acknowledged_event() {
         "{:?}",
         herd.new
     );
-    let known: usize = herd.known.values().sum();
-    let recognised = herd.known.get(&200).copied().unwrap_or_default();
+    let duplicate_count: usize = herd.known.values().sum();
+    let detected_duplicates = herd.known.get(&200).copied().unwrap_or_default();
     assert!(
-        known > 0 && recognised * 10 >= known * 9,
+        duplicate_count > 0 && detected_duplicates * 10 >= duplicate_count * 9,
         "{:?}",
         herd.known
     );
     assert!(
-        additional < MAX_MEMORY_GROWTH,
-        "{additional} bytes more than before"
+        memory_growth < MAX_MEMORY_GROWTH,
+        "{memory_growth} bytes more than before"
     );
 
     let mut queued = consumer.await.expect("the consumer");
-    queued.extend(site.messages().await);
+    queued.extend(site.drain_messages().await);
     until("there is room again", async || {
         pressure(&node.gateway).await == "open"
     })
     .await;
-    let after = node.deliver(&site.order("after", "after")).await;
-    assert_eq!(after.status, 202, "{after:?}");
-    queued_once(
+    let later_response = node.deliver(&site.order("after", "after")).await;
+    assert_eq!(later_response.status, 202, "{later_response:?}");
+    assert_queued_once(
         &herd.accepted,
         queued.iter().map(|message| message.id.as_str()),
     );
 }
 
-fn queued_once<'a>(accepted: &[String], queued: impl Iterator<Item = &'a str>) {
+fn assert_queued_once<'a>(accepted: &[String], queued: impl Iterator<Item = &'a str>) {
     let mut times: HashMap<&str, usize> = HashMap::new();
     for id in queued {
         *times.entry(id).or_default() += 1;
     }
-    let lost: Vec<_> = accepted
+    let lost_ids: Vec<_> = accepted
         .iter()
         .filter(|id| !times.contains_key(id.as_str()))
         .collect();
-    assert!(lost.is_empty(), "lost: {lost:?}");
+    assert!(lost_ids.is_empty(), "lost: {lost_ids:?}");
     let duplicated: Vec<_> = times.iter().filter(|(_, times)| **times > 1).collect();
     assert!(duplicated.is_empty(), "doubled: {duplicated:?}");
 }
@@ -271,21 +275,21 @@ async fn until_accepted(site: &RemoteSite, to: SocketAddr, id: &str) -> bool {
 }
 
 /// Delivers all events concurrently until each gets a 2xx. Returns each id and whether its response marked a duplicate.
-async fn all_at_once(
+async fn deliver_concurrently(
     site: &Arc<RemoteSite>,
     to: SocketAddr,
     ids: &[String],
 ) -> Vec<(String, bool)> {
-    let mut all = JoinSet::new();
+    let mut tasks = JoinSet::new();
     for id in ids {
         let site = Arc::clone(site);
         let id = id.clone();
-        all.spawn(async move { (id.clone(), until_accepted(&site, to, &id).await) });
+        tasks.spawn(async move { (id.clone(), until_accepted(&site, to, &id).await) });
     }
-    all.join_all().await
+    tasks.join_all().await
 }
 
-async fn herd_after_an_outage(kind: StoreKind) {
+async fn check_burst_after_outage(kind: StoreKind) {
     let site = Arc::new(RemoteSite::at(kind, &AWS).await.with_long_timeouts());
     let proxies = site.proxies().await;
     // On a busy machine, slow sends would otherwise cause 429 before the outage begins.
@@ -298,57 +302,61 @@ async fn herd_after_an_outage(kind: StoreKind) {
         (0..EVENTS).map(|n| format!("{description}-{n}")).collect()
     };
     let settled = ids("settled");
-    let lapsed = ids("lapsed");
-    all_at_once(&site, node.gateway.ingress, &settled).await;
+    let lapsed_ids = ids("lapsed");
+    deliver_concurrently(&site, node.gateway.ingress, &settled).await;
 
     // Half of the sends now reach the queue, and the gateway cannot tell which.
     let outage = [(0.5, Fault::CutBefore), (0.5, Fault::CutAfter)];
     proxies.break_queue(Plan::random(7, outage));
-    let mut all = JoinSet::new();
-    for id in &lapsed {
+    let mut tasks = JoinSet::new();
+    for id in &lapsed_ids {
         let site = Arc::clone(&site);
-        let to = node.gateway.ingress;
+        let ingress = node.gateway.ingress;
         let id = id.clone();
-        all.spawn(async move {
-            super::site::deliver(to, &site.letter(&id, &id))
+        tasks.spawn(async move {
+            super::site::deliver(ingress, &site.letter(&id, &id))
                 .await
                 .status
         });
     }
-    let statuses = all.join_all().await;
+    let statuses = tasks.join_all().await;
     assert!(
         statuses.iter().all(|status| *status == 503),
         "{kind:?}: {statuses:?}"
     );
     node.gateway.kill().await.expect("it is killed");
 
-    let next = site.node(&site.direct(), "").await;
-    let before = next.gateway.memory().expect("its memory");
-    let both = || settled.iter().chain(&lapsed).cloned();
-    let everything: Vec<_> = (0..COPIES).flat_map(|_| both()).collect();
-    let responses = all_at_once(&site, next.gateway.ingress, &everything).await;
-    let additional = next
+    let next = site.node(&site.direct_endpoints(), "").await;
+    let memory_before = next.gateway.memory().expect("its memory");
+    let all_ids = || settled.iter().chain(&lapsed_ids).cloned();
+    let all_copies: Vec<_> = (0..COPIES).flat_map(|_| all_ids()).collect();
+    let responses = deliver_concurrently(&site, next.gateway.ingress, &all_copies).await;
+    let memory_growth = next
         .gateway
         .memory()
         .expect("its memory")
-        .saturating_sub(before);
+        .saturating_sub(memory_before);
     assert!(
-        additional < MAX_MEMORY_GROWTH,
-        "{kind:?}: {additional} bytes more than before"
+        memory_growth < MAX_MEMORY_GROWTH,
+        "{kind:?}: {memory_growth} bytes more than before"
     );
-    let firsts: Vec<_> = responses
+    let non_duplicates: Vec<_> = responses
         .iter()
         .filter(|(_, duplicate)| !duplicate)
         .collect();
-    let first_ids: HashSet<_> = firsts.iter().map(|(id, _)| id.as_str()).collect();
-    assert_eq!(firsts.len(), first_ids.len(), "{kind:?}: one 202 each");
+    let first_ids: HashSet<_> = non_duplicates.iter().map(|(id, _)| id.as_str()).collect();
+    assert_eq!(
+        non_duplicates.len(),
+        first_ids.len(),
+        "{kind:?}: one 202 each"
+    );
     assert!(
         first_ids.iter().all(|id| id.starts_with("lapsed")),
         "{kind:?}: {first_ids:?}"
     );
-    let queued = site.messages().await;
-    queued_once(
-        &everything,
+    let queued = site.drain_messages().await;
+    assert_queued_once(
+        &all_copies,
         queued.iter().map(|message| message.id.as_str()),
     );
     assert_eq!(queued.len(), 2 * EVENTS, "{kind:?}");
@@ -358,6 +366,6 @@ async fn herd_after_an_outage(kind: StoreKind) {
 async fn a_burst_after_an_outage_of_duplicates_and_lapsed_claims_is_queued_once() {
     let _exclusive = super::HEAVY_LOAD.lock().await;
     for kind in StoreKind::PROXIED {
-        herd_after_an_outage(kind).await;
+        check_burst_after_outage(kind).await;
     }
 }

@@ -8,7 +8,7 @@ use super::site::{RemoteSite, StoreKind};
 #[tokio::test]
 async fn senders_get_503_until_the_table_is_migrated() {
     let site = RemoteSite::new(StoreKind::Postgres).await;
-    let node = site.node(&site.direct(), "").await;
+    let node = site.node(&site.direct_endpoints(), "").await;
     let directory = node.directory.path();
     let sql = Postgres::shared().connect("postgres").await.unwrap();
     sql.query(&format!("DROP SCHEMA {} CASCADE", site.tenant()))
@@ -24,5 +24,5 @@ async fn senders_get_503_until_the_table_is_migrated() {
     assert_contains(&migrated, "was migrated from version 0");
     assert_eq!(node.deliver(&order).await.status, 202);
     assert_eq!(node.deliver(&order).await.status, 200);
-    assert_eq!(site.messages().await.len(), 1);
+    assert_eq!(site.drain_messages().await.len(), 1);
 }

@@ -105,21 +105,21 @@ impl Proxies {
         match self.kind {
             StoreKind::DynamoDb => self
                 .aws
-                .set(CALLS.into_iter().fold(plan, Plan::for_operation)),
-            StoreKind::Redis | StoreKind::RedisCluster => self.redis.set(plan),
+                .set_plan(CALLS.into_iter().fold(plan, Plan::for_operation)),
+            StoreKind::Redis | StoreKind::RedisCluster => self.redis.set_plan(plan),
             StoreKind::Postgres => panic!("PostgreSQL has no proxy"),
         }
     }
 
     /// Applies a fault plan to the sends to the queue.
     pub fn break_queue(&self, plan: Plan) {
-        self.aws.set(plan.for_operation("SendMessageBatch"));
+        self.aws.set_plan(plan.for_operation("SendMessageBatch"));
     }
 
     /// Stops injecting faults.
     pub fn recover(&self) {
-        self.aws.set(Plan::healthy());
-        self.redis.set(Plan::healthy());
+        self.aws.set_plan(Plan::healthy());
+        self.redis.set_plan(Plan::healthy());
     }
 }
 
@@ -186,7 +186,7 @@ impl RemoteSite {
             client: aws_sdk_sqs::Client::new(&shared),
             timers: "",
         };
-        let directory = site.directory(&site.direct(), "");
+        let directory = site.directory(&site.direct_endpoints(), "");
         let created = site.run(directory.path(), &["dev", "create-tables"]).await;
         assert_contains(&created, "dead-letter queue exist");
         site
@@ -201,7 +201,7 @@ impl RemoteSite {
     }
 
     /// Returns the backends' direct addresses, without proxies.
-    pub fn direct(&self) -> Endpoints {
+    pub fn direct_endpoints(&self) -> Endpoints {
         let redis = match self.kind {
             StoreKind::RedisCluster => cluster().url(),
             StoreKind::DynamoDb | StoreKind::Redis | StoreKind::Postgres => redis().url(),
@@ -246,16 +246,16 @@ impl RemoteSite {
             self.queue(),
             endpoints.aws
         );
-        let orders = setup::orders(&self.tenant(), "orders", "SECRET");
+        let orders = setup::orders_source(&self.tenant(), "orders", "SECRET");
         let orders = orders + "in_flight = \"take_over\"\n";
         let mut letters = letters::source(&self.tenant());
         if !self.timers.is_empty() {
             // Longer timeouts would change this default.
             letters += "in_flight = \"wait\"\n";
         }
-        let config = setup::head() + &backends + extra_config + &orders + &letters;
+        let config = setup::base_config() + &backends + extra_config + &orders + &letters;
 
-        let directory = setup::configured(&config);
+        let directory = setup::configured_directory(&config);
         letters::add_plugin(directory.path());
         directory
     }
@@ -325,7 +325,7 @@ impl RemoteSite {
     }
 
     /// Returns the state of an event's claim as `claims show` reports it, or `None` if there is no claim.
-    pub async fn state(&self, directory: &Path, event: &str) -> Option<String> {
+    pub async fn claim_state(&self, directory: &Path, event: &str) -> Option<String> {
         let event = format!("{}/{event}", self.tenant());
         let text = self
             .run(directory, &["claims", "show", "--json", &event])
@@ -336,15 +336,15 @@ impl RemoteSite {
     }
 
     /// Removes all messages from the queue and returns them in order.
-    pub async fn messages(&self) -> Vec<Message> {
-        let mut all = Vec::new();
+    pub async fn drain_messages(&self) -> Vec<Message> {
+        let mut all_messages = Vec::new();
         loop {
-            let some = self.receive_messages(10).await;
-            if some.is_empty() {
-                all.sort_by_key(|message: &Message| message.position);
-                return all;
+            let batch = self.receive_messages(10).await;
+            if batch.is_empty() {
+                all_messages.sort_by_key(|message: &Message| message.position);
+                return all_messages;
             }
-            all.extend(some);
+            all_messages.extend(batch);
         }
     }
 
@@ -371,11 +371,11 @@ impl RemoteSite {
         let delete = self.client.delete_message_batch().queue_url(self.queue());
         let deleted = delete.set_entries(Some(entries.collect())).send().await;
         deleted.expect("messages are deleted");
-        received.iter().map(read).collect()
+        received.iter().map(from_sqs_message).collect()
     }
 }
 
-fn read(message: &aws_sdk_sqs::types::Message) -> Message {
+fn from_sqs_message(message: &aws_sdk_sqs::types::Message) -> Message {
     let system = message.attributes.as_ref().expect("system attributes");
     let attributes: HashMap<&str, &str> = message
         .message_attributes

@@ -43,7 +43,7 @@ impl FailPoint {
 }
 
 /// Starts a gateway that suspends itself at `point`. Returns it with its proxies.
-async fn stopping(site: &RemoteSite, point: FailPoint) -> (Node, Proxies) {
+async fn node_suspending_at(site: &RemoteSite, point: FailPoint) -> (Node, Proxies) {
     let proxies = site.proxies().await;
     let failpoints = format!("{}=1*return(stop)", point.name());
     let node = site.node(&proxies.endpoints(), &failpoints).await;
@@ -53,22 +53,22 @@ async fn stopping(site: &RemoteSite, point: FailPoint) -> (Node, Proxies) {
     (node, proxies)
 }
 
-async fn stopped_past_its_lease(kind: StoreKind, point: FailPoint) {
+async fn check_suspended_past_lease(kind: StoreKind, point: FailPoint) {
     let site = RemoteSite::new(kind).await;
-    let (stale, proxies) = stopping(&site, point).await;
-    let other = site.node(&site.direct(), "").await;
+    let (stale, proxies) = node_suspending_at(&site, point).await;
+    let other_node = site.node(&site.direct_endpoints(), "").await;
     let signed = site.letter("l-1", "c-1");
     let first = tokio::spawn({
-        let to = stale.gateway.ingress;
+        let ingress = stale.gateway.ingress;
         let signed = signed.clone();
-        async move { deliver(to, &signed).await }
+        async move { deliver(ingress, &signed).await }
     });
     stale.gateway.until_suspended().await;
     let stopped = Moment::now();
     // The other gateway tells the provider to retry until the lease expires.
-    let takeover = other.deliver_until_accepted(&signed).await;
+    let takeover = other_node.deliver_until_accepted(&signed).await;
     until("the claim is settled", async || {
-        site.state(other.directory.path(), "letters/l-1")
+        site.claim_state(other_node.directory.path(), "letters/l-1")
             .await
             .as_deref()
             == Some("accepted")
@@ -76,10 +76,10 @@ async fn stopped_past_its_lease(kind: StoreKind, point: FailPoint) {
     .await;
 
     // Any send from now on is late. A zero-delay fault makes the proxy record it.
-    let late = Plan::always(Fault::Delay(Duration::ZERO));
-    proxies.break_queue(late);
-    let before = proxies.aws.fired().len();
-    let continued = Moment::now();
+    let delay_plan = Plan::always(Fault::Delay(Duration::ZERO));
+    proxies.break_queue(delay_plan);
+    let faults_before = proxies.aws.injected_faults().len();
+    let resumed_at = Moment::now();
     stale
         .gateway
         .signal(Signal::CONT)
@@ -102,31 +102,33 @@ async fn stopped_past_its_lease(kind: StoreKind, point: FailPoint) {
     .await;
     stale.gateway.stop().await;
     // The failure message shows all clocks, because a clock jump that changed the lease's length is not a gateway bug.
-    let sent = proxies.aws.fired();
+    let sent = proxies.aws.injected_faults();
     assert_eq!(
         sent.len(),
-        before,
-        "{kind:?} {point:?}: it sent late: {:#?}\nfound stopped at {stopped:?}\ncontinued at {continued:?}\n\
+        faults_before,
+        "{kind:?} {point:?}: it sent late: {:#?}\nfound stopped at {stopped:?}\ncontinued at {resumed_at:?}\n\
          now {:?}\nits first answer: {first:?}",
-        &sent[before..],
+        &sent[faults_before..],
         Moment::now()
     );
-    let state = site.state(other.directory.path(), "letters/l-1").await;
+    let state = site
+        .claim_state(other_node.directory.path(), "letters/l-1")
+        .await;
     assert_eq!(state.as_deref(), Some("accepted"), "{kind:?} {point:?}");
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     assert_eq!(messages.len(), 1, "{kind:?} {point:?}: {messages:?}");
     assert!(!messages[0].is_flagged(), "{kind:?} {point:?}");
 }
 
 #[tokio::test]
 async fn a_stopped_owner_sends_nothing_late_and_releases_nobody_elses_claim() {
-    let mut all = tokio::task::JoinSet::new();
+    let mut tasks = tokio::task::JoinSet::new();
     for kind in StoreKind::PROXIED {
         for point in FailPoint::ALL {
-            all.spawn(stopped_past_its_lease(kind, point));
+            tasks.spawn(check_suspended_past_lease(kind, point));
         }
     }
-    all.join_all().await;
+    tasks.join_all().await;
 }
 
 /// Slightly longer than the five-minute deduplication window of SQS.
@@ -136,7 +138,9 @@ const PAST_DEDUP_WINDOW: Duration = Duration::from_secs(302);
 /// message as a possible duplicate.
 async fn killed_then_taken_over_after_the_window(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let mut killed = site.node(&site.direct(), "after-send=return").await;
+    let mut killed = site
+        .node(&site.direct_endpoints(), "after-send=return")
+        .await;
     let signed = site.letter("l-1", "c-1");
     let mut connection = Connection::to(killed.gateway.ingress);
     assert!(
@@ -145,10 +149,10 @@ async fn killed_then_taken_over_after_the_window(kind: StoreKind) {
     );
     killed.gateway.wait().await.expect("it was killed");
     tokio::time::sleep(PAST_DEDUP_WINDOW).await;
-    let other = site.node(&site.direct(), "").await;
-    let takeover = other.deliver(&site.letter("l-1", "c-1")).await;
+    let other_node = site.node(&site.direct_endpoints(), "").await;
+    let takeover = other_node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(takeover.status, 202, "{kind:?}");
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     let flags: Vec<_> = messages
         .iter()
         .map(|message| (message.id.as_str(), message.is_flagged()))
@@ -160,15 +164,15 @@ async fn killed_then_taken_over_after_the_window(kind: StoreKind) {
 /// the only one.
 async fn stopped_for_longer_than_the_window(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let (stale, proxies) = stopping(&site, FailPoint::BeforeSend).await;
+    let (stale, proxies) = node_suspending_at(&site, FailPoint::BeforeSend).await;
     let first = tokio::spawn({
-        let to = stale.gateway.ingress;
+        let ingress = stale.gateway.ingress;
         let signed = site.letter("l-1", "c-1");
-        async move { Connection::to(to).deliver(&signed).await }
+        async move { Connection::to(ingress).deliver(&signed).await }
     });
     stale.gateway.until_suspended().await;
-    let other = site.node(&site.direct(), "").await;
-    let takeover = other
+    let other_node = site.node(&site.direct_endpoints(), "").await;
+    let takeover = other_node
         .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
     tokio::time::sleep(PAST_DEDUP_WINDOW).await;
@@ -178,27 +182,27 @@ async fn stopped_for_longer_than_the_window(kind: StoreKind) {
         .signal(Signal::CONT)
         .expect("the process is there");
     let _ = first.await;
-    let again = stale
+    let retry_response = stale
         .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
-    assert_eq!(again.body, takeover.body, "{kind:?}");
+    assert_eq!(retry_response.body, takeover.body, "{kind:?}");
     stale.gateway.stop().await;
     assert_eq!(
-        proxies.aws.fired(),
+        proxies.aws.injected_faults(),
         [],
         "{kind:?}: it sent after the window"
     );
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     assert_eq!(messages.len(), 1, "{kind:?}: {messages:?}");
 }
 
 #[tokio::test]
 #[ignore = "takes five minutes, the window of SQS: `make chaos`"]
 async fn after_the_window_a_second_message_is_flagged_and_a_stopped_owner_sends_none() {
-    let mut all = tokio::task::JoinSet::new();
+    let mut tasks = tokio::task::JoinSet::new();
     for kind in StoreKind::PROXIED {
-        all.spawn(killed_then_taken_over_after_the_window(kind));
-        all.spawn(stopped_for_longer_than_the_window(kind));
+        tasks.spawn(killed_then_taken_over_after_the_window(kind));
+        tasks.spawn(stopped_for_longer_than_the_window(kind));
     }
-    all.join_all().await;
+    tasks.join_all().await;
 }

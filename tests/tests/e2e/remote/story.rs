@@ -5,9 +5,9 @@ use hookgate_tests::poll::until;
 
 use super::site::{RemoteSite, StoreKind};
 
-async fn story(kind: StoreKind) {
+async fn check_event_lifecycle(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let node = site.node(&site.direct(), "").await;
+    let node = site.node(&site.direct_endpoints(), "").await;
     let directory = node.directory.path();
     let check = site.run(directory, &["check"]).await;
     assert!(
@@ -31,14 +31,14 @@ async fn story(kind: StoreKind) {
     );
 
     until("the claim is settled", async || {
-        site.state(directory, "letters/l-1").await.as_deref() == Some("accepted")
+        site.claim_state(directory, "letters/l-1").await.as_deref() == Some("accepted")
     })
     .await;
     let event = format!("{}/letters/l-1", site.tenant());
     let forgotten = site.run(directory, &["claims", "forget", &event]).await;
     assert!(forgotten.starts_with("Some(0)"), "{kind:?}: {forgotten}");
     assert_eq!(
-        site.state(directory, "letters/l-1").await.as_deref(),
+        site.claim_state(directory, "letters/l-1").await.as_deref(),
         Some("processing")
     );
     let second = node.deliver(&site.letter("l-1", "c-1")).await;
@@ -51,7 +51,7 @@ async fn story(kind: StoreKind) {
     );
     node.gateway.stop().await;
 
-    let messages = site.messages().await;
+    let messages = site.drain_messages().await;
     let reported: Vec<_> = messages
         .iter()
         .map(|message| {
@@ -78,6 +78,6 @@ async fn story(kind: StoreKind) {
 #[tokio::test]
 async fn an_event_is_delivered_deduplicated_forgotten_and_sent_again() {
     for kind in StoreKind::ALL {
-        story(kind).await;
+        check_event_lifecycle(kind).await;
     }
 }

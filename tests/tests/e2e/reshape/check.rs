@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn mistakes_are_reported_before_any_event_arrives() {
+async fn filter_and_template_mistakes_are_reported_before_any_event_arrives() {
     let site = AppSite::new(&[]).await;
     for (destination, route, expected) in [
         ("", "when = 'body.ref =='", "syntax"),
@@ -32,13 +32,13 @@ async fn mistakes_are_reported_before_any_event_arrives() {
         ("transform = 'redact'\ntransform_options = {}", "", "fields"),
         ("refetch.url = 'https://{{ body.server }}/'", "", "host"),
     ] {
-        site.configure(&[&routed("app", destination, route)]);
+        site.configure(&[&destination_with_route("app", destination, route)]);
         let (succeeded, report) = site.try_run("check --offline").await;
         assert!(!succeeded, "{destination}{route}: {report}");
         assert_contains(&report, expected);
     }
     site.configure(&[
-        &routed("app", "", ""),
+        &destination_with_route("app", "", ""),
         "[[routes]]\nwhen = 'body.test'\nto = []",
     ]);
     assert_contains(
@@ -48,13 +48,13 @@ async fn mistakes_are_reported_before_any_event_arrives() {
 }
 
 #[tokio::test]
-async fn a_call_that_always_fails_does_not_prevent_serving() {
+async fn a_template_call_that_always_fails_does_not_prevent_startup() {
     let template = "template.body = '[{{ body.n or event.typ.startswith() }}]'";
-    let site = AppSite::new(&[&routed("app", template, "")]).await;
+    let site = AppSite::new(&[&destination_with_route("app", template, "")]).await;
     let (succeeded, report) = site.try_run("check --offline").await;
     assert!(!succeeded, "{report}");
     assert_contains(&report, "did you mean `type`?");
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
-    assert_eq!(bodies(&received(&site, "app", 1).await), [json!([1])]);
+    assert_eq!(bodies(&until_received(&site, "app", 1).await), [json!([1])]);
 }

@@ -8,54 +8,64 @@ use hookgate_tests::cli;
 use hookgate_tests::worker::Worker;
 
 use super::*;
-use crate::payloads::LISTEN;
+use crate::payloads::QUEUE_LISTENER_CONFIG;
 use crate::payloads::events::status;
 use crate::remote::site::emulator;
 use crate::worker::create_table;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/failures.md");
-const SUBSCRIBE: &str = "type = 'hookgate.*'";
+const NOTIFICATION_ROUTE: &str = "type = 'hookgate.*'";
 const FAST_NOTIFY_SETTINGS: &str =
     "notify_after = '1s'\nbreaker_failures = 2\nbreaker_rest = '300ms'";
 
 /// Waits for `count` notifications, and asserts that no other follows within `notify_after` and one check for incidents.
-async fn exactly(site: &AppSite, name: &str, count: usize) -> Vec<Value> {
-    let expected = received(site, name, count).await;
-    let additional =
-        tokio::time::timeout(Duration::from_secs(3), received(site, name, count + 1)).await;
-    assert!(additional.is_err(), "{:?}", bodies(&requests(site, name)));
+async fn expect_notifications(site: &AppSite, name: &str, count: usize) -> Vec<Value> {
+    let expected = until_received(site, name, count).await;
+    let extra_notification = tokio::time::timeout(
+        Duration::from_secs(3),
+        until_received(site, name, count + 1),
+    )
+    .await;
+    assert!(
+        extra_notification.is_err(),
+        "{:?}",
+        bodies(&requests(site, name))
+    );
     bodies(&expected)
 }
 
-async fn next_attempt(server: &MockServer) {
-    let before = server.requests().len();
+async fn until_next_attempt(server: &MockServer) {
+    let requests_before = server.requests().len();
     until_within(STEP_TIMEOUT, "another attempt", async || {
-        server.requests().len() > before
+        server.requests().len() > requests_before
     })
     .await;
 }
 
 #[tokio::test]
 async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() {
-    let (server, response) = MockServer::switchable(503).await;
-    let pager = redirected(
-        blocks(GUIDE, "toml")[0],
+    let (server, response) = MockServer::with_switchable_status(503).await;
+    let pager = replace_guide_url(
+        code_blocks(GUIDE, "toml")[0],
         "https://events.pagerduty.com/v2/enqueue",
         "pager",
     );
-    let pager = replaced(&pager, "env:PAGERDUTY_KEY", "env:SECRET");
-    let app = served_by(&server, &routed("app", FAST_NOTIFY_SETTINGS, ""));
+    let pager = replace_text(&pager, "env:PAGERDUTY_KEY", "env:SECRET");
+    let app = point_at_server(
+        &server,
+        &destination_with_route("app", FAST_NOTIFY_SETTINGS, ""),
+    );
     let site = AppSite::new(&[QUICK_RETRIES, &pager, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
-    received(&site, "pager", 1).await;
+    until_received(&site, "pager", 1).await;
 
     gateway.terminate().await.unwrap();
     let _gateway = site.serve().await;
-    next_attempt(&server).await;
-    exactly(&site, "pager", 1).await;
+    until_next_attempt(&server).await;
+    expect_notifications(&site, "pager", 1).await;
     response.store(200, Ordering::SeqCst);
-    let alerts = exactly(&site, "pager", 2).await;
+    let alerts = expect_notifications(&site, "pager", 2).await;
     for (alert, action) in alerts.iter().zip(["trigger", "resolve"]) {
         assert_eq!(alert["event_action"], action);
         assert_eq!(alert["routing_key"], SECRET);
@@ -69,7 +79,7 @@ async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() 
 async fn has_failed(worker: &Worker) -> bool {
     const FAILURES: &str =
         "hookgate_worker_attempts_total{destination=\"app\",result=\"transient\"} ";
-    let page = worker.page("/metrics").await;
+    let page = worker.admin_page("/metrics").await;
     page.lines()
         .filter_map(|line| line.strip_prefix(FAILURES))
         .any(|count| count != "0")
@@ -77,12 +87,15 @@ async fn has_failed(worker: &Worker) -> bool {
 
 /// Runs an outage that two workers see. `account` is their account in the AWS emulator.
 async fn two_workers_notify_once(parking: &str, account: &str) {
-    let (server, response) = MockServer::switchable(503).await;
-    let app = served_by(&server, &routed("app", FAST_NOTIFY_SETTINGS, ""));
-    let ops = routed("ops", "", SUBSCRIBE);
+    let (server, response) = MockServer::with_switchable_status(503).await;
+    let app = point_at_server(
+        &server,
+        &destination_with_route("app", FAST_NOTIFY_SETTINGS, ""),
+    );
+    let ops = destination_with_route("ops", "", NOTIFICATION_ROUTE);
     let site = AppSite::new(&[
         QUICK_RETRIES,
-        LISTEN,
+        QUEUE_LISTENER_CONFIG,
         "worker.admin_listen = '127.0.0.1:0'",
         parking,
         &app,
@@ -108,12 +121,12 @@ async fn two_workers_notify_once(parking: &str, account: &str) {
                 .expect("both workers attempt an event")
                 .to_string();
             send(&gateway, &id, json!({ "id": id })).await;
-            next_attempt(&server).await;
+            until_next_attempt(&server).await;
         }
     }
-    exactly(&site, "ops", 1).await;
+    expect_notifications(&site, "ops", 1).await;
     response.store(200, Ordering::SeqCst);
-    let notifications = exactly(&site, "ops", 2).await;
+    let notifications = expect_notifications(&site, "ops", 2).await;
     for (notification, kind) in notifications.iter().zip(["failing", "recovered"]) {
         assert_eq!(notification["type"], format!("hookgate.destination.{kind}"));
         assert_eq!(notification["destination"], "app");
@@ -146,7 +159,7 @@ async fn two_workers_notify_once_with_dynamodb() {
 }
 
 /// Gives the destination and the route in `sections` to a tenant.
-fn owned_by(tenant: &str, sections: &str) -> String {
+fn sections_for_tenant(tenant: &str, sections: &str) -> String {
     sections
         .replace(
             "[destinations.",
@@ -158,17 +171,32 @@ fn owned_by(tenant: &str, sections: &str) -> String {
 #[tokio::test]
 async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     let rejecting = MockServer::with_status(422).await.unwrap();
-    let down = MockServer::with_status(503).await.unwrap();
+    let failing_server = MockServer::with_status(503).await.unwrap();
     let site = AppSite::new(&[
         QUICK_RETRIES,
-        &setup::orders("beta", "orders", "SECRET"),
-        &owned_by("acme", &served_by(&rejecting, &routed("app", "", ""))),
-        &owned_by("acme", &routed("acme", "", SUBSCRIBE)),
-        &owned_by("beta", &routed("beta", "", SUBSCRIBE)),
-        &redirected(blocks(GUIDE, "toml")[1], "env:SLACK_URL", "slack"),
-        &routed("archive", "", "type = '*'"),
-        &served_by(&rejecting, &routed("rejecting", "", SUBSCRIBE)),
-        &served_by(&down, &routed("down", FAST_NOTIFY_SETTINGS, SUBSCRIBE)),
+        &setup::orders_source("beta", "orders", "SECRET"),
+        &sections_for_tenant(
+            "acme",
+            &point_at_server(&rejecting, &destination_with_route("app", "", "")),
+        ),
+        &sections_for_tenant(
+            "acme",
+            &destination_with_route("acme", "", NOTIFICATION_ROUTE),
+        ),
+        &sections_for_tenant(
+            "beta",
+            &destination_with_route("beta", "", NOTIFICATION_ROUTE),
+        ),
+        &replace_guide_url(code_blocks(GUIDE, "toml")[1], "env:SLACK_URL", "slack"),
+        &destination_with_route("archive", "", "type = '*'"),
+        &point_at_server(
+            &rejecting,
+            &destination_with_route("rejecting", "", NOTIFICATION_ROUTE),
+        ),
+        &point_at_server(
+            &failing_server,
+            &destination_with_route("down", FAST_NOTIFY_SETTINGS, NOTIFICATION_ROUTE),
+        ),
     ])
     .await;
     let gateway = site.serve().await;
@@ -178,21 +206,24 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     for _ in 0..10 {
         assert_eq!(status(&gateway, &forged).await, Some(401));
     }
-    site.prints("parked show --destination rejecting", "422 Unprocessable")
+    site.until_prints("parked show --destination rejecting", "422 Unprocessable")
         .await;
-    next_attempt(&down).await;
-    for message in exactly(&site, "slack", 2).await {
+    until_next_attempt(&failing_server).await;
+    for message in expect_notifications(&site, "slack", 2).await {
         assert!(message["text"].is_string(), "{message}");
     }
     for (tenant, kind, field, value) in [
         ("acme", "hookgate.key.parked", "event_id", "a1"),
         ("beta", "hookgate.source.rejecting", "source", "orders"),
     ] {
-        let tenant_bodies = bodies(&received(&site, tenant, 1).await);
+        let tenant_bodies = bodies(&until_received(&site, tenant, 1).await);
         assert_eq!(tenant_bodies.len(), 1, "{tenant_bodies:?}");
         assert_eq!(tenant_bodies[0]["type"], kind);
         assert_eq!(tenant_bodies[0]["tenant"], tenant);
         assert_contains(tenant_bodies[0][field].as_str().unwrap(), value);
     }
-    assert_eq!(ids(&received(&site, "archive", 2).await), ["a1", "a2"]);
+    assert_eq!(
+        ids(&until_received(&site, "archive", 2).await),
+        ["a1", "a2"]
+    );
 }

@@ -7,42 +7,48 @@ use super::*;
 const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
 
 /// Returns a site whose destination `app` fetches `/ID` from `api`.
-async fn fetching_from(api: &MockServer, extra_config: &str) -> AppSite {
+async fn site_refetching_from(api: &MockServer, extra_config: &str) -> AppSite {
     let refetch = format!(
         "[destinations.app.refetch]\nurl = 'http://{}/{{{{ event.id }}}}'\nallow_private = true\n\
          breaker_rest = '200ms'\n{extra_config}",
         api.address
     );
-    AppSite::new(&[QUICK_RETRIES, &routed("app", &refetch, "")]).await
+    AppSite::new(&[QUICK_RETRIES, &destination_with_route("app", &refetch, "")]).await
 }
 
 #[tokio::test]
 async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
-    const FULL: &str = r#"{"id":"evt_123","data":{"developer_message_summary":"1 invalid event"}}"#;
-    let stripe = MockServer::start(|_| Some((200, FULL.into())))
+    const FULL_EVENT: &str =
+        r#"{"id":"evt_123","data":{"developer_message_summary":"1 invalid event"}}"#;
+    let stripe = MockServer::start(|_| Some((200, FULL_EVENT.into())))
         .await
         .unwrap();
-    let config = redirected(
-        blocks(GUIDE, "toml")[3],
+    let config = replace_guide_url(
+        code_blocks(GUIDE, "toml")[3],
         "https://app.example.com/stripe",
         "app",
     );
     let local = format!("allow_private = true\nurl = \"http://{}", stripe.address);
-    let site = AppSite::new(&[&replaced(&config, "url = \"https://api.stripe.com", &local)]).await;
+    let site = AppSite::new(&[&replace_text(
+        &config,
+        "url = \"https://api.stripe.com",
+        &local,
+    )])
+    .await;
     let mut command = site.command("serve");
     command
         .env("STRIPE_SECRET", SECRET)
         .env("STRIPE_AUTHORIZATION", "Bearer the-key-of-the-tests");
     let gateway = Gateway::launch(command, site.path()).await;
-    let thin = blocks(GUIDE, "json")[2];
+    let thin_event = code_blocks(GUIDE, "json")[2];
     accept(
         &gateway,
-        &sign::stripe("acme/stripe", SECRET, sign::now(), thin),
+        &sign::stripe("acme/stripe", SECRET, sign::now(), thin_event),
     )
     .await;
 
-    let delivered = received(&site, "app", 1).await.remove(0);
-    assert_eq!(delivered.body, FULL);
+    let delivered = until_received(&site, "app", 1).await.remove(0);
+    assert_eq!(delivered.body, FULL_EVENT);
     assert_eq!(delivered.header("ce-id"), "evt_123");
     assert_eq!(
         delivered.header("ce-type"),
@@ -51,7 +57,7 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
     assert_eq!(delivered.header("authorization"), "");
     let fetches = stripe.requests();
     assert_eq!(fetches.len(), 1);
-    assert_eq!(fetches[0].line(), "GET /v2/core/events/evt_123");
+    assert_eq!(fetches[0].request_line(), "GET /v2/core/events/evt_123");
     assert_eq!(
         fetches[0].header("authorization"),
         "Bearer the-key-of-the-tests"
@@ -61,11 +67,11 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
 
 #[tokio::test]
 async fn timeouts_open_the_breaker_of_the_refetch_and_events_wait() {
-    const OPEN: &str = "hookgate_worker_refetch_circuit_open{destination=\"app\"}";
+    const CIRCUIT_OPEN_METRIC: &str = "hookgate_worker_refetch_circuit_open{destination=\"app\"}";
     let responds = Arc::new(AtomicBool::new(false));
     let shared = Arc::clone(&responds);
     let api = MockServer::start(move |_| shared.load(Ordering::SeqCst).then(|| (200, "[]".into())));
-    let site = fetching_from(
+    let site = site_refetching_from(
         &api.await.unwrap(),
         "timeout = '500ms'\nbreaker_failures = 2",
     )
@@ -73,12 +79,12 @@ async fn timeouts_open_the_breaker_of_the_refetch_and_events_wait() {
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
     send(&gateway, "a2", json!({ "n": 2 })).await;
-    gateway.until_metric(OPEN, 1).await;
+    gateway.until_metric(CIRCUIT_OPEN_METRIC, 1).await;
     assert!(requests(&site, "app").is_empty());
 
     responds.store(true, Ordering::SeqCst);
-    assert_eq!(ids(&received(&site, "app", 2).await), ["a1", "a2"]);
-    gateway.until_metric(OPEN, 0).await;
+    assert_eq!(ids(&until_received(&site, "app", 2).await), ["a1", "a2"]);
+    gateway.until_metric(CIRCUIT_OPEN_METRIC, 0).await;
 }
 
 #[tokio::test]
@@ -92,18 +98,18 @@ async fn a_missing_resource_is_retried_and_a_gone_or_large_one_parks_at_once() {
         })
     });
     let api = api.await.unwrap();
-    let site = fetching_from(&api, "max_body = '4KiB'").await;
+    let site = site_refetching_from(&api, "max_body = '4KiB'").await;
     site.edit("retry = {", "retry = { attempts = 3,");
     let gateway = site.serve().await;
     for (id, attempts) in [("missing", 3), ("gone", 1), ("large", 1)] {
-        let before = api.requests().len();
+        let requests_before = api.requests().len();
         send(&gateway, id, json!({ "id": id })).await;
-        parked(&site, id, "the refetch failed:").await;
-        assert_eq!(api.requests().len() - before, attempts, "{id}");
+        until_parked(&site, id, "the refetch failed:").await;
+        assert_eq!(api.requests().len() - requests_before, attempts, "{id}");
     }
     // The API's 410 has not paused the destination.
     send(&gateway, "present", json!({})).await;
-    assert_eq!(ids(&received(&site, "app", 1).await), ["present"]);
+    assert_eq!(ids(&until_received(&site, "app", 1).await), ["present"]);
 }
 
 #[tokio::test]
@@ -115,9 +121,9 @@ async fn an_error_that_quotes_the_request_is_stored_without_its_credentials() {
         ))
     });
     let api = api.await.unwrap();
-    let site = fetching_from(&api, "secret_headers.x-key = 'env:SECRET'").await;
+    let site = site_refetching_from(&api, "secret_headers.x-key = 'env:SECRET'").await;
     site.edit("event.id }}", "event.id }}?key=0123456789abcdef");
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
-    parked(&site, "a1", "/a1?key=*** with ***").await;
+    until_parked(&site, "a1", "/a1?key=*** with ***").await;
 }

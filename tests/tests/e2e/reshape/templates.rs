@@ -11,7 +11,7 @@ use super::*;
 #[tokio::test]
 async fn large_form_and_gzip_bodies_are_filtered_and_rendered() {
     const NUMBER: &str = "123456789012345678901234567890";
-    let app = routed(
+    let app = destination_with_route(
         "app",
         "template.body = '[{{ body.value }}]'",
         "when = \"body.keep == 'yes'\"",
@@ -39,7 +39,7 @@ async fn large_form_and_gzip_bodies_are_filtered_and_rendered() {
         let gzip = event(&format!("a-gzip-{keep}"), &encoder.finish().unwrap());
         accept(&gateway, &with_header(gzip, "content-encoding", "gzip")).await;
     }
-    let rendered = received(&site, "app", 3).await;
+    let rendered = until_received(&site, "app", 3).await;
     assert_eq!(ids(&rendered), ["a-large-yes", "a-form-yes", "a-gzip-yes"]);
     assert_eq!(
         bodies(&rendered[..2]),
@@ -61,7 +61,7 @@ async fn event_text_cannot_inject_into_json_headers_or_the_path() {
 template.body = '{"value": {{ body.text }}, "text": "Hi {{ body.text | safe }}"}'
 template.path = '/items/{{ body.path }}?q={{ body.path }}'
 template.headers.x-note = '{{ body.note }}'"#;
-    let site = AppSite::new(&[&routed("app", TEMPLATE, "")]).await;
+    let site = AppSite::new(&[&destination_with_route("app", TEMPLATE, "")]).await;
     let gateway = site.serve().await;
     let text = "\", \"admin\": true, \"x\": \"\\\n{{ 7 * 7 }}";
     let path = "a/b?c=1&admin=1#%2F é";
@@ -71,7 +71,7 @@ template.headers.x-note = '{{ body.note }}'"#;
         json!({ "text": text, "path": path, "note": "a: b" }),
     )
     .await;
-    let rendered = received(&site, "app", 1).await;
+    let rendered = until_received(&site, "app", 1).await;
     assert_eq!(
         bodies(&rendered),
         [json!({ "value": text, "text": format!("Hi {text}") })]
@@ -94,7 +94,7 @@ template.headers.x-note = '{{ body.note }}'"#;
         ("e1", json!({ "note": "a" })),
     ] {
         send(&gateway, id, body).await;
-        parked(&site, id, "the template failed:").await;
+        until_parked(&site, id, "the template failed:").await;
     }
     let truncated = with_header(
         event("f1", b"{\"path\":"),
@@ -102,6 +102,6 @@ template.headers.x-note = '{{ body.note }}'"#;
         "application/json",
     );
     accept(&gateway, &truncated).await;
-    parked(&site, "f1", "not valid JSON").await;
+    until_parked(&site, "f1", "not valid JSON").await;
     assert_eq!(site.application.requests().len(), 1);
 }

@@ -9,8 +9,8 @@ const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
 
 #[tokio::test]
 async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read() {
-    let config = redirected(
-        blocks(GUIDE, "toml")[1],
+    let config = replace_guide_url(
+        code_blocks(GUIDE, "toml")[1],
         "https://analytics.example.com/events",
         "app",
     );
@@ -19,10 +19,10 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
     let body = |text: &str| json!({ "user": { "Email": text }, "data": [{ "card": text }], "card": "kept" });
     send(&gateway, "a1", body("confidential")).await;
     assert_eq!(
-        bodies(&received(&site, "app", 1).await),
+        bodies(&until_received(&site, "app", 1).await),
         [body("[redacted]")]
     );
-    site.prints("history show a1", "confidential").await;
+    site.until_prints("history show a1", "confidential").await;
 
     accept(
         &gateway,
@@ -33,10 +33,10 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
         ),
     )
     .await;
-    parked(&site, "a2", "the transform failed:").await;
+    until_parked(&site, "a2", "the transform failed:").await;
     assert_eq!(requests(&site, "app").len(), 1);
 
-    site.write("example.json", blocks(GUIDE, "json")[1]);
+    site.write("example.json", code_blocks(GUIDE, "json")[1]);
     site.run("plugin test redact --examples example.json").await;
 }
 
@@ -56,12 +56,12 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
         Some((status, String::new()))
     });
     let server = server.await.unwrap();
-    let config = redirected(
-        blocks(GUIDE, "toml")[2],
+    let config = replace_guide_url(
+        code_blocks(GUIDE, "toml")[2],
         "https://app.example.com/events",
         "app",
     );
-    let site = AppSite::new(&[QUICK_RETRIES, HISTORY, &served_by(&server, &config)]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, HISTORY, &point_at_server(&server, &config)]).await;
     let gateway = site.serve().await;
     let items = ["i0", "i1", "i2", "i3"].map(|id| json!({ "id": id, "kind": "opened" }));
     send(&gateway, "a1", json!({ "events": items })).await;
@@ -73,11 +73,11 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
     gateway.kill().await.unwrap();
     stage.store(1, Ordering::SeqCst);
     let gateway = site.serve().await;
-    parked(&site, "a1", "422 Unprocessable").await;
+    until_parked(&site, "a1", "422 Unprocessable").await;
     stage.store(2, Ordering::SeqCst);
     site.run("parked retry --all").await;
     send(&gateway, "a2", json!({ "events": [] })).await;
-    recorded(&site, "a2", "app", "filtered").await;
+    until_recorded(&site, "a2", "app", "filtered").await;
 
     // Only consecutive attempts with one key are merged, so starting again or changing a key would add an entry.
     let mut attempts = server.requests();
@@ -93,7 +93,11 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
 
 #[tokio::test]
 async fn a_crash_after_the_last_item_repeats_only_that_item() {
-    let site = AppSite::new(&[QUICK_RETRIES, &routed("app", "transform = 'split'", "")]).await;
+    let site = AppSite::new(&[
+        QUICK_RETRIES,
+        &destination_with_route("app", "transform = 'split'", ""),
+    ])
+    .await;
     let mut gateway = site.serve_with("after-drain=return").await;
     site.run("destinations pause app").await;
     send(&gateway, "a1", json!([0, 1, 2])).await;
@@ -107,11 +111,14 @@ async fn a_crash_after_the_last_item_repeats_only_that_item() {
     let gateway = site.serve().await;
     site.run("destinations resume app").await;
     send(&gateway, "a2", json!([3])).await;
-    assert_eq!(bodies(&received(&site, "app", 5).await), [0, 1, 2, 2, 3]);
+    assert_eq!(
+        bodies(&until_received(&site, "app", 5).await),
+        [0, 1, 2, 2, 3]
+    );
 }
 
 #[tokio::test]
-async fn each_item_has_its_own_attempts() {
+async fn each_item_of_a_split_event_has_its_own_attempt_count() {
     let count = AtomicU16::new(0);
     let server = MockServer::start(move |_| {
         Some((
@@ -120,11 +127,14 @@ async fn each_item_has_its_own_attempts() {
         ))
     });
     let server = server.await.unwrap();
-    let app = served_by(&server, &routed("app", "transform = 'split'", ""));
+    let app = point_at_server(
+        &server,
+        &destination_with_route("app", "transform = 'split'", ""),
+    );
     let site = AppSite::new(&["retry = { attempts = 2, first = '10ms' }", HISTORY, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!([0, 1, 2])).await;
-    recorded(&site, "a1", "app", "delivered").await;
+    until_recorded(&site, "a1", "app", "delivered").await;
     assert_eq!(bodies(&server.requests()), [0, 0, 1, 1, 2, 2]);
 }
 
@@ -139,15 +149,20 @@ async fn run_line(site: &AppSite, line: &str) {
 async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     // It splits an array, unless the event's id names a way to exceed a limit.
     const HOSTILE: &str = include_str!("hostile.rs.txt");
-    let site = AppSite::new(&[&routed("app", "transform = 'transforms/tidy.wasm'", "")]).await;
+    let site = AppSite::new(&[&destination_with_route(
+        "app",
+        "transform = 'transforms/tidy.wasm'",
+        "",
+    )])
+    .await;
     site.edit("plugins.watch = '0s'", "plugins.watch = '200ms'");
-    let lines: Vec<_> = blocks(GUIDE, "sh")[0].lines().collect();
+    let lines: Vec<_> = code_blocks(GUIDE, "sh")[0].lines().collect();
     for line in &lines {
         run_line(&site, line).await;
     }
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
-    received(&site, "app", 1).await;
+    until_received(&site, "app", 1).await;
 
     site.write("tidy/src/lib.rs", HOSTILE);
     run_line(&site, lines[1]).await;
@@ -160,7 +175,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     })
     .await;
     send(&gateway, "a2", json!([{ "n": 2 }, { "n": 3 }])).await;
-    received(&site, "app", 3).await;
+    until_received(&site, "app", 3).await;
     for (id, error) in [
         ("endless", "units of fuel"),
         ("memory", "bytes of memory"),
@@ -169,7 +184,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
         ("items", "10000 items"),
     ] {
         send(&gateway, id, json!([])).await;
-        parked(&site, id, error).await;
+        until_parked(&site, id, error).await;
     }
 
     site.write("transforms/tidy.wasm", "not a component");
@@ -182,7 +197,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     })
     .await;
     send(&gateway, "a3", json!([{ "n": 4 }, { "n": 5 }])).await;
-    let delivered = received(&site, "app", 5).await;
+    let delivered = until_received(&site, "app", 5).await;
     assert_eq!(
         bodies(&delivered[1..]),
         [2, 3, 4, 5].map(|n| json!({ "n": n }))
@@ -191,5 +206,8 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     // The stack of a new crate is enough for the deepest value that serde_json parses.
     let deeply_nested = (0..126).fold(json!(1), |inner, _| json!({ "a": inner }));
     send(&gateway, "a4", json!([deeply_nested])).await;
-    assert_eq!(bodies(&received(&site, "app", 6).await)[5], deeply_nested);
+    assert_eq!(
+        bodies(&until_received(&site, "app", 6).await)[5],
+        deeply_nested
+    );
 }

@@ -34,7 +34,7 @@ use serde_json::json;
 
 use super::*;
 
-const ADMIN: &str = "the-admin-token-of-the-tests";
+const ADMIN_TOKEN: &str = "the-admin-token-of-the-tests";
 
 /// The keys of `[api]`. More may be appended.
 const API: &str = "[api]\nlisten = '127.0.0.1:0'\nadmin_token = 'file:admin.key'\nencryption_keys = ['file:encryption.key']\n";
@@ -42,18 +42,18 @@ const API: &str = "[api]\nlisten = '127.0.0.1:0'\nadmin_token = 'file:admin.key'
 /// Creates a site whose file starts with [`API`].
 fn site_with(sections: &str) -> SingleSite {
     let site = SingleSite::new(&format!("{API}{sections}"));
-    site.write("admin.key", ADMIN);
+    site.write("admin.key", ADMIN_TOKEN);
     site.write("encryption.key", "the first encryption key of the tests");
     site
 }
 
 /// Returns the keys that put the control store in PostgreSQL.
-fn shared(url: &str) -> String {
+fn shared_store_config(url: &str) -> String {
     format!("database = 'main'\n[databases.main]\nurl = '{url}'\n")
 }
 
 /// Returns the sections that send all events to the global destination `archive`.
-fn global(application: &Application) -> String {
+fn global_destination_config(application: &Application) -> String {
     format!(
         "[destinations.archive]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['archive']\n",
         application.url
@@ -71,7 +71,7 @@ impl Client {
 
     /// Sends a request such as `GET tenants`, expects a status, and returns the body.
     async fn expect(self, line: &str, body: Value, status: u16) -> Value {
-        self.send(ADMIN, line, body.to_string().into(), status)
+        self.send(ADMIN_TOKEN, line, body.to_string().into(), status)
             .await
     }
 
@@ -111,12 +111,12 @@ impl Client {
         .await;
         self.create(&format!("{tenant}/routes/all"), json!({ "to": ["app"] }))
             .await;
-        self.create(&format!("{tenant}/sources/orders"), orders())
+        self.create(&format!("{tenant}/sources/orders"), orders_source())
             .await;
     }
 }
 
-fn orders() -> Value {
+fn orders_source() -> Value {
     json!({
         "plugin": "hmac",
         "secrets": { "secret": [SECRET] },
@@ -150,12 +150,12 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
         format!("http://{}/in/acme/orders", gateway.ingress)
     );
     send(&gateway, "acme", "a1").await;
-    first.receives(&["acme a1"]).await;
+    first.assert_receives(&["acme a1"]).await;
 
-    let mut moved = destination(&second);
-    moved["secret_headers"] = json!({ "x-key": "the key of the application" });
+    let mut changed_settings = destination(&second);
+    changed_settings["secret_headers"] = json!({ "x-key": "the key of the application" });
     client
-        .expect("PUT tenants/acme/destinations/app", moved, 200)
+        .expect("PUT tenants/acme/destinations/app", changed_settings, 200)
         .await;
     let rotation = json!({ "value": "the next secret of the provider", "overlap": "1h" });
     client
@@ -176,9 +176,9 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
     ] {
         assert_eq!(status(&gateway, "acme/orders", secret, id).await, expected);
     }
-    second.receives(&["acme a2", "acme a3"]).await;
+    second.assert_receives(&["acme a2", "acme a3"]).await;
     assert_eq!(
-        second.mock.latest().unwrap().0["x-key"],
+        second.mock.latest_request().unwrap().0["x-key"],
         "the key of the application"
     );
     site.expect("status", 0, "acme/orders").await;
@@ -195,11 +195,11 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a5").await, 404);
     assert!(
         !gateway
-            .page("/metrics")
+            .admin_page("/metrics")
             .await
             .contains("hookgate_deliveries_total{tenant=\"acme\"")
     );
-    for secret in [SECRET, ADMIN, "the key of the application"] {
+    for secret in [SECRET, ADMIN_TOKEN, "the key of the application"] {
         assert!(!site.log().contains(secret));
     }
 }
@@ -281,7 +281,7 @@ async fn api_errors_have_the_same_text_as_check() {
             .starts_with("secrets.secret: the secret cannot be a key"),
         "{weak}"
     );
-    let unrouted = client.create("acme/sources/orders", orders()).await;
+    let unrouted = client.create("acme/sources/orders", orders_source()).await;
     assert_contains(
         &unrouted["warnings"].to_string(),
         "no route matches this source",
@@ -317,7 +317,7 @@ async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
         .expect("PUT tenants/acme/routes/all", json!({ "to": [] }), 409)
         .await;
 
-    client.create("acme/sources/orders", orders()).await;
+    client.create("acme/sources/orders", orders_source()).await;
     client
         .expect("PUT tenants/acme/limits", json!({ "rate": "1/h" }), 200)
         .await;
@@ -333,7 +333,7 @@ async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
     client
         .expect("DELETE tenants/acme/sources/linear", json!({}), 204)
         .await;
-    client.create("acme/sources/orders", orders()).await;
+    client.create("acme/sources/orders", orders_source()).await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a2").await, 429);
-    assert_eq!(gateway.queued().await.len(), 1);
+    assert_eq!(gateway.queued_events().await.len(), 1);
 }

@@ -14,10 +14,10 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
     let application = Application::start().await;
     application.mock.reject("/acme/orders a1", 422);
     application.mock.reject("/t19/orders c1", 503);
-    let others: String = (0..20)
+    let other_tenants: String = (0..20)
         .map(|n| application.tenant(&format!("t{n}"), ""))
         .collect();
-    let site = SingleSite::new(&(application.tenant("acme", "") + &others));
+    let site = SingleSite::new(&(application.tenant("acme", "") + &other_tenants));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -72,7 +72,7 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
         assert_contains(&screen, part);
     }
 
-    let metrics = gateway.page("/metrics").await;
+    let metrics = gateway.admin_page("/metrics").await;
     assert_contains(&metrics, "hookgate_queue_");
     assert_contains(
         &metrics,
@@ -102,7 +102,7 @@ async fn parked_events_are_managed_while_serving_and_after_a_stop() {
         send(&gateway, "acme", id).await;
     }
     until_drained(&gateway).await;
-    site.logs("(`hookgate parked show`)").await;
+    site.until_logged("(`hookgate parked show`)").await;
     site.expect("parked replay --all", 1, "`hookgate parked show`")
         .await;
     site.configure(&format!(
@@ -119,7 +119,7 @@ async fn parked_events_are_managed_while_serving_and_after_a_stop() {
         .await;
     site.run("parked skip --key acme.orders.a", 0).await;
     let _gateway = site.serve().await;
-    application.receives(&["acme a2", "acme a3"]).await;
+    application.assert_receives(&["acme a2", "acme a3"]).await;
     site.expect("parked audit", 0, "skip").await;
     site.expect("destinations test acme/app", 0, "ok: 200")
         .await;
@@ -215,7 +215,7 @@ async fn a_second_worker_on_the_same_parking_store_is_rejected_with_the_reason()
         "second.toml",
         format!(
             "{}[store]\npath = 'other'\n{}",
-            setup::head(),
+            setup::base_config(),
             application.tenant("acme", "")
         ),
     );
@@ -229,7 +229,7 @@ async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking()
         "[databases.main]\nurl = '{}'\n[parking]\ndatabase = 'main'\n{}\
          [tenants.acme.destinations.inbox]\ndatabase = 'main'\n[[tenants.acme.routes]]\nto = ['inbox']\n",
         database.url,
-        setup::orders("acme", "orders", "SECRET")
+        setup::orders_source("acme", "orders", "SECRET")
     ));
     let report = site.run("check", 78).await;
     assert_contains(&report, "tenants.acme.destinations.inbox.database: ");

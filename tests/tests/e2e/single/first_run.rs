@@ -13,9 +13,9 @@ use super::*;
 async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant() {
     let directory = setup::directory();
     let application = Application::start().await;
-    let at = directory.path();
+    let work_dir = directory.path();
     let printed = run(
-        at,
+        work_dir,
         &format!(
             "init --provider Stripe --tenant shop --to {}",
             application.url
@@ -31,14 +31,14 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
     ] {
         assert_contains(&printed, part);
     }
-    assert!(!at.join("worker.key").exists());
-    let mut text = fs::read_to_string(at.join("hookgate.toml")).unwrap();
+    assert!(!work_dir.join("worker.key").exists());
+    let mut text = fs::read_to_string(work_dir.join("hookgate.toml")).unwrap();
     for port in [":8080\"", ":8081\"", ":8082\""] {
         text = text.replace(port, &format!(":{}\"", setup::port()));
     }
     text = text.replace("\"compiled\"", &format!("{:?}", setup::PLUGIN_CACHE));
-    fs::write(at.join("hookgate.toml"), &text).unwrap();
-    let report = run(at, "check", 0).await;
+    fs::write(work_dir.join("hookgate.toml"), &text).unwrap();
+    let report = run(work_dir, "check", 0).await;
     // On some machines, the test's directory is in memory or in a container.
     let is_temporary = report.contains("does not outlive its container");
     assert_contains(
@@ -50,25 +50,25 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
         },
     );
     fs::write(
-        at.join("hookgate.toml"),
-        text + &setup::orders("other", "orders", "SECRET"),
+        work_dir.join("hookgate.toml"),
+        text + &setup::orders_source("other", "orders", "SECRET"),
     )
     .unwrap();
     assert_contains(
-        &run(at, "check", 0).await,
+        &run(work_dir, "check", 0).await,
         "tenants.other.sources.orders: no route matches this source",
     );
 
-    let gateway = Gateway::serve(at, &ENVIRONMENT).await;
+    let gateway = Gateway::serve(work_dir, &ENVIRONMENT).await;
     send(&gateway, "other", "a1").await;
-    run(at, "send shop/stripe", 0).await;
+    run(work_dir, "send shop/stripe", 0).await;
     until_drained(&gateway).await;
     assert_eq!(application.mock.calls(), 1);
-    let (headers, _) = application.mock.latest().unwrap();
+    let (headers, _) = application.mock.latest_request().unwrap();
     assert_eq!(headers["ce-source"], "/shop/stripe");
     assert!(headers.contains_key("webhook-signature"));
     assert_contains(
-        &run(at, "parked show", 0).await,
+        &run(work_dir, "parked show", 0).await,
         "no route matches this event",
     );
 }
@@ -123,17 +123,18 @@ fn providers_without_required_input() -> Vec<Manifest> {
 /// Puts the sources that `init` writes for the providers into one file, so that one `check` covers them.
 async fn init_and_check(providers: Vec<Manifest>) {
     let directory = setup::directory();
-    let at = directory.path();
-    let mut all = setup::head().replace("directory = \"plugins\"\n", "");
+    let work_dir = directory.path();
+    let mut combined_config = setup::base_config().replace("directory = \"plugins\"\n", "");
     for Manifest { name, .. } in providers {
         let url = format!("https://hooks.example.com/in/acme/{name}");
         let command = format!("init --provider {name} --public-url {url} --config {name}.toml");
-        run(at, &command, 0).await;
-        let text = fs::read_to_string(at.join(format!("{name}.toml"))).expect("a configuration");
-        all += &text[text.find("[tenants.").expect("a tenant")..];
+        run(work_dir, &command, 0).await;
+        let text =
+            fs::read_to_string(work_dir.join(format!("{name}.toml"))).expect("a configuration");
+        combined_config += &text[text.find("[tenants.").expect("a tenant")..];
     }
-    fs::write(at.join("hookgate.toml"), all).expect("the file is written");
-    run(at, "check --offline", 0).await;
+    fs::write(work_dir.join("hookgate.toml"), combined_config).expect("the file is written");
+    run(work_dir, "check --offline", 0).await;
 }
 
 #[tokio::test]

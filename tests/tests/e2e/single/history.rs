@@ -17,7 +17,7 @@ use super::*;
 
 pub(super) const SQLITE: &str = "[history]\n";
 
-pub(super) fn in_postgres(url: &str) -> String {
+pub(super) fn postgres_history_config(url: &str) -> String {
     format!("[history]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
 }
 
@@ -47,9 +47,12 @@ impl SingleSite {
         .await;
     }
 
-    pub(super) async fn outline(&self, id: &str) -> String {
-        let shown = self.json(&format!("history show {id}")).await;
-        let entries = shown["timelines"][0]["entries"].as_array().unwrap().iter();
+    pub(super) async fn timeline_outline(&self, id: &str) -> String {
+        let show_output = self.json(&format!("history show {id}")).await;
+        let entries = show_output["timelines"][0]["entries"]
+            .as_array()
+            .unwrap()
+            .iter();
         entries
             .map(|entry| entry["what"].as_str().unwrap())
             .collect::<Vec<_>>()
@@ -58,7 +61,7 @@ impl SingleSite {
 }
 
 /// Waits until the store keeps up again, and asserts that a search warns of a gap.
-async fn recovers_with_a_gap(site: &SingleSite, gateway: &Gateway) {
+async fn assert_recovers_with_gap(site: &SingleSite, gateway: &Gateway) {
     until("the store keeps up", async || {
         gateway.metric("hookgate_history_behind").await.unwrap() == 0
     })
@@ -70,7 +73,7 @@ async fn recovers_with_a_gap(site: &SingleSite, gateway: &Gateway) {
 #[tokio::test]
 async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
     let database = Postgres::shared().database().await.unwrap();
-    for history in [SQLITE.to_owned(), in_postgres(&database.url)] {
+    for history in [SQLITE.to_owned(), postgres_history_config(&database.url)] {
         let application = Application::start().await;
         application.mock.reject_if(|body| {
             body.starts_with(br#"{"id":"a1""#)
@@ -109,14 +112,17 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         gateway.until_dequeued().await;
         gateway.kill().await.unwrap();
         assert_eq!(
-            site.outline("a1").await,
+            site.timeline_outline("a1").await,
             "received queued failed parked duplicate delivered"
         );
         assert_eq!(
-            site.outline("a2").await,
+            site.timeline_outline("a2").await,
             "received queued waiting delivered"
         );
-        assert_eq!(site.outline("d1").await, "received queued delivered");
+        assert_eq!(
+            site.timeline_outline("d1").await,
+            "received queued delivered"
+        );
         let text = site.run("history show a1", 0).await;
         for part in [
             "state     delivered",
@@ -215,7 +221,7 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
         "\x1b]0;title\x07"
     );
     for id in ["binary", "text", "private", "token"] {
-        let shown = site.run(&format!("history show {id}"), 0).await
+        let show_output = site.run(&format!("history show {id}"), 0).await
             + &site.run(&format!("history show {id} --json"), 0).await;
         for hidden in [
             "\x1b",
@@ -227,14 +233,14 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
             &signature(bodies[0].1),
             &signature(bodies[1].1),
         ] {
-            assert!(!shown.contains(hidden), "{hidden:?} in {shown}");
+            assert!(!show_output.contains(hidden), "{hidden:?} in {show_output}");
         }
     }
 }
 
 #[tokio::test]
 async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
-    let site = SingleSite::new(&(setup::orders("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(&(setup::orders_source("acme", "orders", "SECRET") + SQLITE));
     let gateway = site.serve().await;
     for n in 0..100 {
         let webhook = setup::order("acme/orders", "not the secret", &n.to_string(), "a", "");
@@ -260,7 +266,7 @@ async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
     let id = unknown["delivery"].as_str().unwrap();
     site.expect(&format!("rejects show {id}"), 0, "/in/acme/unknown")
         .await;
-    assert_eq!(site.outline(id).await, "rejected");
+    assert_eq!(site.timeline_outline(id).await, "rejected");
     site.expect("rejects list --source acme/nothing", 1, "no such source")
         .await;
 }
@@ -269,17 +275,17 @@ async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
 async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reported() {
     let server = Postgres::start("", &[]).unwrap();
     let application = Application::start().await;
-    let spare = Postgres::shared().database().await.unwrap();
+    let spare_database = Postgres::shared().database().await.unwrap();
     let cases = [
         (
-            in_postgres(&server.url("postgres")),
-            in_postgres(&spare.url),
+            postgres_history_config(&server.url("postgres")),
+            postgres_history_config(&spare_database.url),
         ),
         (
             "[history]\npath = 'hookgate.toml/history'\n".to_owned(),
             SQLITE.to_owned(),
         ),
-        (in_postgres("env:UNSET"), SQLITE.to_owned()),
+        (postgres_history_config("env:UNSET"), SQLITE.to_owned()),
     ];
     server.crash().unwrap();
     let mut expected = Vec::new();
@@ -302,14 +308,14 @@ async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reporte
             send(&gateway, "acme", id).await;
         }
         expected.extend(["acme a1", "acme a2"]);
-        application.receives(&expected).await;
+        application.assert_receives(&expected).await;
         gateway.until_dequeued().await;
-        site.logs("the history cannot be written").await;
+        site.until_logged("the history cannot be written").await;
         gateway.assert_metric("hookgate_history_behind", 1).await;
 
         assert!(site.reload(&gateway, &(tenant + &repaired)).await);
         site.until_found("--state delivered", &["a1", "a2"]).await;
-        recovers_with_a_gap(&site, &gateway).await;
+        assert_recovers_with_gap(&site, &gateway).await;
         assert!(
             !site
                 .run("history search --until 1h", 0)
@@ -326,7 +332,7 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
     let listener = format!(
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );
-    let gateway_only = setup::orders("acme", "orders", "SECRET") + &listener;
+    let gateway_only = setup::orders_source("acme", "orders", "SECRET") + &listener;
     let site = SingleSite::new(&gateway_only);
     site.expect("history search", 78, "add a [history] section")
         .await;
@@ -351,7 +357,7 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
 
 #[tokio::test]
 async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
-    let site = SingleSite::new(&(setup::orders("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(&(setup::orders_source("acme", "orders", "SECRET") + SQLITE));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -376,16 +382,16 @@ async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
         );
         send(&gateway, "acme", next).await;
     }
-    let all = ["a1", "a2", "a3", "a4", "a5"];
-    site.until_found("", &all).await;
+    let all_ids = ["a1", "a2", "a3", "a4", "a5"];
+    site.until_found("", &all_ids).await;
     site.expect("backup copy", 0, "history: 5 events").await;
     site.configure("[history]\npath = 'copy/history'\n");
-    assert_eq!(site.search_ids("").await, all);
+    assert_eq!(site.search_ids("").await, all_ids);
 }
 
 #[tokio::test]
 async fn check_names_mistakes_in_the_settings() {
-    let source = setup::orders("acme", "orders", "SECRET");
+    let source = setup::orders_source("acme", "orders", "SECRET");
     for (extra_config, code, part) in [
         (
             "search = ['customer']\n[history]",

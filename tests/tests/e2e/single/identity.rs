@@ -7,7 +7,7 @@ use hookgate_tests::worker::Worker;
 
 use super::*;
 
-const LOST: &str = "is missing or empty";
+const LOST_STORE_ERROR: &str = "is missing or empty";
 
 /// Leaves these events in the backlog of a paused destination, and stops.
 async fn fill_backlog(site: &SingleSite, ids: &[&str]) {
@@ -21,12 +21,12 @@ async fn fill_backlog(site: &SingleSite, ids: &[&str]) {
 }
 
 /// Adds the event `a9` to whatever waits, and expects the application to receive these events.
-async fn delivers(site: &SingleSite, application: &Application, expected: &[&str]) {
+async fn assert_delivers(site: &SingleSite, application: &Application, expected: &[&str]) {
     let gateway = site.serve().await;
     send(&gateway, "acme", "a9").await;
     gateway.until_dequeued().await;
     site.run("destinations resume acme/app", 0).await;
-    application.receives(expected).await;
+    application.assert_receives(expected).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -62,13 +62,13 @@ async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_
         fill_backlog(&site, &[id]).await;
         lose(&site);
         site.run("stores accept-loss queue", 0).await;
-        site.expect("parked list", code, LOST).await;
+        site.expect("parked list", code, LOST_STORE_ERROR).await;
         for command in ["backup copy", "migrate --revert"] {
-            site.expect(command, 1, LOST).await;
+            site.expect(command, 1, LOST_STORE_ERROR).await;
         }
-        accept_loss(&site, "parking", LOST).await;
+        accept_loss(&site, "parking", LOST_STORE_ERROR).await;
     }
-    delivers(&site, &application, &["acme a9"]).await;
+    assert_delivers(&site, &application, &["acme a9"]).await;
 }
 
 #[tokio::test]
@@ -78,12 +78,12 @@ async fn new_events_follow_the_backlog_after_the_loss_of_the_queue() {
     fill_backlog(&site, &["a1", "a2"]).await;
     remove(&site, "data");
     site.run("stores accept-loss parking", 0).await;
-    accept_loss(&site, "queue", LOST).await;
+    accept_loss(&site, "queue", LOST_STORE_ERROR).await;
     fill_backlog(&site, &["a3"]).await;
     site.write("data/segments/CHECKPOINT", "");
     site.expect("stores accept-loss queue", 0, "data/lost-")
         .await;
-    delivers(
+    assert_delivers(
         &site,
         &application,
         &["acme a1", "acme a2", "acme a3", "acme a9"],
@@ -101,7 +101,7 @@ async fn a_foreign_parking_file_is_used_only_on_request() {
     );
     replace(&site, "parking", other.path());
     accept_loss(&site, "parking", "belongs to another queue").await;
-    delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
+    assert_delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
 }
 
 #[tokio::test]
@@ -122,17 +122,17 @@ async fn backups_carry_the_identity_and_an_older_copy_is_logged_and_used() {
 
     replace(&site, "data", &site.path().join("running"));
     site.expect("check", 0, "the embedded queue is older").await;
-    delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
-    site.logs("the embedded queue is older").await;
+    assert_delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
+    site.until_logged("the embedded queue is older").await;
 
     replace(&site, "parking", &site.path().join("running"));
     fill_backlog(&site, &[]).await;
-    site.logs("the parking store was restored from an older copy")
+    site.until_logged("the parking store was restored from an older copy")
         .await;
 
     site.write("data/IDENTITY", "damaged");
     fill_backlog(&site, &[]).await;
-    site.logs("IDENTITY in data is damaged").await;
+    site.until_logged("IDENTITY in data is damaged").await;
     assert!(!site.run("check", 0).await.contains("warning"));
 }
 
@@ -144,19 +144,19 @@ async fn a_lost_history_and_payload_directory_are_reported_and_delivery_continue
         "[history]\n[payloads]\ndirectory = 'payloads'\n{tenant}"
     ));
     fill_backlog(&site, &[]).await;
-    assert!(!site.run("check", 0).await.contains(LOST));
+    assert!(!site.run("check", 0).await.contains(LOST_STORE_ERROR));
     remove(&site, "history");
     remove(&site, "payloads");
-    let checked = site.run("check", 0).await;
-    delivers(&site, &application, &["acme a9"]).await;
-    for text in [checked, site.log()] {
-        assert_contains(&text, &format!("history {LOST}"));
-        assert_contains(&text, &format!("payloads {LOST}"));
+    let check_output = site.run("check", 0).await;
+    assert_delivers(&site, &application, &["acme a9"]).await;
+    for text in [check_output, site.log()] {
+        assert_contains(&text, &format!("history {LOST_STORE_ERROR}"));
+        assert_contains(&text, &format!("payloads {LOST_STORE_ERROR}"));
     }
     site.write("history/STORE-ID", "another");
-    let checked = site.run("check", 0).await;
-    assert_contains(&checked, "history is not the one");
-    assert!(!checked.contains(LOST));
+    let check_output = site.run("check", 0).await;
+    assert_contains(&check_output, "history is not the one");
+    assert!(!check_output.contains(LOST_STORE_ERROR));
 }
 
 #[tokio::test]
@@ -174,13 +174,14 @@ async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
         command.args(["serve", "--role", role]).envs(ENVIRONMENT);
         command
     };
-    let checked = site.run("check --offline --role worker", 0).await;
-    assert_contains(&checked, "the parking store is on this machine");
-    assert_contains(&checked, "the history is on this machine");
+    let check_output = site.run("check --offline --role worker", 0).await;
+    assert_contains(&check_output, "the parking store is on this machine");
+    assert_contains(&check_output, "the history is on this machine");
 
     fill_backlog(&site, &["a1", "a2"]).await;
     remove(&site, "data");
-    site.expect("serve --role gateway", 1, LOST).await;
+    site.expect("serve --role gateway", 1, LOST_STORE_ERROR)
+        .await;
     site.run("stores accept-loss queue", 0).await;
     let worker = Worker::spawn(role("worker"), site.path()).await.unwrap();
     let gateway = Gateway::launch(role("gateway"), site.path()).await;
@@ -188,17 +189,19 @@ async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
     gateway.until_dequeued().await;
     site.run("destinations resume acme/app", 0).await;
     application
-        .receives(&["acme a1", "acme a2", "acme a3"])
+        .assert_receives(&["acme a1", "acme a2", "acme a3"])
         .await;
     gateway.terminate().await.unwrap();
     fs::rename(site.path().join("data"), site.path().join("moved")).unwrap();
-    site.expect("serve --role gateway", 1, LOST).await;
+    site.expect("serve --role gateway", 1, LOST_STORE_ERROR)
+        .await;
     fs::rename(site.path().join("moved"), site.path().join("data")).unwrap();
     worker.terminate().await.unwrap();
 
     remove(&site, "parking");
     let _gateway = Gateway::launch(role("gateway"), site.path()).await;
-    site.expect("serve --role worker", 1, LOST).await;
+    site.expect("serve --role worker", 1, LOST_STORE_ERROR)
+        .await;
 }
 
 mod in_postgres {
@@ -249,7 +252,7 @@ mod in_postgres {
                 tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
             }
         });
-        second.logs("belongs to another queue").await;
+        second.until_logged("belongs to another queue").await;
         assert_eq!(gateway.wait().await.unwrap().code(), Some(1));
     }
 
@@ -267,13 +270,14 @@ mod in_postgres {
         ] {
             fill_backlog(&site, &[]).await;
             database.query(loss).await;
-            site.expect("serve", 1, LOST).await;
-            site.expect("migrate", 1, LOST).await;
+            site.expect("serve", 1, LOST_STORE_ERROR).await;
+            site.expect("migrate", 1, LOST_STORE_ERROR).await;
             site.run("stores accept-loss parking", 0).await;
             site.run("migrate", 0).await;
         }
-        site.logs("the parking store has changed from a file").await;
-        delivers(&site, &application, &["acme a9"]).await;
+        site.until_logged("the parking store has changed from a file")
+            .await;
+        assert_delivers(&site, &application, &["acme a9"]).await;
 
         let unreachable = format!("postgres://hookgate@127.0.0.1:{}/main", setup::port());
         site.configure(&sections(&unreachable, &application));

@@ -41,7 +41,7 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
         let gateway = site.serve().await;
         assert_eq!(send_distinct(&gateway, "acme", ids()).await, [202; EVENTS]);
         send(&gateway, "beta", "b1").await;
-        healthy.receives(&["beta b1"]).await;
+        healthy.assert_receives(&["beta b1"]).await;
         gateway.until_dequeued().await;
         site.expect(
             "destinations list",
@@ -68,24 +68,24 @@ async fn a_changed_route_moves_the_backlog_in_order() {
     let old = Application::start().await;
     let new = Application::start().await;
     old.mock.reject("/acme/orders a1", 410);
-    let both = format!(
+    let two_destinations = format!(
         "{}[tenants.acme.destinations.new]\nurl = '{}'\nallow_private = true\n\
          [[tenants.acme.routes]]\ntype = 'unused'\nto = ['app', 'new']\n",
         old.tenant("acme", ""),
         new.url
     );
-    let site = SingleSite::new(&both);
+    let site = SingleSite::new(&two_destinations);
     let gateway = site.serve().await;
     for id in ["a1", "a2", "a3"] {
         send(&gateway, "acme", id).await;
     }
     gateway.until_dequeued().await;
     assert!(
-        site.reload(&gateway, &both.replace("['app']", "['new']"))
+        site.reload(&gateway, &two_destinations.replace("['app']", "['new']"))
             .await
     );
     send(&gateway, "acme", "a4").await;
-    new.receives(&["acme a1", "acme a2", "acme a3", "acme a4"])
+    new.assert_receives(&["acme a1", "acme a2", "acme a3", "acme a4"])
         .await;
     until_drained(&gateway).await;
     assert_eq!(old.mock.calls(), 0);

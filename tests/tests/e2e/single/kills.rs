@@ -61,11 +61,11 @@ async fn crash_repeatedly(seed: u64) {
     let sent = load.finish().await;
     until_drained(&gateway).await;
     let effects = application.mock.effects();
-    let called = application.mock.called();
+    let received_events = application.mock.accepted_events();
     for sent in &sent {
         assert_eq!(&filter_by_key(&effects, sent), sent, "seed {seed}");
         // A repeated request must not follow a later event of its key.
-        let mut requests = filter_by_key(&called, sent);
+        let mut requests = filter_by_key(&received_events, sent);
         requests.dedup();
         assert_eq!(&requests, sent, "seed {seed}");
     }
@@ -105,6 +105,9 @@ async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
     let sent = load.finish().await;
     until_drained(&gateway).await;
     for sent in &sent {
-        assert_eq!(&filter_by_key(&application.mock.called(), sent), sent);
+        assert_eq!(
+            &filter_by_key(&application.mock.accepted_events(), sent),
+            sent
+        );
     }
 }

@@ -9,7 +9,8 @@ async fn statuses(gateway: &Gateway, tenant: &str, ids: &[&str]) -> Vec<u16> {
 }
 
 fn two_tenants() -> String {
-    setup::orders("acme", "orders", "SECRET") + &setup::orders("beta", "orders", "SECRET")
+    setup::orders_source("acme", "orders", "SECRET")
+        + &setup::orders_source("beta", "orders", "SECRET")
 }
 
 #[tokio::test]
@@ -86,12 +87,14 @@ async fn a_full_backlog_rejects_only_that_tenants_new_events_until_it_drains() {
     let gateway = site.serve().await;
     site.run("destinations pause acme/app", 0).await;
     assert_eq!(statuses(&gateway, "acme", &["a", "b", "c"]).await, [202; 3]);
-    site.logs("a tenant has reached `max_backlog`").await;
+    site.until_logged("a tenant has reached `max_backlog`")
+        .await;
     assert_eq!(statuses(&gateway, "acme", &["d", "a"]).await, [429, 200]);
     assert_eq!(statuses(&gateway, "beta", &["d"]).await, [202]);
     gateway.assert_metric("hookgate_backlogs_full", 1).await;
     site.run("destinations resume acme/app", 0).await;
-    site.logs("`max_backlog` no longer limits a tenant").await;
+    site.until_logged("`max_backlog` no longer limits a tenant")
+        .await;
     assert_eq!(statuses(&gateway, "acme", &["d"]).await, [202]);
 }
 
@@ -121,7 +124,7 @@ async fn max_stored_rejects_only_that_tenants_new_events_until_its_backlog_drain
     let gateway = site.serve().await;
     site.run("destinations pause acme/app", 0).await;
     assert_eq!(statuses(&gateway, "acme", &["a"]).await, [202]);
-    site.logs("a tenant is near a limit").await;
+    site.until_logged("a tenant is near a limit").await;
     assert_eq!(statuses(&gateway, "acme", &["b", "a"]).await, [429, 200]);
     assert_eq!(statuses(&gateway, "beta", &["b"]).await, [202]);
     site.expect("rejects list", 0, "`limits.max_stored`").await;
@@ -133,7 +136,7 @@ async fn max_stored_rejects_only_that_tenants_new_events_until_its_backlog_drain
 }
 
 #[tokio::test]
-async fn a_filling_disk_rejects_its_largest_user_while_the_others_have_room() {
+async fn a_nearly_full_disk_rejects_only_the_tenant_that_uses_the_most_space() {
     let application = Application::start().await;
     let site = SingleSite::new(&(application.tenant("acme", "") + &application.tenant("beta", "")));
     let Some(_disk) = Tmpfs::mount(site.path().join("parking"), 8 << 10).await else {
@@ -150,5 +153,5 @@ async fn a_filling_disk_rejects_its_largest_user_while_the_others_have_room() {
     assert_eq!(status, 429);
     gateway.until_dequeued().await;
     send(&gateway, "beta", "b1").await;
-    application.receives(&["beta b1"]).await;
+    application.assert_receives(&["beta b1"]).await;
 }

@@ -26,7 +26,7 @@ impl Load {
     pub fn start(gateway: &Gateway) -> Self {
         let target = watch::Sender::new((gateway.ingress, true));
         let senders = (0..KEYS)
-            .map(|key| provide(key, target.subscribe()))
+            .map(|key| send_events_of_key(key, target.subscribe()))
             .collect();
         Self { target, senders }
     }
@@ -52,7 +52,10 @@ impl Load {
     }
 }
 
-async fn provide(key: usize, target: watch::Receiver<(SocketAddr, bool)>) -> (usize, usize) {
+async fn send_events_of_key(
+    key: usize,
+    target: watch::Receiver<(SocketAddr, bool)>,
+) -> (usize, usize) {
     let mut count = 0;
     let mut is_pending = false;
     loop {

@@ -14,7 +14,7 @@ use hookgate_tests::worker::Worker;
 use super::*;
 
 /// Returns the sections that put the claims, the queue and the parking store in the database at `url`.
-fn stores(url: &str, queue: &str) -> String {
+fn stores_config(url: &str, queue: &str) -> String {
     format!(
         "[databases.main]\nurl = '{url}'\n[store]\nkind = 'postgres'\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n\
          [queue]\nkind = 'postgres'\ndatabase = 'main'\npressure.poll = '100ms'\n{queue}\n"
@@ -22,13 +22,13 @@ fn stores(url: &str, queue: &str) -> String {
 }
 
 async fn migrated_site(url: &str, queue: &str, sections: &str) -> SingleSite {
-    let site = SingleSite::new(&(stores(url, queue) + sections));
+    let site = SingleSite::new(&(stores_config(url, queue) + sections));
     site.run("migrate", 0).await;
     site
 }
 
 /// Starts a process in one role, whose admin listener takes any free port.
-fn role(site: &SingleSite, role: &str) -> tokio::process::Command {
+fn role_command(site: &SingleSite, role: &str) -> tokio::process::Command {
     let config = site.read("hookgate.toml");
     let (before, rest) = config.split_once("[admin]\nlisten = ").unwrap();
     let (_, after) = rest.split_once('\n').unwrap();
@@ -40,17 +40,17 @@ fn role(site: &SingleSite, role: &str) -> tokio::process::Command {
 }
 
 async fn start_gateway(site: &SingleSite) -> Gateway {
-    Gateway::launch(role(site, "gateway"), site.path()).await
+    Gateway::launch(role_command(site, "gateway"), site.path()).await
 }
 
 async fn start_worker(site: &SingleSite) -> Worker {
-    Worker::spawn(role(site, "worker"), site.path())
+    Worker::spawn(role_command(site, "worker"), site.path())
         .await
         .unwrap()
 }
 
 /// Returns a primary, its synchronous standby, a connection to the primary, and a URL that names both servers.
-async fn replicated() -> (Postgres, Postgres, Sql, String) {
+async fn start_replicated_postgres() -> (Postgres, Postgres, Sql, String) {
     let primary = Postgres::start("", &[]).unwrap();
     let sql = primary.database().await.unwrap();
     let standby = primary.standby().unwrap();
@@ -90,7 +90,7 @@ async fn send_in_order(
 #[tokio::test]
 async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
     const KEYS: [char; 8] = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
-    let (primary, standby, sql, url) = replicated().await;
+    let (primary, standby, sql, url) = start_replicated_postgres().await;
     let application = Application::start().await;
     let sections = format!(
         "[worker]\nvisibility = '3s'\n{}",
@@ -109,13 +109,13 @@ async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
         events
     };
     let progress = async || {
-        let before = KEYS.map(|key| delivered(key).len());
+        let delivered_before = KEYS.map(|key| delivered(key).len());
         until_within(
             Duration::from_mins(1),
             "every key makes progress",
             async || {
                 KEYS.iter()
-                    .zip(before)
+                    .zip(delivered_before)
                     .all(|(key, before)| delivered(*key).len() > before + 10)
             },
         )
@@ -154,8 +154,8 @@ async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
     };
     let (sent, (_gateway, _workers, promoted)) = tokio::join!(join_all(senders), faults);
 
-    let left = "SELECT (SELECT count(*) FROM hookgate.queue_messages) + (SELECT count(*) FROM hookgate.backlog_events)";
-    testing::until(&promoted, left, "0").await;
+    let remaining_query = "SELECT (SELECT count(*) FROM hookgate.queue_messages) + (SELECT count(*) FROM hookgate.backlog_events)";
+    testing::until(&promoted, remaining_query, "0").await;
     for (key, sent) in KEYS.into_iter().zip(sent) {
         let delivered = delivered(key);
         // The sender's last event may have been accepted without a response.
@@ -262,15 +262,15 @@ async fn a_damaged_message_and_a_dead_letter_are_parked_and_a_large_event_is_del
         .await;
 
     let _worker = start_worker(&site).await;
-    application.receives(&["acme c1"]).await;
-    assert!(application.mock.latest().unwrap().1.len() > large.len());
+    application.assert_receives(&["acme c1"]).await;
+    assert!(application.mock.latest_request().unwrap().1.len() > large.len());
     testing::until(&sql, "SELECT count(*) FROM hookgate.queue_messages", "0").await;
     let parked = site.run("parked list --json", 0).await;
     assert_contains(&parked, "is damaged");
     assert_contains(&parked, "received 101 times");
     send(&gateway, "acme", "a2").await;
     site.run("parked skip --key acme.orders.a", 0).await;
-    application.receives(&["acme c1", "acme a2"]).await;
+    application.assert_receives(&["acme c1", "acme a2"]).await;
 }
 
 #[tokio::test]
@@ -306,9 +306,9 @@ async fn while_the_database_is_unreachable_senders_get_503_or_their_events_spill
     send(&gateway, "beta", "b1").await;
 
     allow(true).await;
-    application.receives(&["beta b1"]).await;
+    application.assert_receives(&["beta b1"]).await;
     gateway.assert_status(&order, 202).await;
-    application.receives(&["beta b1", "acme a1"]).await;
+    application.assert_receives(&["beta b1", "acme a1"]).await;
 }
 
 #[tokio::test]
@@ -329,7 +329,7 @@ async fn a_queue_whose_tables_were_created_again_is_reported() {
     // The claims are embedded, so this claims and sends in separate steps.
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
-    application.receives(&["acme a1"]).await;
+    application.assert_receives(&["acme a1"]).await;
     let recorded =
         "SELECT count(*) FROM hookgate.backlog_settings WHERE name LIKE 'identity:url:postgres:%'";
     testing::until(&parking, recorded, "1").await;
@@ -342,7 +342,7 @@ async fn a_queue_whose_tables_were_created_again_is_reported() {
     let warning = "the queue's tables are new or belong to another installation";
     site.expect("check", 0, warning).await;
     let _gateway = site.serve().await;
-    site.logs(warning).await;
+    site.until_logged(warning).await;
 }
 
 #[tokio::test]
@@ -369,6 +369,6 @@ async fn new_events_wait_behind_a_backlog_that_came_from_sqs() {
     testing::until(&sql, backlog, "3").await;
     site.run("destinations resume acme/app", 0).await;
     application
-        .receives(&["acme a1", "acme a2", "acme a3"])
+        .assert_receives(&["acme a1", "acme a2", "acme a3"])
         .await;
 }

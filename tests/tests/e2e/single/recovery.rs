@@ -43,12 +43,16 @@ async fn send_marked(gateway: &Gateway, ids: [&str; 3]) -> Vec<u16> {
     statuses
 }
 
-async fn delivers(site: &SingleSite, application: &Application, expected: &[&str]) -> Gateway {
+async fn assert_delivers(
+    site: &SingleSite,
+    application: &Application,
+    expected: &[&str],
+) -> Gateway {
     let gateway = site.serve().await;
     site.expect("tenants list", 0, "shop").await;
     assert_eq!(application.mock.calls(), 0);
     site.run("destinations resume acme/app", 0).await;
-    application.receives(expected).await;
+    application.assert_receives(expected).await;
     until_drained(&gateway).await;
     gateway
 }
@@ -66,10 +70,10 @@ fn damage(site: &SingleSite, file: &str, text: &str) {
 }
 
 fn assert_kept(before: &BTreeMap<PathBuf, Vec<u8>>, directory: &Path) {
-    let after = files::contents(directory);
+    let files_after = files::contents(directory);
     for (path, bytes) in before {
         assert!(
-            after.values().any(|kept| kept == bytes),
+            files_after.values().any(|kept| kept == bytes),
             "{} is gone",
             path.display()
         );
@@ -128,7 +132,7 @@ async fn the_manuals_procedure_restores_a_lost_disk() {
     assert!(files::contents(&site.path().join("monday")).eq(&backup));
     let report = site.run("check", 0).await;
     assert!(!report.contains("missing or empty"), "{report}");
-    let gateway = delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+    let gateway = assert_delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
     site.expect("history search", 0, "a3").await;
     assert_eq!(
         send_marked(&gateway, ["a1", "a3", "a4"]).await,
@@ -142,7 +146,7 @@ async fn a_rejected_restore_changes_nothing_and_one_store_can_be_restored_alone(
     gateway.terminate().await.unwrap();
     site.run("backup copy", 0).await;
     fs::remove_file(site.path().join(PARKING)).unwrap();
-    let before = files::contents(&site.path().join("data"));
+    let files_before = files::contents(&site.path().join("data"));
     site.expect("repair", 1, "--only parking").await;
     site.expect("restore copy", 1, "--only parking").await;
     damage(&site, &format!("copy/{SEGMENT}"), "note-a1");
@@ -151,19 +155,19 @@ async fn a_rejected_restore_changes_nothing_and_one_store_can_be_restored_alone(
     fs::remove_file(site.path().join("copy/SHA256SUMS")).unwrap();
     site.expect("restore copy --force", 1, "wrong checksum")
         .await;
-    assert!(files::contents(&site.path().join("data")).eq(&before));
+    assert!(files::contents(&site.path().join("data")).eq(&files_before));
     site.run("restore copy --only parking", 0).await;
-    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+    assert_delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
 }
 
 #[tokio::test]
-async fn a_damaged_object_in_a_backup_costs_only_that_object() {
+async fn a_restore_loses_only_the_damaged_object_of_a_backup() {
     let (site, _application, gateway) = with_backlog().await;
     gateway.terminate().await.unwrap();
-    let kept = site.path().join("data/payloads/kept");
-    fs::create_dir_all(&kept).unwrap();
+    let kept_directory = site.path().join("data/payloads/kept");
+    fs::create_dir_all(&kept_directory).unwrap();
     for name in ["first", "second"] {
-        fs::write(kept.join(name), "body").unwrap();
+        fs::write(kept_directory.join(name), "body").unwrap();
     }
     site.run("backup copy", 0).await;
     fs::remove_dir_all(site.path().join("data")).unwrap();
@@ -171,8 +175,8 @@ async fn a_damaged_object_in_a_backup_costs_only_that_object() {
     site.expect("restore copy", 1, "`--only`").await;
     let report = site.run("restore copy --only data,parking", 0).await;
     assert_contains(&report, "left out kept/first");
-    assert!(!kept.join("first").exists());
-    assert!(kept.join("second").exists());
+    assert!(!kept_directory.join("first").exists());
+    assert!(kept_directory.join("second").exists());
 }
 
 #[tokio::test]
@@ -184,10 +188,10 @@ async fn a_replaced_queue_keeps_its_large_bodies() {
     let large = payloads.join("large");
     fs::create_dir_all(&large).unwrap();
     fs::write(large.join("later"), "body").unwrap();
-    let before = files::contents(&large);
+    let files_before = files::contents(&large);
     site.run("restore copy --force", 0).await;
     fs::remove_file(large.join("later")).unwrap();
-    assert_kept(&before, &payloads);
+    assert_kept(&files_before, &payloads);
 }
 
 #[tokio::test]
@@ -196,7 +200,7 @@ async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
     site.run("backup copy", 0).await;
     send(&gateway, "acme", "a4").await;
     gateway.kill().await.unwrap();
-    let before = files::contents(&site.path().join("data"));
+    let files_before = files::contents(&site.path().join("data"));
     let restore = "restore copy --force";
     // The first kill precedes the commit. After the second, each run gets one step further.
     for steps in [2, 10] {
@@ -206,8 +210,8 @@ async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
     while is_killed(&site, restore, 1).await {
         site.expect("backup other", 1, "has not finished").await;
     }
-    assert_kept(&before, &site.path().join("data"));
-    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+    assert_kept(&files_before, &site.path().join("data"));
+    assert_delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
     assert_eq!(application.mock.calls(), 3);
 }
 
@@ -241,7 +245,7 @@ async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
     let report = site.run("check", 0).await;
     assert_eq!(report.matches("`hookgate repair`").count(), 3, "{report}");
 
-    let before = files::contents(&data);
+    let files_before = files::contents(&data);
     let report = site.run("repair --dry-run", 0).await;
     for loss in [
         "acme/orders/a1",
@@ -251,14 +255,14 @@ async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
     ] {
         assert_contains(&report, loss);
     }
-    assert!(files::contents(&data).eq(&before));
+    assert!(files::contents(&data).eq(&files_before));
     assert!(is_killed(&site, "repair", 8).await);
     site.expect("serve", 1, "`hookgate repair` has not finished")
         .await;
     site.run("repair", 0).await;
-    assert_kept(&before, &data);
+    assert_kept(&files_before, &data);
     site.expect("repair", 0, "No damage").await;
-    let gateway = delivers(
+    let gateway = assert_delivers(
         &site,
         &application,
         &["acme a2", "acme a3", "acme a4", "acme a6"],
@@ -294,7 +298,7 @@ async fn a_parking_file_without_its_header_still_yields_its_events() {
     let _gateway = site.serve().await;
     site.run("parked retry --key acme.orders.a", 0).await;
     application
-        .receives(&["acme a1", "acme a2", "acme a3"])
+        .assert_receives(&["acme a1", "acme a2", "acme a3"])
         .await;
 }
 
@@ -315,24 +319,24 @@ async fn only_a_successful_restore_ends_an_interrupted_one() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_store_can_be_on_another_file_system_but_not_on_two() {
+async fn a_store_can_be_on_another_file_system_but_cannot_span_two() {
     use std::os::unix::fs::{MetadataExt as _, symlink};
     let (site, application, gateway) = with_backlog().await;
     gateway.terminate().await.unwrap();
     let payloads = site.path().join("data/payloads");
-    let kept = payloads.join("kept");
-    fs::create_dir_all(&kept).unwrap();
-    fs::write(kept.join("object"), "body").unwrap();
+    let kept_directory = payloads.join("kept");
+    fs::create_dir_all(&kept_directory).unwrap();
+    fs::write(kept_directory.join("object"), "body").unwrap();
     site.run("backup copy", 0).await;
-    let device = kept.metadata().unwrap().dev();
-    let other = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")]
+    let device = kept_directory.metadata().unwrap().dev();
+    let other_file_system = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")]
         .into_iter()
         .find(|path| fs::metadata(path).unwrap().dev() != device);
-    let volume = tempfile::tempdir_in(other.unwrap()).unwrap();
+    let volume = tempfile::tempdir_in(other_file_system.unwrap()).unwrap();
     let restore = "restore copy --force";
 
-    fs::remove_dir_all(&kept).unwrap();
-    symlink(volume.path(), &kept).unwrap();
+    fs::remove_dir_all(&kept_directory).unwrap();
+    symlink(volume.path(), &kept_directory).unwrap();
     site.expect(restore, 1, "another file system").await;
     assert!(!payloads.join("UNFINISHED").exists());
 
@@ -343,5 +347,5 @@ async fn a_store_can_be_on_another_file_system_but_not_on_two() {
     fs::create_dir(&target).unwrap();
     site.run(restore, 0).await;
     assert!(target.join("kept/object").exists());
-    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+    assert_delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
 }

@@ -11,11 +11,11 @@ use super::*;
 #[tokio::test]
 async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
     let application = Application::start().await;
-    let other = Application::start().await;
+    let other_app = Application::start().await;
     let version = |n: usize| {
         // Two of three reloads replace the destination, and every second one adds or removes another tenant.
         let header = format!("headers.x-version = '{}'", 2 * n / 3);
-        application.tenant("acme", &header) + &other.tenant("other", "").repeat(n % 2)
+        application.tenant("acme", &header) + &other_app.tenant("other", "").repeat(n % 2)
     };
     let site = SingleSite::new(&version(0));
     let gateway = site.serve().await;
@@ -28,12 +28,18 @@ async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
     let sent = load.finish().await;
     until_drained(&gateway).await;
     for sent in &sent {
-        assert_eq!(&filter_by_key(&application.mock.called(), sent), sent);
+        assert_eq!(
+            &filter_by_key(&application.mock.accepted_events(), sent),
+            sent
+        );
     }
-    assert_eq!(other.mock.calls(), 0);
+    assert_eq!(other_app.mock.calls(), 0);
     send(&gateway, "acme", "z1").await;
     until_drained(&gateway).await;
-    assert_eq!(application.mock.latest().unwrap().0["x-version"], "133");
+    assert_eq!(
+        application.mock.latest_request().unwrap().0["x-version"],
+        "133"
+    );
     gateway
         .assert_metric("hookgate_worker_reloads_total{result=\"taken\"}", 200)
         .await;
@@ -46,7 +52,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
         Application::start().await,
         Application::start().await,
     ];
-    let site = SingleSite::new(&setup::orders("acme", "orders", "SECRET"));
+    let site = SingleSite::new(&setup::orders_source("acme", "orders", "SECRET"));
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     site.expect("destinations list", 1, "this process runs no worker")
@@ -54,8 +60,8 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
     assert!(!site.path().join("parking").exists());
 
     assert!(site.reload(&gateway, &first.tenant("acme", "")).await);
-    first.receives(&["acme a1"]).await;
-    site.logs("changes in the queue's retention, water marks and `max_receives`")
+    first.assert_receives(&["acme a1"]).await;
+    site.until_logged("changes in the queue's retention, water marks and `max_receives`")
         .await;
 
     let global = format!(
@@ -70,7 +76,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
         )
         .await
     );
-    let metrics = gateway.page("/metrics").await;
+    let metrics = gateway.admin_page("/metrics").await;
     assert_contains(
         &metrics,
         "hookgate_worker_circuit_open{destination=\"audit\"} 0",
@@ -81,16 +87,16 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
     );
     send(&gateway, "beta", "b1").await;
     until_drained(&gateway).await;
-    second.receives(&["beta b1"]).await;
-    audit.receives(&["beta b1"]).await;
-    first.receives(&["acme a1"]).await;
+    second.assert_receives(&["beta b1"]).await;
+    audit.assert_receives(&["beta b1"]).await;
+    first.assert_receives(&["acme a1"]).await;
     assert_contains(
-        &gateway.page("/metrics").await,
+        &gateway.admin_page("/metrics").await,
         "hookgate_worker_circuit_open{destination=\"beta/app\"} 0",
     );
 
     assert!(site.reload(&gateway, &first.tenant("acme", "")).await);
-    assert!(!gateway.page("/metrics").await.contains("beta/app"));
+    assert!(!gateway.admin_page("/metrics").await.contains("beta/app"));
 }
 
 #[tokio::test]
@@ -102,24 +108,24 @@ async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason(
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
     }
-    site.logs("an attempt failed").await;
+    site.until_logged("an attempt failed").await;
     assert!(
-        site.reload(&gateway, &setup::orders("acme", "orders", "SECRET"))
+        site.reload(&gateway, &setup::orders_source("acme", "orders", "SECRET"))
             .await
     );
     until_drained(&gateway).await;
-    let shown = site.run("parked show", 0).await;
+    let show_output = site.run("parked show", 0).await;
     assert_contains(
-        &shown,
+        &show_output,
         "the destination `acme/app` was removed from the configuration",
     );
-    assert_contains(&shown, "503");
+    assert_contains(&show_output, "503");
 
     application.mock.recover();
     assert!(site.reload(&gateway, &application.tenant("acme", "")).await);
     site.expect("parked replay --all", 0, "1 of 1 key unparked")
         .await;
-    application.receives(&["acme a1", "acme a2"]).await;
+    application.assert_receives(&["acme a1", "acme a2"]).await;
 }
 
 #[tokio::test]
@@ -138,7 +144,7 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
     let (mut connection, _) = listener.accept().await.unwrap();
     while connection.read_u8().await.unwrap() != b'}' {}
     assert!(
-        site.reload(&gateway, &setup::orders("acme", "orders", "SECRET"))
+        site.reload(&gateway, &setup::orders_source("acme", "orders", "SECRET"))
             .await
     );
     connection
@@ -154,35 +160,35 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
 
 #[tokio::test]
 async fn a_paused_destination_stays_paused_when_its_settings_change() {
-    let gone = Application::start().await;
+    let gone_app = Application::start().await;
     let successor = Application::start().await;
-    gone.mock.reject("/acme/orders a1", 410);
-    let site = SingleSite::new(&gone.tenant("acme", ""));
+    gone_app.mock.reject("/acme/orders a1", 410);
+    let site = SingleSite::new(&gone_app.tenant("acme", ""));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
     }
-    site.logs("`hookgate destinations resume`").await;
+    site.until_logged("`hookgate destinations resume`").await;
     assert!(
         site.reload(
             &gateway,
-            &(gone.tenant("acme", "") + &successor.tenant("beta", ""))
+            &(gone_app.tenant("acme", "") + &successor.tenant("beta", ""))
         )
         .await
     );
     gateway.until_dequeued().await;
-    let listed = site.run("destinations list", 0).await;
+    let listing = site.run("destinations list", 0).await;
     assert!(
-        listed.starts_with("acme/app  paused  2 in the backlog")
-            && listed.ends_with("\nbeta/app  active\n"),
-        "{listed}"
+        listing.starts_with("acme/app  paused  2 in the backlog")
+            && listing.ends_with("\nbeta/app  active\n"),
+        "{listing}"
     );
 
     assert!(site.reload(&gateway, &successor.tenant("acme", "")).await);
     site.expect("destinations list", 0, "acme/app  paused")
         .await;
     site.run("destinations resume acme/app", 0).await;
-    successor.receives(&["acme a1", "acme a2"]).await;
+    successor.assert_receives(&["acme a1", "acme a2"]).await;
 }
 
 #[tokio::test]
@@ -192,9 +198,9 @@ async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used
         mock: Destination::default(),
         url: format!("http://{}/", server.address),
     };
-    let other = Application::start().await;
-    let sections =
-        own_app.tenant("acme", "secret_headers.x-key = 'file:app.key'") + &other.tenant("beta", "");
+    let other_app = Application::start().await;
+    let sections = own_app.tenant("acme", "secret_headers.x-key = 'file:app.key'")
+        + &other_app.tenant("beta", "");
     let mut site = SingleSite::new("");
     site.head = site.head.replace("watch = '0s'", "watch = '50ms'");
     site.configure(&sections);
@@ -202,7 +208,7 @@ async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     send(&gateway, "beta", "b1").await;
-    other.receives(&["beta b1"]).await;
+    other_app.assert_receives(&["beta b1"]).await;
     site.expect("health", 0, "the destination acme/app is unavailable")
         .await;
     gateway
@@ -236,15 +242,15 @@ async fn a_bad_change_is_rejected_entirely_and_the_old_configuration_keeps_runni
     let new = Application::start().await;
     let mut site = SingleSite::new(&old.tenant("acme", ""));
     let gateway = site.serve().await;
-    let good = new.tenant("acme", "") + &new.tenant("beta", "");
+    let valid_config = new.tenant("acme", "") + &new.tenant("beta", "");
     for (bad, key, message) in [
         (
-            format!("{good}[[tenants.beta.routes]]\nto = ['acme/app']\n"),
+            format!("{valid_config}[[tenants.beta.routes]]\nto = ['acme/app']\n"),
             "to = ['acme/app']",
             "belongs to the tenant `acme`",
         ),
         (
-            format!("{good}[[routes]]\nto = ['acme/ap']\n"),
+            format!("{valid_config}[[routes]]\nto = ['acme/ap']\n"),
             "to = ['acme/ap']",
             "there is no destination `acme/ap`",
         ),
@@ -272,17 +278,20 @@ async fn a_bad_change_is_rejected_entirely_and_the_old_configuration_keeps_runni
     }
     let head = std::mem::take(&mut site.head);
     assert!(!site.reload(&gateway, "# being written\n").await);
-    site.logs("the configuration is empty").await;
+    site.until_logged("the configuration is empty").await;
     site.head = head;
     send(&gateway, "acme", "a1").await;
-    old.receives(&["acme a1"]).await;
+    old.assert_receives(&["acme a1"]).await;
     assert_eq!(new.mock.calls(), 0);
 
     assert!(
-        site.reload(&gateway, &format!("[worker]\nmax_in_flight = 5\n{good}"))
-            .await
+        site.reload(
+            &gateway,
+            &format!("[worker]\nmax_in_flight = 5\n{valid_config}")
+        )
+        .await
     );
-    site.logs("changes in [worker] take effect at the next start")
+    site.until_logged("changes in [worker] take effect at the next start")
         .await;
 }
 
@@ -298,23 +307,23 @@ async fn a_corrected_route_moves_waiting_events_away_from_the_wrong_tenants_dest
         format!(
             "{}[destinations.audit]\nurl = '{}'\nallow_private = true\n[destinations.app]\nurl = '{}'\nallow_private = true\n\
              [[routes]]\nto = ['audit']\n[[routes]]\ntenant = '{tenant}'\nto = ['app']\n",
-            setup::orders("acme", "orders", "SECRET"),
+            setup::orders_source("acme", "orders", "SECRET"),
             audit.url,
             wrong.url
         )
     };
-    let site = SingleSite::new(&(global("*") + &setup::orders("beta", "orders", "SECRET")));
+    let site = SingleSite::new(&(global("*") + &setup::orders_source("beta", "orders", "SECRET")));
     let gateway = site.serve().await;
     for id in ["b1", "b2"] {
         send(&gateway, "beta", id).await;
     }
-    site.logs("a destination is paused").await;
+    site.until_logged("a destination is paused").await;
     assert!(
         site.reload(&gateway, &(global("acme") + &right.tenant("beta", "")))
             .await
     );
     until_drained(&gateway).await;
-    right.receives(&["beta b1", "beta b2"]).await;
-    audit.receives(&["beta b1", "beta b2"]).await;
+    right.assert_receives(&["beta b1", "beta b2"]).await;
+    audit.assert_receives(&["beta b1", "beta b2"]).await;
     assert_eq!(wrong.mock.calls(), 0);
 }

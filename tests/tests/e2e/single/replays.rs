@@ -10,7 +10,7 @@ use hookgate_tests::sign;
 use hookgate_tests::worker::Worker;
 use serde_json::json;
 
-use super::history::{SQLITE, in_postgres, source};
+use super::history::{SQLITE, postgres_history_config, source};
 use super::*;
 
 impl SingleSite {
@@ -24,7 +24,7 @@ impl SingleSite {
     }
 
     /// Waits until a job's JSON has this value at a pointer.
-    async fn job_has(&self, id: u64, pointer: &str, value: Value) {
+    async fn until_job_has(&self, id: u64, pointer: &str, value: Value) {
         let show = format!("replays show {id}");
         until(&format!("{pointer} is {value}"), async || {
             self.json(&show).await.pointer(pointer) == Some(&value)
@@ -36,8 +36,8 @@ impl SingleSite {
 impl Application {
     /// Returns the ids of the accepted requests after the first `skipped`, by key and in order within each key.
     fn ids_after(&self, skipped: usize) -> Vec<String> {
-        let called = self.mock.called().into_iter().skip(skipped);
-        let mut ids: Vec<_> = called
+        let received_events = self.mock.accepted_events().into_iter().skip(skipped);
+        let mut ids: Vec<_> = received_events
             .map(|event| event.rsplit(' ').next().unwrap().to_owned())
             .collect();
         ids.sort_by_key(|id| id.chars().next());
@@ -129,7 +129,7 @@ async fn a_replay_sends_the_original_request_with_a_flag() {
         "{keys:?}"
     );
     assert_eq!(
-        site.outline("kept").await,
+        site.timeline_outline("kept").await,
         "received queued delivered replayed replayed replayed"
     );
     site.expect(
@@ -189,7 +189,13 @@ async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
         assert_contains(&report, part);
     }
     assert_eq!(application.ids_after(7), ["a1", "c1", "c2"]);
-    assert_eq!(site.outline("b1").await.matches("replay-failed").count(), 8);
+    assert_eq!(
+        site.timeline_outline("b1")
+            .await
+            .matches("replay-failed")
+            .count(),
+        8
+    );
 
     site.expect("destinations list", 0, "active").await;
     send(&gateway, "acme", "a4").await;
@@ -224,7 +230,7 @@ async fn a_paused_or_unavailable_destination_blocks_only_its_own_events() {
     site.run("destinations pause acme/app", 0).await;
     for id in [1, 2] {
         assert_eq!(site.json("history replay --all --detach").await["id"], id);
-        site.job_has(id, "/counts/delivered", json!(1)).await;
+        site.until_job_has(id, "/counts/delivered", json!(1)).await;
     }
     site.expect(
         "replays show 1",
@@ -245,13 +251,20 @@ async fn a_paused_or_unavailable_destination_blocks_only_its_own_events() {
     site.expect("replays show 1", 0, "waiting for a worker")
         .await;
     let _gateway = site.serve().await;
-    site.job_has(1, "/waiting_for", json!(["acme/app"])).await;
+    site.until_job_has(1, "/waiting_for", json!(["acme/app"]))
+        .await;
     assert_eq!(application.ids_after(3), ["b1", "b1"]);
     application.mock.reject("/acme/orders a1", 503);
     site.run("destinations resume acme/app", 0).await;
     until(
         "there have been more failures than `retry.attempts`",
-        async || site.outline("a1").await.matches("replay-failed").count() > 8,
+        async || {
+            site.timeline_outline("a1")
+                .await
+                .matches("replay-failed")
+                .count()
+                > 8
+        },
     )
     .await;
     application.mock.recover();
@@ -278,7 +291,7 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
     gateway.stop().await;
 
     // With this configuration, the command does not know the destination's tenant, so the job selects both events.
-    site.configure(&(setup::orders("acme", "orders", "SECRET") + SQLITE));
+    site.configure(&(setup::orders_source("acme", "orders", "SECRET") + SQLITE));
     site.run("history replay --all --to acme/app --detach", 0)
         .await;
     site.configure(&tenants);
@@ -289,7 +302,7 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
 }
 
 #[tokio::test]
-async fn a_job_does_not_exceed_its_rate() {
+async fn a_replay_job_does_not_exceed_its_rate() {
     let application = Application::start().await;
     let site = SingleSite::new(&(application.tenant("acme", "") + SQLITE));
     let gateway = site.serve().await;
@@ -309,8 +322,8 @@ async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
     let site = SingleSite::new(&format!(
         "{}{}[destinations.inbox]\ndatabase = 'main'\ninbox = true\n[[routes]]\nto = ['inbox']\n\
          [destinations.guarded]\ndatabase = 'main'\ninbox = true\nfirst_sequence = 1\n[[routes]]\ntype = 'other'\nto = ['guarded']\n",
-        setup::orders("acme", "orders", "SECRET"),
-        in_postgres(&database.url)
+        setup::orders_source("acme", "orders", "SECRET"),
+        postgres_history_config(&database.url)
     ));
     site.run("migrate", 0).await;
     let gateway = site.serve().await;
@@ -335,7 +348,7 @@ async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
         r#"a1 a2 a1["replayed"] a2["replayed"]"#
     );
     assert_eq!(
-        site.outline("a1").await,
+        site.timeline_outline("a1").await,
         "received queued delivered replay-skipped replayed replay-failed"
     );
 }
@@ -348,8 +361,8 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );
     let site = SingleSite::new(
-        &(setup::orders("acme", "orders", "SECRET")
-            + &setup::orders("beta", "orders", "SECRET")
+        &(setup::orders_source("acme", "orders", "SECRET")
+            + &setup::orders_source("beta", "orders", "SECRET")
             + &listener
             + SQLITE),
     );
@@ -384,7 +397,7 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
     )
     .await;
     application
-        .receives(&["acme a1", "acme a1", "beta b1"])
+        .assert_receives(&["acme a1", "acme a1", "beta b1"])
         .await;
     site.expect(
         "replays show 1",

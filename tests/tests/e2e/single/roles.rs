@@ -7,14 +7,14 @@ use hookgate_tests::worker::Worker;
 use super::*;
 use crate::remote::site::{RemoteSite, StoreKind};
 
-fn role(directory: &Path, role: &str) -> tokio::process::Command {
+fn role_command(directory: &Path, role: &str) -> tokio::process::Command {
     let mut command = gateway::command(directory);
     command.args(["serve", "--role", role]);
     command
 }
 
 #[tokio::test]
-async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
+async fn the_gateway_and_worker_roles_each_run_without_the_others_secrets() {
     let old = Application::start().await;
     let new = Application::start().await;
     let listeners = format!(
@@ -42,17 +42,17 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
     )
     .await;
 
-    let mut command = role(site.path(), "gateway");
+    let mut command = role_command(site.path(), "gateway");
     command.envs(ENVIRONMENT);
     let gateway = Gateway::launch(command, site.path()).await;
     send(&gateway, "acme", "a1").await;
     site.expect("status", 0, "1 waiting, 0 in flight").await;
     assert!(!site.path().join("parking").exists());
 
-    let mut command = role(site.path(), "worker");
+    let mut command = role_command(site.path(), "worker");
     command.env("APPLICATION", "a key");
     let worker = Worker::spawn(command, site.path()).await.unwrap();
-    old.receives(&["acme a1"]).await;
+    old.assert_receives(&["acme a1"]).await;
     assert_eq!(
         site.run(&format!("health --admin {}", worker.admin), 0)
             .await,
@@ -79,7 +79,7 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
     })
     .await;
     send(&gateway, "acme", "a2").await;
-    new.receives(&["acme a2"]).await;
+    new.assert_receives(&["acme a2"]).await;
     for log in [log(), site.log()] {
         assert!(!log.contains("ERROR") && !log.contains("WARN"), "{log}");
     }
@@ -102,9 +102,9 @@ async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
             "[destinations.app]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['app']\n",
             application.url
         );
-        let directory = remote.directory(&remote.direct(), &sections);
+        let directory = remote.directory(&remote.direct_endpoints(), &sections);
         let command = |name| {
-            let mut command = role(directory.path(), name);
+            let mut command = role_command(directory.path(), name);
             command.envs(remote.environment());
             command
         };
@@ -126,12 +126,12 @@ async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
 async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlog_of_its_workers() {
     let aws = Aws::start().unwrap();
     let database = Postgres::shared().database().await.unwrap();
-    let at = aws.endpoint();
+    let endpoint = aws.endpoint();
     let application = Application::start().await;
     let site = SingleSite::new(&format!(
-        "[aws]\nregion = 'eu-central-1'\nendpoint = '{at}'\n\
-         [queue]\nkind = 'sqs'\nsqs.url = '{at}/000000000000/events.fifo'\npressure.poll = '100ms'\n\
-         [queue.sqs.separate.large]\nurl = '{at}/000000000000/large.fifo'\ntenants = ['beta']\n\
+        "[aws]\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n\
+         [queue]\nkind = 'sqs'\nsqs.url = '{endpoint}/000000000000/events.fifo'\npressure.poll = '100ms'\n\
+         [queue.sqs.separate.large]\nurl = '{endpoint}/000000000000/large.fifo'\ntenants = ['beta']\n\
          [worker]\nadmin_listen = '127.0.0.1:{}'\n[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{}'\n\
          [limits]\nmax_backlog = 2\n{}{}",
         setup::port(),
@@ -170,11 +170,12 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
     let _worker = Worker::spawn(command("serve --role worker"), site.path())
         .await
         .unwrap();
-    site.logs("a tenant has reached `max_backlog`").await;
-    application.receives(&["acme a1"]).await;
+    site.until_logged("a tenant has reached `max_backlog`")
+        .await;
+    application.assert_receives(&["acme a1"]).await;
     site.run("destinations resume beta/app", 0).await;
     application
-        .receives(&["acme a1", "beta b1", "beta b2"])
+        .assert_receives(&["acme a1", "beta b1", "beta b2"])
         .await;
 }
 
@@ -187,11 +188,11 @@ async fn a_gateway_without_the_secret_of_the_parking_store_serves_and_reports_st
         Application::start().await.tenant("acme", "")
     ));
     site.write("worker.key", "an access key of the tests");
-    let mut command = role(site.path(), "gateway");
+    let mut command = role_command(site.path(), "gateway");
     command.envs(ENVIRONMENT);
     let gateway = Gateway::launch(command, site.path()).await;
     send(&gateway, "acme", "a1").await;
-    site.logs("`max_backlog` does not apply until a restart")
+    site.until_logged("`max_backlog` does not apply until a restart")
         .await;
     gateway
         .until_metric("hookgate_backlog_counts_stale", 1)

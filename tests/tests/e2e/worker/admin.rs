@@ -101,9 +101,12 @@ async fn the_library_does_not_load_a_file_whose_token_it_would_ignore() {
 #[tokio::test]
 async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monitoring() {
     let site = WorkerSite::new("").await;
-    let other = "Host: rebound.example\r\n";
+    let foreign_host = "Host: rebound.example\r\n";
     let worker = site.worker("").await;
-    assert_eq!(status(&worker, "GET /destinations", other).await, 200);
+    assert_eq!(
+        status(&worker, "GET /destinations", foreign_host).await,
+        200
+    );
     assert_eq!(
         status(&worker, "GET /metrics", "Origin: https://a.example\r\n").await,
         403
@@ -112,9 +115,12 @@ async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monito
 
     site.edit("[admin]\n", "[admin]\nhosts = ['worker.internal']\n");
     let worker = site.worker("").await;
-    assert_eq!(status(&worker, "GET /destinations", other).await, 403);
-    assert_eq!(status(&worker, "POST /parked", other).await, 403);
-    assert_eq!(status(&worker, "GET /metrics", other).await, 200);
+    assert_eq!(
+        status(&worker, "GET /destinations", foreign_host).await,
+        403
+    );
+    assert_eq!(status(&worker, "POST /parked", foreign_host).await, 403);
+    assert_eq!(status(&worker, "GET /metrics", foreign_host).await, 200);
     for host in ["Worker.Internal:8090", "localhost", "[::1]:8090"] {
         let headers = format!("Host: {host}\r\n");
         assert_eq!(
@@ -146,7 +152,7 @@ async fn both_programs_read_both_log_variables_and_prefer_their_released_one() {
 }
 
 #[tokio::test]
-async fn a_relay_requires_its_token_too() {
+async fn a_relays_admin_listener_requires_the_token() {
     let directory = setup::directory();
     let config = "[outbox]\ndatabase = 'main'\n[databases.main]\nurl = 'postgres://relay@127.0.0.1:1/shop'\n\
         [destinations.app]\nurl = 'http://127.0.0.1:1/'\nallow_private = true\n\

@@ -13,7 +13,7 @@ const KEYS: usize = 6;
 const MAX_PASSES: usize = 2;
 
 /// The number of events that each key gets before each kill.
-const ROUND: usize = 3;
+const EVENTS_PER_ROUND: usize = 3;
 
 /// A site whose events go to `healthy` and to the site's own destination.
 struct FanOut {
@@ -66,7 +66,7 @@ impl FanOut {
 
     /// Sends a round of events. The site's own destination answers 503 to the first event of each key.
     async fn send_round(&mut self) {
-        for number in self.sent..self.sent + ROUND {
+        for number in self.sent..self.sent + EVENTS_PER_ROUND {
             for key in (0..KEYS).map(key) {
                 let id = format!("{key}{number}");
                 if number == self.sent {
@@ -75,7 +75,7 @@ impl FanOut {
                 assert_eq!(self.site.consumed.deliver(&id, &key).await, 202);
             }
         }
-        self.sent += ROUND;
+        self.sent += EVENTS_PER_ROUND;
     }
 
     /// Returns the number of events in a destination's backlog, as the first worker reports it.
@@ -89,14 +89,19 @@ impl FanOut {
     async fn expect_everything_in_order(&self) {
         self.site.destination.recover();
         let total = KEYS * self.sent;
-        self.site.processed(total).await;
+        self.site.until_processed(total).await;
         self.site.until_drained().await;
         for destination in [&self.site.destination, &self.healthy] {
             for key in (0..KEYS).map(|n| format!("{SOURCE}{}", key(n))) {
-                let mut called = destination.called();
-                called.retain(|event| event.starts_with(&key));
-                called.dedup();
-                assert_eq!(called, numbered(&key, self.sent), "{}", self.site.log());
+                let mut received_events = destination.accepted_events();
+                received_events.retain(|event| event.starts_with(&key));
+                received_events.dedup();
+                assert_eq!(
+                    received_events,
+                    numbered_ids(&key, self.sent),
+                    "{}",
+                    self.site.log()
+                );
             }
         }
         assert_eq!(
@@ -108,55 +113,63 @@ impl FanOut {
 }
 
 /// Kills a worker at each fail point. With a shared store, a second worker runs beside it until each kill is due.
-async fn kill_everywhere(parking: Parking, seed: u64) {
-    let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
-    let mut all = FanOut::new(site).await;
+async fn kill_at_every_fail_point(parking: Parking, seed: u64) {
+    let site = WorkerSite::with_parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
+    let mut fan_out = FanOut::new(site).await;
     let mut random = fastrand::Rng::with_seed(seed);
     for point in at::BACKLOG.iter().copied() {
         let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&point);
         if point == at::AFTER_REROUTE {
             // Events that were still in the queue would go straight to the new destination.
-            let worker = all.site.worker("").await;
-            all.site.until_dequeued().await;
+            let worker = fan_out.site.worker("").await;
+            fan_out.site.until_dequeued().await;
             worker.terminate().await.expect("it ends");
-            all.route_to_successor();
+            fan_out.route_to_successor();
         }
-        all.send_round().await;
+        fan_out.send_round().await;
         let failpoint = format!("{point}={}*off->return", random.usize(..=MAX_PASSES));
-        let victim = std::cell::RefCell::new(all.site.worker(&failpoint).await);
-        let other = match parking {
+        let victim = std::cell::RefCell::new(fan_out.site.worker(&failpoint).await);
+        let second_worker = match parking {
             Parking::File => None,
-            _ => Some(all.site.second_worker(&failpoint).await),
+            _ => Some(fan_out.site.second_worker(&failpoint).await),
         };
-        let other = std::cell::RefCell::new(other);
+        let second_worker = std::cell::RefCell::new(second_worker);
         let has_exited = || {
             victim.borrow_mut().has_exited()
-                || other.borrow_mut().as_mut().is_some_and(Worker::has_exited)
+                || second_worker
+                    .borrow_mut()
+                    .as_mut()
+                    .is_some_and(Worker::has_exited)
         };
         if is_draining {
             // With fewer entries, both workers could drain them without being killed.
             let is_ready =
-                || async { has_exited() || all.backlog_size("effects").await > 2 * MAX_PASSES };
+                || async { has_exited() || fan_out.backlog_size("effects").await > 2 * MAX_PASSES };
             until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
-            all.site.destination.recover();
+            fan_out.site.destination.recover();
         }
         until_within(PARKING_DEADLINE, point, || async { has_exited() }).await;
-        for survivor in other.into_inner().into_iter().chain([victim.into_inner()]) {
+        for survivor in second_worker
+            .into_inner()
+            .into_iter()
+            .chain([victim.into_inner()])
+        {
             survivor.terminate().await.expect("it ends");
         }
     }
-    let _worker = all.site.worker("").await;
+    let _worker = fan_out.site.worker("").await;
     let _other = match parking {
         Parking::File => None,
-        _ => Some(all.site.second_worker("").await),
+        _ => Some(fan_out.site.second_worker("").await),
     };
     // No worker saw the route change, so the entries were copied to `next` and have also stayed.
-    all.site.destination.recover();
-    all.site.until_drained().await;
-    all.site
+    fan_out.site.destination.recover();
+    fan_out.site.until_drained().await;
+    fan_out
+        .site
         .json("parked drop --all --destination effects")
         .await;
-    all.expect_everything_in_order().await;
+    fan_out.expect_everything_in_order().await;
 }
 
 #[allow(clippy::print_stdout, reason = "the seed of a run that fails")]
@@ -164,7 +177,7 @@ async fn kill_with_each_seed(parking: Parking) {
     let seeds = setup::env_number("CHAOS_BACKLOG_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
-        Box::pin(kill_everywhere(parking, seed)).await;
+        Box::pin(kill_at_every_fail_point(parking, seed)).await;
     }
 }
 
@@ -185,107 +198,113 @@ async fn no_kill_loses_or_reorders_an_event_with_a_database_and_two_workers() {
 
 #[tokio::test]
 async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_rollback() {
-    let site = WorkerSite::parking(Parking::TableWithoutBacklog, "").await;
-    let mut all = FanOut::new(site).await;
+    let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, "").await;
+    let mut fan_out = FanOut::new(site).await;
     assert!(
-        all.site
+        fan_out
+            .site
             .run("check", 0)
             .await
             .contains("the backlog is off")
     );
-    let worker = all.site.worker("").await;
-    all.site.reject("p0", 422);
-    all.site.consumed.accept(&["p0"]).await;
-    all.site.until_dequeued().await;
-    all.send_round().await;
-    all.site.logs("503 Service Unavailable").await;
-    assert!(!all.site.destinations().await.contains("in the backlog"));
+    let worker = fan_out.site.worker("").await;
+    fan_out.site.reject("p0", 422);
+    fan_out.site.consumed.accept(&["p0"]).await;
+    fan_out.site.until_dequeued().await;
+    fan_out.send_round().await;
+    fan_out.site.until_logged("503 Service Unavailable").await;
+    assert!(!fan_out.site.destinations().await.contains("in the backlog"));
 
     assert_eq!(
-        all.site.run("migrate", 0).await,
+        fan_out.site.run("migrate", 0).await,
         "parking: the backlog was turned on\n"
     );
     assert!(
-        !all.site
+        !fan_out
+            .site
             .run("check", 0)
             .await
             .contains("the backlog is off")
     );
     worker.terminate().await.unwrap();
-    let _worker = all.site.worker("").await;
-    all.site.consumed.accept(&["p1"]).await;
-    all.site.until_dequeued().await;
-    let parked = all.site.json("parked list").await;
+    let _worker = fan_out.site.worker("").await;
+    fan_out.site.consumed.accept(&["p1"]).await;
+    fan_out.site.until_dequeued().await;
+    let parked = fan_out.site.json("parked list").await;
     assert_eq!(
         (&parked["keys"][0]["first"], &parked["keys"][0]["events"]),
         (&"p0".into(), &2.into())
     );
 
-    let rejected = all.site.run("migrate --revert", 1).await;
+    let rejected = fan_out.site.run("migrate --revert", 1).await;
     assert_contains(&rejected, "the backlog was turned off");
     assert_contains(&rejected, "the backlog still has");
     // New events of these keys still go behind their backlogs.
-    all.send_round().await;
-    all.site.until_dequeued().await;
-    all.site.run("parked drop --all", 0).await;
-    all.expect_everything_in_order().await;
+    fan_out.send_round().await;
+    fan_out.site.until_dequeued().await;
+    fan_out.site.run("parked drop --all", 0).await;
+    fan_out.expect_everything_in_order().await;
     assert_eq!(
-        all.site.run("migrate --revert", 0).await,
+        fan_out.site.run("migrate --revert", 0).await,
         "parking: the backlog is empty\n"
     );
 }
 
 #[tokio::test]
 async fn workers_with_different_routes_lose_no_event() {
-    let mut all = FanOut::new(WorkerSite::parking(Parking::Database, "").await).await;
-    all.route_to_successor();
-    all.site.edit("['next',", "['effects',");
-    all.site.edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
-    let old = all.site.worker("").await;
-    all.send_round().await;
-    all.site.until_dequeued().await;
-    all.site
+    let mut fan_out = FanOut::new(WorkerSite::with_parking(Parking::Database, "").await).await;
+    fan_out.route_to_successor();
+    fan_out.site.edit("['next',", "['effects',");
+    fan_out
+        .site
+        .edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
+    let old = fan_out.site.worker("").await;
+    fan_out.send_round().await;
+    fan_out.site.until_dequeued().await;
+    fan_out
+        .site
         .edit("['effects', 'healthy']", "['next', 'healthy']");
-    let _new = all.site.second_worker("").await;
+    let _new = fan_out.site.second_worker("").await;
     until("entries move", || async {
-        all.backlog_size("next").await > 0
+        fan_out.backlog_size("next").await > 0
     })
     .await;
-    all.send_round().await;
-    all.site.until_dequeued().await;
+    fan_out.send_round().await;
+    fan_out.site.until_dequeued().await;
     old.stop().await;
 
-    let _restarted = all.site.worker("").await;
-    all.site.destination.recover();
-    all.site.until_drained().await;
-    for destination in [&all.site.destination, &all.healthy] {
-        assert_eq!(destination.effects().len(), KEYS * all.sent);
+    let _restarted = fan_out.site.worker("").await;
+    fan_out.site.destination.recover();
+    fan_out.site.until_drained().await;
+    for destination in [&fan_out.site.destination, &fan_out.healthy] {
+        assert_eq!(destination.effects().len(), KEYS * fan_out.sent);
     }
 }
 
 #[tokio::test]
 async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
-    let mut all = FanOut::new(WorkerSite::parking(Parking::Database, "").await).await;
-    all.site
+    let mut fan_out = FanOut::new(WorkerSite::with_parking(Parking::Database, "").await).await;
+    fan_out
+        .site
         .edit("breaker_rest = '100ms'", "breaker_rest = '1h'");
-    let first = all.site.worker("").await;
-    all.send_round().await;
-    let shows = async |value: u8| {
+    let first = fan_out.site.worker("").await;
+    fan_out.send_round().await;
+    let until_circuit_gauge = async |value: u8| {
         let line = format!("circuit_open{{destination=\"effects\"}} {value}");
         first.until_page("/metrics", &line).await;
     };
-    shows(1).await;
-    all.site.destination.recover();
-    let _second = all.site.second_worker("").await;
-    all.expect_everything_in_order().await;
-    shows(0).await;
+    until_circuit_gauge(1).await;
+    fan_out.site.destination.recover();
+    let _second = fan_out.site.second_worker("").await;
+    fan_out.expect_everything_in_order().await;
+    until_circuit_gauge(0).await;
 }
 
 #[tokio::test]
 async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
-    let all = FanOut::new(WorkerSite::new("").await).await;
-    let site = &all.site;
-    let healthy = &all.healthy;
+    let fan_out = FanOut::new(WorkerSite::new("").await).await;
+    let site = &fan_out.site;
+    let healthy = &fan_out.healthy;
     site.reject("a0", 422);
     healthy.reject(&format!("{SOURCE}a1"), 422);
     site.consumed.accept(&["a0", "a1", "a2"]).await;
@@ -296,16 +315,16 @@ async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
         (" --destination effects", "a0", 3),
         (" --destination healthy", "a1", 2),
     ] {
-        let listed = site.json(&format!("parked list{filter}")).await;
-        assert_eq!(listed["keys"].as_array().unwrap().len(), 1);
+        let listing = site.json(&format!("parked list{filter}")).await;
+        assert_eq!(listing["keys"].as_array().unwrap().len(), 1);
         assert_eq!(
-            (&listed["keys"][0]["first"], &listed["keys"][0]["events"]),
+            (&listing["keys"][0]["first"], &listing["keys"][0]["events"]),
             (&first.into(), &events.into())
         );
     }
     site.destination.recover();
     site.run("replay --destination effects", 0).await;
-    assert_eq!(site.effects_of("a"), numbered("a", 3));
+    assert_eq!(site.effects_of("a"), numbered_ids("a", 3));
     site.run("parked drop --destination healthy", 0).await;
     site.expect("parked audit", 0, "(only at healthy)").await;
     assert_eq!(

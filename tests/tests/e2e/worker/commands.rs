@@ -15,8 +15,8 @@ use crate::consume::ENVIRONMENT;
 #[tokio::test]
 async fn a_worker_reports_configuration_errors_and_exits_with_78() {
     let site = WorkerSite::new("").await;
-    let checked = worker::run(site.path(), &["check"]).await.expect("it runs");
-    assert!(checked.status.success(), "{checked:?}");
+    let check_output = worker::run(site.path(), &["check"]).await.expect("it runs");
+    assert!(check_output.status.success(), "{check_output:?}");
     site.write("access.key", "another-secret-of-the-tests");
     let rejected = worker::run(site.path(), &["check"]).await.expect("it runs");
     let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
@@ -26,19 +26,19 @@ async fn a_worker_reports_configuration_errors_and_exits_with_78() {
     site.write("worker.toml", "[queue]\nurl = 1\n");
     let rejected = worker::run(site.path(), &["run"]).await.expect("it runs");
     assert_eq!(rejected.status.code(), Some(78));
-    let none = worker::run(site.path(), &["parked", "drop"])
+    let failed_output = worker::run(site.path(), &["parked", "drop"])
         .await
         .expect("it runs");
-    assert_eq!(none.status.code(), Some(1), "no key is selected");
+    assert_eq!(failed_output.status.code(), Some(1), "no key is selected");
 }
 
 #[tokio::test]
 async fn health_queries_the_running_worker_and_needs_only_its_address() {
     let site = WorkerSite::new("").await;
     let request = || worker::run(site.path(), &["health"]);
-    let none = request().await.expect("it runs");
-    assert_eq!(none.status.code(), Some(1));
-    let output = String::from_utf8_lossy(&none.stderr).into_owned();
+    let failed_output = request().await.expect("it runs");
+    assert_eq!(failed_output.status.code(), Some(1));
+    let output = String::from_utf8_lossy(&failed_output.stderr).into_owned();
     assert_contains(&output, "cannot reach the worker");
     assert_contains(&output, "hint:");
     let worker = site.worker("").await;
@@ -86,12 +86,12 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
     let worker = site.worker("").await;
     let started = Instant::now();
     until("it is ready", || async {
-        worker.page("/readyz").await == "ready\n"
+        worker.admin_page("/readyz").await == "ready\n"
     })
     .await;
     assert!(started.elapsed() < Duration::from_secs(15));
     assert_contains(
-        &worker.page("/metrics").await,
+        &worker.admin_page("/metrics").await,
         "circuit_open{destination=\"effects\"} 0",
     );
     worker.stop().await;
@@ -104,7 +104,7 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
 }
 
 /// Starts a gateway and writes the actual port of its queue listener into its `hookgate.toml`.
-async fn with_its_port_written() -> QueueSite {
+async fn site_with_fixed_port() -> QueueSite {
     let embedded = QueueSite::start("").await;
     let address = format!("address = \"{}", embedded.queue());
     files::edit(
@@ -117,7 +117,7 @@ async fn with_its_port_written() -> QueueSite {
 
 #[tokio::test]
 async fn a_url_is_enough_to_deliver_from_either_queue_and_commands_find_the_worker() {
-    for consumed in [with_its_port_written().await, QueueSite::on_sqs("").await] {
+    for consumed in [site_with_fixed_port().await, QueueSite::on_sqs("").await] {
         let site = WorkerSite::for_queue(consumed, Parking::File).await;
         let work_dir = site.consumed.directory.path();
         let url = site.url.replace("127.0.0.1", "localhost");
@@ -134,7 +134,7 @@ async fn a_url_is_enough_to_deliver_from_either_queue_and_commands_find_the_work
         site.destination.recover();
         run_cli(work_dir, "parked retry --all", 0).await;
         until("all have their effect", || async {
-            site.effects_of("a") == numbered("a", 3)
+            site.effects_of("a") == numbered_ids("a", 3)
         })
         .await;
         worker.stop().await;
@@ -151,7 +151,7 @@ async fn a_url_is_enough_to_deliver_from_either_queue_and_commands_find_the_work
 async fn each_secret_argument_signs_and_an_inline_secret_is_rejected_without_being_printed() {
     let new = "the-new-secret-of-the-tests";
     let old = "\u{feff}the-old-secret-of-the-tests";
-    let site = WorkerSite::for_queue(with_its_port_written().await, Parking::File).await;
+    let site = WorkerSite::for_queue(site_with_fixed_port().await, Parking::File).await;
     let work_dir = site.consumed.directory.path();
     let reported = run_cli(
         work_dir,
@@ -177,7 +177,7 @@ async fn each_secret_argument_signs_and_an_inline_secret_is_rejected_without_bei
     let _worker = worker.unwrap();
     site.until_drained().await;
 
-    let (headers, body) = site.destination.latest().unwrap();
+    let (headers, body) = site.destination.latest_request().unwrap();
     let [id, at] = ["webhook-id", "webhook-timestamp"].map(|name| headers[name].as_bytes());
     let signed = [id, at, &body].join(&b'.');
     let expected = [new, old].map(|secret| {
@@ -205,7 +205,7 @@ async fn a_missing_file_or_section_is_named() {
         &run_cli(work_dir, run, 78).await,
         "there is no hookgate.toml here",
     );
-    std::fs::write(work_dir.join("hookgate.toml"), setup::head()).unwrap();
+    std::fs::write(work_dir.join("hookgate.toml"), setup::base_config()).unwrap();
     for command in ["parked show", "replay --all", "destinations list"] {
         let reported = run_cli(work_dir, command, 78).await;
         assert_contains(&reported, "nor a worker's parking/ here\nhint: run this in");
@@ -219,18 +219,18 @@ async fn a_missing_file_or_section_is_named() {
 #[tokio::test]
 async fn a_second_signal_ends_a_drain_and_the_event_stays_in_the_queue() {
     let site = WorkerSite::new("").await;
-    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let unresponsive_listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     site.edit(
         &site.url,
-        &format!("http://{}", silent.local_addr().unwrap()),
+        &format!("http://{}", unresponsive_listener.local_addr().unwrap()),
     );
     site.consumed.accept(&["a0"]).await;
     let worker = site.worker("").await;
-    let _call = tokio::time::timeout(DEADLINE, silent.accept())
+    let _call = tokio::time::timeout(DEADLINE, unresponsive_listener.accept())
         .await
         .unwrap();
     worker.signal(Signal::INT).unwrap();
-    site.logs("stopping").await;
+    site.until_logged("stopping").await;
     assert_eq!(worker.terminate().await.unwrap().code(), Some(1));
-    assert_eq!(site.consumed.gateway.queued().await.len(), 1);
+    assert_eq!(site.consumed.gateway.queued_events().await.len(), 1);
 }

@@ -9,7 +9,7 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
         site.reject("a0", 410);
         site.consumed.accept(&["a0", "a1"]).await;
         let worker = site.worker("").await;
-        site.logs("a destination is paused").await;
+        site.until_logged("a destination is paused").await;
         site.until_dequeued().await;
         site.destinations().await;
         site.destination.recover();
@@ -18,12 +18,12 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
         let worker = site.worker("").await;
         site.consumed.accept(&["b0", "a2"]).await;
         site.until_dequeued().await;
-        let listed = site.run("destinations list", 0).await;
+        let listing = site.run("destinations list", 0).await;
         assert!(
-            listed.starts_with("effects  paused  4 in the backlog, the oldest for "),
-            "{listed}"
+            listing.starts_with("effects  paused  4 in the backlog, the oldest for "),
+            "{listing}"
         );
-        let metrics = worker.page("/metrics").await;
+        let metrics = worker.admin_page("/metrics").await;
         for expected in [
             "destination_paused{destination=\"effects\"} 1",
             "circuit_open{destination=\"effects\"} 1",
@@ -39,7 +39,7 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
         site.until_drained().await;
         assert_eq!(
             (site.effects_of("a"), site.destination.calls()),
-            (numbered("a", 3), 4)
+            (numbered_ids("a", 3), 4)
         );
     }
 }
@@ -47,7 +47,7 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
 #[tokio::test]
 async fn a_pause_needs_no_running_worker_and_applies_to_all_workers() {
     for parking in [Parking::Table, Parking::Database] {
-        let site = WorkerSite::parking(parking, "").await;
+        let site = WorkerSite::with_parking(parking, "").await;
         site.expect("destinations pause efects", 1, "did you mean `effects`?")
             .await;
         assert_eq!(
@@ -61,7 +61,7 @@ async fn a_pause_needs_no_running_worker_and_applies_to_all_workers() {
         for worker in [&first, &second] {
             assert!(
                 worker
-                    .page("/destinations")
+                    .admin_page("/destinations")
                     .await
                     .starts_with("effects  paused  3 in the backlog")
             );
@@ -70,9 +70,15 @@ async fn a_pause_needs_no_running_worker_and_applies_to_all_workers() {
 
         site.run("destinations resume effects", 0).await;
         site.until_drained().await;
-        assert_eq!(site.effects_of("a"), numbered("a", 2));
-        assert_eq!(second.page("/destinations").await, "effects  active\n");
+        assert_eq!(site.effects_of("a"), numbered_ids("a", 2));
+        assert_eq!(
+            second.admin_page("/destinations").await,
+            "effects  active\n"
+        );
         site.run("destinations pause effects", 0).await;
-        assert_eq!(second.page("/destinations").await, "effects  paused\n");
+        assert_eq!(
+            second.admin_page("/destinations").await,
+            "effects  paused\n"
+        );
     }
 }

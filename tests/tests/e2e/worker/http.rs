@@ -89,9 +89,12 @@ async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
             .expect(&format!("http://{address}/"), "", 1, expected)
             .await;
     }
-    let silent = MockServer::start(|_| None).await.unwrap().address;
+    let unresponsive_address = MockServer::start(|_| None).await.unwrap().address;
     for (url, expected) in [
-        (format!("http://{silent}/"), "the request timed out"),
+        (
+            format!("http://{unresponsive_address}/"),
+            "the request timed out",
+        ),
         (
             format!("http://127.0.0.1:{}/", port()),
             "the connection failed",
@@ -103,7 +106,7 @@ async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
             "the DNS lookup failed",
         ),
     ] {
-        let timeout = if url.contains(&silent.to_string()) {
+        let timeout = if url.contains(&unresponsive_address.to_string()) {
             "timeout = '100ms'"
         } else {
             ""
@@ -138,10 +141,10 @@ async fn a_deployment_that_responds_with_404_parks_nothing() {
     site.until_drained().await;
     assert_eq!(
         (site.effects_of("a"), site.effects_of("b")),
-        (numbered("a", 2), numbered("b", 1))
+        (numbered_ids("a", 2), numbered_ids("b", 1))
     );
     assert!(!site.log().contains("\"attempts\":1"), "{}", site.log());
-    let metrics = worker.page("/metrics").await;
+    let metrics = worker.admin_page("/metrics").await;
     assert_contains(
         &metrics,
         "http_failures_total{destination=\"effects\",cause=\"status\"}",
@@ -156,7 +159,7 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         Parking::TableWithoutBacklog,
         Parking::Database,
     ] {
-        let site = WorkerSite::parking(parking, "").await;
+        let site = WorkerSite::with_parking(parking, "").await;
         site.edit("attempts = 3", "max_age = '2m'");
         site.edit("allow_private", "breaker_failures = 1000\nallow_private");
         site.reject("a0", 503);
@@ -166,15 +169,18 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         until("two attempts fail", async || failures() >= 2).await;
         // The age is stored by the first failure after a hundredth of `max_age`, before the next attempt.
         tokio::time::sleep(std::time::Duration::from_millis(1500)).await;
-        let earlier = failures();
-        until("the age is stored", async || failures() >= earlier + 3).await;
+        let failures_before = failures();
+        until("the age is stored", async || {
+            failures() >= failures_before + 3
+        })
+        .await;
         worker.kill().await.unwrap();
         let failed_before = failures();
         site.edit("'2m'", "'1s'");
         let _worker = site.worker("").await;
         site.until_drained().await;
-        let shown = site.json("parked list").await.to_string();
-        assert_contains(&shown, "still failing after 1s");
+        let listing = site.json("parked list").await.to_string();
+        assert_contains(&listing, "still failing after 1s");
         assert_eq!(failures(), failed_before + 1, "{parking:?}");
     }
 }
@@ -182,18 +188,19 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
 #[tokio::test]
 async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_reported() {
     let queue = "[queue.embedded]\nmax_receives = 15\n";
-    let site = WorkerSite::parking(Parking::TableWithoutBacklog, queue).await;
-    let checked = site.run("check", 0).await;
-    assert_contains(&checked, "before `retry.max_age` (3days)");
+    let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, queue).await;
+    let check_output = site.run("check", 0).await;
+    assert_contains(&check_output, "before `retry.max_age` (3days)");
     site.edit("dead_letters", "# dead_letters");
     let _worker = site.worker("").await;
-    site.logs("the queue's receive limit is too low").await;
+    site.until_logged("the queue's receive limit is too low")
+        .await;
 }
 
 #[tokio::test]
 async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it() {
     let queue = "[queue.embedded]\nretention = '1m'\n";
-    let site = WorkerSite::parking(Parking::TableWithoutBacklog, queue).await;
+    let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, queue).await;
     site.reject("a0", 410);
     let _worker = site.worker("").await;
     site.expect("check", 0, "the queue deletes messages after 1m")

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use super::*;
 
 const KEYS: usize = 20;
-const PER_KEY: usize = 50;
+const EVENTS_PER_KEY: usize = 50;
 
 /// Each fail point, and the number of times that the worker passes it before it is killed.
 const FAIL_POINTS: [(&str, usize); 5] = [
@@ -24,18 +24,18 @@ const FAIL_POINTS: [(&str, usize); 5] = [
 
 /// Asserts that all events of a key arrived in order, with at most one of them repeated back to back. Returns the
 /// number of repeats.
-fn repeats(site: &WorkerSite, key: &str, count: usize) -> usize {
-    let mut called = site.destination.called();
+fn count_repeats(site: &WorkerSite, key: &str, count: usize) -> usize {
+    let mut received_events = site.destination.accepted_events();
     let key = format!("{SOURCE}{key}");
-    called.retain(|event| event.starts_with(&key));
-    let calls = called.len();
-    called.dedup();
-    assert_eq!(called, numbered(&key, count), "{}", site.log());
+    received_events.retain(|event| event.starts_with(&key));
+    let calls = received_events.len();
+    received_events.dedup();
+    assert_eq!(received_events, numbered_ids(&key, count), "{}", site.log());
     assert!(calls <= count + 1, "{key}: {calls} calls");
     calls - count
 }
 
-async fn killed_everywhere(consumed: QueueSite) {
+async fn kill_at_every_fail_point(consumed: QueueSite) {
     let site = Arc::new(WorkerSite::for_queue(consumed, Parking::File).await);
     site.edit("\"3s\"", "\"6s\"");
     for (point, passes) in FAIL_POINTS {
@@ -43,7 +43,7 @@ async fn killed_everywhere(consumed: QueueSite) {
         let senders = keys.clone().map(|key| {
             let site = Arc::clone(&site);
             async move {
-                for id in numbered(&key, PER_KEY) {
+                for id in numbered_ids(&key, EVENTS_PER_KEY) {
                     until("the event is accepted", || async {
                         site.consumed.deliver(&id, &key).await < 409
                     })
@@ -52,20 +52,22 @@ async fn killed_everywhere(consumed: QueueSite) {
             }
         });
         senders.collect::<JoinSet<_>>().join_all().await;
-        let before = site.destination.calls();
-        site.killed_at(point, passes).await;
+        let calls_before = site.destination.calls();
+        site.until_killed_at(point, passes).await;
         assert!(
-            (1..KEYS * PER_KEY).contains(&(site.destination.calls() - before)),
+            (1..KEYS * EVENTS_PER_KEY).contains(&(site.destination.calls() - calls_before)),
             "{point}"
         );
         let worker = site.worker("").await;
         until_zero("requests to receive", || async {
-            (before + KEYS * PER_KEY).saturating_sub(site.destination.calls())
+            (calls_before + KEYS * EVENTS_PER_KEY).saturating_sub(site.destination.calls())
         })
         .await;
         site.until_drained().await;
         worker.terminate().await.expect("it ends");
-        let repeated: usize = keys.map(|key| repeats(&site, &key, PER_KEY)).sum();
+        let repeated: usize = keys
+            .map(|key| count_repeats(&site, &key, EVENTS_PER_KEY))
+            .sum();
         let must_repeat = [failpoint::AFTER_EFFECT, failpoint::BEFORE_ACKNOWLEDGE].contains(&point);
         assert!(repeated > 0 || !must_repeat, "{point}");
     }
@@ -73,14 +75,14 @@ async fn killed_everywhere(consumed: QueueSite) {
 
 #[tokio::test]
 async fn a_kill_repeats_at_most_the_event_in_flight_of_each_key_on_the_embedded_queue() {
-    killed_everywhere(QueueSite::start("").await).await;
+    kill_at_every_fail_point(QueueSite::start("").await).await;
 }
 
 #[tokio::test]
 async fn a_kill_repeats_at_most_the_event_in_flight_of_each_key_on_sqs() {
-    let consumed = QueueSite::on_sqs("").await;
-    consumed.consumer().raise_receive_limit().await;
-    killed_everywhere(consumed).await;
+    let queue_site = QueueSite::on_sqs("").await;
+    queue_site.consumer().raise_receive_limit().await;
+    kill_at_every_fail_point(queue_site).await;
 }
 
 #[tokio::test]
@@ -96,9 +98,9 @@ async fn a_stalled_worker_does_not_continue_work_that_another_has_finished() {
     let _second = site.worker("").await;
     site.until_dequeued().await;
     stalled.signal(Signal::CONT).unwrap();
-    site.logs("it will be redelivered").await;
+    site.until_logged("it will be redelivered").await;
     // Leave enough time for one more attempt under the rate limit.
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
     stalled.until_page("/metrics", "in_flight 0").await;
-    repeats(&site, "a", 4);
+    count_repeats(&site, "a", 4);
 }

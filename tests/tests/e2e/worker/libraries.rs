@@ -47,7 +47,7 @@ const LANGUAGES: [Language; 2] = [Language::JavaScript, Language::Python];
 impl Language {
     /// Returns a command that runs this language's application. `directory` receives the files that it needs.
     fn command(self, directory: &Path) -> Command {
-        let installed = hookgate_backends::installed("applications")
+        let installed = hookgate_backends::installed_path("applications")
             .expect("the applications' libraries are not installed: `make backends`");
         let (interpreter, script) = match self {
             Self::JavaScript => {
@@ -110,9 +110,9 @@ impl LibraryApp {
 
     /// Waits until the worker logs a failed attempt with all of `details`, and checks that no event was accepted.
     async fn expect_rejection(mut self, site: &WorkerSite, details: &[&str]) {
-        site.logs("an attempt failed").await;
+        site.until_logged("an attempt failed").await;
         for detail in details {
-            site.logs(detail).await;
+            site.until_logged(detail).await;
         }
         self.process.kill().await.expect("the application ends");
         assert_eq!(next_line(&mut self.output).await, None);

@@ -4,7 +4,7 @@ use super::*;
 use crate::consume::hookgate;
 
 /// Parks the keys `a`, `b` and `c`, with two events each.
-async fn three_keys() -> (WorkerSite, Worker) {
+async fn site_with_three_parked_keys() -> (WorkerSite, Worker) {
     let site = WorkerSite::new("").await;
     for id in ["a0", "b0", "c0"] {
         site.destination.reject(&format!("{SOURCE}{id}"), 422);
@@ -27,7 +27,7 @@ async fn expect(site: &WorkerSite, steps: &[(&str, i32, &str)]) {
 
 #[tokio::test]
 async fn list_and_show_report_the_same_whether_the_worker_runs_or_not() {
-    let (site, worker) = three_keys().await;
+    let (site, worker) = site_with_three_parked_keys().await;
     let steps = [
         (
             "parked list --limit 2",
@@ -60,10 +60,10 @@ async fn list_and_show_report_the_same_whether_the_worker_runs_or_not() {
     expect(&site, &steps).await;
     worker.kill().await.unwrap();
     expect(&site, &steps).await;
-    let long = format!("parked drop --all --reason {}", "x".repeat(1001));
+    let long_reason_command = format!("parked drop --all --reason {}", "x".repeat(1001));
     let steps = [
         ("replay --all", 1, "no worker is running here"),
-        (&long, 2, "must not exceed 1000 bytes"),
+        (&long_reason_command, 2, "must not exceed 1000 bytes"),
         (
             "parked skip --key acme.orders.a --who ann --reason spam",
             0,
@@ -86,7 +86,7 @@ async fn list_and_show_report_the_same_whether_the_worker_runs_or_not() {
 
 #[tokio::test]
 async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
-    let (site, _worker) = three_keys().await;
+    let (site, _worker) = site_with_three_parked_keys().await;
     site.destination.recover();
     site.reject("b1", 404);
     let steps = [
@@ -110,7 +110,7 @@ async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
 #[tokio::test]
 async fn replay_follows_more_than_one_page_of_keys() {
     let site = WorkerSite::new("").await;
-    for id in numbered("k", 230) {
+    for id in numbered_ids("k", 230) {
         site.destination.reject(&format!("{SOURCE}{id}"), 422);
         assert_eq!(site.consumed.deliver(&id, &id).await, 202);
     }
@@ -135,7 +135,7 @@ async fn replay_follows_more_than_one_page_of_keys() {
 }
 
 #[tokio::test]
-async fn no_command_passes_a_senders_escapes_on_to_the_terminal() {
+async fn no_command_prints_a_senders_terminal_escape_sequences() {
     let site = WorkerSite::new("").await;
     site.edit("[[routes]]", "[[routes]]\nsource = 'another'");
     let is_harmless = |output: String| {
@@ -184,16 +184,16 @@ async fn no_command_passes_a_senders_escapes_on_to_the_terminal() {
 
 #[tokio::test]
 async fn a_damaged_page_is_reported_as_an_error() {
-    let (site, worker) = three_keys().await;
+    let (site, worker) = site_with_three_parked_keys().await;
     worker.terminate().await.unwrap();
     let path = site.path().join("parking/parking.redb");
-    let whole = std::fs::read(&path).unwrap();
+    let file_bytes = std::fs::read(&path).unwrap();
     let mut reported = 0;
-    for start in (4096..whole.len())
+    for start in (4096..file_bytes.len())
         .step_by(4096)
-        .filter(|start| whole[*start] != 0)
+        .filter(|start| file_bytes[*start] != 0)
     {
-        let mut damaged = whole.clone();
+        let mut damaged = file_bytes.clone();
         damaged[start] = 0x77;
         std::fs::write(&path, damaged).unwrap();
         let output = worker::run(site.path(), &["parked", "show", "--key", "acme.orders.a"])

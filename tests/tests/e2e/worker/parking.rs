@@ -14,14 +14,14 @@ async fn an_event_that_kills_its_worker_each_time_moves_to_the_backlog_and_is_pa
     site.consumed.accept(&["a0"]).await;
     // The fifth receive is the last. The backlog then allows five attempts.
     for _ in 0..4 + 5 {
-        site.killed_at("before-effect", 0).await;
+        site.until_killed_at("before-effect", 0).await;
     }
     site.consumed.accept(&["a1", "b0"]).await;
     let _worker = site.worker("").await;
     site.until_drained().await;
     assert_eq!(site.effects_of(""), ["b0"]);
-    let listed = run_cli(site.path(), "parked list", 0).await;
-    assert_contains(&listed, "5 attempts in a row were interrupted");
+    let listing = run_cli(site.path(), "parked list", 0).await;
+    assert_contains(&listing, "5 attempts in a row were interrupted");
     site.json("replay --all").await;
     assert_eq!(site.effects_of("a"), ["a0", "a1"]);
 }
@@ -31,7 +31,7 @@ async fn an_event_is_still_delivered_after_its_last_receive() {
     let site = WorkerSite::new("").await;
     site.consumed.accept(&["a0", "a1"]).await;
     for _ in 0..4 {
-        site.killed_at("after-receive", 0).await;
+        site.until_killed_at("after-receive", 0).await;
     }
     let _worker = site.worker("").await;
     site.until_drained().await;
@@ -49,14 +49,14 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
     command
         .args(["-c", "trap '' XFSZ; exec \"$0\" run"])
         .current_dir(site.path());
-    command.arg(hookgate_tests::gateway::built("hookgate-worker"));
+    command.arg(hookgate_tests::gateway::built_path("hookgate-worker"));
     let worker = Worker::spawn(command, site.path()).await.unwrap();
     let small = Rlimit {
         current: Some(3 << 20),
         ..getrlimit(Resource::Fsize)
     };
     let large = prlimit(worker.pid(), Resource::Fsize, small).unwrap();
-    for id in numbered("a", 30) {
+    for id in numbered_ids("a", 30) {
         assert_eq!(
             site.consumed
                 .deliver_with_note(&id, "a", &"x".repeat(200_000))
@@ -69,27 +69,28 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
         "File too large",
         "its free space",
     ] {
-        site.logs(reported).await;
+        site.until_logged(reported).await;
     }
     assert!(
         !worker
-            .page("/metrics")
+            .admin_page("/metrics")
             .await
             .contains("parking_failures_total 0")
     );
-    site.logs("the parking database is open again").await;
+    site.until_logged("the parking database is open again")
+        .await;
     // Every attempt to park fails again, and the parking file cannot be read until it is reopened, so poll.
     until("each event is either parked or queued", || async {
-        let queued = site.consumed.gateway.queued().await.len();
-        let listed = worker::run(site.path(), &["parked", "list", "--json"]).await;
-        let listed = listed.unwrap();
-        if !listed.status.success() {
-            let output = String::from_utf8_lossy(&listed.stderr);
+        let queued = site.consumed.gateway.queued_events().await.len();
+        let listing = worker::run(site.path(), &["parked", "list", "--json"]).await;
+        let listing = listing.unwrap();
+        if !listing.status.success() {
+            let output = String::from_utf8_lossy(&listing.stderr);
             assert_contains(&output, "File too large");
             return false;
         }
-        let listed: Value = serde_json::from_slice(&listed.stdout).unwrap();
-        listed["keys"][0]["events"] == 30 - queued
+        let listing: Value = serde_json::from_slice(&listing.stdout).unwrap();
+        listing["keys"][0]["events"] == 30 - queued
     })
     .await;
 
@@ -100,15 +101,15 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
 
     // An event that was delivered but cannot be removed from the parking store must not be sent again.
     let failures = || site.log().matches("the parking store failed").count();
-    let before = failures();
+    let failures_before = failures();
     let current = Some(64 << 10);
     prlimit(worker.pid(), Resource::Fsize, Rlimit { current, ..large }).unwrap();
-    until("the retry fails", || async { failures() > before }).await;
+    until("the retry fails", || async { failures() > failures_before }).await;
     prlimit(worker.pid(), Resource::Fsize, large).unwrap();
     until("all have their effect", || site.is_consumed(30)).await;
     assert_eq!(
-        site.destination.called(),
-        numbered(&format!("{SOURCE}a"), 30)
+        site.destination.accepted_events(),
+        numbered_ids(&format!("{SOURCE}a"), 30)
     );
 }
 
@@ -125,8 +126,8 @@ async fn a_dead_letter_is_recovered_and_retried() {
     assert_eq!(received.map(|received| received.len()), Some(1));
     let worker = site.worker("").await;
     until("the dead letter is parked", || async {
-        let listed = site.json("parked show").await;
-        listed["keys"][0]["first"] == "ann0"
+        let show_output = site.json("parked show").await;
+        show_output["keys"][0]["first"] == "ann0"
     })
     .await;
     assert!(site.destination.effects().is_empty());
@@ -159,23 +160,23 @@ async fn a_foreign_message_is_parked_intact_with_a_reason() {
     site.consumed.accept(&["a0"]).await;
     let _worker = site.worker("").await;
     site.until_drained().await;
-    let shown = run_cli(site.path(), "parked show", 0).await;
+    let show_output = run_cli(site.path(), "parked show", 0).await;
     for expected in ["the gateway did not write it", "a stray", "/w=="] {
-        assert!(shown.contains(expected), "{expected}: {shown}");
+        assert!(show_output.contains(expected), "{expected}: {show_output}");
     }
     assert_eq!(site.effects_of(""), ["a0"]);
 }
 
 #[tokio::test]
 async fn events_wait_while_the_parking_is_unavailable_and_use_up_no_receives() {
-    let consumed = QueueSite::start("[queue.embedded]\nmax_receives = 1\n").await;
-    let site = WorkerSite::for_queue(consumed, Parking::Table).await;
+    let queue_site = QueueSite::start("[queue.embedded]\nmax_receives = 1\n").await;
+    let site = WorkerSite::for_queue(queue_site, Parking::Table).await;
     site.edit("\"3s\"", "\"8s\"");
     site.consumed.accept(&["a0", "a1"]).await;
     let _worker = site.worker("").await;
-    site.logs("the parking store failed").await;
+    site.until_logged("the parking store failed").await;
     site.consumed.accept(&["a2"]).await;
     create_table(&site.dynamodb, &site.account).await;
     until("all have their effect", || site.is_consumed(3)).await;
-    assert_eq!(site.effects_of("a"), numbered("a", 3));
+    assert_eq!(site.effects_of("a"), numbered_ids("a", 3));
 }

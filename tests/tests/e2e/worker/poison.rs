@@ -10,12 +10,12 @@ use hookgate_tests::poll::DEADLINE;
 use super::*;
 
 const KEYS: usize = 20;
-const PER_KEY: usize = 50;
+const EVENTS_PER_KEY: usize = 50;
 
 /// The number of events that each key gets before each kill.
-const ROUND: usize = 5;
+const EVENTS_PER_ROUND: usize = 5;
 
-const WHILE_PARKING: [&str; 8] = [
+const PARKING_FAIL_POINTS: [&str; 8] = [
     at::BEFORE_PARK,
     at::AFTER_PARK,
     at::AFTER_RECEIVE,
@@ -26,7 +26,7 @@ const WHILE_PARKING: [&str; 8] = [
     at::AFTER_ACKNOWLEDGE,
 ];
 
-const WHILE_RETRYING: [&str; 5] = [
+const RETRY_FAIL_POINTS: [&str; 5] = [
     at::BEFORE_EFFECT,
     at::AFTER_EFFECT,
     at::AFTER_PROGRESS,
@@ -51,33 +51,33 @@ async fn deliver(site: &WorkerSite, numbers: Range<usize>) {
 
 /// Adds a destination that the route names before the site's own, and returns it.
 async fn earlier_destination(site: &WorkerSite) -> Destination {
-    let earlier = Destination::default();
-    let at = earlier.listen().await.expect("a destination");
+    let first_destination = Destination::default();
+    let application_address = first_destination.listen().await.expect("a destination");
     site.edit(
         "to = [\"effects\"]",
-        &format!("to = ['earlier', 'effects']\n[destinations.earlier]\nurl = 'http://{at}'\nallow_private = true\nsecrets = ['file:signing.key']"),
+        &format!("to = ['earlier', 'effects']\n[destinations.earlier]\nurl = 'http://{application_address}'\nallow_private = true\nsecrets = ['file:signing.key']"),
     );
-    earlier
+    first_destination
 }
 
-async fn story(parking: Parking, seed: u64) {
-    let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
+async fn run_seed(parking: Parking, seed: u64) {
+    let site = WorkerSite::with_parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
     site.edit("\"3s\"", "\"6s\"\nmax_in_flight = 20");
-    let earlier = earlier_destination(&site).await;
+    let first_destination = earlier_destination(&site).await;
     let mut random = fastrand::Rng::with_seed(seed);
     let poisons: Vec<_> = (0..KEYS)
         .step_by(2)
-        .map(|n| (key(n), random.usize(..ROUND)))
+        .map(|n| (key(n), random.usize(..EVENTS_PER_ROUND)))
         .collect();
     for (key, number) in &poisons {
         site.destination
             .reject(&format!("{SOURCE}{key}{number}"), 422);
     }
     let mut sent = 0;
-    for point in WHILE_PARKING {
-        deliver(&site, sent..sent + ROUND).await;
-        sent += ROUND;
-        site.killed_at(point, random.usize(..10)).await;
+    for point in PARKING_FAIL_POINTS {
+        deliver(&site, sent..sent + EVENTS_PER_ROUND).await;
+        sent += EVENTS_PER_ROUND;
+        site.until_killed_at(point, random.usize(..10)).await;
     }
     let worker = site.worker("").await;
     let queue = site.consumed.consumer();
@@ -96,12 +96,12 @@ async fn story(parking: Parking, seed: u64) {
             (&row["first"], &row["events"]),
             (&format!("{key}{number}").into(), &(sent - number).into())
         );
-        assert_eq!(site.effects_of(key), numbered(key, *number));
+        assert_eq!(site.effects_of(key), numbered_ids(key, *number));
     }
     for key in (1..KEYS).step_by(2).map(key) {
         assert_eq!(
             site.effects_of(&key),
-            numbered(&key, sent),
+            numbered_ids(&key, sent),
             "other keys go on"
         );
     }
@@ -112,30 +112,35 @@ async fn story(parking: Parking, seed: u64) {
         .iter()
         .map(|(key, _)| format!("parked retry --key acme.orders.{key}"));
     site.json(&retries.next().expect("a key")).await;
-    site.killed_at(at::BEFORE_FAIL_AGAIN, 0).await;
+    site.until_killed_at(at::BEFORE_FAIL_AGAIN, 0).await;
     site.destination.recover();
     // A backlog belongs to one destination, so its entries have no progress to record.
-    let points = WHILE_RETRYING.into_iter().filter(|point| {
+    let points = RETRY_FAIL_POINTS.into_iter().filter(|point| {
         parking == Parking::TableWithoutBacklog
             || ![at::AFTER_EFFECT, at::AFTER_PROGRESS].contains(point)
     });
     for (point, retry) in points.zip(retries) {
         site.json(&retry).await;
-        site.killed_at(point, random.usize(..20)).await;
+        site.until_killed_at(point, random.usize(..20)).await;
     }
     let _worker = site.worker("").await;
-    let rest = async { tokio::join!(site.json("replay --all"), deliver(&site, sent..PER_KEY)) };
+    let replay_and_deliver = async {
+        tokio::join!(
+            site.json("replay --all"),
+            deliver(&site, sent..EVENTS_PER_KEY)
+        )
+    };
     let overdue = async {
-        site.processed(KEYS * PER_KEY).await;
+        site.until_processed(KEYS * EVENTS_PER_KEY).await;
         tokio::time::sleep(DEADLINE).await;
     };
     tokio::select! {
-        _ = rest => site.processed(KEYS * PER_KEY).await,
+        _ = replay_and_deliver => site.until_processed(KEYS * EVENTS_PER_KEY).await,
         () = overdue => panic!("the replay did not end after the last event"),
     }
     site.until_drained().await;
     assert_eq!(site.json("parked list").await["keys"], Value::Array(vec![]));
-    count_effects([&earlier, &site.destination]);
+    count_effects([&first_destination, &site.destination]);
 }
 
 /// Asserts that each destination processed every event once and in order. A kill may repeat one request per key.
@@ -157,11 +162,11 @@ fn count_effects(destinations: [&Destination; 2]) {
         let mut repeats = 0;
         for destination in destinations {
             let applied = numbers(destination.effects());
-            let calls = numbers(destination.called());
-            let distinct = (0..PER_KEY).filter(|n| applied.contains(n)).count();
+            let calls = numbers(destination.accepted_events());
+            let distinct_count = (0..EVENTS_PER_KEY).filter(|n| applied.contains(n)).count();
             effects += applied.len();
-            missing += PER_KEY - distinct;
-            duplicated += applied.len() - distinct;
+            missing += EVENTS_PER_KEY - distinct_count;
+            duplicated += applied.len() - distinct_count;
             disordered += calls.windows(2).filter(|pair| pair[0] > pair[1]).count();
             repeats += calls.len() - applied.len();
         }
@@ -172,16 +177,16 @@ fn count_effects(destinations: [&Destination; 2]) {
     ));
     assert_eq!([missing, duplicated, disordered], [0; 3]);
     assert!(
-        (1..=WHILE_PARKING.len() + WHILE_RETRYING.len()).contains(&max_repeats),
+        (1..=PARKING_FAIL_POINTS.len() + RETRY_FAIL_POINTS.len()).contains(&max_repeats),
         "{max_repeats}"
     );
 }
 
 #[allow(clippy::print_stdout, reason = "the seed of a run that fails")]
-async fn stories(parking: Parking) {
+async fn run_all_seeds(parking: Parking) {
     let used = [
-        &WHILE_PARKING[..],
-        &WHILE_RETRYING,
+        &PARKING_FAIL_POINTS[..],
+        &RETRY_FAIL_POINTS,
         &[at::BEFORE_FAIL_AGAIN],
     ]
     .concat();
@@ -189,48 +194,48 @@ async fn stories(parking: Parking) {
     let seeds = setup::env_number("CHAOS_WORKER_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
-        Box::pin(story(parking, seed)).await;
+        Box::pin(run_seed(parking, seed)).await;
     }
 }
 
 #[tokio::test]
 async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_with_a_file() {
-    stories(Parking::File).await;
+    run_all_seeds(Parking::File).await;
 }
 
 #[tokio::test]
 async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_with_a_table() {
-    stories(Parking::Table).await;
+    run_all_seeds(Parking::Table).await;
 }
 
 #[tokio::test]
 async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_with_a_database() {
-    stories(Parking::Database).await;
+    run_all_seeds(Parking::Database).await;
 }
 
 #[tokio::test]
 async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_replay() {
     for parking in [Parking::File, Parking::Table, Parking::Database] {
-        let site = WorkerSite::parking(parking, "").await;
-        let earlier = earlier_destination(&site).await;
+        let site = WorkerSite::with_parking(parking, "").await;
+        let first_destination = earlier_destination(&site).await;
         site.consumed.accept(&["a0"]).await;
         site.destination.hang_after(Some(0));
-        site.killed_at(at::AFTER_PROGRESS, 0).await;
+        site.until_killed_at(at::AFTER_PROGRESS, 0).await;
         site.destination.hang_after(None);
         site.reject("a0", 422);
         let _worker = site.worker("").await;
         site.until_drained().await;
-        let unanswered = site.destination.calls();
+        let calls_before = site.destination.calls();
         site.destination.recover();
         site.json("replay --all").await;
         assert_eq!(
-            (earlier.calls(), site.destination.calls()),
-            (1, unanswered + 1)
+            (first_destination.calls(), site.destination.calls()),
+            (1, calls_before + 1)
         );
     }
 }
 
 #[tokio::test]
 async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_without_a_backlog() {
-    stories(Parking::TableWithoutBacklog).await;
+    run_all_seeds(Parking::TableWithoutBacklog).await;
 }

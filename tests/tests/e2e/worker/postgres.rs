@@ -10,20 +10,20 @@ mod relay;
 use hookgate_backends::postgres::Sql;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::files;
-use hookgate_tests::gateway::built;
+use hookgate_tests::gateway::built_path;
 use hookgate_tests::poll::until;
 
 use super::*;
 use crate::consume::ENVIRONMENT;
 
-const PAGE: &str = include_str!("../../../../docs/guides/postgres.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/postgres.md");
 
 /// A query for the number of rows in `processed_events` and the sum of all wallet balances.
 const TOTALS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), coalesce(sum(balance), 0) FROM wallets";
 
 /// Returns the guide's SQL block that starts with `beginning`.
-fn documented(beginning: &str) -> &'static str {
-    let mut blocks = setup::blocks(PAGE, "sql").into_iter();
+fn guide_sql_block(beginning: &str) -> &'static str {
+    let mut blocks = setup::code_blocks(GUIDE, "sql").into_iter();
     blocks
         .find(|block| block.starts_with(beginning))
         .expect(beginning)
@@ -58,9 +58,15 @@ impl Shop {
         let site = WorkerSite::for_queue(consumed, Parking::File).await;
         let sql = server.database().await.expect("a database");
         let file = site.path().join("worker.toml");
-        let before = std::fs::read_to_string(&file).expect("a file");
-        let (head, _) = before.split_once("[destinations").expect("a destination");
-        std::fs::write(&file, head.to_owned() + setup::blocks(PAGE, "toml")[0]).expect("a file");
+        let old_config = std::fs::read_to_string(&file).expect("a file");
+        let (head, _) = old_config
+            .split_once("[destinations")
+            .expect("a destination");
+        std::fs::write(
+            &file,
+            head.to_owned() + setup::code_blocks(GUIDE, "toml")[0],
+        )
+        .expect("a file");
         site.edit("env:DATABASE_URL", &sql.url);
         site.edit("\"5s\"", "\"50ms\"");
         site.edit("[parking]\ndatabase", "[parking]\n# database");
@@ -73,11 +79,13 @@ impl Shop {
             reported,
             "shop: the schema `hookgate` was migrated from version 0 to 6\n"
         );
-        self.sql.query(documented("CREATE TABLE wallets")).await;
+        self.sql
+            .query(guide_sql_block("CREATE TABLE wallets"))
+            .await;
     }
 
     /// Installs a trigger that runs these PL/pgSQL statements after every write to a wallet.
-    async fn trigger(&self, statements: &str) {
+    async fn install_trigger(&self, statements: &str) {
         let trigger = format!(
             "CREATE FUNCTION trouble() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {statements}; RETURN NULL; END $$;
              CREATE TRIGGER trouble AFTER INSERT OR UPDATE ON wallets FOR EACH ROW EXECUTE FUNCTION trouble()"
@@ -115,34 +123,34 @@ async fn pay(consumed: &QueueSite, id: &str, customer: &str, amount: usize) {
 
 #[tokio::test]
 async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
-    let consumed = QueueSite::start("").await;
-    let directory = consumed.directory.path();
+    let queue_site = QueueSite::start("").await;
+    let directory = queue_site.directory.path();
     let server = Postgres::shared();
-    let listens = format!("[queue.listen]\naddress = \"{}\"", consumed.queue());
+    let listen_config = format!("[queue.listen]\naddress = \"{}\"", queue_site.queue());
     files::edit(
         &directory.join("hookgate.toml"),
         "[queue.listen]\naddress = \"127.0.0.1:0\"",
-        &listens,
+        &listen_config,
     );
     let sql = server.database().await.unwrap();
     sql.query("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
         .await;
     let url = sql.url.replace("postgres@", "guarded@");
     let environment = [&ENVIRONMENT[..], &[("PGPASSWORD", "hunter2")]].concat();
-    let queue = consumed.consumer();
+    let queue = queue_site.consumer();
     for (id, extra_args) in [("a0", &[][..]), ("a1", &["--function", "credit"])] {
         let arguments = [&["--to", &url], extra_args].concat();
         let worker = Worker::start_with(directory, &arguments, &environment)
             .await
             .unwrap();
-        pay(&consumed, id, "a", 100).await;
+        pay(&queue_site, id, "a", 100).await;
         until("the queue is empty", || async {
             queue.depth().await == (0, 0)
         })
         .await;
         worker.terminate().await.unwrap();
         if extra_args.is_empty() {
-            sql.query(documented("CREATE TABLE wallets")).await;
+            sql.query(guide_sql_block("CREATE TABLE wallets")).await;
         }
     }
     let inbox = "SELECT destination, id, key, subject, content_type FROM hookgate.webhook_events";
@@ -183,8 +191,8 @@ async fn the_example_of_the_library_credits_once_across_a_kill_after_its_commit(
     }
     // The worker simulates a killed run of the example, because it uses the same name and makes the same database
     // change.
-    shop.killed_at("after-effect", 0).await;
-    let mut example = tokio::process::Command::new(built("examples/wallet"));
+    shop.until_killed_at("after-effect", 0).await;
+    let mut example = tokio::process::Command::new(built_path("examples/wallet"));
     let queue = shop.consumed.consumer().url;
     example
         .envs(ENVIRONMENT)
@@ -221,8 +229,9 @@ async fn old_rows_are_pruned_unless_their_events_could_be_redelivered() {
         )
         .await;
     let _worker = shop.worker("").await;
-    shop.logs("kept for longer than `processed_ttl`").await;
-    shop.logs("processed events were pruned").await;
-    let left = "SELECT effect FROM hookgate.processed_events ORDER BY effect::int";
-    assert_eq!(shop.sql.query(left).await, "6\n38");
+    shop.until_logged("kept for longer than `processed_ttl`")
+        .await;
+    shop.until_logged("processed events were pruned").await;
+    let remaining_query = "SELECT effect FROM hookgate.processed_events ORDER BY effect::int";
+    assert_eq!(shop.sql.query(remaining_query).await, "6\n38");
 }

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 
 use super::*;
 
-async fn counts(worker: &Worker, result: &str, count: u32) {
+async fn until_reload_count(worker: &Worker, result: &str, count: u32) {
     let line = format!("hookgate_worker_reloads_total{{result=\"{result}\"}} {count}\n");
     worker.until_page("/metrics", &line).await;
 }
@@ -19,13 +19,13 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     let worker = site.worker("").await;
     site.destination.reject("/acme/orders a0", 503);
     site.consumed.deliver("a0", "a").await;
-    site.logs("an attempt failed").await;
+    site.until_logged("an attempt failed").await;
 
     site.edit("to = [\"effects\"]", "to = [\"efects\"]");
     worker.signal(Signal::HUP).expect("a signal");
-    counts(&worker, "refused", 1).await;
+    until_reload_count(&worker, "refused", 1).await;
     assert_contains(
-        &worker.page("/metrics").await,
+        &worker.admin_page("/metrics").await,
         "hookgate_worker_reload_refused 1",
     );
     for part in ["worker.toml:", "did you mean `effects`?"] {
@@ -46,10 +46,10 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     site.edit(&site.url, &url);
     site.edit("\"3s\"", "\"4s\"");
     worker.signal(Signal::HUP).expect("a signal");
-    counts(&worker, "taken", 1).await;
+    until_reload_count(&worker, "taken", 1).await;
     site.until_drained().await;
-    assert_eq!(successor.called(), ["/acme/orders a0"]);
-    site.logs("changes in [queue] take effect at the next start")
+    assert_eq!(successor.accepted_events(), ["/acme/orders a0"]);
+    site.until_logged("changes in [queue] take effect at the next start")
         .await;
     worker.stop().await;
 }
@@ -61,19 +61,19 @@ async fn a_changed_file_or_secret_is_reloaded_without_a_signal() {
     site.edit("[admin]", "[reload]\nwatch = '50ms'\n[admin]");
     let worker = site.worker("").await;
     write("first");
-    let owned = format!(
+    let tenant_config = format!(
         "[tenants.acme.destinations.own]\nurl = '{}'\nallow_private = true\nsecret_headers.x-key = 'file:header.key'\n\
          [[tenants.acme.routes]]\nto = ['own']\n[[routes]]\ntenant = 'other'",
         site.url
     );
-    site.edit("[[routes]]", &owned);
+    site.edit("[[routes]]", &tenant_config);
     for (count, value) in [(1, "first"), (2, "second")] {
         write(value);
-        counts(&worker, "taken", count).await;
+        until_reload_count(&worker, "taken", count).await;
         site.consumed.deliver(value, "a").await;
         site.until_drained().await;
         assert_eq!(
-            site.destination.latest().expect("a request").0["x-key"],
+            site.destination.latest_request().expect("a request").0["x-key"],
             value
         );
     }
@@ -95,6 +95,6 @@ async fn a_worker_without_a_file_logs_sighup_and_keeps_running() {
         .await
         .expect("it starts");
     worker.signal(Signal::HUP).expect("a signal");
-    site.logs("SIGHUP is ignored").await;
+    site.until_logged("SIGHUP is ignored").await;
     worker.stop().await;
 }

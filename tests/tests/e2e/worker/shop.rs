@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 
 use hookgate_backends::redis::Redis;
-use hookgate_tests::gateway::built;
+use hookgate_tests::gateway::built_path;
 use hookgate_tests::poll::until;
 use hookgate_tests::raw::{self, RawResponse};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -41,7 +41,7 @@ impl Servers {
     }
 
     async fn shop(&self) -> Shop {
-        Shop::start(Command::new(built("examples/shop")).envs([
+        Shop::start(Command::new(built_path("examples/shop")).envs([
             ("PRIMARY_URL", &*self.primary.url("postgres")),
             ("REPLICA_URL", &self.replica.url("postgres")),
             ("REDIS_URL", &self.redis.url()),
@@ -72,7 +72,7 @@ impl Shop {
             address: address.expect("the shop starts"),
         };
         until("the replica takes reads", || async {
-            shop.shows(ANN, "").await == Some((0, "replica".into()))
+            shop.displayed_total(ANN, "").await == Some((0, "replica".into()))
         })
         .await;
         shop
@@ -105,7 +105,7 @@ impl Shop {
     }
 
     /// Returns the total on a page and the server that it was read from, or `None` for a 503 response.
-    async fn shows(&self, path: &str, cookie: &str) -> Option<(u32, String)> {
+    async fn displayed_total(&self, path: &str, cookie: &str) -> Option<(u32, String)> {
         let response = self.request("GET", path, &[("Cookie", cookie)], "").await;
         if response.status == 503 {
             return None;
@@ -125,12 +125,12 @@ impl Shop {
     /// Asserts that Ann's page shows the total `paid`. Returns whether the replica still lacked the payment afterwards,
     /// which proves that the token was needed.
     async fn expect(&self, paid: u32, cookie: &str) -> bool {
-        let Some((shown, _)) = self.shows(ANN, cookie).await else {
+        let Some((shown, _)) = self.displayed_total(ANN, cookie).await else {
             // On a very busy machine, the poll of the primary may time out.
             return false;
         };
         assert_eq!(shown, paid);
-        self.shows("/customers/ann?naive", cookie)
+        self.displayed_total("/customers/ann?naive", cookie)
             .await
             .is_some_and(|(naive, _)| naive < paid)
     }
@@ -161,8 +161,10 @@ async fn pay_and_reload(shop: &Shop, pay: impl AsyncFn(u32) -> String) -> u32 {
 
 #[tokio::test]
 async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() {
-    let shop =
-        Shop::start(Command::new(built("examples/with-servers")).arg(built("examples/shop"))).await;
+    let shop = Shop::start(
+        Command::new(built_path("examples/with-servers")).arg(built_path("examples/shop")),
+    )
+    .await;
     assert_eq!(
         shop.request("GET", "/", &[], "").await.header("location"),
         Some(ANN)
@@ -174,7 +176,7 @@ async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() 
     })
     .await;
     until("the replica shows it", || async {
-        shop.shows(ANN, "").await == Some((paid, "replica".into()))
+        shop.displayed_total(ANN, "").await == Some((paid, "replica".into()))
     })
     .await;
 
@@ -209,7 +211,7 @@ async fn the_cookie_suffices_a_bad_one_is_ignored_and_an_outage_gives_503() {
         "hookgate-freshness=ü<\"%",
     ] {
         assert_eq!(
-            shop.shows(ANN, bad).await,
+            shop.displayed_total(ANN, bad).await,
             Some((paid + 10, "primary".into())),
             "{bad}"
         );
@@ -274,7 +276,7 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
         assert_eq!(forged.status, 401);
     }
     until("the forgeries have paid nothing", || async {
-        shop.shows(ANN, "").await == Some((paid, "replica".into()))
+        shop.displayed_total(ANN, "").await == Some((paid, "replica".into()))
     })
     .await;
 }
@@ -291,7 +293,7 @@ async fn a_webhook_that_is_redelivered_after_a_kill_is_committed_again_and_paid_
         site.consumed.deliver_with_note("1", "ann", amount).await,
         202
     );
-    site.killed_at("after-effect", 0).await;
+    site.until_killed_at("after-effect", 0).await;
     let sql = servers.primary.connect("postgres").await.unwrap();
     let first = sql.query("SELECT xmin FROM payments").await;
     let _worker = site.worker("").await;

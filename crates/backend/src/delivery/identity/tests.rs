@@ -46,7 +46,7 @@ fn distinct_ids_are_always_hashed_and_show_their_content() {
     let parts = ["acme", "gh", "distinct", &format!("a.b~{content}"), "0"];
     let mut digest = Sha256::new();
     for part in parts {
-        length_prefixed(&mut digest, part.as_bytes());
+        hash_length_prefixed(&mut digest, part.as_bytes());
     }
     let hashed = format!("~{}", BASE64URL_NOPAD.encode(&digest.finish()));
     assert_eq!(key.deduplication_id(0), hashed);
@@ -62,7 +62,7 @@ fn an_idempotency_key_is_unique_to_one_event() {
     let idempotency_key = |source: &str, id: &str, content, generation, first_at| {
         key("acme", source, id).idempotency_key(content, generation, first_at)
     };
-    let all = [
+    let keys = [
         idempotency_key("gh", "a", content(1), 0, None),
         idempotency_key("gh", "a", content(2), 0, None),
         idempotency_key("gh", "a", None, 0, None),
@@ -72,17 +72,17 @@ fn an_idempotency_key_is_unique_to_one_event() {
         idempotency_key("gh", "a", content(1), 0, Some(1)),
         idempotency_key("gh", "a", content(1), 0, Some(2)),
     ];
-    let distinct: std::collections::HashSet<_> = all.iter().collect();
-    assert_eq!(distinct.len(), all.len());
+    let distinct: std::collections::HashSet<_> = keys.iter().collect();
+    assert_eq!(distinct.len(), keys.len());
     // An event that was sent without a claim uses an id-and-content key, but must have the same `effect` as under its
     // id.
     let id = event_id("a").unwrap();
     let distinct_key = event_key("acme", "gh", Identity::Distinct(id, Fingerprint([1; 32])));
-    assert_eq!(distinct_key.idempotency_key(content(1), 0, None), all[0]);
+    assert_eq!(distinct_key.idempotency_key(content(1), 0, None), keys[0]);
 }
 
 #[test]
-fn ids_that_sqs_would_not_carry_become_their_digest() {
+fn ids_that_sqs_would_reject_are_replaced_by_their_digest() {
     for invalid in ["tab\there", "nul\0", "\u{85}", "\u{fffe}", &"x".repeat(513)] {
         let id = event_id(invalid).unwrap();
         assert_eq!(id.as_str().len(), "sha256:".len() + 64, "{invalid:?}");
@@ -107,7 +107,7 @@ fn groups_follow_the_ordering_of_the_source() {
 
 /// Generates inputs from small alphabets of the characters that could confuse the mapping, so that any collision is
 /// likely to be found.
-fn confusable() -> impl Strategy<Value = (String, String, String, Option<u8>, u32)> {
+fn confusable_identities() -> impl Strategy<Value = (String, String, String, Option<u8>, u32)> {
     // A plain string as a strategy would be parsed again for each value.
     let text = |pattern| prop::string::string_regex(pattern).unwrap();
     (
@@ -125,7 +125,7 @@ fn confusable() -> impl Strategy<Value = (String, String, String, Option<u8>, u3
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn identity_mapping_is_injective(inputs in prop::collection::vec(confusable(), 200)) {
+    fn identity_mapping_is_injective(inputs in prop::collection::vec(confusable_identities(), 200)) {
         let mut seen = HashMap::new();
         for input in inputs {
             let (tenant, source, id, distinct, generation) = &input;

@@ -56,7 +56,7 @@ fn key(distinct: Option<[u8; 32]>) -> EventKey {
     EventKey::new(name("acme"), name("gh"), identity)
 }
 
-static SEAL: [HeaderName; 1] = [HeaderName::from_static("x-acme-seal")];
+static SIGNATURE_HEADERS: [HeaderName; 1] = [HeaderName::from_static("x-acme-seal")];
 
 fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> Envelope<'a> {
     Envelope {
@@ -71,7 +71,7 @@ fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> 
         generation: 0,
         idempotency_key: "effect-1".into(),
         flags: Flags::default(),
-        signature_headers: &SEAL,
+        signature_headers: &SIGNATURE_HEADERS,
         kept_signatures: None,
         unsigned: &[],
         is_body_signed: true,
@@ -85,7 +85,7 @@ fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> 
 }
 
 /// Formats the whole message as readable text.
-fn show(message: &Message) -> String {
+fn format_message(message: &Message) -> String {
     let attributes = message.attributes.iter();
     let attributes: String = attributes
         .map(|(name, value)| format!("{name}: {value}\n"))
@@ -105,7 +105,7 @@ fn a_message_is_a_binary_mode_cloud_event_without_credentials() {
     let key = key(None);
     let message = envelope(&delivery, &event, &key).message();
     message.check(MAX_MESSAGE).unwrap();
-    insta::assert_snapshot!(show(&message));
+    insta::assert_snapshot!(format_message(&message));
 }
 
 #[test]
@@ -195,10 +195,10 @@ fn a_message_lists_its_unsigned_parts_and_non_default_request_details() {
         context.contains(r#""unsigned":["id","type","body"]"#),
         "{context}"
     );
-    let nameless = Event::default();
+    let empty_event = Event::default();
     let message = Envelope {
         unsigned: &unsigned,
-        ..envelope(&delivery, &nameless, &key)
+        ..envelope(&delivery, &empty_event, &key)
     }
     .message();
     assert!(
@@ -208,7 +208,7 @@ fn a_message_lists_its_unsigned_parts_and_non_default_request_details() {
 }
 
 #[test]
-fn a_long_query_is_content_and_travels_whole() {
+fn a_long_query_is_included_in_the_message_without_truncation() {
     let mut delivery = delivery(b"");
     let event = event();
     let key = key(None);
@@ -273,7 +273,7 @@ fn headers_beyond_the_limit_are_left_out_with_a_flag() {
     .message();
     let context = message.attribute("hookgate").unwrap();
     assert!(
-        context.len() <= MAX_CONTEXT && context.len() > MAX_CONTEXT - 300,
+        context.len() <= MAX_CONTEXT_BYTES && context.len() > MAX_CONTEXT_BYTES - 300,
         "{}",
         context.len()
     );
@@ -353,8 +353,8 @@ fn ids_bodies_and_attributes_that_a_queue_rejects_are_rejected_first() {
     let delivery = delivery(b"{}");
     let event = event();
     let key = key(None);
-    let good = envelope(&delivery, &event, &key).message();
-    let bad: [(&str, Spoil); 6] = [
+    let valid_message = envelope(&delivery, &event, &key).message();
+    let invalid_cases: [(&str, Spoil); 6] = [
         ("deduplication id", |m| m.deduplication_id = "x".repeat(129)),
         ("deduplication id", |m| m.deduplication_id = "a b".into()),
         ("group id", |m| m.group_id = String::new()),
@@ -364,8 +364,8 @@ fn ids_bodies_and_attributes_that_a_queue_rejects_are_rejected_first() {
             m.attributes.push(("empty".into(), String::new()));
         }),
     ];
-    for (part, spoil) in bad {
-        let mut message = good.clone();
+    for (part, spoil) in invalid_cases {
+        let mut message = valid_message.clone();
         spoil(&mut message);
         assert_eq!(
             message.check(MAX_MESSAGE),
@@ -375,7 +375,7 @@ fn ids_bodies_and_attributes_that_a_queue_rejects_are_rejected_first() {
 }
 
 #[test]
-fn only_w3c_trace_parents_travel() {
+fn only_valid_w3c_traceparent_headers_are_forwarded() {
     assert!(is_traceparent(
         "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
     ));
@@ -400,14 +400,14 @@ fn a_source_keeps_its_signatures_but_no_token() {
     delivery
         .headers
         .insert("x-plivo-signature-v2", HeaderValue::from_static("a"));
-    let kept = KeptSignatures {
+    let signature_config = KeptSignatures {
         token_headers: vec![HeaderName::from_static("x-jwt")],
         token_parameters: vec!["code".into()],
     };
     let declared = ["x-acme-seal", "x-jwt", "authorization"].map(HeaderName::from_static);
     for (is_body_signed, query) in [(false, "sig=1"), (true, "sig=1&code=2")] {
         let envelope = Envelope {
-            kept_signatures: Some(&kept),
+            kept_signatures: Some(&signature_config),
             signature_headers: &declared,
             hidden_parameters: &["sig".into(), "code".into()],
             is_body_signed,

@@ -1,15 +1,15 @@
 //! The inputs of a destination that is an SQS queue or a Kafka topic.
 
-use super::{input, pem, select, wrap_cloudevents};
+use super::{input, pem_input, select, wrap_cloudevents_input};
 use crate::form::Section;
 
-pub(super) fn queue() -> Vec<Section> {
+pub(super) fn queue_sections() -> Vec<Section> {
     let url =
         input("queue", "Queue URL").help("The worker sends to it with its own AWS credentials.");
     vec![Section::open([url.required(true)])]
 }
 
-pub(super) fn kafka() -> Vec<Section> {
+pub(super) fn kafka_sections() -> Vec<Section> {
     let mechanisms = &["plain", "scram-sha-256", "scram-sha-512"];
     vec![
         Section::open([
@@ -18,7 +18,7 @@ pub(super) fn kafka() -> Vec<Section> {
                 .help("Separate them with commas.")
                 .required(true),
             input("kafka.topic", "Topic").required(true),
-            wrap_cloudevents(),
+            wrap_cloudevents_input(),
         ]),
         Section::collapsed(
             "SASL",
@@ -32,12 +32,12 @@ pub(super) fn kafka() -> Vec<Section> {
             "TLS",
             [
                 select("kafka.tls", "Use TLS", &["true", "false"]).help("It is on by default."),
-                pem(
+                pem_input(
                     "kafka.certificate_authorities",
                     "Certificate authorities to trust",
                 ),
-                pem("kafka.client_certificate", "Client certificate"),
-                pem("kafka.client_key", "Client key"),
+                pem_input("kafka.client_certificate", "Client certificate"),
+                pem_input("kafka.client_key", "Client key"),
             ],
         ),
     ]

@@ -6,7 +6,7 @@ use super::{input, secret_entries, select};
 use crate::form::{Input, InputKind, Section};
 use crate::visit::Visit;
 
-pub(super) fn refetch(settings: &Value) -> Section {
+pub(super) fn refetch_section(settings: &Value) -> Section {
     let mut inputs = vec![
         input("refetch.url", "Refetch URL")
             .example("https://api.stripe.com/v2/core/events/{{ body.id }}")
@@ -30,7 +30,7 @@ pub(super) fn refetch(settings: &Value) -> Section {
     Section::collapsed("Refetch", inputs)
 }
 
-pub(super) fn transform(visit: &Visit) -> Section {
+pub(super) fn transform_section(visit: &Visit) -> Section {
     let name = if visit.is_admin() {
         input("transform", "Transform to run")
             .help("Enter redact, split, or the path of a WebAssembly file.")
@@ -44,7 +44,7 @@ pub(super) fn transform(visit: &Visit) -> Section {
     Section::collapsed("Transform", [name, options])
 }
 
-pub(super) fn template(settings: &Value, is_http: bool) -> Section {
+pub(super) fn template_section(settings: &Value, is_http: bool) -> Section {
     let mut inputs = vec![
         Input::new(&["template", "body"], "Body template", InputKind::Multiline)
             .example(r#"{"text": "{{ body.pusher.name }} pushed"}"#)

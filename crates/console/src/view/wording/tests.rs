@@ -75,15 +75,15 @@ fn has_foreign_syntax(text: &str) -> bool {
 }
 
 #[test]
-fn no_message_that_can_reach_a_form_has_toml_or_a_flag() {
+fn messages_shown_in_forms_contain_no_toml_syntax_or_command_line_flags() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let paths = SOURCES.split_whitespace().map(|path| crates.join(path));
-    let all: Vec<_> = paths.flat_map(|path| literals(&path)).collect();
+    let all_literals: Vec<_> = paths.flat_map(|path| literals(&path)).collect();
     let wording = Wording {
         sections: &[],
         field: "any",
     };
-    let remaining: Vec<_> = all
+    let remaining: Vec<_> = all_literals
         .iter()
         .flat_map(|literal| literal.split("\\nhint: "))
         .filter(|text| text.contains(' ') && !EXEMPT.iter().any(|start| text.starts_with(start)))
@@ -96,7 +96,11 @@ fn no_message_that_can_reach_a_form_has_toml_or_a_flag() {
         })
         .filter(|text| has_foreign_syntax(text))
         .collect();
-    assert!(all.iter().any(|text| text.contains("--allow-private")));
+    assert!(
+        all_literals
+            .iter()
+            .any(|text| text.contains("--allow-private"))
+    );
     assert!(remaining.is_empty(), "add these to PHRASES: {remaining:#?}");
 }
 

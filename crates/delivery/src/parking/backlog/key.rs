@@ -148,7 +148,7 @@ impl KeyBacklog {
     }
 
     /// Returns a copy of the record, from which a transition starts.
-    fn corrected(&self) -> Option<KeyRecord> {
+    fn corrected_record(&self) -> Option<KeyRecord> {
         let mut record = self.record.clone()?;
         let now = wall_ms();
         record.correct_times(now);
@@ -203,20 +203,20 @@ impl KeyBacklog {
     }
 
     /// Returns the entry at `position` or, if there is none, the next one.
-    async fn entry_from(&self, position: &str) -> Result<Option<PlacedEntry>, ParkingError> {
+    async fn entry_at_or_after(&self, position: &str) -> Result<Option<PlacedEntry>, ParkingError> {
         Ok(self.store().entries(&self.id, position, 1).await?.pop())
     }
 
     /// Returns the first entry, or `None` if there is no record.
     pub async fn first(&mut self) -> Result<Option<PlacedEntry>, ParkingError> {
         while let Some(record) = &self.record {
-            let found = self.entry_from(&record.first).await?;
+            let first_entry = self.entry_at_or_after(&record.first).await?;
             let version = record.version;
-            if found
+            if first_entry
                 .as_ref()
                 .is_some_and(|found| found.position == record.first)
             {
-                return Ok(found);
+                return Ok(first_entry);
             }
             self.refresh().await?;
             if self
@@ -224,13 +224,13 @@ impl KeyBacklog {
                 .as_ref()
                 .is_some_and(|record| record.version == version)
             {
-                return Err(self.missing_entry());
+                return Err(self.missing_entry_error());
             }
         }
         Ok(None)
     }
 
-    fn missing_entry(&self) -> ParkingError {
+    fn missing_entry_error(&self) -> ParkingError {
         let BacklogId { key, destination } = &self.id;
         ParkingError::damaged(format!(
             "an event of the key {key} is missing from the backlog of {destination}"
@@ -238,7 +238,7 @@ impl KeyBacklog {
     }
 
     /// Returns a change that replaces the record with `after`, and leaves the entries as they are.
-    fn change(&self, after: Option<KeyRecord>) -> KeyChange {
+    fn record_change(&self, after: Option<KeyRecord>) -> KeyChange {
         KeyChange {
             id: self.id.clone(),
             before: self.record.clone(),
@@ -257,11 +257,11 @@ impl KeyBacklog {
         change: KeyChange,
         progress: Option<(String, Vec<String>)>,
     ) -> Result<bool, ParkingError> {
-        let after = change.after.clone();
+        let new_record = change.after.clone();
         let change = Some(change);
         let is_applied = self.writer.write(BacklogWrite { change, progress }).await?;
         if is_applied {
-            self.record = after;
+            self.record = new_record;
             self.seen_at = Instant::now();
         } else {
             self.refresh().await?;
@@ -270,15 +270,15 @@ impl KeyBacklog {
     }
 
     fn grant_lease(&self, record: &mut KeyRecord, now: u64) {
-        let until = now + milliseconds(lease_duration());
+        let lease_end = now + milliseconds(lease_duration());
         record.lease = Some(LeaseRecord {
             worker: self.worker,
             token: self.token,
-            until,
+            until: lease_end,
         });
         // Hide the key from the other workers' searches for due keys.
         if self.store().is_shared() {
-            record.due = until;
+            record.due = lease_end;
         }
     }
 
@@ -299,7 +299,7 @@ impl KeyBacklog {
             .as_ref()
             .is_some_and(|record| position <= record.last)
         {
-            match self.entry_from(&position).await? {
+            match self.entry_at_or_after(&position).await? {
                 Some(other) if other.position != position => break,
                 Some(other)
                     if other.entry.event.effect == new.entry.event.effect
@@ -332,7 +332,7 @@ impl KeyBacklog {
         progress: Option<(&str, &[String])>,
     ) -> Result<(), ParkingError> {
         loop {
-            let change = self.addition(new).await?;
+            let change = self.change_for_new_entry(new).await?;
             let progress = progress.map(|(key, done)| (key.to_owned(), done.to_vec()));
             if self.apply(change, progress).await? {
                 return Ok(());
@@ -344,7 +344,7 @@ impl KeyBacklog {
     /// whose holder may be about to remove this copy in reliance on that one.
     pub async fn accept_handover(&mut self, new: &mut NewEntry) -> Result<bool, ParkingError> {
         loop {
-            let mut change = self.addition(new).await?;
+            let mut change = self.change_for_new_entry(new).await?;
             if let Some(record) = change.after.as_mut().filter(|_| change.add.is_none()) {
                 if self.is_leased_elsewhere(wall_ms()) {
                     return Ok(false);
@@ -359,14 +359,14 @@ impl KeyBacklog {
     }
 
     /// Returns the change that adds an event. It has no entry if the event is already stored.
-    async fn addition(&self, new: &mut NewEntry) -> Result<KeyChange, ParkingError> {
+    async fn change_for_new_entry(&self, new: &mut NewEntry) -> Result<KeyChange, ParkingError> {
         let (position, is_stored) = self.find_position(new).await?;
         let bytes = (!is_stored).then(|| new.entry.encode()).transpose()?;
-        let mut after = match &bytes {
+        let mut new_record = match &bytes {
             Some(bytes) => Some(self.with_entry(new, &position, bytes.len())),
-            None => self.corrected(),
+            None => self.corrected_record(),
         };
-        if let Some(record) = &mut after {
+        if let Some(record) = &mut new_record {
             let is_last = self.record().is_none_or(|before| position > before.last);
             record.check.merge(&new.check, is_last);
             if !is_last {
@@ -375,7 +375,7 @@ impl KeyBacklog {
         }
         Ok(KeyChange {
             add: bytes.map(|bytes| (position, bytes)),
-            ..self.change(after)
+            ..self.record_change(new_record)
         })
     }
 
@@ -391,7 +391,7 @@ impl KeyBacklog {
     fn with_entry(&self, new: &NewEntry, position: &str, size: usize) -> KeyRecord {
         let now = wall_ms();
         let is_new = self.record.is_none();
-        let mut record = self.corrected().unwrap_or_else(|| KeyRecord {
+        let mut record = self.corrected_record().unwrap_or_else(|| KeyRecord {
             id: self.id.clone(),
             due: now,
             check: new.check.clone(),
@@ -455,7 +455,7 @@ impl KeyBacklog {
         {
             self.refresh().await?;
         }
-        while let Some(mut record) = self.corrected() {
+        while let Some(mut record) = self.corrected_record() {
             let now = wall_ms();
             let is_renewal = self.is_leased();
             let is_next = record.first == position && record.state == state;
@@ -468,7 +468,7 @@ impl KeyBacklog {
                 .is_some_and(|lease| lease.worker != self.worker);
             record.interrupted += u32::from(is_abandoned);
             let result = if is_abandoned && record.interrupted >= MAX_INTERRUPTIONS {
-                let failed = interrupted(&record, now);
+                let failed = interruption_failure(&record, now);
                 (record.lease, record.interrupted) = (None, 0);
                 record.failure = Some((position.to_owned(), failed.clone().into()));
                 set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
@@ -482,7 +482,7 @@ impl KeyBacklog {
                     LeaseResult::Denied
                 }
             };
-            if self.apply(self.change(Some(record)), None).await? {
+            if self.apply(self.record_change(Some(record)), None).await? {
                 return Ok(result);
             }
         }
@@ -491,7 +491,7 @@ impl KeyBacklog {
 
     /// Records the result for the entry at `position`, and releases the lease. Does nothing without the lease.
     pub async fn release(&mut self, position: &str, result: &Release) -> Result<(), ParkingError> {
-        while let Some(mut record) = self.corrected().filter(|_| self.is_leased()) {
+        while let Some(mut record) = self.corrected_record().filter(|_| self.is_leased()) {
             let now = wall_ms();
             let is_first = record.first == position;
             (record.lease, record.due) = (None, now);
@@ -513,7 +513,7 @@ impl KeyBacklog {
                 }
                 _ => {}
             }
-            self.apply(self.change(Some(record)), None).await?;
+            self.apply(self.record_change(Some(record)), None).await?;
         }
         Ok(())
     }
@@ -527,7 +527,7 @@ fn set_state(record: &mut KeyRecord, state: BacklogState, rate: RetryRate, now: 
     record.retried_at = None;
 }
 
-fn interrupted(record: &KeyRecord, now: u64) -> FailureRecord {
+fn interruption_failure(record: &KeyRecord, now: u64) -> FailureRecord {
     FailureRecord {
         error: format!(
             "{MAX_INTERRUPTIONS} attempts in a row were interrupted: the worker crashed or was killed each time"

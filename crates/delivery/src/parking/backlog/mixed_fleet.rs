@@ -7,7 +7,7 @@ use super::route_check::SourceRoutes;
 use crate::parking::FailureRecord;
 
 /// The destination of the departure that holds a [`CopiedRange`]. No real destination can have this name.
-const COPIED: &str = "(copied)";
+const COPIED_RANGE_MARKER: &str = "(copied)";
 
 /// The entries of a record that need no further copy, as long as the routes stay the same.
 ///
@@ -40,7 +40,7 @@ impl KeyRecord {
     pub fn is_in_copied_range(&self, routes: &SourceRoutes<'_>, entry: &PlacedEntry) -> bool {
         self.departures
             .iter()
-            .find(|departure| departure.destination == COPIED)
+            .find(|departure| departure.destination == COPIED_RANGE_MARKER)
             .and_then(|departure| serde_json::from_str(departure.kind.as_ref()?).ok())
             .is_some_and(|range: CopiedRange| {
                 range.routes == routes.digest
@@ -51,9 +51,9 @@ impl KeyRecord {
 
     pub(super) fn set_copied_range(&mut self, range: Option<&CopiedRange>) {
         self.departures
-            .retain(|departure| departure.destination != COPIED);
+            .retain(|departure| departure.destination != COPIED_RANGE_MARKER);
         self.departures.extend(range.map(|range| Departure {
-            destination: COPIED.to_owned(),
+            destination: COPIED_RANGE_MARKER.to_owned(),
             kind: serde_json::to_string(range).ok(),
         }));
     }

@@ -42,7 +42,7 @@ impl ParkedScope<'_> {
     }
 
     /// Returns whether a key that does not sort before the scope's first key is in the scope.
-    fn reaches(self, key: &str) -> bool {
+    fn includes_key(self, key: &str) -> bool {
         match self {
             Self::Range { prefix, .. } => key.starts_with(prefix),
             Self::Everything | Self::ForAll | Self::Destination(_) => true,
@@ -126,7 +126,7 @@ impl<'a> ParkedKeys<'a> {
             ParkedScope::Range {
                 destinations: Some(destinations),
                 ..
-            } if self.scope.may_include_for_all() && self.scope.reaches(group) => {
+            } if self.scope.may_include_for_all() && self.scope.includes_key(group) => {
                 let first = self
                     .store
                     .events_for_all(group, None, 1)
@@ -145,23 +145,27 @@ impl<'a> ParkedKeys<'a> {
 
     /// Returns the combined state of a key's parked parts.
     pub async fn key(self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let for_all = if self.includes_for_all(group).await? {
+        let key_for_all = if self.includes_for_all(group).await? {
             self.store.key_for_all(group).await?
         } else {
             None
         };
         let mut records = self.records(group).await?;
         records.retain(|record| self.scope.includes(record));
-        Ok(ParkedParts { for_all, records }.combined())
+        Ok(ParkedParts {
+            for_all: key_for_all,
+            records,
+        }
+        .combined())
     }
 
     /// In a range, the result includes the keys that have no part in the scope, which limits the work of one call.
-    pub(crate) async fn parts(
+    pub(crate) async fn parked_parts(
         self,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
-        let for_all = if self.scope.may_include_for_all() {
+        let keys_for_all = if self.scope.may_include_for_all() {
             self.store.keys_for_all(after, limit).await?
         } else {
             Vec::new()
@@ -183,18 +187,18 @@ impl<'a> ParkedKeys<'a> {
                     keys.entry(record.id.key).or_default();
                 }
             }
-            let Some(next) = next.filter(|next| self.scope.reaches(&next.key)) else {
+            let Some(next) = next.filter(|next| self.scope.includes_key(&next.key)) else {
                 break;
             };
             cursor = next;
         }
-        for (group, key) in for_all {
+        for (group, key) in keys_for_all {
             let key = self.includes_for_all(&group).await?.then_some(key);
             keys.entry(group).or_default().for_all = key;
         }
         let keys = keys.into_iter().take(limit);
         Ok(keys
-            .take_while(|(key, _)| self.scope.reaches(key))
+            .take_while(|(key, _)| self.scope.includes_key(key))
             .collect())
     }
 
@@ -204,7 +208,7 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let parts = self.parts(after, limit).await?.into_iter();
+        let parts = self.parked_parts(after, limit).await?.into_iter();
         Ok(parts
             .filter_map(|(group, parts)| Some((group, parts.combined()?)))
             .collect())
@@ -218,31 +222,40 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        let located = self.located_events(group, after, limit).await?;
-        Ok(located.into_iter().map(|(_, parked)| parked).collect())
+        let located_events = self.events_with_destination(group, after, limit).await?;
+        Ok(located_events
+            .into_iter()
+            .map(|(_, parked)| parked)
+            .collect())
     }
 
     /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
-    pub(crate) async fn located_events(
+    pub(crate) async fn events_with_destination(
         self,
         group: &str,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
-        let for_all = if self.includes_for_all(group).await? {
+        let events_for_all = if self.includes_for_all(group).await? {
             self.store.events_for_all(group, after, limit).await?
         } else {
             Vec::new()
         };
-        let mut events: Vec<_> = for_all.into_iter().map(|parked| (None, parked)).collect();
+        let mut events: Vec<_> = events_for_all
+            .into_iter()
+            .map(|parked| (None, parked))
+            .collect();
         let records = self.records(group).await?;
-        let from = after.map(after_position).unwrap_or_default();
+        let start_position = after.map(after_position).unwrap_or_default();
         let selected = records.iter().filter(|record| {
             self.scope.includes(record)
                 || self.scope == ParkedScope::Destination(&record.id.destination)
         });
         for record in selected {
-            let entries = self.store.entries(&record.id, &from, limit).await?;
+            let entries = self
+                .store
+                .entries(&record.id, &start_position, limit)
+                .await?;
             events.extend(entries.into_iter().map(|entry| {
                 (
                     Some(record.id.destination.clone()),
@@ -313,11 +326,11 @@ pub async fn change(
             steps.push(step.clone());
         }
     }
-    let mut for_all = Change {
+    let mut change_for_all = Change {
         audit: change.audit.clone(),
         steps,
     };
-    let only = match scope {
+    let only_destination = match scope {
         ParkedScope::Destination(name) => Some(name),
         ParkedScope::Range { destinations, .. } => destinations.map(|names| match names {
             [name] => name.as_str(),
@@ -325,12 +338,14 @@ pub async fn change(
         }),
         ParkedScope::Everything | ParkedScope::ForAll => None,
     };
-    if let Some(name) = only {
+    if let Some(name) = only_destination {
         let reason = format!("(only at {name}) {}", change.audit.reason);
-        reason.trim_end().clone_into(&mut for_all.audit.reason);
+        reason
+            .trim_end()
+            .clone_into(&mut change_for_all.audit.reason);
     }
     // This call also writes the audit record, which must be durable before anything else changes.
-    store.change_for_all(&for_all).await?;
+    store.change_for_all(&change_for_all).await?;
     let backlog = Backlog::new(store);
     let rate = RetryRate {
         per_second: change.audit.rate,

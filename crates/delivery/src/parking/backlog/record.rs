@@ -300,8 +300,8 @@ impl KeyRecord {
 
     /// Returns the other destinations that have received the event of an entry with this route, or will receive it.
     pub fn served<'a>(&self, route: &'a EntryRoute) -> Vec<&'a str> {
-        let others = route.others.iter().map(String::as_str);
-        others
+        let other_destinations = route.others.iter().map(String::as_str);
+        other_destinations
             .filter(|other| !self.departed_from(&route.kind).any(|name| name == *other))
             .collect()
     }
@@ -372,7 +372,7 @@ impl BacklogEntry {
     }
 
     /// Returns the placeholder of an entry that cannot be decoded.
-    pub(super) fn damaged(key: &str, position: &str, bytes: &[u8]) -> Self {
+    pub(super) fn damaged_placeholder(key: &str, position: &str, bytes: &[u8]) -> Self {
         let salvaged = damaged::salvage::<Self>(bytes);
         Self {
             added_at: salvaged

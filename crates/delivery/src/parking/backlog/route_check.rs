@@ -52,8 +52,8 @@ impl<'a> SourceRoutes<'a> {
     }
 
     fn digest_of(&self, destination: &str) -> u64 {
-        let known = self.destinations.get(destination).copied();
-        known.unwrap_or_else(|| digest([destination]))
+        let known_digest = self.destinations.get(destination).copied();
+        known_digest.unwrap_or_else(|| digest([destination]))
     }
 }
 
@@ -200,8 +200,8 @@ impl RouteCheck {
         }
         if self.review == Review::Running(ticket.number) {
             let names = routes.destinations.keys().copied().chain([own_destination]);
-            let settled = names.filter(|name| !result.pending.contains(*name));
-            self.settled = settled.map(|name| routes.digest_of(name)).collect();
+            let settled_names = names.filter(|name| !result.pending.contains(*name));
+            self.settled = settled_names.map(|name| routes.digest_of(name)).collect();
             self.review = Review::Complete;
         }
     }

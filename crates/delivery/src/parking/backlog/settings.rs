@@ -18,7 +18,7 @@ pub const ENABLED: &str = "enabled";
 pub const STORE_ID: &str = "identity:id";
 
 /// The prefix of a destination's [`PauseRecord`].
-const PAUSE: &str = "pause:";
+const PAUSE_PREFIX: &str = "pause:";
 
 /// The pauses of one destination, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ impl BacklogSettings {
         };
         let mut pauses = BTreeMap::new();
         for (name, value) in stored {
-            if let Some(destination) = name.strip_prefix(PAUSE) {
+            if let Some(destination) = name.strip_prefix(PAUSE_PREFIX) {
                 pauses.insert(destination.to_owned(), serde_json::from_str(value)?);
             }
         }
@@ -104,7 +104,9 @@ impl BacklogSettings {
         destination: &str,
     ) -> Result<(), ParkingError> {
         self.pauses.remove(destination);
-        store.remove_setting(&format!("{PAUSE}{destination}")).await
+        store
+            .remove_setting(&format!("{PAUSE_PREFIX}{destination}"))
+            .await
     }
 
     /// Pauses or resumes a destination, in the store and in this copy of its settings.
@@ -115,16 +117,16 @@ impl BacklogSettings {
         is_paused: bool,
         now: u64,
     ) -> Result<(), ParkingError> {
-        let before = self.pause(destination);
-        if before.since.is_some() == is_paused {
+        let old_pause = self.pause(destination);
+        if old_pause.since.is_some() == is_paused {
             return Ok(());
         }
-        let after = PauseRecord {
+        let new_pause = PauseRecord {
             since: is_paused.then_some(now),
-            ended: before.total(now),
+            ended: old_pause.total(now),
             by_operator: false,
         };
-        self.put_pause(store, destination, after).await
+        self.put_pause(store, destination, new_pause).await
     }
 
     /// Pauses a destination in the store, or takes over its current pause, so that its tenant cannot resume it.
@@ -134,13 +136,13 @@ impl BacklogSettings {
         now: u64,
     ) -> Result<(), ParkingError> {
         let mut settings = Self::read(store).await?;
-        let before = settings.pause(destination);
-        let after = PauseRecord {
-            since: before.since.or(Some(now)),
+        let old_pause = settings.pause(destination);
+        let new_pause = PauseRecord {
+            since: old_pause.since.or(Some(now)),
             by_operator: true,
-            ..before
+            ..old_pause
         };
-        settings.put_pause(store, destination, after).await
+        settings.put_pause(store, destination, new_pause).await
     }
 
     async fn put_pause(
@@ -149,7 +151,7 @@ impl BacklogSettings {
         destination: &str,
         after: PauseRecord,
     ) -> Result<(), ParkingError> {
-        let name = format!("{PAUSE}{destination}");
+        let name = format!("{PAUSE_PREFIX}{destination}");
         store
             .put_setting(&name, &serde_json::to_string(&after)?)
             .await?;

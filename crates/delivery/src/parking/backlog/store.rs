@@ -250,7 +250,7 @@ pub fn placed_entry(key: &str, position: &str, bytes: &[u8]) -> PlacedEntry {
         position: position.to_owned(),
         size: bytes.len(),
         entry: BacklogEntry::decode(bytes)
-            .unwrap_or_else(|_| BacklogEntry::damaged(key, position, bytes)),
+            .unwrap_or_else(|_| BacklogEntry::damaged_placeholder(key, position, bytes)),
     }
 }
 

@@ -48,7 +48,7 @@ impl BatchWriter {
     /// Applies a write durably. Returns whether its condition held.
     pub async fn write(self: &Arc<Self>, write: BacklogWrite) -> Result<bool, ParkingError> {
         let aborted = || Err(ParkingError::Database("the write was aborted".into()));
-        let alone = match self.store.batch_partition(&write) {
+        let unbatched_write = match self.store.batch_partition(&write) {
             Some(partition) => match self.submit(partition, write).await {
                 Ok(BatchResult::Done(result)) => return result,
                 Ok(BatchResult::Contended(write)) => vec![*write],
@@ -56,7 +56,11 @@ impl BatchWriter {
             },
             None => vec![write],
         };
-        self.store.write(alone).await.pop().unwrap_or_else(aborted)
+        self.store
+            .write(unbatched_write)
+            .await
+            .pop()
+            .unwrap_or_else(aborted)
     }
 
     fn submit(
@@ -98,10 +102,10 @@ impl BatchWriter {
             .take(MAX_WRITES)
             .take_while(|(write, _)| {
                 let change = write.change.as_ref();
-                let has_room = bytes < MAX_BYTES;
-                let added = change.and_then(|change| change.add.as_ref());
-                bytes += added.map_or(0, |(_, entry)| entry.len());
-                has_room
+                let has_capacity = bytes < MAX_BYTES;
+                let added_entry = change.and_then(|change| change.add.as_ref());
+                bytes += added_entry.map_or(0, |(_, entry)| entry.len());
+                has_capacity
                     && change.is_none_or(|change| ids.insert(&change.id))
                     && write
                         .progress

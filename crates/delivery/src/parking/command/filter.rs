@@ -34,9 +34,9 @@ pub fn parse_time(text: &str) -> Result<u64, &'static str> {
 
 impl KeyFilter {
     pub(super) fn has_source(&self, event: &Event) -> bool {
-        let wanted = self.source.as_deref();
+        let wanted_source = self.source.as_deref();
         let source = event.source().trim_start_matches('/');
-        wanted.is_none_or(|wanted| matches_pattern(wanted.trim_start_matches('/'), source))
+        wanted_source.is_none_or(|wanted| matches_pattern(wanted.trim_start_matches('/'), source))
     }
 
     pub(super) fn has_kind(&self, event: &Event) -> bool {

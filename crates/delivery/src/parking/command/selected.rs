@@ -24,13 +24,16 @@ struct Selection<'a, P, F> {
 impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
     async fn drop_waiting(&self, mut key: KeyBacklog) -> Result<(), ParkingError> {
         let destination = key.id().destination.clone();
-        let mut from = String::new();
+        let mut start_position = String::new();
         loop {
-            let page = key.store().entries(key.id(), &from, EVENTS_PAGE).await?;
+            let page = key
+                .store()
+                .entries(key.id(), &start_position, EVENTS_PAGE)
+                .await?;
             let Some(last) = page.last() else {
                 return Ok(());
             };
-            from = after_position(&last.position);
+            start_position = after_position(&last.position);
             for placed in &page {
                 let event = &placed.entry.event;
                 // A key that has been parked meanwhile is left to `drop_parked`, which lets it continue.
@@ -59,16 +62,16 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
         };
         let mut change = Change::new(self.command, now);
         change.audit.rate = key.rate;
-        let mut continues = key.state == KeyState::Retry;
+        let mut is_retrying = key.state == KeyState::Retry;
         let mut has_changed = false;
-        let mut after = None;
+        let mut cursor = None;
         loop {
             let mut page = view
-                .located_events(group, after.as_deref(), EVENTS_PAGE)
+                .events_with_destination(group, cursor.as_deref(), EVENTS_PAGE)
                 .await?;
             let Some((_, last)) = page.last() else { break };
-            continues |= after.is_none() && (self.is_selected)(&page[0].1.event);
-            after = Some(last.event.sequence.clone());
+            is_retrying |= cursor.is_none() && (self.is_selected)(&page[0].1.event);
+            cursor = Some(last.event.sequence.clone());
             page.retain(|(_, parked)| (self.is_selected)(&parked.event));
             if page.is_empty() {
                 continue;
@@ -85,7 +88,7 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
             removals.add(page);
             removals.record(self.parking).await;
         }
-        if has_changed && continues && view.key(group).await?.is_some() {
+        if has_changed && is_retrying && view.key(group).await?.is_some() {
             change.audit.what = CommandKind::Retry;
             change.add(group, Vec::new(), KeyState::Retry);
             view.change(&change).await?;

@@ -46,14 +46,14 @@ impl FailedItem {
         let mut marks = parking
             .done(&ReservedKey::SkippedItems(&destination, idempotency_key).encode())
             .await?;
-        let exact = position.mark_in(&progress);
-        let is_already_skipped = match exact {
+        let exact_mark = position.mark_in(&progress);
+        let is_already_skipped = match exact_mark {
             Some(mark) => marks.contains(mark),
             None => position.mark_in(&marks).is_some(),
         };
-        let mark = exact.cloned().unwrap_or_else(|| {
-            let before = finished_digest(&progress).filter(|_| position.number > 1);
-            position.mark(before.map_or("", String::as_str))
+        let mark = exact_mark.cloned().unwrap_or_else(|| {
+            let previous_digest = finished_digest(&progress).filter(|_| position.number > 1);
+            position.mark(previous_digest.map_or("", String::as_str))
         });
         if !marks.contains(&mark) {
             marks.push(mark);
@@ -93,7 +93,7 @@ impl ItemSkip {
             .as_deref()
             .and_then(ItemPosition::parse_from_error)
             .is_some();
-        for (location, mut parked) in view.located_events(&row.key, None, 1).await? {
+        for (location, mut parked) in view.events_with_destination(&row.key, None, 1).await? {
             parked.event.body = String::new();
             let is_first = parked.event.sequence == row.sequence;
             let Some(failed) = parked.failed.clone().filter(|_| is_first) else {
@@ -133,18 +133,18 @@ impl ItemSkip {
             destination: Some(item.destination.clone()),
             item: Some(item.position),
         });
-        let whole = self.whole.iter().map(|(location, parked)| SkippedPart {
+        let whole_events = self.whole.iter().map(|(location, parked)| SkippedPart {
             key: self.key.clone(),
             id: parked.event.id().to_owned(),
             destination: location.clone(),
             item: None,
         });
-        items.chain(whole).collect()
+        items.chain(whole_events).collect()
     }
 }
 
 /// Returns the plans for the selected keys that have a failed item, and spares the keys in which nothing is left to skip.
-pub(super) async fn plan(
+pub(super) async fn plan_skips(
     view: &ParkedView<'_, impl Parking>,
     report: &mut Report,
 ) -> Result<Vec<ItemSkip>, ParkingError> {

@@ -23,7 +23,7 @@ impl Contents {
             .collect()
     }
 
-    fn waiting<'a>(&'a self, destination: &'a str) -> impl Iterator<Item = &'a KeyRecord> {
+    fn waiting_records<'a>(&'a self, destination: &'a str) -> impl Iterator<Item = &'a KeyRecord> {
         let records = self.records.values();
         records.filter(move |record| record.is_waiting() && record.id.destination == destination)
     }
@@ -49,12 +49,12 @@ impl Contents {
     fn apply(&mut self, change: &KeyChange, link: &dyn StoreLink) {
         let entries = self.entries.entry(change.id.clone()).or_default();
         if let Some((position, bytes)) = &change.add {
-            let added = placed_entry(&change.id.key, position, bytes);
+            let added_entry = placed_entry(&change.id.key, position, bytes);
             link.changed(StoreChange::Stored(
-                added.entry.event.id(),
+                added_entry.entry.event.id(),
                 &change.id.destination,
             ));
-            entries.insert(position.clone(), added);
+            entries.insert(position.clone(), added_entry);
         }
         for removed in change
             .remove
@@ -109,7 +109,7 @@ impl BacklogStore for MemoryParking {
         self.call(|contents| KeyLookup {
             may_be_parked: contents.parked.contains_key(key),
             records: contents.records_of(key),
-            done: contents.done(idempotency_key),
+            done: contents.done_destinations(idempotency_key),
         })
         .await
     }
@@ -134,11 +134,11 @@ impl BacklogStore for MemoryParking {
 
     async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
         let count = writes.len();
-        let applied = self.call(|contents| {
+        let applied_flags = self.call(|contents| {
             let apply = |write| contents.write(write, &*self.link);
             writes.into_iter().map(apply).collect()
         });
-        result_per_write(applied.await, count)
+        result_per_write(applied_flags.await, count)
     }
 
     async fn due(
@@ -147,13 +147,13 @@ impl BacklogStore for MemoryParking {
         limit: usize,
     ) -> Result<Vec<(u64, String)>, ParkingError> {
         self.call(|contents| {
-            let waiting = contents.waiting(destination);
-            let mut due: Vec<_> = waiting
+            let waiting = contents.waiting_records(destination);
+            let mut due_keys: Vec<_> = waiting
                 .map(|record| (record.due, record.id.key.clone()))
                 .collect();
-            due.sort();
-            due.truncate(limit);
-            due
+            due_keys.sort();
+            due_keys.truncate(limit);
+            due_keys
         })
         .await
     }
@@ -161,7 +161,7 @@ impl BacklogStore for MemoryParking {
     async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
         self.call(|contents| {
             contents
-                .waiting(destination)
+                .waiting_records(destination)
                 .map(|record| record.oldest)
                 .min()
         })

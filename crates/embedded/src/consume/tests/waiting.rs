@@ -8,14 +8,17 @@ use crate::storage::faults::fail_syncs;
 type Receive<'a> = Pin<Box<dyn Future<Output = Result<Vec<ReceivedMessage>, QueueError>> + 'a>>;
 
 /// Opens a database that has had its first receive, which never waits.
-async fn opened(directory: &Path) -> Embedded {
+async fn open_embedded(directory: &Path) -> Embedded {
     let embedded = open(directory, &ManualClock::at(NOON));
     receive(&embedded, QueueId::Events).await;
     embedded
 }
 
 /// Starts a receive, which must wait.
-async fn waiting<'a>(embedded: &'a Embedded, request: &'a ReceiveRequest) -> Receive<'a> {
+async fn start_waiting_receive<'a>(
+    embedded: &'a Embedded,
+    request: &'a ReceiveRequest,
+) -> Receive<'a> {
     let mut receive: Receive<'a> = Box::pin(embedded.receive(QueueId::Events, request));
     tokio::select! {
         biased;
@@ -28,60 +31,60 @@ fn long_poll() -> ReceiveRequest {
     receive_request(Duration::from_mins(10))
 }
 
-fn commits(embedded: &Embedded) -> u64 {
+fn commit_count(embedded: &Embedded) -> u64 {
     embedded.open_database().unwrap().end().counters.commit
 }
 
 #[tokio::test]
 async fn a_waiting_receive_shares_the_commit_of_the_send_and_is_durable() {
     let directory = tempfile::tempdir().unwrap();
-    let embedded = opened(directory.path()).await;
+    let embedded = open_embedded(directory.path()).await;
     let request = long_poll();
-    let receiving = waiting(&embedded, &request).await;
-    let before = commits(&embedded);
+    let receiving = start_waiting_receive(&embedded, &request).await;
+    let commits_before = commit_count(&embedded);
     send(&embedded, "a", "g").await;
     let mut received = receiving.await.unwrap();
-    assert_eq!(commits(&embedded), before + 1);
+    assert_eq!(commit_count(&embedded), commits_before + 1);
     let ReceivedMessage { handle, stored, .. } = received.pop().unwrap();
     drop(embedded);
 
-    let embedded = opened(directory.path()).await;
-    let listed = hookgate_backend::queue::Browse::list(&embedded, 0, 10).unwrap();
-    assert_eq!(listed, [stored]);
-    assert_eq!(listed[0].receives, 1);
+    let embedded = open_embedded(directory.path()).await;
+    let stored_messages = hookgate_backend::queue::Browse::list(&embedded, 0, 10).unwrap();
+    assert_eq!(stored_messages, [stored]);
+    assert_eq!(stored_messages[0].receives, 1);
     assert_eq!(embedded.delete_once(handle).await.unwrap(), [Ok(())]);
 }
 
 #[tokio::test]
 async fn the_next_message_of_a_group_is_received_in_the_commit_that_deletes_its_predecessor() {
     let directory = tempfile::tempdir().unwrap();
-    let embedded = opened(directory.path()).await;
+    let embedded = open_embedded(directory.path()).await;
     send(&embedded, "a", "g").await;
     let first = receive(&embedded, QueueId::Events).await;
     let request = long_poll();
-    let receiving = waiting(&embedded, &request).await;
+    let receiving = start_waiting_receive(&embedded, &request).await;
     send(&embedded, "b", "g").await;
     assert_eq!(embedded.state(QueueId::Events).depth.in_flight, 1);
-    let before = commits(&embedded);
+    let commits_before = commit_count(&embedded);
     embedded.delete_once(first[0].handle).await.unwrap();
     assert_eq!(keys(&receiving.await.unwrap()), ["b"]);
-    assert_eq!(commits(&embedded), before + 1);
+    assert_eq!(commit_count(&embedded), commits_before + 1);
 }
 
 #[tokio::test]
-async fn a_dropped_receive_takes_nothing_and_a_stopped_one_returns_what_it_has_taken() {
+async fn a_dropped_receive_takes_no_messages_and_a_stopped_one_returns_its_messages() {
     let directory = tempfile::tempdir().unwrap();
-    let embedded = opened(directory.path()).await;
+    let embedded = open_embedded(directory.path()).await;
     let [dropped, stopped] = [long_poll(), long_poll()];
-    let first = waiting(&embedded, &dropped).await;
-    let second = waiting(&embedded, &stopped).await;
+    let first = start_waiting_receive(&embedded, &dropped).await;
+    let second = start_waiting_receive(&embedded, &stopped).await;
     drop(first);
     send(&embedded, "a", "g").await;
     stopped.stop.cancel();
     assert_eq!(keys(&second.await.unwrap()), ["a"]);
 
     let stopped = long_poll();
-    let third = waiting(&embedded, &stopped).await;
+    let third = start_waiting_receive(&embedded, &stopped).await;
     stopped.stop.cancel();
     assert!(third.await.unwrap().is_empty());
     send(&embedded, "b", "h").await;
@@ -94,13 +97,13 @@ async fn a_waiting_receive_gets_a_message_whose_timeout_expires_at_another_consu
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     receive(&embedded, QueueId::Events).await;
-    let brief = ReceiveRequest {
+    let short_visibility = ReceiveRequest {
         visibility: Duration::from_millis(1),
         ..long_poll()
     };
-    let patient = long_poll();
-    let first = waiting(&embedded, &brief).await;
-    let second = waiting(&embedded, &patient).await;
+    let long_poll_request = long_poll();
+    let first = start_waiting_receive(&embedded, &short_visibility).await;
+    let second = start_waiting_receive(&embedded, &long_poll_request).await;
     send(&embedded, "a", "g").await;
     assert_eq!(keys(&first.await.unwrap()), ["a"]);
     clock.advance(Duration::from_millis(1));
@@ -110,11 +113,11 @@ async fn a_waiting_receive_gets_a_message_whose_timeout_expires_at_another_consu
 #[tokio::test]
 async fn a_waiting_receive_gets_nothing_from_a_failed_commit() {
     let directory = tempfile::tempdir().unwrap();
-    let embedded = opened(directory.path()).await;
+    let embedded = open_embedded(directory.path()).await;
     let request = long_poll();
-    let receiving = waiting(&embedded, &request).await;
+    let receiving = start_waiting_receive(&embedded, &request).await;
     fail_syncs(directory.path(), Some(std::io::ErrorKind::Other));
-    let acceptance = crate::tests::acceptance("a", "body", NOON);
+    let acceptance = crate::tests::accept_request("a", "body", NOON);
     hookgate_backend::AtomicAccept::accept(&embedded, acceptance)
         .await
         .unwrap_err();

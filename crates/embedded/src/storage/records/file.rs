@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 use serde::{Deserialize, Serialize};
 
 use super::record::{EncodedRecord, Record, RecordKey, RecordValue};
-use crate::storage::error::{FileError, damage};
+use crate::storage::error::{FileError, damage_error};
 use crate::storage::frame::{HEADER, Seed, decode, encode};
 use crate::storage::layout::{DataFile, Layout};
 
@@ -84,7 +84,7 @@ impl RecordFile {
     /// Opens a file that was written with `size` bytes, and checks all of them.
     pub fn open(layout: &Layout, number: u32, size: u64) -> Result<Self, FileError> {
         let name = DataFile::Records(number);
-        let open = || {
+        let open_file = || {
             let mut file = Self::empty(layout, number, File::open(layout.path(name))?);
             let mut frames = layout.frames(name, 0)?;
             while frames.offset() < size {
@@ -94,7 +94,7 @@ impl RecordFile {
             file.fingerprints.shrink_to_fit();
             Ok(file)
         };
-        open().map_err(layout.error(name))
+        open_file().map_err(layout.error(name))
     }
 
     fn add_block(&mut self, header: &BlockHeader, end: u64) {
@@ -155,12 +155,12 @@ impl RecordFile {
     fn visit(&self, block: usize, visit: impl FnMut(EncodedRecord<'_>)) -> Result<(), FileError> {
         let start = self.bounds[block].0;
         let end = self.bounds[block + 1].0;
-        let read = || {
+        let read_and_visit = || {
             let length = u32::try_from(end - start).map_err(io::Error::other)?;
             let frame = self.seed.read(&self.file, start, length)?;
             visit_block(&frame[HEADER..], visit)
         };
-        read().map_err(FileError::at(&self.path))
+        read_and_visit().map_err(FileError::at(&self.path))
     }
 }
 
@@ -168,7 +168,7 @@ impl RecordFile {
 pub fn visit_block(payload: &[u8], mut visit: impl FnMut(EncodedRecord<'_>)) -> io::Result<()> {
     let (_, compressed) = decode::<BlockHeader>(payload)?;
     let records = lz4_flex::decompress_size_prepended(compressed);
-    let records = records.map_err(|error| damage(error.to_string()))?;
+    let records = records.map_err(|error| damage_error(error.to_string()))?;
     let mut rest = records.as_slice();
     while !rest.is_empty() {
         visit(EncodedRecord::take(&mut rest)?);
@@ -211,10 +211,10 @@ impl RecordFileWriter {
                 self.sync()?;
             }
         }
-        let before = self.records.len();
+        let length_before = self.records.len();
         EncodedRecord::write(key, value, &mut self.records);
         self.expiries
-            .push((value.keep_until, self.records.len() - before));
+            .push((value.keep_until, self.records.len() - length_before));
         self.header.last_hash = key.hash;
         self.header.kinds |= kind_bit(key);
         self.header.fingerprints.push(fingerprint(key));

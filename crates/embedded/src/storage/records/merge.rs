@@ -12,33 +12,37 @@ const MIN_FILES: usize = 8;
 
 /// The minimum ratio of a merge's output to its largest input. It makes the number of times that a record is rewritten
 /// logarithmic.
-const GROWTH: u64 = 4;
+const MIN_GROWTH_FACTOR: u64 = 4;
 
 /// The size beyond which files are not merged, in bytes.
 const MAX_SIZE: u64 = 4 << 30;
 
 /// Returns the adjacent files that should be rewritten as one, if any. `files` begins with the oldest, `now` is in
 /// seconds, and the new file may take `available` bytes.
-pub fn choose(files: &[Arc<RecordFile>], now: u64, available: u64) -> Option<Range<usize>> {
-    let single = |at| at..at + 1;
+pub fn choose_files_to_merge(
+    files: &[Arc<RecordFile>],
+    now: u64,
+    available: u64,
+) -> Option<Range<usize>> {
+    let single_file_range = |at| at..at + 1;
     if let Some(at) = files.iter().position(|file| file.expired_at <= now) {
-        return Some(single(at));
+        return Some(single_file_range(at));
     }
     let mut total = 0;
     let mut largest = 0;
-    let mut chosen = None;
+    let mut chosen_range = None;
     for (at, file) in files.iter().enumerate().rev() {
         total += file.size();
         largest = file.size().max(largest);
         if files.len() - at >= MIN_FILES
-            && (GROWTH * largest..=available.min(MAX_SIZE)).contains(&total)
+            && (MIN_GROWTH_FACTOR * largest..=available.min(MAX_SIZE)).contains(&total)
         {
-            chosen = Some(at..files.len());
+            chosen_range = Some(at..files.len());
         }
     }
     let is_sparse =
         |file: &Arc<RecordFile>| file.half_expired_at <= now && file.size() <= available;
-    chosen.or_else(|| files.iter().position(is_sparse).map(single))
+    chosen_range.or_else(|| files.iter().position(is_sparse).map(single_file_range))
 }
 
 /// The unread records of one input.

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::snapshot::disk_usage;
 use crate::tests::NOON;
-use crate::tests::{acceptance, open};
+use crate::tests::{accept_request, open};
 use crate::{Embedded, WriteOperation};
 
 async fn receive_all(embedded: &Embedded) -> Vec<ReceivedMessage> {
@@ -30,11 +30,11 @@ async fn receive_all(embedded: &Embedded) -> Vec<ReceivedMessage> {
 }
 
 /// Accepts and receives 20 MB of messages, and deletes all but every twentieth. Returns those.
-async fn mostly_consumed(embedded: &Embedded) -> Vec<ReceivedMessage> {
+async fn fill_and_consume_most(embedded: &Embedded) -> Vec<ReceivedMessage> {
     for n in 0..100 {
         let body = format!("{n:04}").repeat(50_000);
         embedded
-            .accept(acceptance(&n.to_string(), &body, NOON))
+            .accept(accept_request(&n.to_string(), &body, NOON))
             .await
             .unwrap();
     }
@@ -70,27 +70,29 @@ fn is_small(directory: &Path) -> bool {
 }
 
 #[tokio::test]
-async fn the_files_shrink_once_most_is_consumed_and_keep_the_rest() {
+async fn files_shrink_after_most_messages_are_consumed_and_keep_the_remaining_ones() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
-    let kept = mostly_consumed(&embedded).await;
-    let is_measured = || (1_000_000..3_500_000).contains(&embedded.storage_figures().0);
-    clean_up(&embedded, &kept, || {
+    let remaining = fill_and_consume_most(&embedded).await;
+    let is_measured = || (1_000_000..3_500_000).contains(&embedded.storage_statistics().0);
+    clean_up(&embedded, &remaining, || {
         is_small(directory.path()) && is_measured()
     })
     .await;
     drop(embedded);
 
     let embedded = open(directory.path(), &clock).unwrap();
-    clean_up(&embedded, &kept, || true).await;
-    let handles = kept.iter().map(|message| message.handle).collect();
+    clean_up(&embedded, &remaining, || true).await;
+    let handles = remaining.iter().map(|message| message.handle).collect();
     assert_eq!(
         embedded.delete(QueueId::Events, handles).await.unwrap(),
         [Ok(()); 5]
     );
     for n in 0..100 {
-        let repeated = embedded.accept(acceptance(&n.to_string(), "", NOON)).await;
+        let repeated = embedded
+            .accept(accept_request(&n.to_string(), "", NOON))
+            .await;
         assert!(matches!(repeated, Ok(AcceptResult::Duplicate(_))), "{n}");
     }
 }
@@ -100,18 +102,21 @@ async fn a_failed_checkpoint_is_counted_and_repeated_and_stops_no_request() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
-    let obstacle = directory.path().join("segments/CHECKPOINT.new");
-    std::fs::create_dir(&obstacle).unwrap();
-    let kept = mostly_consumed(&embedded).await;
-    clean_up(&embedded, &kept, || embedded.storage_figures().1 > 0).await;
+    let blocking_path = directory.path().join("segments/CHECKPOINT.new");
+    std::fs::create_dir(&blocking_path).unwrap();
+    let remaining = fill_and_consume_most(&embedded).await;
+    clean_up(&embedded, &remaining, || {
+        embedded.storage_statistics().1 > 0
+    })
+    .await;
     assert!(!is_small(directory.path()));
 
-    std::fs::remove_dir(obstacle).unwrap();
+    std::fs::remove_dir(blocking_path).unwrap();
     clock.advance(2 * RETRY_AFTER);
-    clean_up(&embedded, &kept, || is_small(directory.path())).await;
+    clean_up(&embedded, &remaining, || is_small(directory.path())).await;
     drop(embedded);
     let embedded = open(directory.path(), &clock).unwrap();
-    let repeated = embedded.accept(acceptance("0", "", NOON)).await;
+    let repeated = embedded.accept(accept_request("0", "", NOON)).await;
     assert!(matches!(repeated, Ok(AcceptResult::Duplicate(_))));
 }
 
@@ -120,7 +125,7 @@ async fn a_damaged_segment_does_not_keep_the_others_from_being_freed() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
-    let kept = mostly_consumed(&embedded).await;
+    let remaining = fill_and_consume_most(&embedded).await;
     let [first, second] = [0, 1].map(|number| {
         directory
             .path()
@@ -129,11 +134,14 @@ async fn a_damaged_segment_does_not_keep_the_others_from_being_freed() {
     // This is in the body of a deleted message.
     let file = std::fs::File::options().write(true).open(&first).unwrap();
     file.write_all_at(b"damage", 100_000).unwrap();
-    clean_up(&embedded, &kept, || embedded.storage_figures().1 > 0).await;
+    clean_up(&embedded, &remaining, || {
+        embedded.storage_statistics().1 > 0
+    })
+    .await;
     clock.advance(2 * RETRY_AFTER);
-    clean_up(&embedded, &kept, || !second.exists()).await;
+    clean_up(&embedded, &remaining, || !second.exists()).await;
     assert!(first.exists());
-    assert_eq!(embedded.storage_figures().1, 1);
+    assert_eq!(embedded.storage_statistics().1, 1);
 }
 
 #[tokio::test]
@@ -141,7 +149,10 @@ async fn a_deleted_message_is_erased_from_a_segment_that_is_mostly_in_use() {
     let directory = tempfile::tempdir().unwrap();
     let embedded = open(directory.path(), &ManualClock::at(NOON)).unwrap();
     for (id, body) in [("a", "private"), ("b", &"x".repeat(9000))] {
-        embedded.accept(acceptance(id, body, NOON)).await.unwrap();
+        embedded
+            .accept(accept_request(id, body, NOON))
+            .await
+            .unwrap();
     }
     let received = receive_all(&embedded).await;
     embedded

@@ -58,10 +58,10 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
     /// Returns the time of the event's first attempt and its current age.
     pub async fn load(&mut self) -> Option<(u64, Duration)> {
         let stored = self.parking.done(&self.key()).await;
-        let stored: StoredAge = serde_json::from_str(self.logged(stored)?.first()?).ok()?;
+        let stored: StoredAge = serde_json::from_str(self.ok_or_log(stored)?.first()?).ok()?;
         self.exists = stored.destination == self.destination;
-        let since = stored.at.map_or(0, |at| wall_ms().saturating_sub(at));
-        let age = Duration::from_millis(stored.age_ms.saturating_add(since));
+        let elapsed_ms = stored.at.map_or(0, |at| wall_ms().saturating_sub(at));
+        let age = Duration::from_millis(stored.age_ms.saturating_add(elapsed_ms));
         self.exists.then_some((stored.first_at, age))
     }
 
@@ -78,21 +78,21 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
                 .progress(&key, &[serde_json::to_string(&stored)?])
                 .await
         };
-        self.logged(saved.await);
+        self.ok_or_log(saved.await);
         self.exists = true;
     }
 
     pub async fn remove(&self) {
-        self.logged(self.parking.forget(&self.key()).await);
+        self.ok_or_log(self.parking.forget(&self.key()).await);
     }
 
     fn key(&self) -> String {
         ReservedKey::FailureAge(&self.event.effect()).encode()
     }
 
-    fn logged<T>(&self, result: Result<T, ParkingError>) -> Option<T> {
+    fn ok_or_log<T>(&self, result: Result<T, ParkingError>) -> Option<T> {
         let log = |error: &ParkingError| {
-            if let Some(line) = self.telemetry.parking_line("age") {
+            if let Some(line) = self.telemetry.parking_error_permit("age") {
                 tracing::warn!(
                     target: LOG_TARGET, %error, id = self.event.id, left_out = line.suppressed,
                     "the age of a failing event is not stored"

@@ -22,7 +22,7 @@ use crate::reshape::Items;
 use crate::reshape::input::InputCache;
 use crate::reshape::script::any_passes;
 use crate::routing::route::SYSTEM;
-use crate::telemetry::notifications::quotable;
+use crate::telemetry::notifications::error_excerpt;
 
 pub(super) enum TurnResult {
     Done,
@@ -77,7 +77,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 let share = self
                     .work
                     .large
-                    .memory_share(self.active, self.message)
+                    .acquire_memory_share(self.active, self.message)
                     .await;
                 let turn = destination.turn(self.probe_order()).await;
                 let Processor {
@@ -94,13 +94,13 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 Err(PayloadError::Unavailable { .. }) => {
                     (delay, is_store_down) = (RETRY_DELAY, true);
                 }
-                turn => return turn.map_err(|lost| self.failure(lost.to_string())),
+                turn => return turn.map_err(|lost| self.end_with_failure(lost.to_string())),
             }
         }
     }
 
     /// Runs the steps before the template. Returns `None` if the filters exclude the event.
-    async fn items(
+    async fn prepare_items(
         &self,
         event: &Received<'_>,
         cache: &InputCache,
@@ -132,7 +132,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let resolved = fetched.as_ref().map(FetchedMessage::read);
         let resolved = resolved
             .transpose()
-            .map_err(|error| self.failure(error.to_string()))?;
+            .map_err(|error| self.end_with_failure(error.to_string()))?;
         let (event, cache) = resolved.unwrap_or((self.event, self.cache));
         let mut items = Ok(Items::Original);
         if active.declaration.reshaper.is_some() || !self.filters.is_empty() {
@@ -141,7 +141,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 has_failed,
                 breaker,
             };
-            let render = Box::pin(self.items(event, cache));
+            let render = Box::pin(self.prepare_items(event, cache));
             let rendered = self.wait_for(render, waiting, false, error, lease).await?;
             items = rendered
                 .transpose()
@@ -156,7 +156,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         }
         let telemetry = &self.work.telemetry;
         if items.as_ref().is_ok_and(Items::is_empty) {
-            telemetry.dropped_by_transform(self.event, name);
+            telemetry.record_transform_drop(self.event, name);
             return Ok(TurnResult::Done);
         }
         if !permit.throttle.is_valid() {
@@ -229,7 +229,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             if !(breaker.is_open() && breaker.is_paused()) {
                 active.health.delivered(wall_ms());
             }
-            telemetry.delivered(self.event.context.received_at);
+            telemetry.record_delivery(self.event.context.received_at);
             return TurnResult::Done;
         };
         let error = failed.failure.to_string();
@@ -243,7 +243,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         } else if (is_outage || is_gone) && self.event.source != SYSTEM {
             active
                 .health
-                .failed(wall_ms(), quotable(&error, self.event), is_gone);
+                .failed(wall_ms(), error_excerpt(&error, self.event), is_gone);
         }
         active.attempted(Some(error));
         TurnResult::Failed(failed, result)

@@ -15,7 +15,7 @@ use hookgate_delivery::parking::{Parking, ParkingError};
 
 use super::BacklogWorker;
 use super::route_rules::RouteRules;
-use crate::processing::report::unattempted_at;
+use crate::processing::report::unattempted_failure_at;
 use crate::routing::tenant::TenantMode;
 
 /// The longest delay before a handover is tried again. The delay is random, because two handovers can block each other.
@@ -38,7 +38,7 @@ impl Clearance {
         }
     }
 
-    pub fn reaches(&self, position: &str) -> bool {
+    pub fn covers_position(&self, position: &str) -> bool {
         *position <= *self.last
     }
 
@@ -143,7 +143,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     "{BEHIND_PARKED} `{}`, which the routes now send here: it continues when they are retried or dropped",
                     record.id.destination
                 );
-                return Ok(Some(Release::Suspended(unattempted_at(
+                return Ok(Some(Release::Suspended(unattempted_failure_at(
                     &own_record.id.destination,
                     error,
                 ))));
@@ -160,7 +160,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     /// Ends a key's suspension if it has a route, or entries to hand over.
-    pub(super) async fn reconsider(&self, key: &mut KeyBacklog) -> Result<(), ParkingError> {
+    pub(super) async fn end_suspension_if_routed(
+        &self,
+        key: &mut KeyBacklog,
+    ) -> Result<(), ParkingError> {
         let records = key.refresh_all().await?;
         let record = key
             .record()

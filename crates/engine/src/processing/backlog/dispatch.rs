@@ -30,7 +30,9 @@ use super::patience::{MovableLease, Patience, PendingMessages};
 use super::route_rules::RouteRules;
 use crate::processing::attempts::{AttemptResult, Origin, Selection, Undelivered};
 use crate::processing::fair_budget::{Demand, Grant};
-use crate::processing::report::{done_label, report_parked, unattempted, unreadable};
+use crate::processing::report::{
+    done_label, report_parked, unattempted_failure, unreadable_failure,
+};
 use crate::processing::shared_message::SharedMessage;
 use crate::processing::{WorkError, WorkLease};
 use crate::routing::changes::without;
@@ -154,7 +156,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let routing = self.work.routing.load_full();
         let received = match message.read() {
             Ok(received) => received,
-            Err(error) => return Ok(Err(unreadable(event, error))),
+            Err(error) => return Ok(Err(unreadable_failure(event, error))),
         };
         let result = match mode {
             DispatchMode::Held(backlog) => Some(FilterResult {
@@ -169,7 +171,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             _ => routing.filter(received, (!event.is_large()).then_some(&message.cache)),
         };
         let Some(routed) = result else {
-            return Ok(Err(unattempted(NO_ROUTE.into())));
+            return Ok(Err(unattempted_failure(NO_ROUTE.into())));
         };
         let mut targets = targets(&routing, &routed.selected, lookup);
         if matches!(mode, DispatchMode::ExistingOnly) {
@@ -177,7 +179,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         } else {
             self.work
                 .telemetry
-                .filtered(received, &without(&routed.excluded, &lookup.done));
+                .record_filtered(received, &without(&routed.excluded, &lookup.done));
         }
         let dispatch = Dispatch {
             worker: self,
@@ -283,20 +285,21 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             Arc::clone(self.lease),
             runtime.load.is_crowded(),
         ));
-        let mut patience = Patience::new(
+        let mut wait_policy = Patience::new(
             active,
             &runtime.load,
             pending,
             self.received.context.received_at,
         );
-        let Some(grant) = self.reserve(target, active, &mut patience).await else {
+        let Some(grant) = self.reserve(target, active, &mut wait_policy).await else {
             return Ok(Some(AddReason::Waiting(Duration::ZERO, None)));
         };
-        let mut attempts = self.attempts(target.destination, origin, Arc::clone(&lease), grant);
+        let mut attempts =
+            self.attempts_future(target.destination, origin, Arc::clone(&lease), grant);
         let breaker = &active.destination.breaker;
         let tenant = self.received.tenant;
         let result = loop {
-            if let Ok(result) = timeout(patience.check_interval(), &mut attempts).await {
+            if let Ok(result) = timeout(wait_policy.check_interval(), &mut attempts).await {
                 break result;
             }
             // A slow destination that is the worker's only one delays nobody else, but a low rate can outlast the queue's limits.
@@ -306,8 +309,9 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 || active.is_refetch_suspended() == Some(true)
                 || self.worker.work.routing.load().has_several_destinations();
             // Another tenant's hold may end with the next probe.
-            let is_due =
-                breaker.is_open() || breaker.throttle.has_limited(tenant) || patience.has_ended();
+            let is_due = breaker.is_open()
+                || breaker.throttle.has_limited(tenant)
+                || wait_policy.has_ended();
             if !(may_move && is_due && self.lease.lasts().await) {
                 continue;
             }
@@ -320,9 +324,12 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             }
             return Box::pin(self.detach(target, attempts)).await.map(|()| None);
         };
-        drop(patience);
+        drop(wait_policy);
         match result {
-            Ok(()) => self.delivered(target.destination).await.map(|()| None),
+            Ok(()) => self
+                .record_delivery(target.destination)
+                .await
+                .map(|()| None),
             Err(Undelivered::Cancelled) => Err(WorkError::Stopping),
             Err(Undelivered::Failed(failed)) => Ok(Some(AddReason::Failed(failed))),
             Err(Undelivered::Deferred(delay, history)) => {
@@ -336,7 +343,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     }
 
     /// Returns the attempts as a future that borrows nothing, so that it can outlast the message.
-    fn attempts(
+    fn attempts_future(
         &self,
         name: &str,
         origin: Origin,
@@ -351,8 +358,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         Box::pin(async move {
             let _grant = grant;
             let received = message.read();
-            let received =
-                received.map_err(|error| Undelivered::Failed(unattempted(error.to_string())))?;
+            let received = received
+                .map_err(|error| Undelivered::Failed(unattempted_failure(error.to_string())))?;
             let selection = Selection {
                 name: &name,
                 message: message.message(),
@@ -372,13 +379,13 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         attempts: BoxFuture<'static, AttemptResult>,
     ) -> Result<(), WorkError> {
         let attempt = AbortOnDropHandle::new(tokio::spawn(attempts));
-        let added = self.add(target, AddReason::InAttempt).await;
-        match added {
+        let add_result = self.add(target, AddReason::InAttempt).await;
+        match add_result {
             Ok((key, mut new)) if key.is_leased() => {
                 let size = new.entry.encode()?.len();
                 new.entry.event.body = String::new();
                 let position = new.position;
-                self.worker.adopt(
+                self.worker.adopt_attempt(
                     key,
                     PlacedEntry {
                         position,
@@ -391,14 +398,14 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             }
             // Without the lease, only the message keeps the key's next event from starting during the attempt.
             added => {
-                let added = added.map(drop);
+                let add_result = added.map(drop);
                 let _ = attempt.await;
-                added
+                add_result
             }
         }
     }
 
-    async fn delivered(&self, name: &str) -> Result<(), WorkError> {
+    async fn record_delivery(&self, name: &str) -> Result<(), WorkError> {
         failpoint::here(failpoint::AFTER_EFFECT);
         self.worker.runtime.load.count_delivery();
         // Once a progress record names the destination, no redelivery would record this step again.
@@ -436,17 +443,18 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             .writing
             .acquire(self.received.tenant, "", demand)
             .await;
-        let routed = RoutedEvent {
+        let routed_event = RoutedEvent {
             routing: self.routing,
             received: self.received,
             routed: self.routed,
         };
-        let mut new = routed.entry_after(self.records, &event, target.destination, reason);
+        let mut new_entry =
+            routed_event.entry_after(self.records, &event, target.destination, reason);
         let id = BacklogId::new(self.event.group(), target.destination);
         let mut key = runtime.backlog.key(id, target.record.cloned());
         self.check_enabled(target)?;
         let was_parked = key.state() == Some(BacklogState::Parked);
-        let is_parking = was_parked || matches!(new.reason, AddReason::Failed(_));
+        let is_parking = was_parked || matches!(new_entry.reason, AddReason::Failed(_));
         failpoint::here(if is_parking {
             failpoint::BEFORE_PARK
         } else {
@@ -454,23 +462,23 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         });
 
         // The audit record is written first, so that a crash can repeat it but cannot lose it.
-        let is_audited = key.is_released_by(&new);
+        let is_audited = key.is_released_by(&new_entry);
         if is_audited {
             self.audit_retry().await?;
         }
 
         let mut done = progress.done.clone();
         done.push(target.destination.to_owned());
-        let mut result = key.add(&mut new, Some(&done)).await;
+        let mut result = key.add(&mut new_entry, Some(&done)).await;
         while let Err(error) = result {
             work.store()
                 .back_off(self.event.group(), &**self.lease, error)
                 .await?;
             self.check_enabled(target)?;
-            result = self.add_again(&mut key, &mut new, &done).await;
+            result = self.add_again(&mut key, &mut new_entry, &done).await;
         }
         work.store().record_success();
-        let outcome = match (&new.reason, key.state()) {
+        let outcome = match (&new_entry.reason, key.state()) {
             (AddReason::Failed(failed), _) => {
                 report_parked(&work.telemetry, self.event, failed);
                 DispatchOutcome::Parked
@@ -499,7 +507,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             self.audit_retry().await?;
         }
         self.worker.notify_of(&key);
-        Ok((key, new))
+        Ok((key, new_entry))
     }
 
     /// Fails if the key has no backlog yet, and `migrate --revert` has turned the backlog off since the event's dispatch

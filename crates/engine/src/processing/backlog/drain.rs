@@ -33,7 +33,7 @@ const LEASED_DELAY: Duration = Duration::from_millis(100);
 const SUSPECT_THRESHOLD: u32 = 2;
 
 /// By how many bytes an entry that is added during a key's turn may exceed the key's reserved memory.
-const MAX_GROWTH: usize = 16 << 10;
+const MAX_GROWTH_BYTES: usize = 16 << 10;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Delivers a key's entries until one fails, none is left, or other keys are to have their turn.
@@ -53,7 +53,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let clearance = self.clearance(key).await?;
         key.correct_times().await?;
         if key.record().is_some_and(KeyRecord::is_suspended) {
-            return Box::pin(self.reconsider(key)).await;
+            return Box::pin(self.end_suspension_if_routed(key)).await;
         }
         let now = wall_ms();
         let state = reason.state();
@@ -100,12 +100,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let state = reason.state();
         let started = Instant::now();
         let own_rate = RateSchedule::default();
-        let max_size = key.record().map_or(0, |record| record.largest) + MAX_GROWTH;
+        let max_size = key.record().map_or(0, |record| record.largest) + MAX_GROWTH_BYTES;
         let mut next = key.first().await?;
         while let Some(mut entry) = next {
-            let shared = self.runtime.messages.share(&entry.entry.event);
+            let shared_message = self.runtime.messages.share(&entry.entry.event);
             entry.entry.event.body = String::new();
-            if !(clearance.as_ref()).is_some_and(|clearance| clearance.reaches(&entry.position)) {
+            if !(clearance.as_ref())
+                .is_some_and(|clearance| clearance.covers_position(&entry.position))
+            {
                 clearance = self.clearance(key).await?;
             }
             let record = key
@@ -123,7 +125,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 worker: self,
                 record: &record,
                 entry: &entry,
-                shared: &shared,
+                shared: &shared_message,
                 lease: &lease,
                 clearance: clearance.as_ref(),
                 reason,
@@ -142,9 +144,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                         .and(Err(error));
                 }
             };
-            let mut continues = !work.stop.is_cancelled();
+            let mut should_continue = !work.stop.is_cancelled();
             if let DrainReason::Due(drain) = reason {
-                continues &= started.elapsed() < TIME_SLICE || !drain.is_crowded(&self.runtime);
+                should_continue &=
+                    started.elapsed() < TIME_SLICE || !drain.is_crowded(&self.runtime);
                 self.record_latency(&record, &result, started_at, drain);
             }
             if is_unleased && matches!(result, EntryResult::Kept(_)) {
@@ -155,7 +158,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             let is_blocked = matches!(result, EntryResult::Blocked);
             next = self
-                .settle(key, &entry, result, continues.then_some(state))
+                .store_result(key, &entry, result, should_continue.then_some(state))
                 .await?;
             if is_blocked && !work.stop.is_cancelled() {
                 match Box::pin(self.perform_handovers(key, &entry.entry.event)).await? {
@@ -184,7 +187,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         {
             active
                 .load
-                .drained(started_at.elapsed(), drain.is_saturated());
+                .record_drain_latency(started_at.elapsed(), drain.is_saturated());
         }
     }
 
@@ -230,14 +233,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     /// Takes over an attempt that has outlasted its message, and stores its result. `key` is leased, and `entry` has no body.
-    pub(super) fn adopt(
+    pub(super) fn adopt_attempt(
         &self,
         mut key: KeyBacklog,
         entry: PlacedEntry,
         attempt: AbortOnDropHandle<AttemptResult>,
     ) {
         let worker = self.clone();
-        let running = self.register(key.id());
+        let running_key = self.register(key.id());
         self.runtime.spawn(async move {
             let BacklogWorker { work, runtime } = &worker;
             let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, work);
@@ -249,8 +252,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .and_then(Result::ok)
                 .unwrap_or(Err(Undelivered::Cancelled));
             // A failure has been logged. The entry is then sent again.
-            let _ = worker.settle(&mut key, &entry, result.into(), None).await;
-            drop(running);
+            let _ = worker
+                .store_result(&mut key, &entry, result.into(), None)
+                .await;
+            drop(running_key);
         });
     }
 }

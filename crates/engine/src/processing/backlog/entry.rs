@@ -41,19 +41,19 @@ impl<D: Deliver> RoutedEvent<'_, D> {
         destination: &str,
         reason: AddReason,
     ) -> NewEntry {
-        let mut new = self.entry(kept_event, destination, reason);
-        let mut others = records
+        let mut new_entry = self.entry(kept_event, destination, reason);
+        let mut other_records = records
             .iter()
             .filter(|record| record.id.destination != destination)
             .peekable();
-        if let Some(rules) = others
+        if let Some(rules) = other_records
             .peek()
             .map(|record| RouteRules::new(self.routing, record))
-            && others.any(|record| rules.is_moving_to(record, destination))
+            && other_records.any(|record| rules.is_moving_to(record, destination))
         {
-            new.entry.mark_behind_handover();
+            new_entry.entry.mark_behind_handover();
         }
-        new
+        new_entry
     }
 
     /// Returns the entry for one destination. `kept_event` is the event as the store must hold it.
@@ -63,17 +63,17 @@ impl<D: Deliver> RoutedEvent<'_, D> {
             received,
             routed,
         } = *self;
-        let guarded = routing
+        let guarded_sequence = routing
             .get(destination)
             .filter(|to| to.destination.call.guards_sequence())
             .and_then(|_| guard::sequence(received).ok())
             .map(guard::sequence_position);
-        let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
-        let mut matched = [&routed.selected[..], &routed.excluded].concat();
-        matched.sort_unstable();
+        let to_owned_names = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
+        let mut matched_names = [&routed.selected[..], &routed.excluded].concat();
+        matched_names.sort_unstable();
         let mut route = EntryRoute {
-            others: owned(without(&routed.selected, &[destination])),
-            matched: Some(owned(matched)),
+            others: to_owned_names(without(&routed.selected, &[destination])),
+            matched: Some(to_owned_names(matched_names)),
             ..EntryRoute::of(received)
         };
         routing.note_undecided(&mut route, received, destination, &routed.undecided);
@@ -82,8 +82,8 @@ impl<D: Deliver> RoutedEvent<'_, D> {
             AddReason::Waiting(..) | AddReason::InAttempt | AddReason::Retry(..) => None,
         };
         NewEntry {
-            is_guarded: guarded.is_some(),
-            position: guarded.unwrap_or_else(|| kept_event.sequence.clone()),
+            is_guarded: guarded_sequence.is_some(),
+            position: guarded_sequence.unwrap_or_else(|| kept_event.sequence.clone()),
             entry: BacklogEntry {
                 event: kept_event.clone(),
                 added_at: wall_ms(),

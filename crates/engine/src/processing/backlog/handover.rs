@@ -24,7 +24,7 @@ use crate::routing::changes::without;
 const PAGE_BYTES: usize = 128 << 10;
 
 /// The maximum number of keys whose review a worker remembers by itself.
-const MAX_REMEMBERED: usize = 10_000;
+const MAX_REMEMBERED_KEYS: usize = 10_000;
 
 /// Reads the entries that a record had, a page at a time.
 struct EntryCursor<'a> {
@@ -90,7 +90,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let is_matched = |route| rules.is_matched(route, &record.id.destination);
         if record.check.is_blank() && result.pending.is_empty() && record.routes().all(is_matched) {
             let mut reviewed = self.runtime.reviewed.lock().await;
-            if reviewed.len() >= MAX_REMEMBERED {
+            if reviewed.len() >= MAX_REMEMBERED_KEYS {
                 reviewed.clear();
             }
             reviewed.insert(record.id.clone(), (rules.routes.digest, entries.from));
@@ -208,30 +208,31 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             received,
             routed,
         };
-        let reached = [record.served(&stored.route), successors.clone()].concat();
+        let reached_names = [record.served(&stored.route), successors.clone()].concat();
         telemetry.history.event(&stored.event);
         for name in without(successors, &routed.excluded) {
             let Ok(kept_event) = self.work.large.keep(&stored.event).await else {
                 return Ok(false);
             };
-            let mut new = event.entry(&kept_event, name, inherited_reason(record));
-            new.entry
+            let mut new_entry = event.entry(&kept_event, name, inherited_reason(record));
+            new_entry
+                .entry
                 .route
                 .others
-                .retain(|other| reached.contains(&other.as_str()));
+                .retain(|other| reached_names.contains(&other.as_str()));
             // An event that was parked in the provider's sequence has lost its place in the queue's.
-            if !new.is_guarded && new.position.starts_with(guard::POSITION_PREFIX) {
-                new.position.clone_from(&entry.position);
+            if !new_entry.is_guarded && new_entry.position.starts_with(guard::POSITION_PREFIX) {
+                new_entry.position.clone_from(&entry.position);
             }
-            new.entry.moved_from = Some(record.id.destination.clone());
+            new_entry.entry.moved_from = Some(record.id.destination.clone());
             let mut key = self.runtime.backlog.open(&record.id.key, name).await?;
-            if !key.accept_handover(&mut new).await? {
+            if !key.accept_handover(&mut new_entry).await? {
                 return Ok(false);
             }
             telemetry.history.waiting(&stored.event, name, false);
             self.notify_of(&key);
         }
-        telemetry.filtered(received, &without(successors, &routed.selected));
+        telemetry.record_filtered(received, &without(successors, &routed.selected));
         Ok(true)
     }
 }

@@ -13,19 +13,19 @@ use hookgate_message::Received;
 use super::BacklogWorker;
 use super::entry::{RoutedEvent, inherited_reason};
 use super::settle::EntryResult;
-use crate::processing::report::unattempted_at;
+use crate::processing::report::unattempted_failure_at;
 use crate::routing::changes::without;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Adds a held event to the backlogs of its destinations. The caller has the lease on `record`.
-    pub(super) async fn route_held(
+    pub(super) async fn route_held_event(
         &self,
         record: &KeyRecord,
         BacklogEntry { event, route, .. }: &BacklogEntry,
         received: &Received<'_>,
     ) -> Result<EntryResult, ParkingError> {
         let routing = &*self.work.routing.load_full();
-        let routed = routing.filter_once(received, event);
+        let filter_result = routing.filter_once(received, event);
         let progress = ReservedKey::HeldProgress(&event.sequence, event.idempotency_key()).encode();
         let mut done = self.work.parking.done(&progress).await?;
         done.extend(
@@ -33,11 +33,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .into_iter()
                 .map(str::to_owned),
         );
-        let Some(routed) = &routed else {
-            if self.work.routing.skips(event, &done) {
+        let Some(routed) = &filter_result else {
+            if self.work.routing.should_skip(event, &done) {
                 return Ok(EntryResult::Removed(RemovalReason::Unmatched));
             }
-            let failed = unattempted_at(&record.id.destination, NO_ROUTE.into());
+            let failed = unattempted_failure_at(&record.id.destination, NO_ROUTE.into());
             return Ok(EntryResult::Kept(Release::Parked(failed)));
         };
         let pending = without(&routed.selected, &done);
@@ -54,20 +54,20 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .key(BacklogId::new(&record.id.key, name), None);
             done.push(name.to_owned());
             let records = key.refresh_all().await?;
-            let mut new = RoutedEvent {
+            let mut new_entry = RoutedEvent {
                 routing,
                 received,
                 routed,
             }
             .entry_after(&records, &kept_event, name, inherited_reason(record));
-            key.add_with_progress(&mut new, Some((&progress, &done)))
+            key.add_with_progress(&mut new_entry, Some((&progress, &done)))
                 .await?;
             self.work.telemetry.history.waiting(event, name, false);
             self.notify_of(&key);
         }
         self.work
             .telemetry
-            .filtered(received, &without(&routed.excluded, &done));
+            .record_filtered(received, &without(&routed.excluded, &done));
         failpoint::here(failpoint::AFTER_REROUTE);
         Ok(EntryResult::Removed(
             if done.is_empty() && routed.excluded.is_empty() {

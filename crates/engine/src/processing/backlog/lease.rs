@@ -44,13 +44,13 @@ impl<'a> EntryLease<'a> {
         state: BacklogState,
         work: &'a Processor<D, P>,
     ) -> Self {
-        let granted = key
+        let granted_at = key
             .lease_age()
             .and_then(|age| Instant::now().checked_sub(age));
         Self {
             is_held: AtomicBool::new(key.is_leased()),
             initial_age: key.lease_age().unwrap_or_default(),
-            key: Mutex::new((key, granted)),
+            key: Mutex::new((key, granted_at)),
             entry,
             state,
             cancellation: work.stop.child_token(),
@@ -82,7 +82,7 @@ impl<'a> EntryLease<'a> {
                 self.cancellation.cancel();
             }
             Err(error) => {
-                if let Some(line) = self.telemetry.parking_line("lease") {
+                if let Some(line) = self.telemetry.parking_error_permit("lease") {
                     tracing::warn!(
                         target: LOG_TARGET, %error, key = key.id().key, left_out = line.suppressed,
                         "the lease on a key of the backlog could not be written"
@@ -162,8 +162,8 @@ mod tests {
         let backlog = &work.backlog.as_ref().unwrap().backlog;
         let mut key = backlog.key(BacklogId::new("a", "app"), None);
         let event = sample("a", "a0", 0);
-        let mut new = NewEntry::sample(event, 0, EntryRoute::default(), AddReason::InAttempt);
-        key.add(&mut new, None).await.unwrap();
+        let mut new_entry = NewEntry::sample(event, 0, EntryRoute::default(), AddReason::InAttempt);
+        key.add(&mut new_entry, None).await.unwrap();
         let entry = key.first().await.unwrap().unwrap();
         sleep(lease_duration() / 10 * 9).await;
 

@@ -54,14 +54,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .run_until_cancelled(sweeps)
                 .await;
         });
-        let clean = async {
+        let cleanup_loop = async {
             loop {
                 sleep(SLOW_POLL).await;
                 // The polls log a failure of the store.
                 let _ = Box::pin(self.remove_deleted_pauses()).await;
             }
         };
-        tokio::join!(self.poll_forever(), clean);
+        tokio::join!(self.poll_forever(), cleanup_loop);
     }
 
     async fn poll_forever(&self) {
@@ -73,7 +73,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             let requests = std::mem::take(&mut *self.runtime.poll_requests.lock().await);
             if let Err(error) = self.poll(is_full || !requests.is_empty()).await {
-                if let Some(line) = self.work.telemetry.parking_line("overview") {
+                if let Some(line) = self.work.telemetry.parking_error_permit("overview") {
                     tracing::error!(
                         target: LOG_TARGET, %error, left_out = line.suppressed,
                         "the parking store failed: backlogs and pauses cannot be read"
@@ -92,7 +92,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let backlog = &self.runtime.backlog;
         let _refreshing = self.runtime.refreshing.lock().await;
         let overview = backlog.store.overview().await?;
-        let before = backlog.snapshot.load_full();
+        let old_snapshot = backlog.snapshot.load_full();
         let mut settings = BacklogSettings::of(&overview)?;
         self.work.routing.switches.load(overview.settings.as_ref());
         self.synchronize_pauses(&mut settings).await;
@@ -100,15 +100,19 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         for ((destination, _), count) in overview.totals {
             *events.entry(destination).or_default() += count;
         }
-        let is_at_rest = |name: &str, events| self.is_at_rest(name, events, &before, &settings);
+        let is_paused_and_unchanged = |name: &str, events| {
+            self.is_paused_and_unchanged(name, events, &old_snapshot, &settings)
+        };
         let sizes = stream::iter(events).map(|(name, events)| {
-            let known = before
+            let known_oldest = old_snapshot
                 .sizes
                 .get(&name)
                 .and_then(|size| size.oldest)
-                .filter(|oldest| !is_full || (*oldest <= wall_ms() && is_at_rest(&name, events)));
+                .filter(|oldest| {
+                    !is_full || (*oldest <= wall_ms() && is_paused_and_unchanged(&name, events))
+                });
             async move {
-                let oldest = match known {
+                let oldest = match known_oldest {
                     Some(oldest) => Some(oldest),
                     None => backlog.store.oldest(&name).await?,
                 };
@@ -119,17 +123,25 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             .buffer_unordered(CONCURRENT_READS)
             .try_collect()
             .await?;
-        self.log_switch(before.settings.is_enabled, settings.is_enabled);
+        self.log_switch(old_snapshot.settings.is_enabled, settings.is_enabled);
         let snapshot = Arc::new(BacklogSnapshot { settings, sizes });
         backlog.snapshot.store(Arc::clone(&snapshot));
-        self.work.telemetry.backlog(&snapshot, &before, wall_ms());
+        self.work
+            .telemetry
+            .set_backlog_gauges(&snapshot, &old_snapshot, wall_ms());
         self.runtime.loaded.cancel();
         if is_full && snapshot.settings.is_enabled && backlog.store.is_shared() {
             self.close_idle_circuits(&snapshot);
         }
         for (name, size) in &snapshot.sizes {
-            if (is_full && !self.is_at_rest(name, size.events, &before, &snapshot.settings))
-                || before
+            if (is_full
+                && !self.is_paused_and_unchanged(
+                    name,
+                    size.events,
+                    &old_snapshot,
+                    &snapshot.settings,
+                ))
+                || old_snapshot
                     .sizes
                     .get(name)
                     .is_none_or(|before| before.events != size.events)
@@ -142,7 +154,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     /// Returns whether a backlog has been paused, and has kept its size, since the previous poll. Reading it would find
     /// nothing new.
-    fn is_at_rest(
+    fn is_paused_and_unchanged(
         &self,
         name: &str,
         events: u64,

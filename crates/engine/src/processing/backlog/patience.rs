@@ -38,7 +38,7 @@ const HEALTHY_LATENCY: Duration = Duration::from_millis(125);
 
 impl DestinationLoad {
     /// Records how long the delivery of an entry took. `is_saturated` says whether other due entries are waiting.
-    pub(super) fn drained(&self, took: Duration, is_saturated: bool) {
+    pub(super) fn record_drain_latency(&self, took: Duration, is_saturated: bool) {
         if took < HEALTHY_LATENCY || (took < MAX_WAIT && !is_saturated) {
             self.set_slow(false);
         }

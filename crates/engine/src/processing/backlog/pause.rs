@@ -22,7 +22,7 @@ impl BacklogRuntime {
     }
 
     /// Has a tenant's pause stored like that of a destination, so that its time does not count for `retry.max_age`.
-    pub(crate) fn note_hold(&self, tenant: &str, is_held: bool) {
+    pub(crate) fn record_tenant_hold(&self, tenant: &str, is_held: bool) {
         self.unsaved_holds().insert(tenant.to_owned(), is_held);
     }
 
@@ -53,7 +53,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     fn former_owner<'a>(&self, name: &'a str) -> Option<&'a str> {
         let routing = self.work.routing.load();
         let tenant = name.split_once('/')?.0;
-        let is_deleted = routing.owner(name)?.mode == TenantMode::Discard
+        let is_deleted = routing.owning_tenant(name)?.mode == TenantMode::Discard
             || (routing.get(name).is_none() && name != held_backlog(tenant));
         is_deleted.then_some(tenant)
     }
@@ -87,8 +87,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         }
         let routing = self.work.routing.load_full();
         let store = &*self.runtime.backlog.store;
-        let holds = std::mem::take(&mut *self.runtime.unsaved_holds());
-        for (tenant, is_held) in holds {
+        let unsaved_holds = std::mem::take(&mut *self.runtime.unsaved_holds());
+        for (tenant, is_held) in unsaved_holds {
             let name = held_backlog(&tenant);
             if (settings.set_paused(store, &name, is_held, wall_ms()).await).is_err() {
                 self.runtime
@@ -104,7 +104,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 && breaker.is_paused()
                 && !stored.is_paused()
                 && let Err(error) = settings.set_paused(store, name, true, wall_ms()).await
-                && let Some(line) = self.work.telemetry.parking_line("pause")
+                && let Some(line) = self.work.telemetry.parking_error_permit("pause")
             {
                 tracing::warn!(
                     target: LOG_TARGET, %error, destination = name, left_out = line.suppressed,

@@ -41,7 +41,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
         }
     }
 
-    fn matched(&self, route: &EntryRoute) -> Vec<&'a str> {
+    fn matched_destinations(&self, route: &EntryRoute) -> Vec<&'a str> {
         let names = self
             .routing
             .route_of(&route.tenant, &route.source, &route.kind);
@@ -49,7 +49,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
     }
 
     pub fn is_matched(&self, route: &EntryRoute, destination: &str) -> bool {
-        self.matched(route).contains(&destination)
+        self.matched_destinations(route).contains(&destination)
     }
 
     /// Judges by the types that a record lists whether an entry could go to a destination for which `is_requested` is true.
@@ -57,7 +57,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
         let own_destination = &*record.id.destination;
         !record.lists_all_routes()
             || record.routes().any(|route| {
-                let mut names = self.matched(route);
+                let mut names = self.matched_destinations(route);
                 if names.contains(&own_destination) {
                     names = without(&names, &record.served(route));
                 }
@@ -145,18 +145,18 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
     fn replacement(&self, record: &KeyRecord, entry: &PlacedEntry) -> Replacement<'a> {
         let own_destination = &*record.id.destination;
         let route = &entry.entry.route;
-        let known = match &route.matched {
+        let known_names = match &route.matched {
             Some(names) => names.iter().map(String::as_str).collect(),
             None => [record.served(route), vec![own_destination]].concat(),
         };
         let mut found = if route.may_stand_for_others() {
             Replacement {
-                successors: without(&self.matched(route), &known),
+                successors: without(&self.matched_destinations(route), &known_names),
                 is_certain: false,
             }
         } else {
             self.routing
-                .replacement(route, &known, entry.entry.added_at, own_destination)
+                .replacement(route, &known_names, entry.entry.added_at, own_destination)
         };
         // An earlier review has made the copies, or has seen that none are needed.
         if !found.is_certain
@@ -174,7 +174,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
     }
 
     /// Returns whether an operator has asked to apply the current routes, and not those before a later change.
-    fn applies_routes(&self, record: &KeyRecord) -> bool {
+    fn is_reroute_requested(&self, record: &KeyRecord) -> bool {
         let retried_at = record
             .retried_at
             .filter(|_| record.state == BacklogState::Retry);
@@ -210,18 +210,18 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
             mut successors,
             is_certain,
         } = self.replacement(record, entry);
-        let is_retry = !is_matched && self.applies_routes(record);
+        let is_retry = !is_matched && self.is_reroute_requested(record);
         if successors.is_empty() && !is_retry {
             return None;
         }
         let message = message();
         let cache = InputCache::default();
         let received = Received::read_unresolved(&message).ok()?;
-        let routed = self
+        let filter_result = self
             .routing
             .filter(&received, message.object().is_none().then_some(&cache))?;
         if !is_certain {
-            successors = without(&successors, &routed.excluded);
+            successors = without(&successors, &filter_result.excluded);
         }
         if successors.is_empty()
             && is_retry
@@ -229,33 +229,34 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
         {
             return Some(Handover {
                 successors,
-                routed,
+                routed: filter_result,
                 removal: Some(RemovalReason::HandedOver),
             });
         }
         // A destination that this worker has never known may be in another worker's configuration.
-        let is_dropped = self.routing.drops(route)
+        let is_dropped = self.routing.has_drop_route(route)
             || (self.is_removed(record) && self.routing.is_known_destination(own_destination));
         if successors.is_empty() && is_retry && (is_dropped || !self.routes.names(own_destination))
         {
-            successors = without(&routed.selected, &record.served(route));
+            successors = without(&filter_result.selected, &record.served(route));
             // A destination that was undecided has had its own entry.
             let was_matched =
                 |name: &str| route.matched.iter().flatten().any(|other| other == name);
-            successors.retain(|name| !(routed.undecided.contains(name) && was_matched(name)));
+            successors
+                .retain(|name| !(filter_result.undecided.contains(name) && was_matched(name)));
         }
         let removal = if successors.is_empty() {
             Some((is_retry && is_dropped).then_some(RemovalReason::DroppedByRoutes)?)
         } else {
-            let leaves = is_certain
+            let leaves_backlog = is_certain
                 || is_retry
                 || self.is_removed(record)
                 || (route.may_stand_for_others() && !is_matched);
-            leaves.then_some(RemovalReason::HandedOver)
+            leaves_backlog.then_some(RemovalReason::HandedOver)
         };
         Some(Handover {
             successors,
-            routed,
+            routed: filter_result,
             removal,
         })
     }

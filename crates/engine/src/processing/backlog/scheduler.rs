@@ -139,10 +139,10 @@ impl DestinationDrain {
 
 impl Drop for RunningKey {
     fn drop(&mut self) {
-        let mut running = lock(&self.0.running);
-        match running.get_mut(&self.1) {
+        let mut running_keys = lock(&self.0.running);
+        match running_keys.get_mut(&self.1) {
             Some(tasks @ 2..) => *tasks -= 1,
-            _ => drop(running.remove(&self.1)),
+            _ => drop(running_keys.remove(&self.1)),
         }
         self.0.notify();
     }
@@ -195,13 +195,16 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let pace = routing
             .get(name)
             .and_then(|active| active.destination.call.pace());
-        let own = pace
+        let destination_limit = pace
             .map(Pace::max_concurrent)
             .map_or(limits.max_in_flight, |max| {
                 max.saturating_mul(KEYS_PER_CONNECTION)
             });
-        let all = limits.max_in_flight.saturating_mul(KEYS_PER_SLOT);
-        own.clamp(1, lock(&self.runtime.drains).shares.share(name, all))
+        let worker_limit = limits.max_in_flight.saturating_mul(KEYS_PER_SLOT);
+        destination_limit.clamp(
+            1,
+            lock(&self.runtime.drains).shares.share(name, worker_limit),
+        )
     }
 
     /// Starts a task for each due key of a destination. Ends when the destination has no waiting keys.
@@ -213,7 +216,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         {
             sleep(RETRY_DELAY).await;
         }
-        let mut due = DueKeys {
+        let mut due_keys = DueKeys {
             keys: VecDeque::new(),
             next: None,
             at: started,
@@ -224,11 +227,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             let max_keys = self.max_keys(name);
             while lock(&drain.running).len() < max_keys {
-                if due.at.elapsed() > PAGE_LIFETIME && !due.keys.is_empty() {
-                    due.keys.clear();
+                if due_keys.at.elapsed() > PAGE_LIFETIME && !due_keys.keys.is_empty() {
+                    due_keys.keys.clear();
                     drain.is_stale.store(true, SeqCst);
                 }
-                if let Some(key) = self.take_key(name, &mut due.keys) {
+                if let Some(key) = self.take_key(name, &mut due_keys.keys) {
                     self.spawn_key(
                         BacklogId {
                             key,
@@ -237,7 +240,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                         drain,
                     );
                 } else if drain.is_stale.swap(false, SeqCst) {
-                    due = self.search_until_answered(name, drain).await;
+                    due_keys = self.search_with_retries(name, drain).await;
                 } else {
                     break;
                 }
@@ -249,10 +252,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             {
                 active.load.set_slow(false);
             }
-            if !is_full && due.next.is_none() && self.end_if_idle(name, drain) {
+            if !is_full && due_keys.next.is_none() && self.end_if_idle(name, drain) {
                 return;
             }
-            let wait = due
+            let wait = due_keys
                 .next
                 .filter(|_| !is_full)
                 .map(|next| Duration::from_millis(next.saturating_sub(wall_ms())));
@@ -283,10 +286,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     fn spawn_key(&self, id: BacklogId, drain: &Arc<DestinationDrain>) {
         let worker = self.clone();
-        let running = drain.start(&id.key);
+        let running_key = drain.start(&id.key);
         self.runtime.spawn(async move {
-            Box::pin(worker.drain_key(id, DrainReason::Due(&running.0))).await;
-            drop(running);
+            Box::pin(worker.drain_key(id, DrainReason::Due(&running_key.0))).await;
+            drop(running_key);
         });
     }
 
@@ -299,12 +302,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         is_idle
     }
 
-    async fn search_until_answered(&self, name: &str, drain: &DestinationDrain) -> DueKeys {
+    async fn search_with_retries(&self, name: &str, drain: &DestinationDrain) -> DueKeys {
         loop {
             match self.search(name, drain).await {
                 Ok(due) => return due,
                 Err(error) => {
-                    if let Some(line) = self.work.telemetry.parking_line("due") {
+                    if let Some(line) = self.work.telemetry.parking_error_permit("due") {
                         tracing::error!(
                             target: LOG_TARGET, %error, destination = name, left_out = line.suppressed,
                             "a backlog cannot be read"
@@ -319,22 +322,22 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     async fn search(&self, name: &str, drain: &DestinationDrain) -> Result<DueKeys, ParkingError> {
         let store = &self.runtime.backlog.store;
         let limit = PAGE_SIZE + lock(&drain.running).len();
-        let mut found = store.due(name, limit).await?;
+        let mut due_keys = store.due(name, limit).await?;
         let now = wall_ms();
-        let is_cut_off = found.len() == limit;
-        let running = lock(&drain.running);
-        found.retain(|(_, key)| !running.contains_key(key));
-        let later = found.split_off(found.partition_point(|(due, _)| *due <= now));
-        if is_cut_off && later.is_empty() {
+        let is_cut_off = due_keys.len() == limit;
+        let running_keys = lock(&drain.running);
+        due_keys.retain(|(_, key)| !running_keys.contains_key(key));
+        let later_keys = due_keys.split_off(due_keys.partition_point(|(due, _)| *due <= now));
+        if is_cut_off && later_keys.is_empty() {
             drain.is_stale.store(true, SeqCst);
         }
         // Otherwise all workers would compete for the same keys.
         if store.is_shared() {
-            fastrand::shuffle(&mut found);
+            fastrand::shuffle(&mut due_keys);
         }
         Ok(DueKeys {
-            keys: found.into_iter().map(|(_, key)| key).collect(),
-            next: later.first().map(|(due, _)| *due),
+            keys: due_keys.into_iter().map(|(_, key)| key).collect(),
+            next: later_keys.first().map(|(due, _)| *due),
             at: Instant::now(),
         })
     }

@@ -43,7 +43,7 @@ impl From<AttemptResult> for EntryResult {
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     pub(super) fn log_failure(&self, id: &BacklogId, error: &ParkingError) {
-        if let Some(line) = self.work.telemetry.parking_line("backlog") {
+        if let Some(line) = self.work.telemetry.parking_error_permit("backlog") {
             tracing::error!(
                 target: LOG_TARGET, %error, key = id.key, destination = id.destination, left_out = line.suppressed,
                 "the parking store failed: this key's backlog waits until it recovers"
@@ -58,7 +58,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     /// Stores an entry's result, retrying until the worker stops. Returns the next entry if the lease was kept for it.
-    pub(super) async fn settle(
+    pub(super) async fn store_result(
         &self,
         key: &mut KeyBacklog,
         entry: &PlacedEntry,
@@ -89,12 +89,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         };
         let is_retry = !record.is_waiting();
         if is_retry && let Release::Parked(failed) = &mut release {
-            let earlier = record
+            let earlier_failure = record
                 .failure_at(&entry.position)
                 .map(|history| &history.latest);
             *failed = failed
                 .clone()
-                .after(earlier.or(entry.entry.failed.as_ref()));
+                .after(earlier_failure.or(entry.entry.failed.as_ref()));
         }
         match release {
             Release::Unchanged => {}
@@ -115,7 +115,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 telemetry.event("parked");
             }
             Release::Suspended(failed) if is_parked => {
-                telemetry.notifications.key_parked(event, failed);
+                telemetry.notifications.record_parked_key(event, failed);
                 telemetry
                     .history
                     .parked(event, &failed.destination, &failed.error);
@@ -141,7 +141,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             | RemovalReason::TenantDeleted => {}
             RemovalReason::Filtered => {
                 if let Ok(received) = Received::read_unresolved(&event.message) {
-                    telemetry.filtered(&received, &[destination]);
+                    telemetry.record_filtered(&received, &[destination]);
                 }
             }
             RemovalReason::Unmatched => history.unmatched(event, destination),

@@ -46,7 +46,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let started_at = wall_ms();
             let listing = self.list_keys(&mut plan);
             if let Some(Err(error)) = self.work.stop.run_until_cancelled(listing).await
-                && let Some(line) = self.work.telemetry.parking_line("sweep")
+                && let Some(line) = self.work.telemetry.parking_error_permit("sweep")
             {
                 tracing::error!(
                     target: LOG_TARGET, %error, left_out = line.suppressed,

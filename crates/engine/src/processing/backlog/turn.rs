@@ -20,7 +20,7 @@ use super::settle::EntryResult;
 use crate::processing::WorkLease as _;
 use crate::processing::attempts::{Origin, Selection, Undelivered, removal_message};
 use crate::processing::rate::RateSchedule;
-use crate::processing::report::{unattempted, unattempted_at};
+use crate::processing::report::{unattempted_failure, unattempted_failure_at};
 use crate::processing::shared_message::SharedMessage;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
@@ -37,7 +37,7 @@ const UNCHANGED: EntryResult = EntryResult::Kept(Release::Unchanged);
 pub(super) struct EntryTurn<'a, D, P> {
     pub worker: &'a BacklogWorker<D, P>,
     pub record: &'a KeyRecord,
-    /// The entry without its body. Only [`Self::whole_entry`] may be written to another backlog.
+    /// The entry without its body. Only [`Self::entry_with_body`] may be written to another backlog.
     pub entry: &'a PlacedEntry,
     pub shared: &'a SharedMessage,
     pub lease: &'a EntryLease<'a>,
@@ -63,9 +63,9 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             let result = if work.routing.discards_damaged(&record.route.tenant) {
                 EntryResult::Removed(RemovalReason::TenantDeleted)
             } else {
-                self.parked(unattempted(DAMAGED.into()))
+                self.parked_result(unattempted_failure(DAMAGED.into()))
             };
-            return self.leased(result).await;
+            return self.acquire_lease_for(result).await;
         }
         let history = &work.telemetry.history.0;
         if history.is_enabled() && record.failure_at(&entry.position).is_none() {
@@ -74,11 +74,13 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let received = match (self.shared.read(), &entry.entry.failed) {
             (Err(error), _) => {
                 return self
-                    .leased(self.parked(unattempted(error.to_string())))
+                    .acquire_lease_for(self.parked_result(unattempted_failure(error.to_string())))
                     .await;
             }
             (_, Some(failed)) if record.is_waiting() => {
-                return self.leased(self.parked(failed.clone())).await;
+                return self
+                    .acquire_lease_for(self.parked_result(failed.clone()))
+                    .await;
             }
             (Ok(received), _) => received,
         };
@@ -90,23 +92,23 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             Some(TenantMode::Deliver) => {}
             Some(TenantMode::Discard) => {
                 return self
-                    .leased(EntryResult::Removed(RemovalReason::TenantDeleted))
+                    .acquire_lease_for(EntryResult::Removed(RemovalReason::TenantDeleted))
                     .await;
             }
             Some(TenantMode::Hold) | None => {
                 return self
-                    .leased(EntryResult::Kept(Release::Later(TENANT_DELAY, None)))
+                    .acquire_lease_for(EntryResult::Kept(Release::Later(TENANT_DELAY, None)))
                     .await;
             }
         }
         if record.is_held() {
-            let entry = self.whole_entry();
-            return Box::pin(worker.route_held(record, &entry.entry, received)).await;
+            let entry = self.entry_with_body();
+            return Box::pin(worker.route_held_event(record, &entry.entry, received)).await;
         }
         self.attempt(received).await
     }
 
-    fn whole_entry(&self) -> PlacedEntry {
+    fn entry_with_body(&self) -> PlacedEntry {
         let mut whole = self.entry.clone();
         whole.entry.event.body = self.shared.message().body_text().into_owned();
         whole
@@ -123,7 +125,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let name = &*record.id.destination;
         let routing = work.routing.load_full();
         if let Some(result) = self.result_for_routes(&RouteRules::new(&routing, record)) {
-            return self.leased(result).await;
+            return self.acquire_lease_for(result).await;
         }
         // Taking the lease before the destination's turn keeps the destination busy during the write. It is postponed if
         // the wait may be long, or must not count as an interrupted attempt.
@@ -154,26 +156,28 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
                 };
                 lease
                     .over()
-                    .run_until_cancelled(schedule.turn(record.rate.per_second))
+                    .run_until_cancelled(schedule.wait_for_turn(record.rate.per_second))
                     .await;
                 Origin::Replay
             }
         };
         match Box::pin(selection.deliver(work, received, origin, lease)).await {
             // The event may have expired while it was waiting without the lease.
-            Err(Undelivered::Failed(failed)) => self.leased(self.parked(failed)).await,
+            Err(Undelivered::Failed(failed)) => {
+                self.acquire_lease_for(self.parked_result(failed)).await
+            }
             Err(Undelivered::Filtered) => Box::pin(self.exclude(received, filters)).await,
             result => Ok(result.into()),
         }
     }
 
     /// Acquires the lease that storing `result` needs.
-    async fn leased(&self, result: EntryResult) -> Result<EntryResult, ParkingError> {
-        let is_possible = matches!(result, EntryResult::Blocked) || self.lease.is_acquired().await;
-        Ok(if is_possible { result } else { UNCHANGED })
+    async fn acquire_lease_for(&self, result: EntryResult) -> Result<EntryResult, ParkingError> {
+        let can_store = matches!(result, EntryResult::Blocked) || self.lease.is_acquired().await;
+        Ok(if can_store { result } else { UNCHANGED })
     }
 
-    fn parked(&self, failed: FailureRecord) -> EntryResult {
+    fn parked_result(&self, failed: FailureRecord) -> EntryResult {
         EntryResult::Kept(Release::Parked(FailureRecord {
             destination: self.record.id.destination.clone(),
             ..failed
@@ -196,11 +200,11 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
                 .failure_at(&entry.position)
                 .filter(|_| record.is_waiting());
             let mut failed = history.map_or_else(
-                || unattempted(String::new()),
+                || unattempted_failure(String::new()),
                 |history| history.latest.clone(),
             );
             failed.error = removal_message(name, &failed.error);
-            return Some(self.parked(failed));
+            return Some(self.parked_result(failed));
         }
         if !self
             .clearance
@@ -216,13 +220,13 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             && rules.routes.names(name)
             && !rules.is_matched(route, name)
         {
-            return Some(self.parked(unattempted(NO_ROUTE.into())));
+            return Some(self.parked_result(unattempted_failure(NO_ROUTE.into())));
         }
         (!rules.routes.names(name)).then(|| {
             let error = unrouted_message(name)
                 + ": they continue when a route returns; `parked retry` sends them to the destinations that were added \
                    since, and `parked drop` removes them";
-            EntryResult::Kept(Release::Suspended(unattempted_at(name, error)))
+            EntryResult::Kept(Release::Suspended(unattempted_failure_at(name, error)))
         })
     }
 
@@ -249,23 +253,23 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         if route.pending_filters.is_none() || routing.is_consistent(route, received, name) {
             return Ok(FILTERED);
         }
-        let routed = routing.filter_once(received, &entry.entry.event);
-        let routed = routed.unwrap_or_default();
-        let mut successors = without(&routed.selected, &record.served(route));
+        let filter_result = routing.filter_once(received, &entry.entry.event);
+        let filter_result = filter_result.unwrap_or_default();
+        let mut successors = without(&filter_result.selected, &record.served(route));
         successors
             .retain(|other| *other != name && !routing.is_unchanged_for(route, received, other));
         let is_approved = (record.failure_at(&entry.position))
             .is_some_and(|history| history.latest.error == FILTERS_CHANGED);
         if !successors.is_empty() && !is_approved {
-            return Ok(self.parked(unattempted(FILTERS_CHANGED.into())));
+            return Ok(self.parked_result(unattempted_failure(FILTERS_CHANGED.into())));
         }
         let handover = Handover {
             successors,
-            routed,
+            routed: filter_result,
             removal: None,
         };
         let is_copied = worker
-            .copy_entry(record, &self.whole_entry(), &routing, &handover)
+            .copy_entry(record, &self.entry_with_body(), &routing, &handover)
             .await?;
         Ok(if is_copied {
             FILTERED

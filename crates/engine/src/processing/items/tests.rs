@@ -40,11 +40,11 @@ impl Program for Bodies {
     }
 }
 
-fn splitting() -> Declaration {
-    batch(&[""; 3])
+fn splitting_declaration() -> Declaration {
+    batch_declaration(&[""; 3])
 }
 
-fn batch(bodies: &[&'static str]) -> Declaration {
+fn batch_declaration(bodies: &[&'static str]) -> Declaration {
     let transform = Some(Script {
         program: Arc::new(Bodies(bodies.to_vec())),
         ..Script::invalid_filter()
@@ -105,13 +105,13 @@ async fn send(
         permit: &permit,
         replay: None,
     };
-    let seen = &active.destination.call.0;
+    let recorded_ids = &active.destination.call.0;
     let lease = CheckedLease(CancellationToken::new(), || {
-        is_valid(seen.lock().unwrap().len())
+        is_valid(recorded_ids.lock().unwrap().len())
     });
     let result = Box::pin(work.items().send(batch, &received, &lease, &mut response)).await;
-    let sent = std::mem::take(&mut *seen.lock().unwrap());
-    (sent, result)
+    let sent_ids = std::mem::take(&mut *recorded_ids.lock().unwrap());
+    (sent_ids, result)
 }
 
 async fn has_progress(work: &TestProcessor) -> bool {
@@ -122,13 +122,13 @@ async fn has_progress(work: &TestProcessor) -> bool {
 #[tokio::test]
 async fn a_pause_a_reload_or_a_lost_lease_interrupts_a_batch_after_the_current_item() {
     for cause in ["pause", "reload", "lease"] {
-        let (work, _directory) = processor(splitting());
-        let before = work.routing.load_full();
-        let breaker = &before.get("app").unwrap().destination.breaker;
+        let (work, _directory) = processor(splitting_declaration());
+        let old_routing = work.routing.load_full();
+        let breaker = &old_routing.get("app").unwrap().destination.breaker;
         let interrupt = |sent: usize| {
             match cause {
                 "pause" => breaker.pause(),
-                "reload" => work.routing.current.store(routing(splitting())),
+                "reload" => work.routing.current.store(routing(splitting_declaration())),
                 _ => return sent == 0,
             }
             true
@@ -141,7 +141,7 @@ async fn a_pause_a_reload_or_a_lost_lease_interrupts_a_batch_after_the_current_i
 
 #[tokio::test]
 async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
-    let (work, _directory) = processor(splitting());
+    let (work, _directory) = processor(splitting_declaration());
     assert_eq!(attempt(&work, |_| true).await, ["e_0", "e_1", "e_2"]);
     assert_eq!(attempt(&work, |_| true).await, ["e_2"]);
     let outcome = WorkOutcome::Done {
@@ -155,7 +155,7 @@ async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
 #[tokio::test]
 async fn removing_a_half_sent_batch_deletes_its_progress() {
     for kind in [CommandKind::Skip, CommandKind::Drop] {
-        let (work, _directory) = processor(splitting());
+        let (work, _directory) = processor(splitting_declaration());
         attempt(&work, |sent| sent == 0).await;
         skip::park_for_all(&work, "rejected").await;
         assert!(has_progress(&work).await);
@@ -169,32 +169,32 @@ async fn removing_a_half_sent_batch_deletes_its_progress() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hold_interrupts_a_batch_and_the_first_item_of_a_probe_ends_the_hold() {
-    let (work, _directory) = processor(splitting());
+async fn a_rate_limit_interrupts_a_batch_and_ends_with_the_first_item_of_a_probe() {
+    let (work, _directory) = processor(splitting_declaration());
     let routing = work.routing.load_full();
     let throttle = &routing.get("app").unwrap().destination.breaker.throttle;
-    let other = throttle.admit(KeyDigest::new("acme", "b"), false).await;
+    let other_permit = throttle.admit(KeyDigest::new("acme", "b"), false).await;
     let limit = |sent: usize| {
         if sent == 1 {
-            other.record::<()>(&Err(FailedAttempt::rate_limited(std::time::Duration::MAX)));
+            other_permit.record::<()>(&Err(FailedAttempt::rate_limited(std::time::Duration::MAX)));
         }
         true
     };
     assert_eq!(attempt(&work, limit).await, ["e_0"]);
-    let sent = attempt(&work, |sent| throttle.is_held() == (sent == 0)).await;
-    assert_eq!(sent, ["e_1", "e_2"]);
+    let sent_ids = attempt(&work, |sent| throttle.is_held() == (sent == 0)).await;
+    assert_eq!(sent_ids, ["e_1", "e_2"]);
 }
 
-fn one_per_second(
+fn one_per_second_routing(
     items: usize,
 ) -> Arc<crate::routing::Routing<crate::processing::testing::Recorder>> {
-    paced_routing(batch(&vec![""; items]), Some(Pace::new(32, 1)))
+    paced_routing(batch_declaration(&vec![""; items]), Some(Pace::new(32, 1)))
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() {
+async fn events_that_become_ready_at_once_still_respect_the_rate_limit() {
     let (work, _directory) = processor(Declaration::default());
-    work.routing.current.store(one_per_second(1));
+    work.routing.current.store(one_per_second_routing(1));
     let started_at = Instant::now();
     for second in 0..3 {
         assert_eq!(send(&work, |_| true).await.0, ["e"]);
@@ -206,7 +206,7 @@ async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() 
 async fn only_events_with_items_use_up_the_rate() {
     for (items, seconds) in [(0, 0), (1, 4)] {
         let (work, _directory) = processor(Declaration::default());
-        work.routing.current.store(one_per_second(items));
+        work.routing.current.store(one_per_second_routing(items));
         let message = event().whole();
         let received = Received::read(&message).unwrap();
         let lease = CheckedLease(CancellationToken::new(), || true);

@@ -14,7 +14,7 @@ use hookgate_message::{Received, tenant_version};
 use tokio::time::sleep;
 
 use crate::processing::live_routing::{has_been_held, source_of};
-use crate::processing::report::unattempted_at;
+use crate::processing::report::unattempted_failure_at;
 use crate::processing::{Processor, WorkError, WorkLease};
 use crate::routing::Routing;
 use crate::routing::changes::without;
@@ -23,7 +23,7 @@ use crate::routing::tenant::TenantMode;
 /// How long a delivery runs before its destinations are recorded, and the minimum time between updates.
 const RECORD_AFTER: Duration = Duration::from_secs(1);
 
-fn key(event: &Event) -> String {
+fn owed_record_key(event: &Event) -> String {
     ReservedKey::OwedDestinations(event.idempotency_key()).encode()
 }
 
@@ -39,17 +39,21 @@ struct RouteComparison {
 impl RouteComparison {
     fn new<D: Deliver>(routing: &Routing<D>, event: &Event, recorded: &[String]) -> Self {
         let message = event.whole();
-        let routed = Received::read_unresolved(&message)
+        let filter_result = Received::read_unresolved(&message)
             .ok()
             .and_then(|received| routing.filter_once(&received, event))
             .unwrap_or_default();
-        let matched = [&routed.selected[..], &routed.excluded].concat();
+        let matched_names = [&filter_result.selected[..], &filter_result.excluded].concat();
         let mut unmatched = recorded.to_vec();
-        unmatched.retain(|name| !matched.contains(&name.as_str()));
-        let added = without(&routed.selected, recorded);
+        unmatched.retain(|name| !matched_names.contains(&name.as_str()));
+        let added_names = without(&filter_result.selected, recorded);
         Self {
-            has_successor: !without(&added, &routed.undecided).is_empty(),
-            selected: routed.selected.into_iter().map(str::to_owned).collect(),
+            has_successor: !without(&added_names, &filter_result.undecided).is_empty(),
+            selected: filter_result
+                .selected
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
             unmatched,
         }
     }
@@ -75,16 +79,16 @@ pub(super) async fn with_owed_record<D: Deliver, P: Parking, T>(
         let mut recorded = Vec::new();
         loop {
             sleep(RECORD_AFTER).await;
-            let owed = RouteComparison::new(&routing, event, &recorded).into_owed();
+            let owed_destinations = RouteComparison::new(&routing, event, &recorded).into_owed();
             let version = routing.version;
             // Holding the routing during a long wait would keep its destinations alive after a reload.
             drop(routing);
-            if owed != recorded {
+            if owed_destinations != recorded {
                 may_exist = true;
-                let key = key(event);
-                let write = || work.parking.progress(&key, &owed);
+                let key = owed_record_key(event);
+                let write = || work.parking.progress(&key, &owed_destinations);
                 let _ = work.store().retry(event.group(), lease, write).await;
-                recorded = owed;
+                recorded = owed_destinations;
             }
             let reloaded = work.routing.reloaded.notified();
             if work.routing.load().version == version {
@@ -100,13 +104,13 @@ pub(super) async fn with_owed_record<D: Deliver, P: Parking, T>(
     };
     if may_exist {
         // A record that is left behind can at worst repeat the event.
-        let _ = work.parking.forget(&key(event)).await;
+        let _ = work.parking.forget(&owed_record_key(event)).await;
     }
     Ok(result)
 }
 
 /// Returns the failure with which to park a redelivered event that has lost a route while it was waiting.
-pub(crate) async fn lost_routes<D: Deliver, P: Parking>(
+pub(crate) async fn lost_route_failure<D: Deliver, P: Parking>(
     work: &Processor<D, P>,
     event: &Event,
     done: &[String],
@@ -117,11 +121,11 @@ pub(crate) async fn lost_routes<D: Deliver, P: Parking>(
     if is_finished(done) || has_been_held(event, done) || mode == Some(TenantMode::Discard) {
         return Ok(None);
     }
-    let mut owed = work.parking.done(&key(event)).await?;
-    if owed.is_empty() {
+    let mut owed_destinations = work.parking.done(&owed_record_key(event)).await?;
+    if owed_destinations.is_empty() {
         return Ok(None);
     }
-    let mut routes = RouteComparison::new(&work.routing.load(), event, &owed);
+    let mut routes = RouteComparison::new(&work.routing.load(), event, &owed_destinations);
     routes.unmatched.retain(|name| !done.contains(name));
     if routes.has_successor {
         for name in &routes.unmatched {
@@ -130,7 +134,7 @@ pub(crate) async fn lost_routes<D: Deliver, P: Parking>(
         return Ok(None);
     }
     Ok(routes.unmatched.first().map(|name| {
-        owed.retain(|other| other != name && !done.contains(other));
-        unattempted_at(name, unrouted_error(name, &owed))
+        owed_destinations.retain(|other| other != name && !done.contains(other));
+        unattempted_failure_at(name, unrouted_error(name, &owed_destinations))
     }))
 }

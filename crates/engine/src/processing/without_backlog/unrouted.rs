@@ -86,14 +86,14 @@ impl ParkingCauses {
 }
 
 /// Returns the destinations that a retry must not leave out, even if no route matches the event to them.
-pub(crate) fn still_owed<D: Deliver, P: Parking>(
+pub(crate) fn required_destinations<D: Deliver, P: Parking>(
     work: &Processor<D, P>,
     parked: &ParkedEvent,
     done: &[String],
     rate: RetryRate,
 ) -> Vec<String> {
-    let mut owed = without(&parked.owed_destinations(), done);
-    if owed.is_empty() {
+    let mut owed_destinations = without(&parked.owed_destinations(), done);
+    if owed_destinations.is_empty() {
         return Vec::new();
     }
     let routing = work.routing.load();
@@ -102,13 +102,14 @@ pub(crate) fn still_owed<D: Deliver, P: Parking>(
         && let Ok(received) = Received::read_unresolved(&message)
         && let Some(routed) = routing.filter_once(&received, &parked.event)
     {
-        let known = [&owed[..], &routed.undecided].concat();
-        let is_replaced = !without(&without(&routed.selected, &known), done).is_empty();
-        let is_released = is_replaced || routing.drops(&EntryRoute::of(&received));
+        let known_names = [&owed_destinations[..], &routed.undecided].concat();
+        let is_replaced = !without(&without(&routed.selected, &known_names), done).is_empty();
+        let is_released = is_replaced || routing.has_drop_route(&EntryRoute::of(&received));
         let routes = routing.source_routes(received.tenant, received.source);
-        owed.retain(|name| routes.names(name) || (!is_released && routing.get(name).is_some()));
+        owed_destinations
+            .retain(|name| routes.names(name) || (!is_released && routing.get(name).is_some()));
     }
-    owed.into_iter().map(str::to_owned).collect()
+    owed_destinations.into_iter().map(str::to_owned).collect()
 }
 
 /// Marks the keys whose route has returned for retry. `keys` are those that are parked for all destinations.
@@ -125,18 +126,18 @@ pub(crate) async fn resume_unrouted<D: Deliver, P: Parking>(
             .as_ref()
             .is_some_and(|awaited| awaited.have_returned(&work.routing.load()))
     };
-    let mut known = std::mem::take(&mut causes.0);
-    let mut unread = Vec::new();
+    let mut known_causes = std::mem::take(&mut causes.0);
+    let mut unread_keys = Vec::new();
     for key in keys {
-        match known.remove(&key) {
+        match known_causes.remove(&key) {
             Some(cause) if !has_returned(&cause) => drop(causes.0.insert(key, cause)),
-            _ => unread.push(key),
+            _ => unread_keys.push(key),
         }
     }
     // A key that cannot be read must not always come before the others.
-    fastrand::shuffle(&mut unread);
-    let has_more = unread.len() > READS_PER_ROUND;
-    for key in unread.into_iter().take(READS_PER_ROUND) {
+    fastrand::shuffle(&mut unread_keys);
+    let has_more = unread_keys.len() > READS_PER_ROUND;
+    for key in unread_keys.into_iter().take(READS_PER_ROUND) {
         let Some(first) = view.first(&key.0).await? else {
             continue;
         };

@@ -19,7 +19,7 @@ impl OperatorKeys {
     pub fn add<D: Deliver>(&mut self, group: String, mut parts: ParkedParts, routing: &Routing<D>) {
         parts
             .records
-            .retain(|record| routing.owner(&record.id.destination).is_none());
+            .retain(|record| routing.owning_tenant(&record.id.destination).is_none());
         match parts.combined() {
             Some(key) if parts.records.is_empty() => self.undecided.push((group, key)),
             Some(key) => self.totals = self.totals.with(&key),

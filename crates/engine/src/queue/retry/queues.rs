@@ -36,11 +36,11 @@ impl RetryQueues {
     /// Returns the first waiting key of a destination that uses less than its share of `capacity`, and marks it as
     /// running. Each destination's share is at least one key.
     pub fn pop(&mut self, capacity: usize) -> Option<BacklogId> {
-        let mut free = self
+        let mut below_share = self
             .destinations
             .iter_mut()
             .filter(|(name, keys)| keys.running.len() < self.shares.share(name, capacity));
-        free.find_map(|(destination, keys)| {
+        below_share.find_map(|(destination, keys)| {
             let key = keys.waiting.pop_first()?;
             keys.running.insert(key.clone());
             Some(BacklogId {

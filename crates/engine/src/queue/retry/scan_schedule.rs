@@ -56,10 +56,10 @@ impl ScanSchedule {
             .idle_scan_rate()
             .filter(|_| is_idle)
             .map(|rate| Duration::from_secs(self.totals.keys) / rate);
-        let due = Instant::now() + interval.unwrap_or_default();
+        let due_at = Instant::now() + interval.unwrap_or_default();
         loop {
             sleep(store.poll_interval()).await;
-            if Instant::now() >= due || self.is_active(store, routing_version()).await {
+            if Instant::now() >= due_at || self.is_active(store, routing_version()).await {
                 return;
             }
         }
@@ -69,8 +69,8 @@ impl ScanSchedule {
         let mut has_changed = self.routing_version != routing_version;
         self.routing_version = routing_version;
         // A record from the future must not hide later ones. After a failure, the next poll finds the same record.
-        let after = self.latest_change.min(wall_ms());
-        if let Ok(Some(at)) = store.latest_change(after).await {
+        let changed_after = self.latest_change.min(wall_ms());
+        if let Ok(Some(at)) = store.latest_change(changed_after).await {
             self.latest_change = at;
             has_changed = true;
         }
@@ -92,10 +92,10 @@ mod tests {
 
     use super::*;
 
-    const POLL: Duration = Duration::from_millis(500);
+    const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
     /// A scan of a store that allows one key per second.
-    fn idle(keys: u64) -> ScanResult {
+    fn idle_scan(keys: u64) -> ScanResult {
         ScanResult {
             totals: ParkedTotals {
                 keys,
@@ -105,7 +105,7 @@ mod tests {
         }
     }
 
-    async fn waited(
+    async fn measure_wait(
         schedule: &mut ScanSchedule,
         store: &MemoryParking,
         scan: Option<ScanResult>,
@@ -122,17 +122,17 @@ mod tests {
         let mut schedule = ScanSchedule::new(0);
         let retrying = ScanResult {
             has_work: true,
-            ..idle(400)
+            ..idle_scan(400)
         };
         for (scan, expected) in [
-            (Some(idle(40)), POLL),
-            (Some(idle(40)), Duration::from_secs(40)),
-            (Some(idle(400)), POLL),
-            (Some(idle(400)), Duration::from_secs(400)),
-            (Some(retrying), POLL),
-            (None, POLL),
+            (Some(idle_scan(40)), POLL_INTERVAL),
+            (Some(idle_scan(40)), Duration::from_secs(40)),
+            (Some(idle_scan(400)), POLL_INTERVAL),
+            (Some(idle_scan(400)), Duration::from_secs(400)),
+            (Some(retrying), POLL_INTERVAL),
+            (None, POLL_INTERVAL),
         ] {
-            assert_eq!(waited(&mut schedule, &store, scan, 0).await, expected);
+            assert_eq!(measure_wait(&mut schedule, &store, scan, 0).await, expected);
         }
     }
 
@@ -140,18 +140,23 @@ mod tests {
     async fn a_command_or_a_change_of_the_routes_is_followed_by_scans_at_every_poll() {
         let store = MemoryParking::default();
         let mut schedule = ScanSchedule::new(0);
-        let scan = Some(idle(400));
-        waited(&mut schedule, &store, scan, 0).await;
+        let scan = Some(idle_scan(400));
+        measure_wait(&mut schedule, &store, scan, 0).await;
         for has_command in [false, true] {
             if has_command {
                 let change = Change::retry_for(&sample("a", "a0", 0), wall_ms());
                 store.change_for_all(&change).await.unwrap();
             }
             let mut scans = 0;
-            while scans < 100 && waited(&mut schedule, &store, scan, 1).await == POLL {
+            while scans < 100 && measure_wait(&mut schedule, &store, scan, 1).await == POLL_INTERVAL
+            {
                 scans += 1;
             }
-            assert_eq!(POLL * scans, ACTIVE_PERIOD + POLL, "{has_command}");
+            assert_eq!(
+                POLL_INTERVAL * scans,
+                ACTIVE_PERIOD + POLL_INTERVAL,
+                "{has_command}"
+            );
         }
     }
 
@@ -159,10 +164,10 @@ mod tests {
     async fn a_scan_that_outlasts_the_active_period_is_followed_by_another() {
         let store = MemoryParking::default();
         let mut schedule = ScanSchedule::new(0);
-        let scan = Some(idle(400));
-        waited(&mut schedule, &store, scan, 0).await;
-        for expected in [POLL, POLL, Duration::from_secs(400)] {
-            assert_eq!(waited(&mut schedule, &store, scan, 1).await, expected);
+        let scan = Some(idle_scan(400));
+        measure_wait(&mut schedule, &store, scan, 0).await;
+        for expected in [POLL_INTERVAL, POLL_INTERVAL, Duration::from_secs(400)] {
+            assert_eq!(measure_wait(&mut schedule, &store, scan, 1).await, expected);
             sleep(2 * ACTIVE_PERIOD).await;
         }
     }

@@ -46,10 +46,10 @@ impl Fleet {
             pace: Some(Arc::new(Pace::new(32, 0))),
             ..Effects::default()
         };
-        let mut rig = TestEngine::new();
-        rig.limits = Limits::default();
+        let mut harness = TestEngine::new();
+        harness.limits = Limits::default();
         Self {
-            rig,
+            rig: harness,
             destinations: destinations
                 .into_iter()
                 .map(|(name, slow)| (name.into(), effects(slow)))
@@ -70,8 +70,8 @@ impl Fleet {
         );
     }
 
-    fn seen(&self, name: &str) -> Vec<String> {
-        self.destinations[name].seen()
+    fn delivered_ids(&self, name: &str) -> Vec<String> {
+        self.destinations[name].delivered_ids()
     }
 
     async fn run_scenario(&self, scenario: impl AsyncFnOnce(&Processor<Effects, FileParking>)) {
@@ -96,8 +96,9 @@ impl Fleet {
     }
 
     fn routing(&self, routes: Vec<Route>) -> Routing<Effects> {
-        let named = |(name, call): (&String, &Effects)| (name.clone(), destination(call.clone()));
-        let destinations = self.destinations.iter().map(named).collect();
+        let named_destination =
+            |(name, call): (&String, &Effects)| (name.clone(), destination(call.clone()));
+        let destinations = self.destinations.iter().map(named_destination).collect();
         let filtered = routes.into_iter().map(|route| (route, self.filter.clone()));
         let mut index = RouteIndex::with_filters(filtered);
         index.unmatched.default = self.unmatched;
@@ -126,18 +127,23 @@ async fn a_destination_that_is_slow_or_down_delays_another_by_less_than_a_second
         fleet
             .run_scenario(async |work| {
                 sleep(seconds(1)).await;
-                assert_eq!(fleet.seen("b"), ["b0"], "{latency:?}");
+                assert_eq!(fleet.delivered_ids("b"), ["b0"], "{latency:?}");
                 assert!(
                     fleet.rig.queue.is_empty() && work.telemetry.encode().contains("in_flight 0\n")
                 );
-                fleet.destinations["a"].heal();
+                fleet.destinations["a"].clear_failures();
                 sleep(seconds(140)).await;
             })
             .await;
-        let seen = fleet.seen("a");
-        let position = |n: usize| seen.iter().position(|id| *id == format!("a{n}")).unwrap();
+        let delivered_ids = fleet.delivered_ids("a");
+        let position = |n: usize| {
+            delivered_ids
+                .iter()
+                .position(|id| *id == format!("a{n}"))
+                .unwrap()
+        };
         assert!(
-            seen.len() == 400 && (0..200).all(|n| position(n) < position(n + 200)),
+            delivered_ids.len() == 400 && (0..200).all(|n| position(n) < position(n + 200)),
             "{latency:?}"
         );
         assert_eq!(fleet.destinations["a"].in_flight.lock().unwrap().1, 32);
@@ -145,18 +151,17 @@ async fn a_destination_that_is_slow_or_down_delays_another_by_less_than_a_second
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_burst_for_an_unresponsive_destination_frees_capacity_at_the_first_check_while_another_is_busy()
- {
+async fn a_burst_for_an_unresponsive_destination_frees_capacity_early_for_a_busy_one() {
     let fleet = Fleet::new([("a", Duration::from_hours(1)), ("b", ms(1))]);
     fleet.send("b", "b0", "b0");
-    for id in numbered("a", 300) {
+    for id in numbered_ids("a", 300) {
         fleet.send("a", &id, &id);
     }
     fleet.send("b", "b1", "b1");
     fleet
         .run_scenario(async |_| {
             sleep(ms(50)).await;
-            assert_eq!(fleet.seen("b"), numbered("b", 2));
+            assert_eq!(fleet.delivered_ids("b"), numbered_ids("b", 2));
         })
         .await;
 }
@@ -164,10 +169,10 @@ async fn a_burst_for_an_unresponsive_destination_frees_capacity_at_the_first_che
 #[tokio::test(start_paused = true)]
 async fn many_destinations_with_few_events_each_free_capacity_when_the_worker_is_full() {
     for is_down in [false, true] {
-        let names = numbered("a", 100);
+        let names = numbered_ids("a", 100);
         let latency = if is_down { ms(1) } else { seconds(20) };
-        let failing = names.iter().map(|name| (name.as_str(), latency));
-        let fleet = Fleet::new(failing.chain([("b", ms(1))]));
+        let failing_destinations = names.iter().map(|name| (name.as_str(), latency));
+        let fleet = Fleet::new(failing_destinations.chain([("b", ms(1))]));
         for (round, name) in (0..2).flat_map(|round| names.iter().map(move |name| (round, name))) {
             let id = format!("{name}-{round}");
             if is_down {
@@ -179,7 +184,7 @@ async fn many_destinations_with_few_events_each_free_capacity_when_the_worker_is
         fleet
             .run_scenario(async |_| {
                 sleep(ms(700)).await;
-                assert_eq!(fleet.seen("b"), ["b0"], "{is_down}");
+                assert_eq!(fleet.delivered_ids("b"), ["b0"], "{is_down}");
             })
             .await;
     }
@@ -188,15 +193,15 @@ async fn many_destinations_with_few_events_each_free_capacity_when_the_worker_is
 #[tokio::test(start_paused = true)]
 async fn the_destinations_of_one_event_do_not_wait_for_each_other() {
     let fleet = Fleet::new([("a", seconds(20)), ("b", ms(1))]);
-    for id in numbered("e", 5) {
+    for id in numbered_ids("e", 5) {
         fleet.send("a+b", "e", &id);
     }
     fleet
         .run_scenario(async |_| {
             sleep(seconds(2)).await;
             assert_eq!(
-                (fleet.seen("a").len(), fleet.seen("b")),
-                (0, numbered("e", 5))
+                (fleet.delivered_ids("a").len(), fleet.delivered_ids("b")),
+                (0, numbered_ids("e", 5))
             );
             sleep(seconds(100)).await;
         })
@@ -204,10 +209,10 @@ async fn the_destinations_of_one_event_do_not_wait_for_each_other() {
     // The attempt that outlasted its message, and its first lease, was neither repeated nor overlapped.
     assert_eq!(
         (
-            fleet.seen("a"),
+            fleet.delivered_ids("a"),
             fleet.destinations["a"].in_flight.lock().unwrap().1
         ),
-        (numbered("e", 5), 1)
+        (numbered_ids("e", 5), 1)
     );
     assert!(
         fleet
@@ -221,7 +226,7 @@ async fn the_destinations_of_one_event_do_not_wait_for_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn healthy_destinations_and_a_slow_one_that_is_alone_use_no_backlog() {
+async fn no_backlog_is_used_for_healthy_destinations_or_a_single_slow_one() {
     for destinations in [vec![("a", ms(20)), ("b", ms(20))], vec![("a", seconds(2))]] {
         let fleet = Fleet::new(destinations);
         for n in 0..300 {
@@ -242,17 +247,17 @@ async fn healthy_destinations_and_a_slow_one_that_is_alone_use_no_backlog() {
 
 #[tokio::test(start_paused = true)]
 async fn unresponsive_destinations_leave_capacity_for_a_draining_backlog() {
-    let silent = (0..20).map(|n| (format!("s{n}"), Duration::from_hours(1)));
-    let fleet = Fleet::new(silent.chain([("a".to_owned(), ms(1))]));
+    let silent_destinations = (0..20).map(|n| (format!("s{n}"), Duration::from_hours(1)));
+    let fleet = Fleet::new(silent_destinations.chain([("a".to_owned(), ms(1))]));
     for n in 0..800 {
         fleet.send(&format!("s{}", n % 20), &format!("s{n}"), &format!("s{n}"));
     }
     fleet.destinations["a"].fail("a0", retry_after(3), 1);
-    for id in numbered("a", 30) {
+    for id in numbered_ids("a", 30) {
         fleet.send("a", "a", &id);
     }
     fleet.run_scenario(async |_| sleep(seconds(8)).await).await;
-    assert_eq!(fleet.seen("a"), numbered("a", 30));
+    assert_eq!(fleet.delivered_ids("a"), numbered_ids("a", 30));
 }
 
 #[tokio::test(start_paused = true)]
@@ -262,7 +267,7 @@ async fn an_unusable_store_leaves_events_in_the_queue() {
         ["parking.redb", "away"].map(|name| fleet.rig.directory.path().join(name));
     std::fs::rename(&file, &moved_path).unwrap();
     fleet.fail("a", &["a0"]);
-    for id in numbered("a", 3) {
+    for id in numbered_ids("a", 3) {
         fleet.send("a", "a", &id);
     }
     fleet
@@ -270,12 +275,12 @@ async fn an_unusable_store_leaves_events_in_the_queue() {
             sleep(seconds(45)).await;
             assert_eq!(fleet.rig.queue.state().in_flight.len(), 3);
             std::fs::rename(&moved_path, &file).unwrap();
-            fleet.destinations["a"].heal();
+            fleet.destinations["a"].clear_failures();
             sleep(seconds(20)).await;
         })
         .await;
     assert!(fleet.rig.queue.is_empty());
-    assert_eq!(fleet.seen("a"), numbered("a", 3));
+    assert_eq!(fleet.delivered_ids("a"), numbered_ids("a", 3));
 }
 
 #[tokio::test(start_paused = true)]
@@ -295,7 +300,7 @@ async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_att
             sleep(seconds(120)).await;
         })
         .await;
-    assert!(fleet.rig.queue.is_empty() && fleet.seen("a") == ["a0"]);
+    assert!(fleet.rig.queue.is_empty() && fleet.delivered_ids("a") == ["a0"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -305,11 +310,11 @@ async fn a_redelivered_message_does_not_repeat_an_entry_that_has_drained() {
     fleet.send("a", "a", "a0");
     fleet.rig.queue.state().loses_receipts = true;
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
-    assert_eq!(fleet.seen("a"), ["a0"]);
+    assert_eq!(fleet.delivered_ids("a"), ["a0"]);
     (fleet.rig.queue.state().loses_receipts, fleet.rig.stop) = (false, CancellationToken::new());
     fleet.rig.queue.expire();
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
-    assert!(fleet.rig.queue.is_empty() && fleet.seen("a") == ["a0"]);
+    assert!(fleet.rig.queue.is_empty() && fleet.delivered_ids("a") == ["a0"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -329,29 +334,32 @@ async fn a_dead_letter_is_inserted_in_order_in_a_backlog_and_parks_the_key_when_
             sleep(seconds(2)).await;
             fleet.rig.dead.send(event(1, 7));
             sleep(seconds(2)).await;
-            fleet.destinations["a"].heal();
+            fleet.destinations["a"].clear_failures();
             sleep(seconds(20)).await;
             assert_eq!(
-                (fleet.seen("a"), fleet.rig.amount().await.events),
-                (numbered("a", 1), 2)
+                (
+                    fleet.delivered_ids("a"),
+                    fleet.rig.parked_totals().await.events
+                ),
+                (numbered_ids("a", 1), 2)
             );
             run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(2)).await;
         })
         .await;
-    assert_eq!(fleet.seen("a"), numbered("a", 3));
+    assert_eq!(fleet.delivered_ids("a"), numbered_ids("a", 3));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_engine_whose_future_is_dropped_stops_draining_and_can_run_again() {
-    let rig = TestEngine::filled(1, 2);
-    rig.effects.fail("0.0", retry_after(5), 1);
-    let engine = rig.engine();
+    let harness = TestEngine::with_events(1, 2);
+    harness.effects.fail("0.0", retry_after(5), 1);
+    let engine = harness.engine();
     timeout(seconds(2), engine.run()).await.unwrap_err();
     sleep(seconds(20)).await;
-    assert!(rig.queue.is_empty() && rig.effects.seen().is_empty());
+    assert!(harness.queue.is_empty() && harness.effects.delivered_ids().is_empty());
     timeout(seconds(10), engine.run()).await.unwrap_err();
-    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
+    assert_eq!(harness.effects.delivered_ids(), ["0.0", "0.1"]);
 }
 
 #[tokio::test(start_paused = true)]

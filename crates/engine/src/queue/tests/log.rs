@@ -14,19 +14,20 @@ async fn a_queue_outage_logs_its_start_and_end_instead_of_a_line_for_each_key() 
         .with_ansi(false)
         .with_writer(Arc::clone(&file));
     let _default = tracing::subscriber::set_default(subscriber.finish());
-    let rig = TestEngine::filled(40, 1);
-    rig.queue.state().is_down = true;
-    rig.run_scenario(async |work| {
-        while !work.telemetry.encode().contains("receipts_lost_total 40") {
-            sleep(seconds(10)).await;
-        }
-        rig.queue.state().is_down = false;
-        rig.queue.expire();
-        while !rig.queue.is_empty() {
-            sleep(seconds(1)).await;
-        }
-    })
-    .await;
+    let harness = TestEngine::with_events(40, 1);
+    harness.queue.state().is_down = true;
+    harness
+        .run_scenario(async |work| {
+            while !work.telemetry.encode().contains("receipts_lost_total 40") {
+                sleep(seconds(10)).await;
+            }
+            harness.queue.state().is_down = false;
+            harness.queue.expire();
+            while !harness.queue.is_empty() {
+                sleep(seconds(1)).await;
+            }
+        })
+        .await;
     let mut log = String::new();
     (&*file).rewind().unwrap();
     (&*file).read_to_string(&mut log).unwrap();

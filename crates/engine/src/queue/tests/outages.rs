@@ -10,7 +10,7 @@ use super::troubles::seconds;
 use super::*;
 
 /// The status that stands for a refused connection.
-const REFUSED: u16 = 0;
+const CONNECTION_REFUSED: u16 = 0;
 
 /// Returns the status of the response to an event.
 type Script = fn(&str) -> u16;
@@ -38,7 +38,7 @@ impl Deliver for Application {
             .push((event.id.into(), status));
         match status {
             200 => Ok(()),
-            REFUSED => self.unreachable.try_deliver(event).await,
+            CONNECTION_REFUSED => self.unreachable.try_deliver(event).await,
             _ => Err(StatusRules::default().classify(
                 status.try_into().unwrap(),
                 status.to_string(),
@@ -105,8 +105,9 @@ impl Scenario {
         let mut work = Processor::new(work, &Limits::default());
         work.backlog.take_if(|_| !has_backlog);
         let engine = Engine::with_processor(queue.clone(), None, Arc::new(work), Limits::default());
-        let running = Arc::clone(&engine);
-        let running = tokio::spawn(async move { running.pull_loop(&mut KeyTasks::start()).await });
+        let task_engine = Arc::clone(&engine);
+        let engine_task =
+            tokio::spawn(async move { task_engine.pull_loop(&mut KeyTasks::start()).await });
         let backlog = engine.work.backlog_worker();
         let monitor = tokio::spawn(async move {
             while let Some(backlog) = &backlog {
@@ -119,7 +120,7 @@ impl Scenario {
             engine,
             application,
             queue,
-            _running: [running, monitor].map(AbortOnDropHandle::new),
+            _running: [engine_task, monitor].map(AbortOnDropHandle::new),
             _closed_port: closed_port,
             _directory: directory,
         }
@@ -157,7 +158,7 @@ impl Scenario {
             .collect()
     }
 
-    async fn parked(&self, key: &str) -> Option<parking::ParkedEvent> {
+    async fn first_parked_event(&self, key: &str) -> Option<parking::ParkedEvent> {
         parking::first(&*self.engine.work.parking, key)
             .await
             .unwrap()
@@ -166,7 +167,7 @@ impl Scenario {
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
-    for script in [|_: &str| REFUSED, |_: &str| 404, |_: &str| 500] {
+    for script in [|_: &str| CONNECTION_REFUSED, |_: &str| 404, |_: &str| 500] {
         let scenario = Scenario::start(script);
         for id in ["a1", "b2", "a3", "b4", "a5"] {
             scenario.send(id);
@@ -220,7 +221,10 @@ async fn park_a_poison_event(has_backlog: bool) {
     scenario.queue.state().retention = None;
     scenario.send("p0");
     sleep(Duration::from_hours(1)).await;
-    assert!(scenario.destination().breaker.is_open() && scenario.parked("p").await.is_none());
+    assert!(
+        scenario.destination().breaker.is_open()
+            && scenario.first_parked_event("p").await.is_none()
+    );
     // Delays are random, so allow the longest: each counted attempt follows the next delivery by at most `retry.most`.
     let Backoff {
         attempts,
@@ -238,7 +242,13 @@ async fn park_a_poison_event(has_backlog: bool) {
         );
     }
     assert_eq!(
-        scenario.parked("p").await.unwrap().failed.unwrap().error,
+        scenario
+            .first_parked_event("p")
+            .await
+            .unwrap()
+            .failed
+            .unwrap()
+            .error,
         "500"
     );
     let log = scenario.destination().call.attempts.lock().unwrap();
@@ -297,11 +307,16 @@ async fn max_age_spans_receives_and_excludes_a_pause() {
     scenario.destination().breaker.resume();
     scenario.pass_half_days(3).await;
     sleep(Duration::from_hours(11)).await;
-    assert!(scenario.parked("a").await.is_none());
+    assert!(scenario.first_parked_event("a").await.is_none());
     sleep(Duration::from_hours(1)).await;
     scenario.queue.expire();
     sleep(Duration::from_mins(5)).await;
-    let failed = scenario.parked("a").await.unwrap().failed.unwrap();
+    let failed = scenario
+        .first_parked_event("a")
+        .await
+        .unwrap()
+        .failed
+        .unwrap();
     assert_eq!(
         failed.error,
         "still failing after 3days (`retry.max_age`): 503"
@@ -325,7 +340,7 @@ async fn a_replay_during_an_outage_ends_after_the_configured_attempts() {
     let parking = &*scenario.engine.work.parking;
     run_command(parking, CommandKind::Retry, None).await;
     // The replay takes every probe, 30 s apart. Only its last delay, which is random up to 32 s, can make it miss one.
-    timeout(seconds(9 * 30 + 2), scenario.engine.retries())
+    timeout(seconds(9 * 30 + 2), scenario.engine.retry_parked_keys())
         .await
         .unwrap_err();
     assert_eq!(scenario.attempts(503).len(), 8);
@@ -341,10 +356,10 @@ async fn events_that_the_queue_would_soon_delete_are_parked_only_in_a_lasting_ou
     scenario.queue.state().retention = Some(Duration::from_hours(96));
     // More keys than `max_in_flight`, so that some are received only after others have been parked.
     for n in 0..150 {
-        let old = wall_ms() - 90 * 3_600_000;
+        let old_timestamp = wall_ms() - 90 * 3_600_000;
         scenario
             .queue
-            .send(sample(&format!("old{n}"), &format!("old{n}"), n).received(old));
+            .send(sample(&format!("old{n}"), &format!("old{n}"), n).received(old_timestamp));
     }
     scenario.send("a150");
     sleep(Duration::from_mins(9)).await;
@@ -352,7 +367,7 @@ async fn events_that_the_queue_would_soon_delete_are_parked_only_in_a_lasting_ou
     assert_eq!(amount(parking).await.events, 0);
     sleep(Duration::from_mins(15)).await;
     assert_eq!(amount(parking).await.events, 150);
-    assert!(scenario.parked("a").await.is_none());
+    assert!(scenario.first_parked_event("a").await.is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -373,9 +388,14 @@ async fn max_age_in_the_backlog_excludes_a_pause_and_ignores_the_queues_limits()
     scenario.respond(|_| 429);
     runtime.set_paused("app", false, pause).await.unwrap();
     sleep(Duration::from_hours(71)).await;
-    assert!(scenario.parked("a").await.is_none());
+    assert!(scenario.first_parked_event("a").await.is_none());
     sleep(Duration::from_mins(75)).await;
-    let failed = scenario.parked("a").await.unwrap().failed.unwrap();
+    let failed = scenario
+        .first_parked_event("a")
+        .await
+        .unwrap()
+        .failed
+        .unwrap();
     assert_eq!(
         failed.error,
         "still failing after 3days (`retry.max_age`): 429"

@@ -15,18 +15,19 @@ async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or
     ] {
         // One delay is shorter than the lease renewal interval, and the other is longer.
         for wait in [2, 600] {
-            let rig = TestEngine::new();
-            fill(&*rig.parking, "a", 2).await;
-            rig.effects.fail("a0", retry_after(wait), 1);
-            run_command(&*rig.parking, CommandKind::Retry, None).await;
-            rig.run_scenario(async |_| {
-                sleep(seconds(1)).await;
-                run_command(&*rig.parking, kind, None).await;
-                sleep(seconds(9)).await;
-            })
-            .await;
-            assert_eq!(rig.effects.seen(), seen, "{kind:?} {wait}");
-            assert_eq!(rig.amount().await.events, remaining);
+            let harness = TestEngine::new();
+            fill(&*harness.parking, "a", 2).await;
+            harness.effects.fail("a0", retry_after(wait), 1);
+            run_command(&*harness.parking, CommandKind::Retry, None).await;
+            harness
+                .run_scenario(async |_| {
+                    sleep(seconds(1)).await;
+                    run_command(&*harness.parking, kind, None).await;
+                    sleep(seconds(9)).await;
+                })
+                .await;
+            assert_eq!(harness.effects.delivered_ids(), seen, "{kind:?} {wait}");
+            assert_eq!(harness.parked_totals().await.events, remaining);
         }
     }
 }
@@ -34,51 +35,58 @@ async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or
 #[tokio::test(start_paused = true)]
 async fn the_retry_rate_is_per_key_and_the_replay_rate_is_shared() {
     for (kind, expected) in [(CommandKind::Retry, 18), (CommandKind::Replay, 6)] {
-        let rig = TestEngine::new();
+        let harness = TestEngine::new();
         for key in ["a", "b", "c"] {
-            fill(&*rig.parking, key, 9).await;
+            fill(&*harness.parking, key, 9).await;
         }
         let command = Command {
             rate: 2,
             ..command(kind, None)
         };
-        command.run(&*rig.parking, 1).await.unwrap();
-        let stopping = rig
+        command.run(&*harness.parking, 1).await.unwrap();
+        let shutdown_time = harness
             .run_scenario(async |_| sleep(Duration::from_millis(2_700)).await)
             .await;
-        assert_eq!((rig.effects.seen().len(), stopping), (expected, seconds(0)));
+        assert_eq!(
+            (harness.effects.delivered_ids().len(), shutdown_time),
+            (expected, seconds(0))
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn many_keys_are_all_counted_and_retried_with_bounded_concurrency() {
-    let mut rig = TestEngine::new();
-    rig.limits.max_bytes = 7 << 20;
+    let mut harness = TestEngine::new();
+    harness.limits.max_bytes = 7 << 20;
     for key in 0..1_010 {
-        fill(&*rig.parking, &format!("{key}."), 1).await;
+        fill(&*harness.parking, &format!("{key}."), 1).await;
     }
-    rig.run_scenario(async |work| {
-        sleep(seconds(1)).await;
-        assert_metric(work, "parked_keys 1010\n");
-        run_command(&*rig.parking, CommandKind::Retry, None).await;
-        sleep(seconds(4)).await;
-        assert_metric(work, "parked_events 0\n");
-    })
-    .await;
-    assert_eq!(rig.effects.seen().len(), 1_010);
-    assert_eq!(rig.effects.in_flight.lock().unwrap().1, 7);
+    harness
+        .run_scenario(async |work| {
+            sleep(seconds(1)).await;
+            assert_metric(work, "parked_keys 1010\n");
+            run_command(&*harness.parking, CommandKind::Retry, None).await;
+            sleep(seconds(4)).await;
+            assert_metric(work, "parked_events 0\n");
+        })
+        .await;
+    assert_eq!(harness.effects.delivered_ids().len(), 1_010);
+    assert_eq!(harness.effects.in_flight.lock().unwrap().1, 7);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_bounded_error() {
-    let rig = TestEngine::new();
-    fill(&*rig.parking, "a", 2).await;
-    rig.effects
+    let harness = TestEngine::new();
+    fill(&*harness.parking, "a", 2).await;
+    harness
+        .effects
         .fail("a0", Failure::Permanent("€".repeat(1 << 20)), 1);
-    run_command(&*rig.parking, CommandKind::Retry, None).await;
-    rig.run_scenario(async |_| sleep(seconds(9)).await).await;
-    assert!(rig.effects.seen().is_empty());
-    let row = run_command(&*rig.parking, CommandKind::List, None)
+    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    harness
+        .run_scenario(async |_| sleep(seconds(9)).await)
+        .await;
+    assert!(harness.effects.delivered_ids().is_empty());
+    let row = run_command(&*harness.parking, CommandKind::List, None)
         .await
         .keys
         .remove(0);
@@ -91,43 +99,55 @@ async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_b
 #[tokio::test(start_paused = true)]
 async fn dead_letters_are_parked_in_order_regardless_of_their_queue_sequence_numbers() {
     for from in [0, 100, 900] {
-        let rig = TestEngine::new();
+        let harness = TestEngine::new();
         let event = |n: u64, sequence| sample("a", &format!("a{n}"), sequence + n).received(n);
         for n in [2, 3, 6] {
-            rig.parking.park(&failed(event(n, 100)), 1).await.unwrap();
+            harness
+                .parking
+                .park(&failed(event(n, 100)), 1)
+                .await
+                .unwrap();
         }
         // Event 3 is already parked.
         for n in [0, 1, 3, 4, 5, 7] {
-            rig.dead.send(event(n, from));
+            harness.dead.send(event(n, from));
         }
-        rig.run_scenario(async |_| {
-            sleep(seconds(1)).await;
-            rig.queue.send(event(8, 100));
-            sleep(seconds(1)).await;
-        })
-        .await;
-        assert_eq!(ids(&*rig.parking, "a").await, numbered("a", 9), "{from}");
-        assert!(rig.dead.is_empty());
+        harness
+            .run_scenario(async |_| {
+                sleep(seconds(1)).await;
+                harness.queue.send(event(8, 100));
+                sleep(seconds(1)).await;
+            })
+            .await;
+        assert_eq!(
+            ids(&*harness.parking, "a").await,
+            numbered_ids("a", 9),
+            "{from}"
+        );
+        assert!(harness.dead.is_empty());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_predecessor_that_arrives_during_an_attempt_of_its_successor_is_not_lost() {
     use hookgate_delivery::testing::numbered;
-    let mut rig = TestEngine::new();
-    (rig.effects.guards_sequence, rig.effects.slow) = (true, seconds(4));
-    rig.effects.fail("a3", Failure::OutOfOrder("a2".into()), 2);
-    rig.queue.send(numbered("a3", "3", 1));
-    rig.queue.send(numbered("a1", "1", 2));
-    rig.run_scenario(async |_| {
-        while rig.effects.seen().is_empty() {
+    let mut harness = TestEngine::new();
+    (harness.effects.guards_sequence, harness.effects.slow) = (true, seconds(4));
+    harness
+        .effects
+        .fail("a3", Failure::OutOfOrder("a2".into()), 2);
+    harness.queue.send(numbered("a3", "3", 1));
+    harness.queue.send(numbered("a1", "1", 2));
+    harness
+        .run_scenario(async |_| {
+            while harness.effects.delivered_ids().is_empty() {
+                sleep(seconds(1)).await;
+            }
             sleep(seconds(1)).await;
-        }
-        sleep(seconds(1)).await;
-        rig.queue.send(numbered("a2", "2", 3));
-        sleep(seconds(60)).await;
-    })
-    .await;
-    assert_eq!(rig.effects.seen(), ["a1", "a2", "a3"]);
-    assert_eq!(rig.amount().await.events, 0);
+            harness.queue.send(numbered("a2", "2", 3));
+            sleep(seconds(60)).await;
+        })
+        .await;
+    assert_eq!(harness.effects.delivered_ids(), ["a1", "a2", "a3"]);
+    assert_eq!(harness.parked_totals().await.events, 0);
 }

@@ -53,7 +53,7 @@ struct LimitedWorker {
 
 impl LimitedWorker {
     fn start(has_backlog: bool, interval: Duration) -> Self {
-        let rig = TestEngine::new();
+        let harness = TestEngine::new();
         let destination = |(name, interval): (&str, Duration)| {
             let call = LimitedApplication {
                 limit: ("", Instant::now()).into(),
@@ -68,45 +68,50 @@ impl LimitedWorker {
                 .map(destination)
                 .into(),
             routes: ["app", "other"].map(Route::all_to).into(),
-            parking: Arc::clone(&rig.parking),
+            parking: Arc::clone(&harness.parking),
             backoff: Backoff {
                 attempts: 1,
                 ..Backoff::default()
             },
             telemetry: Arc::default(),
-            stop: rig.stop.clone(),
+            stop: harness.stop.clone(),
         };
-        let mut work = Processor::new(work, &rig.limits);
+        let mut work = Processor::new(work, &harness.limits);
         work.backlog.take_if(|_| !has_backlog);
         let work = Arc::new(work);
         let engine = Engine::with_processor(
-            rig.queue.clone(),
+            harness.queue.clone(),
             None,
             Arc::clone(&work),
-            rig.limits.clone(),
+            harness.limits.clone(),
         );
         Self {
             work,
             _running: AbortOnDropHandle::new(tokio::spawn(async move { engine.run().await })),
-            rig,
+            rig: harness,
         }
     }
 
     /// Starts a worker whose first event, `a0`, has met a limit of 20 seconds.
-    async fn limited(has_backlog: bool, prefix: &'static str) -> Self {
+    async fn start_rate_limited(has_backlog: bool, prefix: &'static str) -> Self {
         let worker = Self::start(has_backlog, Duration::ZERO);
-        worker.limit(prefix);
+        worker.set_rate_limit(prefix);
         worker.send("a", 0..1).await;
         worker
     }
 
-    fn active(&self, name: &str) -> Arc<ActiveDestination<LimitedApplication>> {
+    fn active_destination(&self, name: &str) -> Arc<ActiveDestination<LimitedApplication>> {
         Arc::clone(self.work.routing.load().get(name).unwrap())
     }
 
-    fn limit(&self, prefix: &'static str) {
-        *self.active("app").destination.call.limit.lock().unwrap() =
-            (prefix, Instant::now() + seconds(20));
+    fn set_rate_limit(&self, prefix: &'static str) {
+        *self
+            .active_destination("app")
+            .destination
+            .call
+            .limit
+            .lock()
+            .unwrap() = (prefix, Instant::now() + seconds(20));
     }
 
     /// Sends events with a key each, and lets two seconds pass.
@@ -121,24 +126,27 @@ impl LimitedWorker {
     }
 
     /// Returns the numbers of accepted and of limited requests.
-    fn counts(&self, name: &str) -> (usize, usize) {
+    fn request_counts(&self, name: &str) -> (usize, usize) {
         let requests = self
-            .active(name)
+            .active_destination(name)
             .destination
             .call
             .requests
             .lock()
             .unwrap()
             .clone();
-        let accepted = requests.iter().filter(|is_accepted| **is_accepted).count();
-        (accepted, requests.len() - accepted)
+        let accepted_count = requests.iter().filter(|is_accepted| **is_accepted).count();
+        (accepted_count, requests.len() - accepted_count)
     }
 
     fn assert_state(&self, state: &str, gauge: u8) {
-        assert_eq!(state_name(&self.active("app").destination.breaker), state);
+        assert_eq!(
+            state_name(&self.active_destination("app").destination.breaker),
+            state
+        );
         self.work
             .telemetry
-            .circuit("app", &self.active("app").destination.breaker);
+            .circuit("app", &self.active_destination("app").destination.breaker);
         let metrics = self.work.telemetry.encode();
         let line = format!("destination_rate_limited{{destination=\"app\"}} {gauge}");
         assert!(metrics.contains(&line), "{metrics}");
@@ -146,51 +154,55 @@ impl LimitedWorker {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_limited_destination_visibly_gets_only_one_probe_and_then_every_event() {
+async fn a_rate_limited_destination_is_reported_and_gets_one_probe_and_then_every_event() {
     for has_backlog in [false, true] {
-        let worker = LimitedWorker::limited(has_backlog, "").await;
+        let worker = LimitedWorker::start_rate_limited(has_backlog, "").await;
         worker.send("a", 1..20).await;
         sleep(seconds(15)).await;
-        assert_eq!(worker.counts("app"), (0, 2));
+        assert_eq!(worker.request_counts("app"), (0, 2));
         worker.assert_state("rate-limited", 1);
         sleep(seconds(3)).await;
-        assert_eq!(worker.counts("app"), (20, 2));
+        assert_eq!(worker.request_counts("app"), (20, 2));
         worker.assert_state("active", 0);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_limited_key_waits_after_a_successful_probe() {
+async fn only_the_rate_limited_key_waits_after_a_successful_probe() {
     for has_backlog in [false, true] {
-        let worker = LimitedWorker::limited(has_backlog, "a0").await;
+        let worker = LimitedWorker::start_rate_limited(has_backlog, "a0").await;
         worker.send("a", 1..20).await;
-        assert_eq!(worker.counts("app"), (19, 1));
+        assert_eq!(worker.request_counts("app"), (19, 1));
         sleep(seconds(18)).await;
-        assert_eq!(worker.counts("app"), (20, 1));
+        assert_eq!(worker.request_counts("app"), (20, 1));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_limited_tenant_with_many_keys_does_not_hold_another_tenant() {
+async fn a_rate_limited_tenant_with_many_keys_does_not_block_another_tenant() {
     for has_backlog in [false, true] {
-        let worker = LimitedWorker::limited(has_backlog, "a").await;
+        let worker = LimitedWorker::start_rate_limited(has_backlog, "a").await;
         worker.send("a", 1..35).await;
         worker.send("b", 35..40).await;
-        assert_eq!(worker.counts("app"), (5, 2), "backlog: {has_backlog}");
+        assert_eq!(
+            worker.request_counts("app"),
+            (5, 2),
+            "backlog: {has_backlog}"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_held_or_slowly_paced_destination_does_not_delay_another() {
-    let held = LimitedWorker::limited(true, "").await;
-    held.send("a", 1..70).await;
-    assert_eq!(held.counts("other"), (70, 0));
+async fn a_rate_limited_or_low_rate_destination_does_not_delay_another() {
+    let held_worker = LimitedWorker::start_rate_limited(true, "").await;
+    held_worker.send("a", 1..70).await;
+    assert_eq!(held_worker.request_counts("other"), (70, 0));
 
-    let paced = LimitedWorker::start(true, seconds(2));
-    paced.send("a", 0..70).await;
-    assert_eq!(paced.counts("other"), (70, 0));
+    let paced_worker = LimitedWorker::start(true, seconds(2));
+    paced_worker.send("a", 0..70).await;
+    assert_eq!(paced_worker.request_counts("other"), (70, 0));
     sleep(seconds(57)).await;
-    assert_eq!(paced.counts("app"), (30, 0));
+    assert_eq!(paced_worker.request_counts("app"), (30, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -203,33 +215,39 @@ async fn rate_limited_attempts_count_for_a_retried_key_so_that_the_retry_ends() 
         crate::processing::parked::park(store, &worker.work.telemetry, &event, failed, Vec::new())
             .await
             .unwrap();
-        worker.limit("");
+        worker.set_rate_limit("");
         run_command(store, CommandKind::Retry, None).await;
         sleep(seconds(22)).await;
-        assert_eq!(worker.counts("app"), (0, 1));
+        assert_eq!(worker.request_counts("app"), (0, 1));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrent_limited_requests_leave_the_circuit_closed() {
+async fn concurrent_rate_limited_requests_leave_the_circuit_closed() {
     for has_backlog in [false, true] {
         let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
-        worker.limit("a");
+        worker.set_rate_limit("a");
         worker.send("a", 0..35).await;
-        let (_, limited) = worker.counts("app");
+        let (_, limited) = worker.request_counts("app");
         assert!(limited >= 10, "{limited}");
-        assert!(!worker.active("app").destination.breaker.is_open());
+        assert!(
+            !worker
+                .active_destination("app")
+                .destination
+                .breaker
+                .is_open()
+        );
         worker.send("b", 35..40).await;
-        assert_eq!(worker.counts("app"), (5, limited));
+        assert_eq!(worker.request_counts("app"), (5, limited));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tenant_behind_several_pages_of_limited_keys_probes_and_drains() {
-    let worker = LimitedWorker::limited(true, "a").await;
+async fn a_tenant_drains_its_backlog_behind_several_pages_of_rate_limited_keys() {
+    let worker = LimitedWorker::start_rate_limited(true, "a").await;
     worker.send("a", 1..450).await;
     // While a third tenant has the probe, the events of `b` move to the backlog.
-    let app = worker.active("app");
+    let app = worker.active_destination("app");
     let breaker = &app.destination.breaker;
     let permit = breaker
         .throttle
@@ -238,17 +256,17 @@ async fn a_tenant_behind_several_pages_of_limited_keys_probes_and_drains() {
     worker.send("b", 450..470).await;
     drop(permit);
     sleep(seconds(2)).await;
-    assert_eq!(worker.counts("app"), (20, 2));
+    assert_eq!(worker.request_counts("app"), (20, 2));
     sleep(seconds(15)).await;
-    assert_eq!(worker.counts("app"), (470, 2));
+    assert_eq!(worker.request_counts("app"), (470, 2));
 }
 
 #[tokio::test(start_paused = true)]
-async fn resuming_lifts_a_hold_but_closing_the_circuit_does_not() {
-    let worker = LimitedWorker::limited(true, "").await;
+async fn resuming_ends_a_rate_limit_wait_but_closing_the_circuit_does_not() {
+    let worker = LimitedWorker::start_rate_limited(true, "").await;
     worker.send("a", 1..10).await;
-    worker.limit("nothing");
-    let app = worker.active("app");
+    worker.set_rate_limit("nothing");
+    let app = worker.active_destination("app");
     app.destination.breaker.close_circuit();
     worker.assert_state("rate-limited", 1);
     let runtime = worker.work.backlog.as_ref().unwrap();
@@ -256,15 +274,15 @@ async fn resuming_lifts_a_hold_but_closing_the_circuit_does_not() {
     runtime.set_paused("app", false, pause).await.unwrap();
     sleep(seconds(1)).await;
     worker.assert_state("active", 0);
-    assert_eq!(worker.counts("app"), (8, 2));
+    assert_eq!(worker.request_counts("app"), (8, 2));
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_that_is_limited_for_its_maximum_age_is_given_up() {
+async fn an_event_expires_after_being_rate_limited_for_its_maximum_age() {
     for has_backlog in [false, true] {
-        let worker = LimitedWorker::limited(has_backlog, "").await;
+        let worker = LimitedWorker::start_rate_limited(has_backlog, "").await;
         for _ in 0..10 {
-            worker.limit("");
+            worker.set_rate_limit("");
             sleep(seconds(10)).await;
         }
         assert_metric(&worker.work, "expired_total{destination=\"app\"} 1");

@@ -6,7 +6,7 @@ pub(super) const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-fn throttled(times: usize) -> Vec<BrokerError> {
+fn throttling_errors(times: usize) -> Vec<BrokerError> {
     vec![BrokerError::Unavailable("throttled".into()); times]
 }
 
@@ -25,17 +25,17 @@ impl FakeBroker {
 
 impl TestEngine {
     /// Creates an engine whose queue contains `keys` keys with `events_per_key` events per key.
-    pub(super) fn filled(keys: u64, events_per_key: u64) -> Self {
-        let rig = Self::new();
+    pub(super) fn with_events(keys: u64, events_per_key: u64) -> Self {
+        let harness = Self::new();
         for n in 0..keys * events_per_key {
             let key = n / events_per_key;
-            rig.queue.send(sample(
+            harness.queue.send(sample(
                 &key.to_string(),
                 &format!("{key}.{}", n % events_per_key),
                 n,
             ));
         }
-        rig
+        harness
     }
 
     /// Runs the engine until `scenario` completes, then stops the engine. Returns how long the shutdown took.
@@ -55,48 +55,54 @@ impl TestEngine {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
-    let rig = TestEngine::filled(1, 3);
-    rig.queue.state().loses_receipts = true;
-    rig.run_scenario(async |_| sleep(seconds(5)).await).await;
-    assert_eq!(rig.effects.seen(), ["0.0"]);
+    let harness = TestEngine::with_events(1, 3);
+    harness.queue.state().loses_receipts = true;
+    harness
+        .run_scenario(async |_| sleep(seconds(5)).await)
+        .await;
+    assert_eq!(harness.effects.delivered_ids(), ["0.0"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_event_is_abandoned_when_the_queue_is_unresponsive_for_the_visibility_timeout() {
-    let mut rig = TestEngine::filled(1, 2);
-    (rig.has_backlog, rig.queue.state().latency) = (false, seconds(999));
-    rig.effects.fail("0.0", retry_after(70), 1);
-    rig.run_scenario(async |work| {
-        sleep(seconds(90)).await;
-        assert_metric(work, "receipts_lost_total 1");
-    })
-    .await;
+    let mut harness = TestEngine::with_events(1, 2);
+    (harness.has_backlog, harness.queue.state().latency) = (false, seconds(999));
+    harness.effects.fail("0.0", retry_after(70), 1);
+    harness
+        .run_scenario(async |work| {
+            sleep(seconds(90)).await;
+            assert_metric(work, "receipts_lost_total 1");
+        })
+        .await;
     assert!(
-        rig.effects.seen().is_empty(),
+        harness.effects.delivered_ids().is_empty(),
         "another worker may have them"
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_event_received_again_while_in_flight_is_delivered_once() {
-    let mut rig = TestEngine::filled(1, 2);
-    rig.effects.slow = seconds(10);
-    rig.run_scenario(async |_| {
-        sleep(seconds(1)).await;
-        rig.queue.expire();
-        sleep(seconds(40)).await;
-    })
-    .await;
-    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
-    assert!(rig.queue.is_empty());
+    let mut harness = TestEngine::with_events(1, 2);
+    harness.effects.slow = seconds(10);
+    harness
+        .run_scenario(async |_| {
+            sleep(seconds(1)).await;
+            harness.queue.expire();
+            sleep(seconds(40)).await;
+        })
+        .await;
+    assert_eq!(harness.effects.delivered_ids(), ["0.0", "0.1"]);
+    assert!(harness.queue.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_do_not_wait_for_each_other_at_a_slow_queue() {
-    let mut rig = TestEngine::filled(5, 10);
-    (rig.queue.state().latency, rig.effects.slow) = (seconds(8), seconds(15));
-    rig.run_scenario(async |_| sleep(seconds(151)).await).await;
-    assert!(rig.queue.is_empty());
+    let mut harness = TestEngine::with_events(5, 10);
+    (harness.queue.state().latency, harness.effects.slow) = (seconds(8), seconds(15));
+    harness
+        .run_scenario(async |_| sleep(seconds(151)).await)
+        .await;
+    assert!(harness.queue.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,7 +118,7 @@ async fn a_lease_is_not_extended_beyond_12_hours_and_then_expires() {
         &CancellationToken::new(),
         Arc::default(),
     );
-    Arc::clone(&lease).keep().await;
+    Arc::clone(&lease).keep_renewing().await;
     assert_eq!(queue.state().hidden, [seconds(9 * 3600 - 10)]);
     assert_eq!(started_at.elapsed(), seconds(12 * 3600 - 10));
     assert!(!lease.is_held() && lease.over().is_cancelled());
@@ -120,18 +126,21 @@ async fn a_lease_is_not_extended_beyond_12_hours_and_then_expires() {
 
 #[tokio::test]
 async fn a_panic_parks_its_key_and_other_keys_continue() {
-    let rig = TestEngine::filled(1, 1);
-    rig.queue.send(sample("p", "panic", 7));
-    rig.run_until(async || rig.queue.is_empty()).await;
-    let parked = parking::first(&*rig.parking, "p").await.unwrap().unwrap();
+    let harness = TestEngine::with_events(1, 1);
+    harness.queue.send(sample("p", "panic", 7));
+    harness.run_until(async || harness.queue.is_empty()).await;
+    let parked = parking::first(&*harness.parking, "p")
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(parked.failed.unwrap().error, "the handler panicked: a bug");
-    assert_eq!(rig.effects.seen(), ["0.0"]);
+    assert_eq!(harness.effects.delivered_ids(), ["0.0"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_uses_up_no_attempts_once_the_circuit_is_open() {
-    let rig = TestEngine::filled(1, 2);
-    rig.effects.fail(
+    let harness = TestEngine::with_events(1, 2);
+    harness.effects.fail(
         "0.0",
         Failure::Unavailable {
             reason: "503".into(),
@@ -139,37 +148,45 @@ async fn an_outage_uses_up_no_attempts_once_the_circuit_is_open() {
         },
         20,
     );
-    rig.run_scenario(async |_| sleep(seconds(100)).await).await;
-    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
+    harness
+        .run_scenario(async |_| sleep(seconds(100)).await)
+        .await;
+    assert_eq!(harness.effects.delivered_ids(), ["0.0", "0.1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn queued_attempts_are_not_made_once_the_circuit_is_open() {
-    let mut rig = TestEngine::filled(30, 1);
-    rig.effects.pace = Some(Arc::new(Pace::new(1, 0)));
+    let mut harness = TestEngine::with_events(30, 1);
+    harness.effects.pace = Some(Arc::new(Pace::new(1, 0)));
     for key in 0..30 {
-        rig.effects
+        harness
+            .effects
             .fail(&format!("{key}.0"), Failure::transient("500"), 9);
     }
-    rig.run_scenario(async |work| {
-        sleep(seconds(4)).await;
-        assert_metric(work, "result=\"transient\"} 3\n");
-    })
-    .await;
+    harness
+        .run_scenario(async |work| {
+            sleep(seconds(4)).await;
+            assert_metric(work, "result=\"transient\"} 3\n");
+        })
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn concurrency_and_rate_are_enforced_and_shutdown_does_not_wait_for_queued_attempts() {
     for (pace, concurrency, done) in [(Pace::new(3, 0), 3, 15), (Pace::new(32, 1), 1, 4)] {
-        let mut rig = TestEngine::filled(50, 1);
-        (rig.effects.pace, rig.effects.slow) = (Some(Arc::new(pace)), Duration::from_millis(800));
-        let stopping = rig
+        let mut harness = TestEngine::with_events(50, 1);
+        (harness.effects.pace, harness.effects.slow) =
+            (Some(Arc::new(pace)), Duration::from_millis(800));
+        let shutdown_time = harness
             .run_scenario(async |_| sleep(Duration::from_millis(3_500)).await)
             .await;
-        assert!(stopping < seconds(1), "{stopping:?}");
-        assert_eq!(rig.effects.in_flight.lock().unwrap().1, concurrency);
+        assert!(shutdown_time < seconds(1), "{shutdown_time:?}");
+        assert_eq!(harness.effects.in_flight.lock().unwrap().1, concurrency);
         assert_eq!(
-            (rig.effects.seen().len(), rig.queue.state().waiting.len()),
+            (
+                harness.effects.delivered_ids().len(),
+                harness.queue.state().waiting.len()
+            ),
             (done, 50 - done)
         );
     }
@@ -178,45 +195,56 @@ async fn concurrency_and_rate_are_enforced_and_shutdown_does_not_wait_for_queued
 #[tokio::test(start_paused = true)]
 async fn a_drain_ends_on_time_and_releases_aborted_events() {
     for (latency, released) in [(0, 3), (999, 0)] {
-        let mut rig = TestEngine::filled(1, 3);
-        (rig.queue.state().latency, rig.effects.slow) = (seconds(latency), seconds(999));
-        let stopping = rig.run_scenario(async |_| sleep(seconds(1)).await).await;
-        assert!((30..=32).contains(&stopping.as_secs()), "{stopping:?}");
-        assert_eq!(rig.queue.state().waiting.len(), released);
+        let mut harness = TestEngine::with_events(1, 3);
+        (harness.queue.state().latency, harness.effects.slow) = (seconds(latency), seconds(999));
+        let shutdown_time = harness
+            .run_scenario(async |_| sleep(seconds(1)).await)
+            .await;
+        assert!(
+            (30..=32).contains(&shutdown_time.as_secs()),
+            "{shutdown_time:?}"
+        );
+        assert_eq!(harness.queue.state().waiting.len(), released);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_event_whose_deletion_was_aborted_by_a_drain_is_not_delivered_again() {
-    let mut rig = TestEngine::filled(1, 2);
-    rig.queue
+    let mut harness = TestEngine::with_events(1, 2);
+    harness
+        .queue
         .state()
         .injected_errors
-        .insert("1", throttled(999));
-    rig.run_scenario(async |_| sleep(seconds(1)).await).await;
-    rig.queue.expire();
-    rig.stop = CancellationToken::new();
-    rig.run_scenario(async |_| sleep(seconds(1)).await).await;
-    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
-    assert!(rig.queue.is_empty());
+        .insert("1", throttling_errors(999));
+    harness
+        .run_scenario(async |_| sleep(seconds(1)).await)
+        .await;
+    harness.queue.expire();
+    harness.stop = CancellationToken::new();
+    harness
+        .run_scenario(async |_| sleep(seconds(1)).await)
+        .await;
+    assert_eq!(harness.effects.delivered_ids(), ["0.0", "0.1"]);
+    assert!(harness.queue.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_late_pull_abandons_only_the_keys_that_the_queue_does_not_confirm() {
-    let rig = TestEngine::new();
-    rig.queue.state().injected_errors = BTreeMap::from([
+    let harness = TestEngine::new();
+    harness.queue.state().injected_errors = BTreeMap::from([
         ("2", vec![BrokerError::Lost("over".into())]),
-        ("3", throttled(2)),
-        ("4", throttled(999)),
+        ("3", throttling_errors(2)),
+        ("4", throttling_errors(999)),
     ]);
-    rig.run_scenario(async |work| {
-        sleep(seconds(70)).await;
-        for (n, key) in (1..).zip(["fresh", "lost", "throttled", "unanswered"]) {
-            rig.queue.send(sample(key, key, n));
-        }
-        sleep(seconds(70)).await;
-        assert_eq!(rig.effects.seen(), ["fresh", "throttled"]);
-        assert_metric(work, "receipts_lost_total 2");
-    })
-    .await;
+    harness
+        .run_scenario(async |work| {
+            sleep(seconds(70)).await;
+            for (n, key) in (1..).zip(["fresh", "lost", "throttled", "unanswered"]) {
+                harness.queue.send(sample(key, key, n));
+            }
+            sleep(seconds(70)).await;
+            assert_eq!(harness.effects.delivered_ids(), ["fresh", "throttled"]);
+            assert_metric(work, "receipts_lost_total 2");
+        })
+        .await;
 }

@@ -16,7 +16,7 @@ use crate::store::HistoryStore;
 use crate::store::search::EventSummary;
 
 /// The number of a cancelled job's items that one transaction deletes.
-const CHUNK: usize = 2000;
+const DELETE_BATCH_SIZE: usize = 2000;
 
 /// A worker's right to change a job.
 #[derive(Debug, Clone, Copy)]
@@ -88,7 +88,7 @@ fn stop_key(id: u64, destination: &str, item: &ReplayItem) -> Vec<u8> {
     row_key(id, destination, &item.group.to_be_bytes())
 }
 
-fn item(row: &Row) -> Result<ReplayItem> {
+fn item_from_row(row: &Row) -> Result<ReplayItem> {
     let event = row.bytes(0)?.last_chunk().ok_or(HistoryError::Damaged)?;
     Ok(ReplayItem {
         event: Uuid::from_bytes(*event),
@@ -177,10 +177,10 @@ impl HistoryStore {
              WHERE id = $1 AND owner = $4 AND renewed_at = $5 AND finished_at = 0 RETURNING {COLUMNS}"
         );
         let parameters = row![lease.id, lease.owner, now, owner, renewed_at];
-        let mut taken = self.in_catalog(Access::Write, |database| {
+        let mut leased_jobs = self.in_catalog(Access::Write, |database| {
             query(database, &sql, &parameters.0)
         })?;
-        Ok(taken.pop().map(|replay| (lease, replay)))
+        Ok(leased_jobs.pop().map(|replay| (lease, replay)))
     }
 
     /// Renews a lease, and stores the progress together with the changes that it counts.
@@ -219,12 +219,12 @@ impl HistoryStore {
     pub fn finish_replay(&mut self, lease: ReplayLease, now: u64) -> Result<Option<LeaseStatus>> {
         let (low, high) = job_range(lease.id);
         let sql = format!(
-            "SELECT item FROM {{replay_items}} WHERE item > $1 AND item < $2 ORDER BY item LIMIT {CHUNK}"
+            "SELECT item FROM {{replay_items}} WHERE item > $1 AND item < $2 ORDER BY item LIMIT {DELETE_BATCH_SIZE}"
         );
         let items = self.in_catalog(Access::Read, |database| {
             database.query(Scope::Catalog, &sql, &row![low, high].0)
         })?;
-        let is_last = items.len() < CHUNK;
+        let is_last = items.len() < DELETE_BATCH_SIZE;
         self.in_catalog(Access::Write, |database| {
             let assignments = if is_last {
                 "finished_at = $3, owner = 0"
@@ -278,7 +278,7 @@ impl HistoryStore {
             let items = database
                 .query(Scope::Catalog, sql, &parameters.0)?
                 .iter()
-                .map(item)
+                .map(item_from_row)
                 .collect::<Result<Vec<_>>>()?;
             if items.is_empty() {
                 return Ok(Vec::new());

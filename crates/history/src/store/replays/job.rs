@@ -172,7 +172,7 @@ pub struct Renewal {
 
 impl Renewal {
     /// Returns a renewal by an unknown worker, for a job that the management API reports as running at the time `at`.
-    pub fn reported(at: u64) -> Self {
+    pub fn reported_at(at: u64) -> Self {
         Self { owner: 0, at }
     }
 }

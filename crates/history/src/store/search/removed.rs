@@ -31,10 +31,10 @@ impl RemovedPeriod {
             ""
         };
         // RFC 3339 ends with the year 9999.
-        let before = UNIX_EPOCH + Duration::from_millis(self.before.min(253_402_300_799_999));
-        let before = humantime::format_rfc3339_millis(before);
+        let cutoff = UNIX_EPOCH + Duration::from_millis(self.before.min(253_402_300_799_999));
+        let cutoff = humantime::format_rfc3339_millis(cutoff);
         format!(
-            "{owner}events that arrived before {before} have been removed from the history{cause}"
+            "{owner}events that arrived before {cutoff} have been removed from the history{cause}"
         )
     }
 }
@@ -54,9 +54,12 @@ pub(super) fn removed_period(
     filter: &Filter,
     since: u64,
 ) -> Result<Option<RemovedPeriod>> {
-    let before = usage::kept_since(database, partitions, tenant_of(filter))?;
-    let is_early = before > partitions.start();
-    Ok((since < before).then_some(RemovedPeriod { before, is_early }))
+    let retained_since = usage::kept_since(database, partitions, tenant_of(filter))?;
+    let is_early = retained_since > partitions.start();
+    Ok((since < retained_since).then_some(RemovedPeriod {
+        before: retained_since,
+        is_early,
+    }))
 }
 
 impl HistoryStore {

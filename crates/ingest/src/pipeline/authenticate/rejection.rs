@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hookgate_backend::delivery::redact::may_prove;
+use hookgate_backend::delivery::redact::may_carry_credential;
 use hookgate_backend::delivery::url::Url;
 use hookgate_backend::delivery::{Delivery, RejectKind};
 use hookgate_mask::MaskedText;
@@ -15,7 +15,7 @@ use hookgate_plugin_host::{Explanation, PluginFault};
 use hookgate_telemetry::target;
 use http::HeaderName;
 
-use super::{age, tolerates};
+use super::{is_age_allowed, signature_age};
 use crate::outcome::Outcome;
 use crate::pipeline::{Authenticator, DeliveryLog};
 use crate::rejects::{RejectCause, RejectHints};
@@ -51,8 +51,8 @@ impl RejectHints {
             encoding,
         } = ready.plugin.explain(delivery, setup, fuel);
         let url = match &setup.public_url {
-            Some(public_url) => Some(delivery.shown_url(public_url)),
-            None => signs_path.then(|| Url::parse(&delivery.target).shown()),
+            Some(public_url) => Some(delivery.redacted_url(public_url)),
+            None => signs_path.then(|| Url::parse(&delivery.target).redacted()),
         };
         let mask = |text: String| setup.keys.masker().mask(&text);
         Self {
@@ -68,7 +68,10 @@ impl RejectHints {
 /// Lists the request headers that could contain a signature or a token, such as another provider's headers or headers
 /// that a proxy renamed.
 fn credential_headers(delivery: &Delivery) -> String {
-    let names = delivery.headers.keys().filter(|name| may_prove(name));
+    let names = delivery
+        .headers
+        .keys()
+        .filter(|name| may_carry_credential(name));
     let names = names
         .map(HeaderName::as_str)
         .filter(|name| name.len() <= MAX_NAME);
@@ -109,7 +112,8 @@ impl DeliveryLog {
             .ok()
             .map(|ready| ready.setup.keys.masker().mask(reason));
         let reason = masked.as_deref().unwrap_or(reason);
-        self.telemetry.rejected(&source.metrics, kind.as_str());
+        self.telemetry
+            .count_rejected(&source.metrics, kind.as_str());
         let hints = source.metrics.record_rejection(kind.as_str()).map(|line| {
             let hints = hints();
             tracing::info!(
@@ -126,7 +130,7 @@ impl DeliveryLog {
             );
             hints
         });
-        let cause = RejectCause::explained(kind.as_str(), reason, hints);
+        let cause = RejectCause::with_explanation(kind.as_str(), reason, hints);
         self.record_rejection(source, delivery, cause, Outcome::Rejected(kind))
     }
 }
@@ -140,7 +144,7 @@ impl Authenticator {
         delivery: &Delivery,
         signed_at: u64,
     ) -> Outcome {
-        let reason = describe_staleness(source, age(delivery, signed_at));
+        let reason = describe_staleness(source, signature_age(delivery, signed_at));
         if self.clock_is_wrong.load(Ordering::Relaxed) {
             if let Some(line) = source.metrics.record_rejection("wrong-clock") {
                 tracing::warn!(
@@ -163,7 +167,7 @@ impl Authenticator {
         ];
         let unit = units
             .iter()
-            .find(|(_, at)| tolerates(source, age(delivery, *at)));
+            .find(|(_, at)| is_age_allowed(source, signature_age(delivery, *at)));
         self.log
             .reject_with(source, delivery, RejectKind::Stale, &reason, || {
                 RejectHints {
@@ -182,7 +186,8 @@ impl Authenticator {
         delivery: &Delivery,
         reason: &str,
     ) -> Outcome {
-        self.telemetry.rejected(&source.metrics, "configuration");
+        self.telemetry
+            .count_rejected(&source.metrics, "configuration");
         if let Some(line) = source.metrics.record_rejection("configuration") {
             tracing::error!(
                 target: target::PIPELINE,
@@ -218,7 +223,7 @@ impl Authenticator {
             _ => None,
         };
         if let Some((outcome, hint)) = sender_fault {
-            self.telemetry.rejected(&source.metrics, fault.kind());
+            self.telemetry.count_rejected(&source.metrics, fault.kind());
             if let Some(line) = source.metrics.record_rejection(fault.kind()) {
                 tracing::warn!(
                     target: target::PIPELINE,
@@ -227,7 +232,7 @@ impl Authenticator {
             }
             return record_rejection(fault.kind(), outcome);
         }
-        self.telemetry.plugin_fault(plugin, fault.kind());
+        self.telemetry.count_plugin_fault(plugin, fault.kind());
         if let Some(line) = source.metrics.record_rejection("plugin-fault") {
             tracing::warn!(
                 target: target::PIPELINE,

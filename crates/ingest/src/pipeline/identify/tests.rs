@@ -17,10 +17,10 @@ fn delivery(body: &str) -> Delivery {
 }
 
 fn fingerprint_of(delivery: &Delivery, rules: &IdentityRules) -> Fingerprint {
-    content(delivery, &Event::default(), &Verification::default(), rules).0
+    content_digests(delivery, &Event::default(), &Verification::default(), rules).0
 }
 
-fn extra(pairs: &[(&str, &str)]) -> Event {
+fn event_with_extra(pairs: &[(&str, &str)]) -> Event {
     let pairs = pairs.iter();
     Event {
         extra: pairs
@@ -36,56 +36,64 @@ fn a_plain_delivery_has_the_same_fingerprint_as_in_release_0_1_0() {
     let rules = IdentityRules::default();
     let hex = |event: &Event| {
         let (fingerprint, content) =
-            content(&delivery("{}"), event, &Verification::default(), &rules);
+            content_digests(&delivery("{}"), event, &Verification::default(), &rules);
         assert_eq!(content.digest, fingerprint.hex());
-        (fingerprint.hex(), content.in_version(1).to_owned())
+        (fingerprint.hex(), content.digest_for_version(1).to_owned())
     };
     // printf '{}' | sha256sum
     let body = "44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a";
     assert_eq!(hex(&Event::default()), (body.into(), body.into()));
     // printf '\0\0\0\2{}\0\0\0\1a\0\0\0\0011' | sha256sum
-    let with_extra = hex(&extra(&[("a", "1")]));
-    assert_eq!(with_extra.1, body);
+    let hex_with_extra = hex(&event_with_extra(&[("a", "1")]));
+    assert_eq!(hex_with_extra.1, body);
     assert_eq!(
-        with_extra.0,
+        hex_with_extra.0,
         "7abe079a0068eedbe213dce49d13a3ab27b9bdee8a701689c8d90b56aaa82e0a"
     );
 }
 
 #[test]
-fn everything_that_was_authenticated_is_content() {
+fn every_authenticated_part_of_a_request_affects_the_fingerprint() {
     let rules = IdentityRules {
         content_headers: vec!["x-number".parse().unwrap()],
         ..IdentityRules::default()
     };
-    let plain = delivery("{}");
+    let plain_delivery = delivery("{}");
     let mut get = delivery("{}");
     get.method = Method::GET;
     let mut query = delivery("{}");
     query.target = "/in/t/s?a=1".into();
     let mut path = delivery("{}");
     path.rest = "/a".into();
-    let with = |name: &'static str| {
+    let with_header = |name: &'static str| {
         let mut delivery = delivery("{}");
         delivery.headers.insert(name, HeaderValue::from_static("1"));
         delivery
     };
     assert_eq!(
-        fingerprint_of(&with("x-other"), &rules),
-        fingerprint_of(&plain, &rules)
+        fingerprint_of(&with_header("x-other"), &rules),
+        fingerprint_of(&plain_delivery, &rules)
     );
-    let named = with("x-number");
-    let all = [&plain, &get, &query, &path, &named, &delivery("{ }")]
-        .map(|input| fingerprint_of(input, &rules));
-    let extended = content(
-        &plain,
-        &extra(&[("a", "1")]),
+    let with_named_header = with_header("x-number");
+    let fingerprints = [
+        &plain_delivery,
+        &get,
+        &query,
+        &path,
+        &with_named_header,
+        &delivery("{ }"),
+    ]
+    .map(|input| fingerprint_of(input, &rules));
+    let extended = content_digests(
+        &plain_delivery,
+        &event_with_extra(&[("a", "1")]),
         &Verification::default(),
         &rules,
     )
     .0;
-    let all: std::collections::HashSet<_> = all.into_iter().chain([extended]).collect();
-    assert_eq!(all.len(), 7);
+    let fingerprints: std::collections::HashSet<_> =
+        fingerprints.into_iter().chain([extended]).collect();
+    assert_eq!(fingerprints.len(), 7);
 }
 
 #[test]
@@ -95,13 +103,13 @@ fn a_version_one_record_covers_only_the_body() {
         ..IdentityRules::default()
     };
     let in_version_1 = |delivery: &Delivery| {
-        let (_, content) = content(
+        let (_, content) = content_digests(
             delivery,
             &Event::default(),
             &Verification::default(),
             &rules,
         );
-        content.in_version(1).to_owned()
+        content.digest_for_version(1).to_owned()
     };
     let mut request = delivery("{}");
     assert_eq!(in_version_1(&request).len(), 64);
@@ -115,14 +123,14 @@ fn values_that_vary_between_attempts_do_not_count_as_content() {
         varying: vec!["/pending".into(), "/0/attempt".into(), "/a/pending".into()],
         ..IdentityRules::default()
     };
-    let same = [
+    let equal_pairs = [
         (r#"{"a":2,"pending":1}"#, r#"{"a":2,"pending":0}"#),
         (r#"{"a":2,"pending":1}"#, r#"{"a":2}"#),
         (r#"[{"attempt":0}]"#, r#"[{"attempt":17}]"#),
     ];
-    for (one, two) in same {
-        let both = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
-        assert_eq!(both[0], both[1], "{one} {two}");
+    for (one, two) in equal_pairs {
+        let fingerprints = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
+        assert_eq!(fingerprints[0], fingerprints[1], "{one} {two}");
     }
     let other = [
         (r#"{"pending":1,"a":2}"#, r#"{"pending":1,"a":3}"#),
@@ -132,13 +140,13 @@ fn values_that_vary_between_attempts_do_not_count_as_content() {
         (r#"{"a":"{\"pending\":1}"}"#, r#"{"a":"{\"pending\":2}"}"#),
     ];
     for (one, two) in other {
-        let both = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
-        assert_ne!(both[0], both[1], "{one} {two}");
+        let fingerprints = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
+        assert_ne!(fingerprints[0], fingerprints[1], "{one} {two}");
     }
 }
 
 #[test]
-fn verified_content_replaces_the_request() {
+fn verified_content_is_fingerprinted_instead_of_the_request() {
     let fingerprint_for = |body: &str, target: &str, verified: u8| {
         let verified = Verification {
             content: Some([verified; 32]),
@@ -147,7 +155,7 @@ fn verified_content_replaces_the_request() {
         let mut delivery = delivery(body);
         delivery.target = target.into();
         let rules = IdentityRules::default();
-        content(&delivery, &Event::default(), &verified, &rules).0
+        content_digests(&delivery, &Event::default(), &verified, &rules).0
     };
     assert_eq!(
         fingerprint_for("{}", "/in/t/s", 7),
@@ -160,8 +168,8 @@ fn verified_content_replaces_the_request() {
 }
 
 #[test]
-fn tokens_and_signatures_in_a_query_make_no_other_event() {
-    let with = |token: &str, signature: &str| {
+fn tokens_and_signatures_in_a_query_do_not_change_the_fingerprint() {
+    let with_credentials = |token: &str, signature: &str| {
         let mut delivery = delivery("{}");
         delivery.target = format!("/in/t/s?secret={token}&signature={signature}");
         let verified = Verification {
@@ -172,11 +180,17 @@ fn tokens_and_signatures_in_a_query_make_no_other_event() {
             hidden_parameters: vec!["signature".into()],
             ..IdentityRules::default()
         };
-        content(&delivery, &Event::default(), &verified, &rules).0
+        content_digests(&delivery, &Event::default(), &verified, &rules).0
     };
-    let plain = fingerprint_of(&delivery("{}"), &IdentityRules::default());
-    assert_eq!(with("the-old-token-16", "aa"), plain);
-    assert_eq!(with("the-new-token-16", "bb"), plain);
+    let plain_fingerprint = fingerprint_of(&delivery("{}"), &IdentityRules::default());
+    assert_eq!(
+        with_credentials("the-old-token-16", "aa"),
+        plain_fingerprint
+    );
+    assert_eq!(
+        with_credentials("the-new-token-16", "bb"),
+        plain_fingerprint
+    );
 }
 
 #[test]
@@ -207,8 +221,13 @@ fn only_parts_that_can_distinguish_events_count_as_content() {
         let found = has_content(&get, &event, &verified, &rules);
         assert_eq!(found, expected, "{rest}{query} {number}");
     }
-    let with_extra = extra(&[("a", "1")]);
-    assert!(has_content(&delivery(""), &with_extra, &verified, &rules));
+    let event_with_fields = event_with_extra(&[("a", "1")]);
+    assert!(has_content(
+        &delivery(""),
+        &event_with_fields,
+        &verified,
+        &rules
+    ));
     verified.decoded = Some(Bytes::new());
     assert!(!has_content(&delivery("gzip"), &event, &verified, &rules));
     verified.content = Some([0; 32]);

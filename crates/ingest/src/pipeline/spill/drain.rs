@@ -25,16 +25,16 @@ use crate::outcome::Outcome;
 use crate::pipeline::Gateway;
 use crate::pipeline::acceptor::Acceptor;
 use crate::pipeline::event::PendingEvent;
-use crate::pipeline::offload::blocking;
+use crate::pipeline::offload::run_blocking;
 use crate::pipeline::singleflight::{FlightRole, LeaderProgress};
 use crate::pipeline::timing::Backoff;
-use crate::spill::{DAMAGED, SourceNames, SpillEntry};
+use crate::spill::{DAMAGED_SUFFIX, SourceNames, SpillEntry};
 
 /// The number of a source's events in one round.
-const ROUND: usize = 256;
+const EVENTS_PER_ROUND: usize = 256;
 
 /// The number of a source's groups that are drained concurrently.
-const GROUPS: usize = 32;
+const MAX_CONCURRENT_GROUPS: usize = 32;
 
 /// The maximum number of events that are being drained, from all sources.
 const MAX_EVENTS: u32 = 256;
@@ -73,7 +73,7 @@ enum DrainStep {
     Failed,
 }
 
-fn by_group(entries: &[SpillEntry]) -> Vec<Vec<SpillEntry>> {
+fn split_by_group(entries: &[SpillEntry]) -> Vec<Vec<SpillEntry>> {
     let mut groups = Vec::<Vec<SpillEntry>>::new();
     for entry in entries {
         match groups
@@ -117,7 +117,7 @@ impl<B: Backend> Acceptor<B> {
         else {
             return false;
         };
-        Box::pin(self.lead(pending.clone(), guard)).await;
+        Box::pin(self.run_as_leader(pending.clone(), guard)).await;
         if !matches!(
             outcome.wait_until(pending.deadline).await,
             Some(LeaderProgress::Finished(
@@ -137,7 +137,7 @@ impl<B: Backend> Acceptor<B> {
             )
             .await
             {
-                Ok(Ok(Some(claim))) if !pending.is_other_than(&claim) => {
+                Ok(Ok(Some(claim))) if !pending.differs_from_claim(&claim) => {
                     return claim.state == ClaimState::Accepted;
                 }
                 Ok(Ok(_)) => pending.make_distinct(),
@@ -152,7 +152,7 @@ impl<B: Backend> SpillDrain<B> {
     /// Adds the stored objects to the index. Those of the first listing may be this gateway's own, from before a restart.
     async fn list(&self, is_first: bool) -> bool {
         let gateway = Arc::clone(&self.gateway);
-        let before = if is_first {
+        let listing_cutoff = if is_first {
             u64::MAX
         } else {
             gateway.clock.wall_ms().saturating_sub(LISTING_MARGIN)
@@ -160,8 +160,11 @@ impl<B: Backend> SpillDrain<B> {
         let Ok(objects) = self.store.list(SPILL).await else {
             return false;
         };
-        blocking(0, move || {
-            gateway.spill.index.add_listed(&objects, before, is_first);
+        run_blocking(0, move || {
+            gateway
+                .spill
+                .index
+                .add_listed(&objects, listing_cutoff, is_first);
         })
         .await
         .is_ok()
@@ -196,19 +199,24 @@ impl<B: Backend> SpillDrain<B> {
         let mut stuck = Vec::new();
         loop {
             let is_full = failures.is_multiple_of(FULL_ROUND_EVERY);
-            let entries = index.oldest(&names, if is_full { ROUND } else { 1 }, &stuck);
+            let entries =
+                index.oldest_entries(&names, if is_full { EVENTS_PER_ROUND } else { 1 }, &stuck);
             let Some(first) = entries.first() else {
                 return;
             };
-            let groups = by_group(&entries);
-            let drained = self.round(&names, &groups).await;
+            let groups = split_by_group(&entries);
+            let drained = self.drain_round(&names, &groups).await;
             index.set_draining(&names, drained == entries.len());
             if drained > 0 {
                 (failures, backoff) = (0, Backoff::new(FIRST_DELAY));
                 continue;
             }
             if is_full && failures > 0 {
-                stuck = groups.iter().take(GROUPS).map(|group| group[0]).collect();
+                stuck = groups
+                    .iter()
+                    .take(MAX_CONCURRENT_GROUPS)
+                    .map(|group| group[0])
+                    .collect();
             }
             failures = failures.wrapping_add(1);
             backoff.wait().await;
@@ -218,7 +226,7 @@ impl<B: Backend> SpillDrain<B> {
     }
 
     /// Drains groups concurrently, and starts no further group after a failure. Returns how many entries are gone.
-    async fn round(&self, names: &SourceNames, groups: &[Vec<SpillEntry>]) -> usize {
+    async fn drain_round(&self, names: &SourceNames, groups: &[Vec<SpillEntry>]) -> usize {
         let has_failed = &AtomicBool::new(false);
         let drain_group = |n: usize| async move {
             if has_failed.load(Relaxed) {
@@ -230,7 +238,7 @@ impl<B: Backend> SpillDrain<B> {
         };
         stream::iter(0..groups.len())
             .map(drain_group)
-            .buffer_unordered(GROUPS)
+            .buffer_unordered(MAX_CONCURRENT_GROUPS)
             .fold(0, |sum, drained| async move { sum + drained })
             .await
     }
@@ -287,7 +295,7 @@ impl<B: Backend> SpillDrain<B> {
         let names = names.clone();
         let event = match object.bytes {
             Ok(bytes) => {
-                blocking(bytes.len(), move || {
+                run_blocking(bytes.len(), move || {
                     SpillRecord::decode(bytes)?
                         .into_event(names, &gateway)
                         .ok_or(RecordFault::Damaged)
@@ -302,14 +310,17 @@ impl<B: Backend> SpillDrain<B> {
             Ok(Ok(pending)) => pending,
             Ok(Err(RecordFault::Damaged)) => return self.quarantine(&key).await,
             Ok(Err(RecordFault::Newer)) => {
-                self.gateway.acceptor.outages.spill_is_newer(&key);
+                self.gateway
+                    .acceptor
+                    .outages
+                    .report_newer_spill_format(&key);
                 return DrainStep::Failed;
             }
             Err(_) => return DrainStep::Failed,
         };
         failpoint::here(failpoint::BEFORE_UNSPILL);
         let attempt = Arc::clone(&self.gateway.acceptor).queue_spilled(pending);
-        if self.gateway.acceptor.detached(attempt).await != Some(true) {
+        if self.gateway.acceptor.run_detached(attempt).await != Some(true) {
             return DrainStep::Failed;
         }
         failpoint::here(failpoint::AFTER_UNSPILL);
@@ -329,7 +340,7 @@ impl<B: Backend> SpillDrain<B> {
     }
 
     async fn quarantine(&self, key: &str) -> DrainStep {
-        let renamed = format!("{key}{DAMAGED}");
+        let renamed = format!("{key}{DAMAGED_SUFFIX}");
         if self.store.copy(key, &renamed).await.is_err() || self.store.delete(key).await.is_err() {
             return DrainStep::Failed;
         }

@@ -33,7 +33,7 @@ const MAGIC: &str = "hookgate-spill";
 const VERSION: u32 = 1;
 
 /// The time limit for one attempt to queue a spilled event.
-const ATTEMPT: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The minimum time by which a claim outlives its message and the provider's retries, in milliseconds.
 const CLAIM_MARGIN: u64 = 24 * 60 * 60 * 1000;
@@ -177,7 +177,7 @@ impl SpillRecord {
             },
             redelivery_after: self.redelivery_after_ms.map(Duration::from_millis),
             lease,
-            answer_deadline: ATTEMPT,
+            answer_deadline: ATTEMPT_TIMEOUT,
             in_flight: InFlightPolicy::TakeOver,
             claim_outage: ClaimOutage::Reject,
             max_age: Duration::ZERO,
@@ -266,7 +266,7 @@ impl SpillRecord {
             search_fields: self.search_fields,
             response: self.response,
             ttl: Duration::from_millis(self.ttl_ms),
-            deadline: Instant::now() + ATTEMPT,
+            deadline: Instant::now() + ATTEMPT_TIMEOUT,
             sender: None,
             prepared: None,
             _resource: Arc::new(()),

@@ -6,7 +6,7 @@ use hookgate_plugin_host::ordering::KeyLocator;
 use super::*;
 
 impl<B: Backend> TestGateway<B> {
-    async fn named(&self, id: &str, body: &'static str) -> Outcome {
+    async fn deliver_with_id(&self, id: &str, body: &'static str) -> Outcome {
         self.set_result(Ok(Verdict::Accept(event(id))));
         self.deliver(body).await
     }
@@ -49,12 +49,12 @@ macro_rules! on_both {
         mod $name {
             #[tokio::test]
             async fn in_memory() {
-                super::$test(super::memory()).await;
+                super::$test(super::memory_gateway()).await;
             }
 
             #[tokio::test]
             async fn embedded() {
-                super::$test(super::embedded()).await;
+                super::$test(super::embedded_gateway()).await;
             }
         }
     };
@@ -70,7 +70,7 @@ async fn another_content<B: Backend>(rig: TestGateway<B>) {
     ];
     let mut new = Vec::new();
     for (id, body) in deliveries {
-        new.push(is_new(&rig.named(id, body).await));
+        new.push(is_new(&rig.deliver_with_id(id, body).await));
     }
     assert_eq!(new, [true, true, false, false, true]);
     assert_eq!(rig.all_flags(), ["[]", r#"["same-id"]"#, r#"["same-id"]"#]);
@@ -80,7 +80,7 @@ async fn another_content<B: Backend>(rig: TestGateway<B>) {
         ids[1].starts_with("e1~") && ids[2].starts_with("e1~") && ids[1] != ids[2],
         "{ids:?}"
     );
-    assert!(rig.metric(r#"hookgate_same_id_other_body_total{tenant="t",source="s"} 3"#));
+    assert!(rig.has_metric(r#"hookgate_same_id_other_body_total{tenant="t",source="s"} 3"#));
 }
 on_both!(
     another_content_under_a_known_id_is_another_event,
@@ -91,9 +91,9 @@ async fn assert_unique_idempotency_keys<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     rig.policy.redelivery_after = Some(Duration::from_secs(100));
     for _ in 0..2 {
-        assert!(is_new(&rig.named("e1", "a").await));
-        assert!(is_new(&rig.named("e1", "b").await));
-        assert!(is_new(&rig.named("e2", "a").await));
+        assert!(is_new(&rig.deliver_with_id("e1", "a").await));
+        assert!(is_new(&rig.deliver_with_id("e1", "b").await));
+        assert!(is_new(&rig.deliver_with_id("e2", "a").await));
         assert!(is_new(&rig.event_without_id("a").await));
         // In the second round, the events with ids count as redeliveries and the content-based claim has expired. Each
         // must get a new `effect` value.
@@ -119,7 +119,11 @@ on_both!(
 async fn id_and_content<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.same_id = SameIdPolicy::Distinct;
     for (body, new) in [("a", true), ("a", false), ("b", true), ("b", false)] {
-        assert_eq!(is_new(&rig.named("e1", body).await), new, "{body}");
+        assert_eq!(
+            is_new(&rig.deliver_with_id("e1", body).await),
+            new,
+            "{body}"
+        );
     }
     assert_eq!(rig.all_flags(), ["[]", "[]"]);
     assert!(rig.ce_ids().iter().all(|id| id.starts_with("e1~")));
@@ -134,7 +138,7 @@ async fn unsigned_ids<B: Backend>(mut rig: TestGateway<B>) {
     let deliveries = [("d1", "a"), ("d2", "a"), ("d1", "a"), ("d2", "b")];
     let mut new = Vec::new();
     for (id, body) in deliveries {
-        new.push(is_new(&rig.named(id, body).await));
+        new.push(is_new(&rig.deliver_with_id(id, body).await));
     }
     // Replaying an old body under a later event's id must not prevent that later event from being accepted.
     assert_eq!(new, [true, true, false, true]);
@@ -151,8 +155,8 @@ on_both!(
 async fn attempts_ids<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     rig.identity.id_per_attempt = true;
-    assert!(is_new(&rig.named("attempt-1", "a").await));
-    assert!(!is_new(&rig.named("attempt-2", "a").await));
+    assert!(is_new(&rig.deliver_with_id("attempt-1", "a").await));
+    assert!(!is_new(&rig.deliver_with_id("attempt-2", "a").await));
     assert_eq!(rig.messages().len(), 1);
 }
 on_both!(an_id_of_each_attempt_is_no_events, attempts_ids);
@@ -160,9 +164,12 @@ on_both!(an_id_of_each_attempt_is_no_events, attempts_ids);
 async fn thin_pings<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.repeat = RepeatPolicy::Deliver;
     rig.set_result(Ok(Verdict::Accept(Event::default())));
-    let both = tokio::join!(rig.deliver("changed"), rig.deliver("changed"));
-    assert!(is_new(&both.0) && is_new(&both.1));
-    assert!(is_new(&rig.named("e1", "changed").await), "whatever its id");
+    let outcomes = tokio::join!(rig.deliver("changed"), rig.deliver("changed"));
+    assert!(is_new(&outcomes.0) && is_new(&outcomes.1));
+    assert!(
+        is_new(&rig.deliver_with_id("e1", "changed").await),
+        "whatever its id"
+    );
     let flag = r#"["possible-duplicate"]"#;
     assert_eq!(rig.all_flags(), [flag, flag, flag]);
     let ids: std::collections::HashSet<_> = rig.ce_ids().into_iter().collect();
@@ -184,12 +191,12 @@ async fn blank_deliveries<B: Backend>(mut rig: TestGateway<B>) {
         assert!(effects.insert(context["effect"].to_string()));
         assert!(deduplication_ids.insert(stored.message.deduplication_id.clone()));
     }
-    assert!(is_new(&rig.named("e1", "").await));
-    assert!(!is_new(&rig.named("e1", "").await));
+    assert!(is_new(&rig.deliver_with_id("e1", "").await));
+    assert!(!is_new(&rig.deliver_with_id("e1", "").await));
 
     rig.identity.id_per_attempt = true;
-    assert!(is_new(&rig.named("attempt-1", "").await));
-    assert!(is_new(&rig.named("attempt-2", "").await));
+    assert!(is_new(&rig.deliver_with_id("attempt-1", "").await));
+    assert!(is_new(&rig.deliver_with_id("attempt-2", "").await));
 }
 on_both!(
     a_delivery_without_id_or_content_is_never_a_duplicate,
@@ -198,10 +205,10 @@ on_both!(
 
 async fn contents_at_once<B: Backend>(rig: TestGateway<B>) {
     let rig = Arc::new(rig);
-    let mut all = tokio::task::JoinSet::new();
+    let mut tasks = tokio::task::JoinSet::new();
     for n in 0..16 {
         let rig = Arc::clone(&rig);
-        all.spawn(async move {
+        tasks.spawn(async move {
             let delivery = Arc::new(Delivery {
                 id: uuid::Uuid::new_v4(),
                 received_at: rig.clock.wall_ms(),
@@ -217,7 +224,7 @@ async fn contents_at_once<B: Backend>(rig: TestGateway<B>) {
                 .await
         });
     }
-    let outcomes = all.join_all().await;
+    let outcomes = tasks.join_all().await;
     let new = outcomes.iter().filter(|outcome| is_new(outcome)).count();
     assert_eq!(
         (new, rig.messages().len()),
@@ -228,40 +235,40 @@ async fn contents_at_once<B: Backend>(rig: TestGateway<B>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn contents_under_one_id_at_once_are_all_sent_in_memory() {
-    contents_at_once(memory()).await;
+    contents_at_once(memory_gateway()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn contents_under_one_id_at_once_are_all_sent_embedded() {
-    contents_at_once(embedded()).await;
+    contents_at_once(embedded_gateway()).await;
 }
 
 /// The owner of one event failed after sending its message. A different event with the same id must not be mistaken for
 /// the first.
 #[tokio::test]
-async fn an_expired_claim_of_another_event_is_left_to_that_one() {
-    let rig = scripted(&[Send::LostAfter, Send::Refused]);
-    assert_eq!(rig.named("e1", "a").await, Outcome::Unavailable);
+async fn an_expired_claim_of_a_different_event_is_not_taken_over() {
+    let rig = scripted_gateway(&[Send::LostAfter, Send::Refused]);
+    assert_eq!(rig.deliver_with_id("e1", "a").await, Outcome::Unavailable);
     assert_eq!(rig.messages().len(), 1, "it was sent, and nobody was told");
-    assert!(is_new(&rig.named("e1", "b").await));
+    assert!(is_new(&rig.deliver_with_id("e1", "b").await));
     assert_eq!(
         rig.messages().len(),
         2,
         "the second event has its own message"
     );
     // The provider was asked to retry the first event, and the queue deduplicates that retry.
-    assert!(is_new(&rig.named("e1", "a").await));
-    assert!(!is_new(&rig.named("e1", "a").await));
-    assert!(!is_new(&rig.named("e1", "b").await));
+    assert!(is_new(&rig.deliver_with_id("e1", "a").await));
+    assert!(!is_new(&rig.deliver_with_id("e1", "a").await));
+    assert!(!is_new(&rig.deliver_with_id("e1", "b").await));
     assert_eq!(rig.messages().len(), 2);
 }
 
 async fn each_its_own_answer<B: Backend>(rig: TestGateway<B>) {
-    let first = rig.named("e1", "a").await;
-    let second = rig.named("e1", "b").await;
+    let first = rig.deliver_with_id("e1", "a").await;
+    let second = rig.deliver_with_id("e1", "b").await;
     assert_ne!(body(&first), body(&second));
-    assert_eq!(body(&rig.named("e1", "a").await), body(&first));
-    assert_eq!(body(&rig.named("e1", "b").await), body(&second));
+    assert_eq!(body(&rig.deliver_with_id("e1", "a").await), body(&first));
+    assert_eq!(body(&rig.deliver_with_id("e1", "b").await), body(&second));
 }
 on_both!(
     events_of_one_id_each_have_their_own_first_answer,
@@ -269,8 +276,8 @@ on_both!(
 );
 
 #[tokio::test]
-async fn a_chosen_ordering_key_falls_back_to_the_plugins_and_leaves_duplicates_alone() {
-    let mut rig = memory();
+async fn a_configured_ordering_key_falls_back_to_the_plugin_and_does_not_affect_deduplication() {
+    let mut rig = memory_gateway();
     rig.policy.no_event_id = NoEventId::Hash;
     rig.set_result(Ok(Verdict::Accept(Event {
         ordering_key: Some("invoice".into()),

@@ -52,11 +52,11 @@ impl ClaimStore for Weak {
         if self.settles_fail.load(Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("no answer".into()));
         }
-        let kept = self.reachable_store()?.settle(settlement).await?;
+        let replication = self.reachable_store()?.settle(settlement).await?;
         Ok(if self.replicas_miss.load(Ordering::SeqCst) {
             Replication::UnderReplicated
         } else {
-            kept
+            replication
         })
     }
 
@@ -65,11 +65,11 @@ impl ClaimStore for Weak {
     }
 
     async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
-        let forgotten = self.reachable_store()?.forget(key, request).await;
+        let forget_result = self.reachable_store()?.forget(key, request).await;
         if self.forgets_lost.swap(false, Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("the answer was lost".into()));
         }
-        forgotten
+        forget_result
     }
 
     async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
@@ -82,9 +82,10 @@ impl ClaimStore for Weak {
 
 impl EventQueue for Weak {
     async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
-        let left = self.throttles.load(Ordering::SeqCst);
-        if left > 0 {
-            self.throttles.store(left - 1, Ordering::SeqCst);
+        let remaining_throttles = self.throttles.load(Ordering::SeqCst);
+        if remaining_throttles > 0 {
+            self.throttles
+                .store(remaining_throttles - 1, Ordering::SeqCst);
             return Err(QueueError::Busy("RequestThrottled".into()));
         }
         self.pair.queue.send(message, lease).await
@@ -126,7 +127,7 @@ impl Backend for Weak {
     }
 }
 
-fn weak() -> TestGateway<Weak> {
+fn unreliable_gateway() -> TestGateway<Weak> {
     let mut rig = TestGateway::new(|clock| Weak {
         pair: MemoryPair::new(clock, Duration::from_secs(300)),
         is_down: AtomicBool::new(false),
@@ -144,15 +145,15 @@ fn weak() -> TestGateway<Weak> {
 }
 
 /// Returns a `Weak` gateway with water marks of 60 and 100 messages and the given queue depth.
-fn under_pressure(depth: u64) -> TestGateway<Weak> {
-    let mut rig = weak();
+fn gateway_under_pressure(depth: u64) -> TestGateway<Weak> {
+    let mut rig = unreliable_gateway();
     let limits = PressureLimits {
         high_water: 100,
         low_water: 60,
         ..PressureLimits::default()
     };
     rig.reconfigure(|gateway| {
-        gateway.pressure.limit(limits);
+        gateway.pressure.set_limits(limits);
     });
     set_queue_depth(&rig, depth);
     rig
@@ -174,7 +175,7 @@ impl TestGateway<Weak> {
             .store(is_down, Ordering::SeqCst);
     }
 
-    async fn event(&self, id: &str) -> Outcome {
+    async fn deliver_event(&self, id: &str) -> Outcome {
         self.set_result(Ok(Verdict::Accept(event(id))));
         self.deliver("{}").await
     }
@@ -185,7 +186,7 @@ impl TestGateway<Weak> {
         context.contains("possible-duplicate")
     }
 
-    async fn settled(&self, key: &str) -> Claim {
+    async fn settled_claim(&self, key: &str) -> Claim {
         for _ in 0..10_000 {
             if let Ok(Some(claim)) = self.gateway.backend.pair.store.get_claim(key).await
                 && claim.state == ClaimState::Accepted
@@ -200,29 +201,38 @@ impl TestGateway<Weak> {
 
 #[tokio::test]
 async fn a_full_queue_rejects_new_events_and_acknowledges_duplicates() {
-    let rig = under_pressure(0);
-    assert!(matches!(rig.event("known").await, Outcome::Accepted(_)));
-    rig.settled("t.s.known").await;
+    let rig = gateway_under_pressure(0);
+    assert!(matches!(
+        rig.deliver_event("known").await,
+        Outcome::Accepted(_)
+    ));
+    rig.settled_claim("t.s.known").await;
     set_queue_depth(&rig, 100);
     let claims = rig.gateway.backend.claims.load(Ordering::SeqCst);
-    let refused = rig.event("new").await;
-    let Outcome::Overloaded { retry_after, .. } = refused else {
-        panic!("{refused:?}")
+    let rejected_outcome = rig.deliver_event("new").await;
+    let Outcome::Overloaded { retry_after, .. } = rejected_outcome else {
+        panic!("{rejected_outcome:?}")
     };
     assert!((5..=15).contains(&retry_after), "{retry_after}");
     assert_eq!(rig.rejects(), ["429 overloaded"]);
-    assert!(matches!(rig.event("known").await, Outcome::Duplicate(_)));
+    assert!(matches!(
+        rig.deliver_event("known").await,
+        Outcome::Duplicate(_)
+    ));
     let now = rig.gateway.backend.claims.load(Ordering::SeqCst);
     assert_eq!(now, claims, "under pressure the store is only read");
     assert_eq!(rig.messages().len(), 1);
     set_queue_depth(&rig, 79);
     set_queue_depth(&rig, 0);
-    assert!(matches!(rig.event("new").await, Outcome::Accepted(_)));
+    assert!(matches!(
+        rig.deliver_event("new").await,
+        Outcome::Accepted(_)
+    ));
 }
 
 #[tokio::test]
 async fn an_event_whose_claim_cannot_be_read_is_accepted_without_counting_against_the_rate() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     let rate = RateLimit {
         interval: Duration::from_hours(1),
         burst: NonZeroU32::MIN,
@@ -237,7 +247,7 @@ async fn an_event_whose_claim_cannot_be_read_is_accepted_without_counting_agains
             .reads_fail
             .store(reads_fail, Ordering::SeqCst);
         assert_eq!(
-            rig.event(id).await.into_response(None).status,
+            rig.deliver_event(id).await.into_response(None).status,
             status,
             "{id}"
         );
@@ -245,17 +255,23 @@ async fn an_event_whose_claim_cannot_be_read_is_accepted_without_counting_agains
 }
 
 #[tokio::test]
-async fn under_pressure_another_event_with_a_known_id_is_rejected_and_no_duplicate() {
-    let rig = under_pressure(0);
-    assert!(matches!(rig.event("known").await, Outcome::Accepted(_)));
-    rig.settled("t.s.known").await;
+async fn under_pressure_different_content_with_a_known_id_is_rejected_and_not_deduplicated() {
+    let rig = gateway_under_pressure(0);
+    assert!(matches!(
+        rig.deliver_event("known").await,
+        Outcome::Accepted(_)
+    ));
+    rig.settled_claim("t.s.known").await;
     let other = async || {
         rig.set_result(Ok(Verdict::Accept(event("known"))));
         rig.deliver("another content").await
     };
     set_queue_depth(&rig, 100);
-    let refused = other().await;
-    assert!(matches!(refused, Outcome::Overloaded { .. }), "{refused:?}");
+    let rejected_outcome = other().await;
+    assert!(
+        matches!(rejected_outcome, Outcome::Overloaded { .. }),
+        "{rejected_outcome:?}"
+    );
     set_queue_depth(&rig, 0);
     assert!(matches!(other().await, Outcome::Accepted(_)));
     assert_eq!(rig.messages().len(), 2);
@@ -263,7 +279,7 @@ async fn under_pressure_another_event_with_a_known_id_is_rejected_and_no_duplica
 
 #[tokio::test]
 async fn an_expired_claim_within_the_window_continues_under_pressure_and_an_older_one_does_not() {
-    let rig = under_pressure(0);
+    let rig = gateway_under_pressure(0);
     let claim = |key: &str| ClaimRequest {
         key: key.into(),
         token: ClaimToken::new(),
@@ -281,12 +297,18 @@ async fn an_expired_claim_within_the_window_continues_under_pressure_and_an_olde
     store.claim(&claim("t.s.young")).await.unwrap();
     rig.clock.advance(Duration::from_secs(5));
     set_queue_depth(&rig, 100);
-    assert!(matches!(rig.event("old").await, Outcome::Overloaded { .. }));
-    assert!(matches!(rig.event("young").await, Outcome::Accepted(_)));
+    assert!(matches!(
+        rig.deliver_event("old").await,
+        Outcome::Overloaded { .. }
+    ));
+    assert!(matches!(
+        rig.deliver_event("young").await,
+        Outcome::Accepted(_)
+    ));
 }
 
 #[tokio::test]
-async fn a_provider_that_takes_429_as_final_gets_503() {
+async fn a_provider_that_does_not_retry_429_gets_503() {
     let manifest = r#"{"v":1,"name":"okta","version":"1","retries_on":["5xx"]}"#;
     let manifest = Manifest::parse(manifest).unwrap();
     let response = Outcome::Overloaded {
@@ -310,29 +332,38 @@ async fn a_provider_that_takes_429_as_final_gets_503() {
 
 #[tokio::test]
 async fn while_the_store_is_unreachable_events_are_rejected_unless_the_source_forwards() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.set_store_down(true);
-    assert_eq!(rig.event("e1").await, Outcome::Unavailable);
+    assert_eq!(rig.deliver_event("e1").await, Outcome::Unavailable);
     assert!(rig.messages().is_empty());
     rig.policy.claim_outage = ClaimOutage::Forward;
-    let first = rig.event("e2").await;
+    let first = rig.deliver_event("e2").await;
     assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
     assert!(rig.flags(0), "nobody knows whether others sent it");
-    assert!(rig.metric("hookgate_unclaimed_total{tenant=\"t\",source=\"s\"} 1"));
+    assert!(rig.has_metric("hookgate_unclaimed_total{tenant=\"t\",source=\"s\"} 1"));
     // This process still recognizes the event. Once the store recovers, every instance does.
-    assert!(matches!(rig.event("e2").await, Outcome::Duplicate(_)));
+    assert!(matches!(
+        rig.deliver_event("e2").await,
+        Outcome::Duplicate(_)
+    ));
     rig.set_store_down(false);
-    let claim = rig.settled("t.s.e2").await;
+    let claim = rig.settled_claim("t.s.e2").await;
     assert_eq!(claim.generation, 0);
-    assert!(matches!(rig.event("e2").await, Outcome::Duplicate(_)));
+    assert!(matches!(
+        rig.deliver_event("e2").await,
+        Outcome::Duplicate(_)
+    ));
     assert_eq!(rig.messages().len(), 1);
-    assert!(matches!(rig.event("e3").await, Outcome::Accepted(_)));
+    assert!(matches!(
+        rig.deliver_event("e3").await,
+        Outcome::Accepted(_)
+    ));
     assert!(!rig.flags(1));
 }
 
 #[tokio::test]
 async fn while_the_store_is_unreachable_one_event_a_second_waits_for_it() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.gateway
         .backend
@@ -341,36 +372,36 @@ async fn while_the_store_is_unreachable_one_event_a_second_waits_for_it() {
     rig.set_store_down(true);
     let claims = |rig: &TestGateway<Weak>| rig.gateway.backend.claims.load(Ordering::SeqCst);
     for second in 0..3 {
-        let mut before = claims(&rig);
+        let mut claims_before = claims(&rig);
         for event in 0..5 {
-            let outcome = rig.event(&format!("{second}.{event}")).await;
+            let outcome = rig.deliver_event(&format!("{second}.{event}")).await;
             assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
-            let store_was_called = claims(&rig) > before;
+            let store_was_called = claims(&rig) > claims_before;
             assert_eq!(store_was_called, event == 0, "{second}.{event}");
-            before = claims(&rig);
+            claims_before = claims(&rig);
         }
         rig.clock.advance(Duration::from_secs(1));
     }
     rig.set_store_down(false);
     for index in 15..17 {
-        rig.event(&format!("back.{index}")).await;
+        rig.deliver_event(&format!("back.{index}")).await;
         assert!(!rig.flags(index), "it is claimed");
     }
 }
 
 #[tokio::test]
-async fn a_source_that_does_without_the_store_does_so_under_pressure_too() {
-    let mut rig = under_pressure(100);
+async fn a_source_that_bypasses_an_unreachable_claim_store_also_does_so_under_pressure() {
+    let mut rig = gateway_under_pressure(100);
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.set_store_down(true);
-    let outcome = rig.event("e1").await;
+    let outcome = rig.deliver_event("e1").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
     assert!(rig.flags(0));
 }
 
 #[tokio::test]
 async fn an_event_that_waits_to_be_settled_holds_no_body() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.set_store_down(true);
     let tracker = Arc::new(());
@@ -398,7 +429,7 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
     };
     timeout(Duration::from_secs(10), is_free).await.unwrap();
     assert!(
-        rig.metric("hookgate_running_deliveries 0"),
+        rig.has_metric("hookgate_running_deliveries 0"),
         "what waits to be settled is no event at work"
     );
     assert!(
@@ -412,19 +443,22 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
             .is_none()
     );
     rig.set_store_down(false);
-    rig.settled("t.s.e1").await;
+    rig.settled_claim("t.s.e1").await;
 }
 
 #[tokio::test]
-async fn a_throttled_send_is_tried_again_and_given_up_at_the_deadline_with_its_claim() {
-    let rig = weak();
+async fn a_throttled_send_is_retried_until_the_deadline_and_then_releases_its_claim() {
+    let rig = unreliable_gateway();
     rig.gateway.backend.throttles.store(2, Ordering::SeqCst);
-    assert!(matches!(rig.event("soon").await, Outcome::Accepted(_)));
+    assert!(matches!(
+        rig.deliver_event("soon").await,
+        Outcome::Accepted(_)
+    ));
     rig.gateway
         .backend
         .throttles
         .store(usize::MAX, Ordering::SeqCst);
-    assert_eq!(rig.event("never").await, Outcome::Unavailable);
+    assert_eq!(rig.deliver_event("never").await, Outcome::Unavailable);
     let released = || async {
         rig.gateway
             .backend
@@ -446,19 +480,22 @@ async fn a_throttled_send_is_tried_again_and_given_up_at_the_deadline_with_its_c
 
 #[tokio::test]
 async fn a_late_delivery_of_an_accepted_event_is_one_more_message_if_configured() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
-    let first = rig.event("e1").await;
-    rig.settled("t.s.e1").await;
+    let first = rig.deliver_event("e1").await;
+    rig.settled_claim("t.s.e1").await;
     rig.clock.advance(Duration::from_secs(600));
     assert!(
-        matches!(rig.event("e1").await, Outcome::Duplicate(_)),
+        matches!(rig.deliver_event("e1").await, Outcome::Duplicate(_)),
         "not late yet"
     );
     rig.clock.advance(Duration::from_millis(1));
-    let again = rig.event("e1").await;
-    assert!(matches!(again, Outcome::Accepted(_)), "{again:?}");
-    let claim = rig.settled("t.s.e1").await;
+    let repeat_outcome = rig.deliver_event("e1").await;
+    assert!(
+        matches!(repeat_outcome, Outcome::Accepted(_)),
+        "{repeat_outcome:?}"
+    );
+    let claim = rig.settled_claim("t.s.e1").await;
     assert_eq!(claim.generation, 1);
     let ids: Vec<_> = rig
         .messages()
@@ -474,13 +511,20 @@ async fn a_late_delivery_of_an_accepted_event_is_one_more_message_if_configured(
     };
     assert_eq!(id_of(0), id_of(1), "one event");
     assert!(!rig.flags(1), "somebody asked for it");
-    assert!(matches!(rig.event("e1").await, Outcome::Duplicate(_)));
-    assert_ne!(body(&first), body(&again), "each has its own first answer");
+    assert!(matches!(
+        rig.deliver_event("e1").await,
+        Outcome::Duplicate(_)
+    ));
+    assert_ne!(
+        body(&first),
+        body(&repeat_outcome),
+        "each has its own first answer"
+    );
 }
 
 #[tokio::test]
-async fn an_event_is_redelivered_from_one_database_too() {
-    let mut rig = embedded();
+async fn redelivery_also_works_with_the_atomic_backend() {
+    let mut rig = embedded_gateway();
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     rig.clock.advance(Duration::from_secs(601));
@@ -495,18 +539,18 @@ async fn an_event_is_redelivered_from_one_database_too() {
 }
 
 #[tokio::test]
-async fn one_body_under_new_ids_is_counted() {
-    let rig = weak();
+async fn a_body_repeated_under_new_ids_is_counted_as_an_unstable_id() {
+    let rig = unreliable_gateway();
     for id in ["e1", "e2", "e1"] {
-        rig.event(id).await;
+        rig.deliver_event(id).await;
     }
-    assert!(rig.metric("hookgate_unstable_ids_total{tenant=\"t\",source=\"s\"} 1"));
+    assert!(rig.has_metric("hookgate_unstable_ids_total{tenant=\"t\",source=\"s\"} 1"));
     assert_eq!(rig.messages().len(), 2);
 }
 
 #[tokio::test]
 async fn claims_outlive_the_queue_retention_where_the_policy_follows_it() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.claim_ttl_follows_queue = true;
     let days = |days: u64| days * 24 * 60 * 60;
     rig.gateway
@@ -516,23 +560,23 @@ async fn claims_outlive_the_queue_retention_where_the_policy_follows_it() {
             claims_live: Duration::from_secs(days(20)),
             ..QueueLimits::default()
         }));
-    rig.event("long").await;
-    let claim = rig.settled("t.s.long").await;
+    rig.deliver_event("long").await;
+    let claim = rig.settled_claim("t.s.long").await;
     assert_eq!(claim.expires_at, NOON / 1000 + days(20));
     rig.policy.claim_ttl_follows_queue = false;
-    rig.event("fixed").await;
-    let claim = rig.settled("t.s.fixed").await;
+    rig.deliver_event("fixed").await;
+    let claim = rig.settled_claim("t.s.fixed").await;
     assert_eq!(claim.expires_at, NOON / 1000 + days(1));
 }
 
 #[tokio::test]
 async fn a_second_clock_counts_towards_a_possible_duplicate() {
     for (skew, flagged) in [(0, false), (10, true)] {
-        let mut rig = weak();
+        let mut rig = unreliable_gateway();
         rig.reconfigure(|gateway| {
             gateway.timing.skew = Duration::from_secs(skew);
         });
-        let mine = ClaimRequest {
+        let own_claim = ClaimRequest {
             key: "t.s.e1".into(),
             token: ClaimToken::new(),
             lease: Duration::from_secs(4),
@@ -543,18 +587,27 @@ async fn a_second_clock_counts_towards_a_possible_duplicate() {
             ttl: Duration::from_secs(86_400),
             take_over: None,
         };
-        rig.gateway.backend.pair.store.claim(&mine).await.unwrap();
+        rig.gateway
+            .backend
+            .pair
+            .store
+            .claim(&own_claim)
+            .await
+            .unwrap();
         // 280 s plus the remaining lease (4 s) and the enqueue timeout (2 s) is 286 s. Twice the 10 s skew makes it 306
         // s.
         rig.clock.advance(Duration::from_secs(280));
-        assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+        assert!(matches!(
+            rig.deliver_event("e1").await,
+            Outcome::Accepted(_)
+        ));
         assert_eq!(rig.flags(0), flagged, "{skew}");
     }
 }
 
 /// Claims the event `e1` with a 4 s lease, as an owner that was configured with a different queue would have.
-async fn claimed_before(rig: &TestGateway<Weak>) {
-    let before = ClaimRequest {
+async fn insert_earlier_claim(rig: &TestGateway<Weak>) {
+    let earlier_claim = ClaimRequest {
         key: "t.s.e1".into(),
         token: ClaimToken::new(),
         lease: Duration::from_secs(4),
@@ -565,7 +618,13 @@ async fn claimed_before(rig: &TestGateway<Weak>) {
         ttl: Duration::from_secs(86_400),
         take_over: None,
     };
-    rig.gateway.backend.pair.store.claim(&before).await.unwrap();
+    rig.gateway
+        .backend
+        .pair
+        .store
+        .claim(&earlier_claim)
+        .await
+        .unwrap();
 }
 
 impl TestGateway<Weak> {
@@ -575,23 +634,26 @@ impl TestGateway<Weak> {
 }
 
 #[tokio::test]
-async fn a_new_owner_sends_to_the_recorded_queue_only_while_that_may_know_the_copy() {
+async fn a_new_owner_uses_the_recorded_queue_only_within_the_deduplication_window() {
     for (later, exists, sent_to, flagged) in [
         (5, true, &["before"][..], false),
         (5, false, &["before", "memory"], true),
         (300, true, &["memory"], true),
     ] {
-        let rig = weak();
+        let rig = unreliable_gateway();
         rig.gateway
             .backend
             .before_is_there
             .store(exists, Ordering::SeqCst);
-        claimed_before(&rig).await;
+        insert_earlier_claim(&rig).await;
         rig.clock.advance(Duration::from_secs(later));
-        assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+        assert!(matches!(
+            rig.deliver_event("e1").await,
+            Outcome::Accepted(_)
+        ));
         assert_eq!(rig.sent_to(), sent_to, "{later} s later, there: {exists}");
         assert_eq!(rig.flags(0), flagged, "{later} s later, there: {exists}");
-        let claim = rig.settled("t.s.e1").await;
+        let claim = rig.settled_claim("t.s.e1").await;
         assert_eq!(
             claim.queue,
             *sent_to.last().unwrap(),
@@ -602,18 +664,24 @@ async fn a_new_owner_sends_to_the_recorded_queue_only_while_that_may_know_the_co
 
 #[tokio::test]
 async fn a_redelivery_goes_to_the_queue_that_is_configured_now() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
     rig.gateway
         .backend
         .before_is_there
         .store(true, Ordering::SeqCst);
-    claimed_before(&rig).await;
+    insert_earlier_claim(&rig).await;
     rig.clock.advance(Duration::from_secs(5));
-    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
-    rig.settled("t.s.e1").await;
+    assert!(matches!(
+        rig.deliver_event("e1").await,
+        Outcome::Accepted(_)
+    ));
+    rig.settled_claim("t.s.e1").await;
     rig.clock.advance(Duration::from_secs(601));
-    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+    assert!(matches!(
+        rig.deliver_event("e1").await,
+        Outcome::Accepted(_)
+    ));
     assert_eq!(
         rig.sent_to(),
         ["before", "memory"],
@@ -623,25 +691,31 @@ async fn a_redelivery_goes_to_the_queue_that_is_configured_now() {
 
 #[tokio::test]
 async fn under_pressure_a_resend_is_rejected_like_a_new_event() {
-    let mut rig = under_pressure(0);
+    let mut rig = gateway_under_pressure(0);
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
-    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
-    rig.settled("t.s.e1").await;
+    assert!(matches!(
+        rig.deliver_event("e1").await,
+        Outcome::Accepted(_)
+    ));
+    rig.settled_claim("t.s.e1").await;
     set_queue_depth(&rig, 100);
-    assert!(matches!(rig.event("e1").await, Outcome::Duplicate(_)));
+    assert!(matches!(
+        rig.deliver_event("e1").await,
+        Outcome::Duplicate(_)
+    ));
     rig.clock.advance(Duration::from_secs(601));
     set_queue_depth(&rig, 100);
-    let late = rig.event("e1").await;
+    let late_outcome = rig.deliver_event("e1").await;
     assert!(
-        matches!(late, Outcome::Overloaded { .. }),
-        "200 would be a promise: {late:?}"
+        matches!(late_outcome, Outcome::Overloaded { .. }),
+        "200 would be a promise: {late_outcome:?}"
     );
     assert_eq!(rig.messages().len(), 1);
 }
 
 #[tokio::test]
 async fn the_atomic_backend_also_applies_backpressure() {
-    let mut rig = embedded();
+    let mut rig = embedded_gateway();
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     let limits = PressureLimits {
         high_water: 100,
@@ -649,7 +723,7 @@ async fn the_atomic_backend_also_applies_backpressure() {
         ..PressureLimits::default()
     };
     rig.reconfigure(|gateway| {
-        gateway.pressure.limit(limits);
+        gateway.pressure.set_limits(limits);
     });
     rig.gateway.pressure.poll(Some(Ok(QueueDepth {
         visible: 100,
@@ -666,29 +740,35 @@ async fn the_atomic_backend_also_applies_backpressure() {
 
 #[tokio::test]
 async fn a_redelivery_after_an_ambiguous_forget_is_sent_once_even_if_the_source_forwards() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
-    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
-    rig.settled("t.s.e1").await;
+    assert!(matches!(
+        rig.deliver_event("e1").await,
+        Outcome::Accepted(_)
+    ));
+    rig.settled_claim("t.s.e1").await;
     rig.clock.advance(Duration::from_secs(601));
     rig.gateway
         .backend
         .forgets_lost
         .store(true, Ordering::SeqCst);
-    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+    assert!(matches!(
+        rig.deliver_event("e1").await,
+        Outcome::Accepted(_)
+    ));
     let ids: Vec<_> = rig
         .messages()
         .iter()
         .map(|stored| stored.message.deduplication_id.clone())
         .collect();
     assert_eq!(ids, ["t.s.e1", "t.s.e1~1"]);
-    assert_eq!(rig.settled("t.s.e1").await.generation, 1);
+    assert_eq!(rig.settled_claim("t.s.e1").await.generation, 1);
 }
 
 #[tokio::test]
 async fn while_the_store_is_unreachable_no_event_is_mistaken_for_another() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.set_store_down(true);
     let deliveries = [("e1", "a"), ("e1", "b"), ("e1", "a"), ("e2", "a")];
@@ -707,8 +787,8 @@ async fn while_the_store_is_unreachable_no_event_is_mistaken_for_another() {
     );
     rig.set_store_down(false);
     // After the store recovers, it knows each event either by its id or by its id and content.
-    rig.settled("t.s.e1").await;
-    rig.settled("t.s.e2").await;
+    rig.settled_claim("t.s.e1").await;
+    rig.settled_claim("t.s.e2").await;
     for (id, body) in deliveries {
         rig.set_result(Ok(Verdict::Accept(event(id))));
         let outcome = rig.deliver(body).await;
@@ -722,17 +802,17 @@ async fn while_the_store_is_unreachable_no_event_is_mistaken_for_another() {
 
 #[tokio::test]
 async fn a_failed_settlement_stays_pending_adds_no_load_and_serves_duplicates() {
-    let rig = weak();
+    let rig = unreliable_gateway();
     rig.gateway
         .backend
         .settles_fail
         .store(true, Ordering::SeqCst);
-    let first = rig.event("e1").await;
+    let first = rig.deliver_event("e1").await;
     assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
-    let copy = rig.event("e1").await;
+    let copy = rig.deliver_event("e1").await;
     assert!(matches!(copy, Outcome::Duplicate(_)), "{copy:?}");
     assert_eq!(body(&first), body(&copy));
-    assert!(rig.metric("hookgate_running_deliveries 0"));
+    assert!(rig.has_metric("hookgate_running_deliveries 0"));
     let other = rig.deliver("another content").await;
     assert!(
         matches!(other, Outcome::Accepted(_)),
@@ -742,35 +822,38 @@ async fn a_failed_settlement_stays_pending_adds_no_load_and_serves_duplicates() 
         .backend
         .settles_fail
         .store(false, Ordering::SeqCst);
-    assert_eq!(rig.settled("t.s.e1").await.generation, 0);
+    assert_eq!(rig.settled_claim("t.s.e1").await.generation, 0);
     assert!(rig.gateway.drain(Duration::from_secs(30)).await);
 }
 
 #[tokio::test]
 async fn an_under_replicated_claim_is_settled_and_counted() {
-    let rig = weak();
+    let rig = unreliable_gateway();
     rig.gateway
         .backend
         .replicas_miss
         .store(true, Ordering::SeqCst);
-    let first = rig.event("e1").await;
+    let first = rig.deliver_event("e1").await;
     assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
-    rig.settled("t.s.e1").await;
+    rig.settled_claim("t.s.e1").await;
     assert!(rig.gateway.drain(Duration::from_secs(10)).await);
-    assert!(rig.metric("hookgate_unreplicated_total 1"), "asked once");
-    assert!(rig.metric("hookgate_unsettled_total 0"));
+    assert!(
+        rig.has_metric("hookgate_unreplicated_total 1"),
+        "asked once"
+    );
+    assert!(rig.has_metric("hookgate_unsettled_total 0"));
 }
 
 #[tokio::test]
 async fn thin_pings_need_no_claim_store_and_are_rejected_under_pressure() {
-    let mut rig = weak();
+    let mut rig = unreliable_gateway();
     rig.policy.repeat = RepeatPolicy::Deliver;
     rig.set_store_down(true);
     for _ in 0..2 {
         assert!(matches!(rig.deliver("ping").await, Outcome::Accepted(_)));
     }
     assert_eq!(rig.messages().len(), 2);
-    let mut rig = under_pressure(100);
+    let mut rig = gateway_under_pressure(100);
     rig.policy.repeat = RepeatPolicy::Deliver;
     let outcome = rig.deliver("ping").await;
     assert!(matches!(outcome, Outcome::Overloaded { .. }), "{outcome:?}");
@@ -778,7 +861,7 @@ async fn thin_pings_need_no_claim_store_and_are_rejected_under_pressure() {
 
 #[tokio::test]
 async fn a_stale_signature_is_not_rejected_permanently_while_this_clock_is_known_to_be_wrong() {
-    let rig = weak();
+    let rig = unreliable_gateway();
     let old = Event {
         signed_at: Some(NOON - 400_000),
         ..event("e1")
@@ -797,11 +880,11 @@ async fn a_stale_signature_is_not_rejected_permanently_while_this_clock_is_known
 
 #[tokio::test(start_paused = true)]
 async fn one_rejected_message_does_not_block_takeovers_of_other_events() {
-    let mut rig = scripted(&[Send::Refused]);
+    let mut rig = scripted_gateway(&[Send::Refused]);
     rig.policy.in_flight = InFlightPolicy::TakeOver;
     rig.set_result(Ok(Verdict::Accept(event("refused"))));
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
-    let elsewhere = ClaimRequest {
+    let other_owner_claim = ClaimRequest {
         key: "t.s.e1".into(),
         token: ClaimToken::new(),
         lease: Duration::from_secs(30),
@@ -816,7 +899,7 @@ async fn one_rejected_message_does_not_block_takeovers_of_other_events() {
         .backend
         .pair
         .store
-        .claim(&elsewhere)
+        .claim(&other_owner_claim)
         .await
         .unwrap();
     rig.set_result(Ok(Verdict::Accept(event("e1"))));
@@ -825,7 +908,7 @@ async fn one_rejected_message_does_not_block_takeovers_of_other_events() {
 }
 
 #[test]
-fn a_body_that_came_too_slowly_gets_503_where_408_is_final() {
+fn a_body_read_timeout_gets_503_if_the_provider_does_not_retry_408() {
     let manifest = r#"{"v":1,"name":"okta","version":"1","retries_on":["5xx"]}"#;
     let manifest = Manifest::parse(manifest).unwrap();
     assert_eq!(Outcome::TooSlow.into_response(Some(&manifest)).status, 503);

@@ -19,9 +19,11 @@ impl RevocationLists {
         list: CertificateRevocationListDer<'static>,
     ) -> Result<(), webpki::Error> {
         OwnedCertRevocationList::from_der(&list)?;
-        let issued = |der: &[u8]| parse(der).map(|list| list.last_update());
-        let time = issued(&list).ok_or(webpki::Error::BadDer)?;
-        let position = self.0.partition_point(|other| issued(other) >= Some(time));
+        let issued_at = |der: &[u8]| parse(der).map(|list| list.last_update());
+        let time = issued_at(&list).ok_or(webpki::Error::BadDer)?;
+        let position = self
+            .0
+            .partition_point(|other| issued_at(other) >= Some(time));
         self.0.insert(position, list);
         Ok(())
     }
@@ -32,7 +34,7 @@ impl RevocationLists {
     }
 
     /// Parses the lists, newest first.
-    fn parsed(&self) -> impl Iterator<Item = CertificateRevocationList<'_>> {
+    fn parsed_lists(&self) -> impl Iterator<Item = CertificateRevocationList<'_>> {
         self.0.iter().filter_map(|der| parse(der))
     }
 
@@ -48,8 +50,8 @@ impl RevocationLists {
             return Ok(());
         }
         let list = self
-            .parsed()
-            .find(|list| covers(list, certificate))
+            .parsed_lists()
+            .find(|list| has_same_issuer(list, certificate))
             .filter(|list| {
                 let signed = SignedData {
                     data: list.tbs_cert_list.as_ref(),
@@ -73,10 +75,12 @@ impl RevocationLists {
         if self.is_empty() {
             return;
         }
-        let lists: Vec<_> = self.parsed().collect();
+        let lists: Vec<_> = self.parsed_lists().collect();
         certificates.retain(|der| {
             x509::parse(der).is_none_or(|certificate| {
-                let list = lists.iter().find(|list| covers(list, &certificate));
+                let list = lists
+                    .iter()
+                    .find(|list| has_same_issuer(list, &certificate));
                 list.is_none_or(|list| !contains(list, &certificate))
             })
         });
@@ -87,7 +91,10 @@ fn parse(der: &[u8]) -> Option<CertificateRevocationList<'_>> {
     x509_parser::parse_x509_crl(der).ok().map(|(_, list)| list)
 }
 
-fn covers(list: &CertificateRevocationList<'_>, certificate: &X509Certificate<'_>) -> bool {
+fn has_same_issuer(
+    list: &CertificateRevocationList<'_>,
+    certificate: &X509Certificate<'_>,
+) -> bool {
     list.issuer().as_raw() == certificate.issuer.as_raw()
 }
 

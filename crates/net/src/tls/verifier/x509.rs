@@ -18,7 +18,7 @@ pub(super) fn unix_seconds(time: ASN1Time) -> u64 {
 }
 
 /// Returns whether `signature` is valid with `key`, a `SubjectPublicKeyInfo` in DER format.
-pub(super) fn verifies(
+pub(super) fn is_valid_signature(
     key: &[u8],
     algorithm: &dyn SignatureVerificationAlgorithm,
     message: &[u8],
@@ -48,7 +48,7 @@ impl SignedData<'_> {
                 let encoded = algorithm.signature_alg_id();
                 AlgorithmIdentifier::try_from(Any::from_tag_and_data(Tag::Sequence, &encoded))
                     .is_ok_and(|identifier| identifier == *self.algorithm)
-                    && verifies(
+                    && is_valid_signature(
                         issuer.subject_pki.raw,
                         *algorithm,
                         self.data,

@@ -83,7 +83,7 @@ fn authority(last: u64) -> CertificateParams {
 impl Chain {
     fn make(self) -> Made {
         let root = CertifiedIssuer::self_signed(authority(3), key()).unwrap();
-        let between = if self == Self::IssuerIsNoAuthority {
+        let intermediate = if self == Self::IssuerIsNoAuthority {
             params(2)
         } else {
             authority(2)
@@ -91,21 +91,21 @@ impl Chain {
         let between_key = key();
         let signed = if self == Self::RootSignsItselfAlone {
             let other = CertifiedIssuer::self_signed(authority(3), key()).unwrap();
-            between.signed_by(&between_key, &other).unwrap()
+            intermediate.signed_by(&between_key, &other).unwrap()
         } else {
-            between.signed_by(&between_key, &root).unwrap()
+            intermediate.signed_by(&between_key, &root).unwrap()
         };
-        let issuer = Issuer::new(between, between_key);
+        let issuer = Issuer::new(intermediate, between_key);
         let mut leaf = params(if self == Self::LacksPurpose { 9 } else { 1 });
         if self == Self::Expired {
             leaf.not_after = rcgen::date_time_ymd(2020, 1, 1);
         }
         let key = key();
         let leaf = leaf.signed_by(&key, &issuer).unwrap();
-        let all = [leaf.der(), signed.der(), root.der()];
+        let chain_der = [leaf.der(), signed.der(), root.der()];
         Made {
             root: data_encoding::HEXLOWER.encode(&Hash::Sha256.digest_bytes(root.der())),
-            certificates: all.map(|der| BASE64.encode(der)).to_vec(),
+            certificates: chain_der.map(|der| BASE64.encode(der)).to_vec(),
             key,
         }
     }
@@ -163,12 +163,12 @@ fn untrusted_wrong_purpose_and_broken_chains_are_rejected_with_a_reason() {
         chain.root
     );
     assert_eq!(chain.rejection_reason(&other.pins()), expected);
-    let nobody = ChainRequirements::default();
-    assert_eq!(chain.rejection_reason(&nobody), expected);
+    let no_pins = ChainRequirements::default();
+    assert_eq!(chain.rejection_reason(&no_pins), expected);
 
-    let lacks = Chain::LacksPurpose.make();
+    let without_purpose = Chain::LacksPurpose.make();
     assert_eq!(
-        lacks.rejection_reason(&lacks.pins()),
+        without_purpose.rejection_reason(&without_purpose.pins()),
         "certificate 1 of the chain lacks the extension 1.3.6.1.4.1.55555.1"
     );
     for broken in [
@@ -176,8 +176,8 @@ fn untrusted_wrong_purpose_and_broken_chains_are_rejected_with_a_reason() {
         Chain::IssuerIsNoAuthority,
         Chain::RootSignsItselfAlone,
     ] {
-        let broken = broken.make();
-        let message = broken.rejection_reason(&broken.pins());
+        let broken_chain = broken.make();
+        let message = broken_chain.rejection_reason(&broken_chain.pins());
         assert!(
             message.starts_with("the certificate chain is not trusted: "),
             "{message}"
@@ -189,13 +189,13 @@ fn untrusted_wrong_purpose_and_broken_chains_are_rejected_with_a_reason() {
         vec![chain.certificates[2].clone()],
         vec!["?".into()],
     ] {
-        let cut = Made {
+        let truncated_chain = Made {
             certificates,
             root: chain.root.clone(),
             key: key(),
         };
         assert_eq!(
-            cut.rejection_reason(&cut.pins()),
+            truncated_chain.rejection_reason(&truncated_chain.pins()),
             "the data is not an X.509 certificate"
         );
     }
@@ -204,14 +204,14 @@ fn untrusted_wrong_purpose_and_broken_chains_are_rejected_with_a_reason() {
 #[test]
 fn a_malformed_compact_signature_is_not_parsed() {
     let header = |header: &str| BASE64URL_NOPAD.encode(header.as_bytes());
-    let good = header(r#"{"alg":"ES256"}"#);
-    assert!(Jws::read(format!("{good}.e30.AA").as_bytes()).is_some());
+    let valid_header = header(r#"{"alg":"ES256"}"#);
+    assert!(Jws::read(format!("{valid_header}.e30.AA").as_bytes()).is_some());
     for token in [
         String::new(),
-        good.clone(),
-        format!("{good}.e30"),
-        format!("{good}.e30.AA.AA"),
-        format!("{good}=.e30.AA"),
+        valid_header.clone(),
+        format!("{valid_header}.e30"),
+        format!("{valid_header}.e30.AA.AA"),
+        format!("{valid_header}=.e30.AA"),
         format!("{}.e30.AA", header("{}")),
         format!(
             "{}.e30.AA",
@@ -222,6 +222,6 @@ fn a_malformed_compact_signature_is_not_parsed() {
         assert!(Jws::read(token.as_bytes()).is_none(), "{token}");
     }
     for name in ["none", "HS256", "es256", ""] {
-        assert_eq!(JwsAlgorithm::named(name), None, "{name}");
+        assert_eq!(JwsAlgorithm::from_name(name), None, "{name}");
     }
 }

@@ -55,13 +55,13 @@ pub(super) fn read(bytes: &[u8]) -> Result<(PublicAlgorithm, &[u8]), PublicKeyEr
 }
 
 fn rsa_of_spki(bytes: &[u8]) -> Option<&[u8]> {
-    let (spki, []) = take(SEQUENCE, bytes)? else {
+    let (spki, []) = parse_der_element(SEQUENCE, bytes)? else {
         return None;
     };
-    let (RSA, rest) = take(SEQUENCE, spki)? else {
+    let (RSA, rest) = parse_der_element(SEQUENCE, spki)? else {
         return None;
     };
-    match take(BIT_STRING, rest)? {
+    match parse_der_element(BIT_STRING, rest)? {
         ([0, key @ ..], []) => Some(key),
         _ => None,
     }
@@ -69,11 +69,11 @@ fn rsa_of_spki(bytes: &[u8]) -> Option<&[u8]> {
 
 /// Returns the length of the modulus in bits.
 fn rsa_bits(key: &[u8]) -> Option<usize> {
-    let (numbers, []) = take(SEQUENCE, key)? else {
+    let (numbers, []) = parse_der_element(SEQUENCE, key)? else {
         return None;
     };
-    let (modulus, rest) = take(INTEGER, numbers)?;
-    let (_exponent, []) = take(INTEGER, rest)? else {
+    let (modulus, rest) = parse_der_element(INTEGER, numbers)?;
+    let (_exponent, []) = parse_der_element(INTEGER, rest)? else {
         return None;
     };
     let zeros = modulus.iter().take_while(|byte| **byte == 0).count();
@@ -84,7 +84,7 @@ fn rsa_bits(key: &[u8]) -> Option<usize> {
 
 /// Parses the DER element at the start of `bytes`, which must have the given tag. Returns its contents and the
 /// remaining bytes.
-fn take(tag: u8, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn parse_der_element(tag: u8, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (found, rest) = bytes.split_first()?;
     let (first, rest) = rest.split_first()?;
     let (length, rest) = match first {

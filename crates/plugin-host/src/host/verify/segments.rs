@@ -9,7 +9,7 @@ use super::keys;
 use crate::crypto::{Hash, Key, MessagePart};
 use crate::delivery::Delivery;
 use crate::encoding::Encoding;
-use crate::host::{CallContext, ITEM, charge, external_url, rejection_fault, wit};
+use crate::host::{CallContext, FUEL_PER_ITEM, charge_fuel, external_url, rejection_fault, wit};
 use crate::{PluginFault, SourceSetup};
 
 /// The data that message segments are resolved from. It is held through shared handles, so that the store can be
@@ -36,23 +36,25 @@ impl SegmentInputs {
     }
 
     /// Resolves the segments of `message`. Fuel for the segments and for any digests of the body is charged first.
-    pub(in crate::host) fn parts<'a>(
+    pub(in crate::host) fn resolve_segments<'a>(
         &'a self,
         context: &mut CallContext<'_>,
         message: &'a [wit::Segment],
         secret: Option<&str>,
     ) -> wasmtime::Result<Vec<ResolvedSegment<'a>>> {
-        let digested = message
+        let body_digest_count = message
             .iter()
             .filter(|s| matches!(s, wit::Segment::BodyDigest(_)))
             .count();
-        let bytes = digested.saturating_mul(self.body.len());
-        charge(context, bytes.saturating_add(message.len() * ITEM))?;
-        let parts = message.iter().map(|segment| self.part(segment, secret));
+        let bytes = body_digest_count.saturating_mul(self.body.len());
+        charge_fuel(context, bytes.saturating_add(message.len() * FUEL_PER_ITEM))?;
+        let parts = message
+            .iter()
+            .map(|segment| self.resolve_segment(segment, secret));
         Ok(parts.collect::<Result<_, PluginFault>>()?)
     }
 
-    fn part<'a>(
+    fn resolve_segment<'a>(
         &'a self,
         segment: &'a wit::Segment,
         secret: Option<&str>,
@@ -69,12 +71,12 @@ impl SegmentInputs {
             wit::Segment::Method => bytes(self.delivery.method.as_str().as_bytes()),
             wit::Segment::Target => bytes(self.delivery.target.as_bytes()),
             wit::Segment::ExternalUrl => {
-                let none =
+                let no_url_message =
                     "the message includes the external URL, but the source has no `public_url`";
                 bytes(
                     self.url
                         .as_deref()
-                        .ok_or_else(|| rejection_fault(none.into()))?
+                        .ok_or_else(|| rejection_fault(no_url_message.into()))?
                         .as_bytes(),
                 )
             }
@@ -104,7 +106,7 @@ impl ResolvedSegment<'_> {
         }
     }
 
-    pub(super) fn piece(&self) -> MessagePart<'_> {
+    pub(super) fn as_message_part(&self) -> MessagePart<'_> {
         match self {
             Self::Bytes(bytes) => MessagePart::Bytes(bytes),
             Self::ThisKey => MessagePart::ThisKey,

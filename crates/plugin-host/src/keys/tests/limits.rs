@@ -10,16 +10,19 @@ impl DocumentFetcher for Refusing {
         let rejection = FetchError::Rejected("the host responded with 404 Not Found".into());
         let body = Bytes::from(self.0.clone());
         let max_age = None;
-        let good = url.ends_with("/good.pem");
+        let is_good_url = url.ends_with("/good.pem");
         Box::pin(async move {
-            good.then_some(FetchedDocument { body, max_age })
+            is_good_url
+                .then_some(FetchedDocument { body, max_age })
                 .ok_or(rejection)
         })
     }
 }
 
 /// Returns a cache that uses `fetch`, and its clock.
-pub(super) fn keys_by(fetch: impl DocumentFetcher + 'static) -> (Arc<KeyCache>, Arc<ManualClock>) {
+pub(super) fn cache_with_fetcher(
+    fetch: impl DocumentFetcher + 'static,
+) -> (Arc<KeyCache>, Arc<ManualClock>) {
     let clock = ManualClock::at(NOW);
     let telemetry = Arc::new(Unobserved);
     let roots = RootCertStore::empty();
@@ -33,21 +36,21 @@ fn remote_keys(source: &str, keys: &Arc<KeyCache>) -> Arc<RemoteKeys> {
         chain: false,
     };
     let approved = vec![HostPattern::new("*.provider.example").unwrap()];
-    Arc::new(of_source(source, keys, approved, spec))
+    Arc::new(remote_keys_for_source(source, keys, approved, spec))
 }
 
 #[tokio::test]
 async fn a_flood_of_bogus_urls_does_not_evict_keys_in_use() {
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
-    let (keys, clock) = keys_by(Refusing(pem));
+    let (keys, clock) = cache_with_fetcher(Refusing(pem));
     let remote = remote_keys("t", &keys);
     assert_eq!(certificate_at(&remote, "/good.pem").await, Ok(()));
     // Let the certificate expire from the cache before the flood starts.
     clock.advance(DEFAULT_TTL);
-    let lane = keys.lane("t");
-    for n in 0..2 * MAX_KEPT {
+    let lane = keys.source_cache("t");
+    for n in 0..2 * MAX_ENTRIES {
         rejection_reason(certificate_at(&remote, &format!("/{n}.pem")).await);
-        assert!(lane.slots.len() <= MAX_KEPT);
+        assert!(lane.slots.len() <= MAX_ENTRIES);
     }
     assert!(
         lane.slots
@@ -79,11 +82,11 @@ impl DocumentFetcher for Hanging {
 async fn bogus_urls_are_mostly_not_fetched_and_do_not_delay_other_sources() {
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
     let request_count = Arc::new(AtomicUsize::new(0));
-    let hanging = Hanging {
+    let hanging_fetcher = Hanging {
         pem,
         request_count: Arc::clone(&request_count),
     };
-    let (keys, _) = keys_by(hanging);
+    let (keys, _) = cache_with_fetcher(hanging_fetcher);
     let flooded = remote_keys("/a/flooded", &keys);
     let mut flood = tokio::task::JoinSet::new();
     for n in 0..1100 {
@@ -96,7 +99,7 @@ async fn bogus_urls_are_mostly_not_fetched_and_do_not_delay_other_sources() {
         assert!(matches!(found, Err(KeyLookupError::Needed(_))), "{found:?}");
     }
     assert_eq!(request_count.load(Ordering::SeqCst), MAX_CONCURRENT_FETCHES);
-    assert!(keys.lane("/a/flooded").slots.len() <= MAX_CONCURRENT_FETCHES + MAX_WAITING);
+    assert!(keys.source_cache("/a/flooded").slots.len() <= MAX_CONCURRENT_FETCHES + MAX_WAITING);
     assert!(flooded.confirm(&url("/confirm")).await.is_err());
     let other = remote_keys("/b/other", &keys);
     let found = tokio::time::timeout(Duration::from_secs(30), certificate_at(&other, "/good.pem"));
@@ -117,10 +120,11 @@ impl DocumentFetcher for Failing {
 #[tokio::test]
 async fn failures_are_cached_per_source() {
     let request_count = Arc::new(AtomicUsize::new(0));
-    let (keys, _) = keys_by(Failing(Arc::clone(&request_count)));
+    let (keys, _) = cache_with_fetcher(Failing(Arc::clone(&request_count)));
     for source in ["/a/one", "/b/two"] {
         for _ in 0..3 {
-            let reason = unavailable(certificate_at(&remote_keys(source, &keys), "/a.pem").await);
+            let reason =
+                unavailable_reason(certificate_at(&remote_keys(source, &keys), "/a.pem").await);
             assert_eq!(reason, "it is away");
         }
     }
@@ -141,25 +145,25 @@ impl DocumentFetcher for Large {
 
 #[tokio::test]
 async fn the_cache_of_a_source_has_a_byte_limit() {
-    let (keys, _) = keys_by(Large);
+    let (keys, _) = cache_with_fetcher(Large);
     let remote = remote_keys("t", &keys);
-    let mut full = 0;
+    let mut cache_full_errors = 0;
     for n in 0..10 {
-        let at = url(&format!("/{n}"));
-        let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&at, "a") else {
+        let document_url = url(&format!("/{n}"));
+        let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&document_url, "a") else {
             panic!("found before it was fetched");
         };
         remote.fetch(wanted).await;
-        match remote.key_from_set(&at, "a") {
+        match remote.key_from_set(&document_url, "a") {
             Err(KeyLookupError::Rejected(_)) => {}
-            Err(KeyLookupError::Unavailable(_)) => full += 1,
+            Err(KeyLookupError::Unavailable(_)) => cache_full_errors += 1,
             _ => panic!("the set has no keys"),
         }
     }
-    assert_eq!(full, 5, "five of 200 KiB fit");
-    let nobody = DocumentKey {
+    assert_eq!(cache_full_errors, 5, "five of 200 KiB fit");
+    let unused_key = DocumentKey {
         url: String::new(),
         kind: DocumentKind::KeySet,
     };
-    assert!(keys.lane("t").bytes_excluding(&nobody) <= MAX_CACHED_BYTES);
+    assert!(keys.source_cache("t").bytes_excluding(&unused_key) <= MAX_CACHED_BYTES);
 }

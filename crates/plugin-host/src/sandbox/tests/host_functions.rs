@@ -20,23 +20,23 @@ impl Memory {
         self.0[at]
     }
 
-    fn word(&self, at: usize) -> usize {
+    fn read_u32(&self, at: usize) -> usize {
         u32::from_le_bytes(self.0[at..at + 4].try_into().unwrap()) as usize
     }
 
-    fn long(&self) -> u64 {
+    fn read_u64(&self) -> u64 {
         u64::from_le_bytes(self.0[..8].try_into().unwrap())
     }
 
     /// Returns the bytes whose address and length are stored at offset `at`.
     fn bytes(&self, at: usize) -> &[u8] {
-        let length = self.word(at + 4);
-        let from = if length == 0 {
+        let length = self.read_u32(at + 4);
+        let start = if length == 0 {
             0
         } else {
-            self.word(at) - RESULT
+            self.read_u32(at) - RESULT
         };
-        &self.0[from..from + length]
+        &self.0[start..start + length]
     }
 
     fn text(&self, at: usize) -> &str {
@@ -49,9 +49,9 @@ impl Memory {
 
     /// Returns the offsets of the items, each of `size` bytes, if the result is a list.
     fn items(&self, size: usize) -> impl Iterator<Item = usize> {
-        let from = self.word(0);
-        let length = self.word(4);
-        (0..length).map(move |n| from - RESULT + n * size)
+        let start = self.read_u32(0);
+        let length = self.read_u32(4);
+        (0..length).map(move |n| start - RESULT + n * size)
     }
 
     fn pairs(&self) -> Vec<(&[u8], &[u8])> {
@@ -91,7 +91,7 @@ struct Probe {
 impl Probe {
     fn new() -> Self {
         Self {
-            delivery: host::no_delivery(),
+            delivery: host::empty_delivery(),
             setup: SourceSetup::default(),
         }
     }
@@ -188,7 +188,7 @@ fn method_target_and_time_are_those_of_the_request() {
         "/in/a/b/%41//x?q=%20+"
     );
     let now = probe.call_host(b"", "(i64.store (i32.const 0x7c00) (call $now))");
-    assert_eq!(now.long(), u64::MAX - 1);
+    assert_eq!(now.read_u64(), u64::MAX - 1);
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn the_external_url_is_the_public_one_with_the_rest_and_the_raw_query() {
 
 const PAIRS: &str = "b=%41+%62&&a=1&flag&=empty+name&b=second&x=%ff%zz%4&eq=a=b&%C3%A9=%2B";
 
-fn decoded() -> Vec<(&'static [u8], &'static [u8])> {
+fn decoded_pairs() -> Vec<(&'static [u8], &'static [u8])> {
     vec![
         (b"b", b"A b"),
         (b"a", b"1"),
@@ -223,10 +223,16 @@ fn decoded() -> Vec<(&'static [u8], &'static [u8])> {
 #[test]
 fn query_and_form_are_decoded_to_bytes_in_their_order() {
     let mut probe = Probe::body(PAIRS.as_bytes());
-    assert_eq!(probe.call_without_arguments("form").pairs(), decoded());
+    assert_eq!(
+        probe.call_without_arguments("form").pairs(),
+        decoded_pairs()
+    );
     assert!(probe.call_without_arguments("query").pairs().is_empty());
     probe.delivery.target = format!("/in/a/b?{PAIRS}");
-    assert_eq!(probe.call_without_arguments("query").pairs(), decoded());
+    assert_eq!(
+        probe.call_without_arguments("query").pairs(),
+        decoded_pairs()
+    );
 }
 
 #[test]
@@ -283,7 +289,7 @@ fn body_ranges_are_bounded_by_the_body_length() {
         );
     }
     let length = probe.call_host(b"", "(i64.store (i32.const 0x7c00) (call $body-length))");
-    assert_eq!(length.long(), 8);
+    assert_eq!(length.read_u64(), 8);
 }
 
 const DOCUMENT: &str =
@@ -309,15 +315,17 @@ fn json_is_looked_up_in_the_body_and_in_other_documents_alike() {
             expected,
             "{pointer}"
         );
-        let all = format!("{DOCUMENT}{pointer}");
+        let argument_bytes = format!("{DOCUMENT}{pointer}");
         let document = DOCUMENT.len();
-        let at = 0x1000 + document;
+        let pointer_address = 0x1000 + document;
         let length = pointer.len();
         let call = format!(
-            "(call $json-in (i32.const 0x1000) (i32.const {document}) (i32.const {at}) (i32.const {length}) (i32.const 0x7c00))"
+            "(call $json-in (i32.const 0x1000) (i32.const {document}) (i32.const {pointer_address}) (i32.const {length}) (i32.const 0x7c00))"
         );
         assert_eq!(
-            Probe::new().call_host(all.as_bytes(), &call).json(),
+            Probe::new()
+                .call_host(argument_bytes.as_bytes(), &call)
+                .json(),
             expected,
             "{pointer}"
         );
@@ -338,18 +346,18 @@ fn json_is_looked_up_in_the_body_and_in_other_documents_alike() {
 fn many_pointers_are_looked_up_at_once_in_the_body_and_in_other_documents() {
     // Memory layout: the addresses and lengths of the JSON pointers, then their text, then the document.
     let mut list = Vec::new();
-    let mut behind = Vec::new();
-    let at = |behind: &[u8]| 0x1000 + 8 * LOOKUPS.len() + behind.len();
+    let mut pointer_bytes = Vec::new();
+    let next_address = |behind: &[u8]| 0x1000 + 8 * LOOKUPS.len() + behind.len();
     for (pointer, _) in LOOKUPS {
-        for word in [at(&behind), pointer.len()] {
+        for word in [next_address(&pointer_bytes), pointer.len()] {
             list.extend(u32::try_from(word).unwrap().to_le_bytes());
         }
-        behind.extend(pointer.as_bytes());
+        pointer_bytes.extend(pointer.as_bytes());
     }
-    let document = at(&behind);
+    let document = next_address(&pointer_bytes);
     let length = DOCUMENT.len();
     let count = LOOKUPS.len();
-    let arguments = [list, behind, DOCUMENT.into()].concat();
+    let arguments = [list, pointer_bytes, DOCUMENT.into()].concat();
     let list = format!("(i32.const 0x1000) (i32.const {count}) (i32.const 0x7c00)");
     for call in [
         format!("(call $json-all {list})"),
@@ -387,7 +395,7 @@ impl io::Write for Log {
     }
 }
 
-fn logged(arguments: &[u8], call: &str) -> Vec<String> {
+fn logged_by_call(arguments: &[u8], call: &str) -> Vec<String> {
     logged_lines(uuid::Uuid::from_u128(1), arguments, call)
 }
 
@@ -414,7 +422,7 @@ fn a_delivery_logs_at_most_eight_lines_of_512_bytes() {
         "(call $log (i32.const 2) (i32.const 0x1000) (i32.const {}))",
         line.len()
     );
-    let lines = logged(&line, &call.repeat(10));
+    let lines = logged_by_call(&line, &call.repeat(10));
     assert_eq!(lines.len(), 8);
     for line in lines {
         assert!(line.contains(" WARN "), "{line}");
@@ -434,18 +442,18 @@ fn a_logged_line_stays_one_line() {
         "(call $log (i32.const 1) (i32.const 0x1000) (i32.const {}))",
         line.len()
     );
-    let lines = logged(line, &call);
+    let lines = logged_by_call(line, &call);
     assert_eq!(lines.len(), 1, "{lines:?}");
     let escaped = r"one\r\ntwo\u{1b}[31m\u{202e}red\0";
     assert!(lines[0].contains(escaped), "{lines:?}");
 }
 
 #[test]
-fn a_delivery_that_the_gateway_makes_itself_logs_nothing() {
+fn an_internally_generated_delivery_logs_nothing() {
     let call = "(call $log (i32.const 2) (i32.const 0x1000) (i32.const 3))";
-    assert_eq!(logged(b"one", call).len(), 1);
-    let own = logged_lines(uuid::Uuid::nil(), b"one", call);
-    assert!(own.is_empty(), "{own:?}");
+    assert_eq!(logged_by_call(b"one", call).len(), 1);
+    let internal_lines = logged_lines(uuid::Uuid::nil(), b"one", call);
+    assert!(internal_lines.is_empty(), "{internal_lines:?}");
 }
 
 /// Returns a probe with the body "the body" and a secret that has the given values.
@@ -501,7 +509,7 @@ fn a_mac_matches_under_any_active_value_and_the_value_is_named() {
 }
 
 #[test]
-fn a_secret_in_an_hmac_or_a_name_that_the_source_lacks_ends_the_delivery() {
+fn a_secret_in_an_hmac_message_or_an_unknown_secret_name_fails_the_call() {
     let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(6, &[0; 32]), VERIFY_MAC);
     assert_eq!(
         handled.unwrap_err().to_string(),
@@ -580,7 +588,7 @@ fn secrets_as_public_keys_and_signed_secrets_end_the_delivery() {
 }
 
 #[test]
-fn a_public_key_is_never_the_key_of_a_mac_which_anybody_could_make() {
+fn a_public_key_cannot_be_used_as_a_mac_key() {
     let (handled, _) = with_public_key("secret").run(&mac_arguments(0, &[0; 32]), VERIFY_MAC);
     let rejection = "the source has no secret named \"secret\"";
     assert!(handled.unwrap_err().to_string().ends_with(rejection));
@@ -632,7 +640,7 @@ fn a_token_matches_only_as_a_whole() {
         );
         let mut probe = with_keys(&[OLD, NEW]);
         assert_eq!(
-            probe.call_host(arguments.as_bytes(), &call).word(0),
+            probe.call_host(arguments.as_bytes(), &call).read_u32(0),
             matches,
             "{value}"
         );
@@ -640,7 +648,7 @@ fn a_token_matches_only_as_a_whole() {
 }
 
 #[test]
-fn a_digest_is_public_and_takes_no_secret() {
+fn a_digest_cannot_include_a_secret() {
     let call = "(call $digest (i32.const 1) (i32.const 0x1010) (i32.const 2) (i32.const 0x7c00))";
     let memory = with_keys(&[OLD]).call_host(&mac_arguments(0, &[]), call);
     assert_eq!(memory.bytes(0), crate::crypto::sha256(b"v0:the body"));

@@ -4,8 +4,8 @@ use rcgen::{
     CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 
-use super::version1::{elements, server_with, version1};
-use super::{Identity, connects, identity, psql_connects};
+use super::version1::{elements, server_with, to_version1_pem};
+use super::{Identity, can_connect, identity, psql_connects};
 
 /// Returns a list in PEM format that is valid between two years.
 fn list(issuer: &Identity, (from, until): (i32, i32), revoked: &[&Identity]) -> String {
@@ -30,11 +30,11 @@ fn list(issuer: &Identity, (from, until): (i32, i32), revoked: &[&Identity]) -> 
 }
 
 #[tokio::test]
-async fn a_certificate_needs_a_current_list_of_its_issuer_that_does_not_revoke_it() {
+async fn a_certificate_needs_a_current_crl_from_its_issuer_that_does_not_revoke_it() {
     let authority = identity("ca", &[], None);
-    let namesake = identity("ca", &[], None);
+    let same_name_ca = identity("ca", &[], None);
     let leaf = identity("db", &[], Some(&authority));
-    let other = identity("other", &[], None);
+    let other_identity = identity("other", &[], None);
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     for name in ["clean", "updated"] {
@@ -42,12 +42,15 @@ async fn a_certificate_needs_a_current_list_of_its_issuer_that_does_not_revoke_i
     }
     for (name, text) in [
         ("root.pem", authority.pem()),
-        ("clean.crl", list(&authority, (2020, 3000), &[&other])),
+        (
+            "clean.crl",
+            list(&authority, (2020, 3000), &[&other_identity]),
+        ),
         ("revoked.crl", list(&authority, (2020, 3000), &[&leaf])),
         ("root.crl", list(&authority, (2020, 3000), &[&authority])),
         ("expired.crl", list(&authority, (2020, 2021), &[])),
-        ("namesake.crl", list(&namesake, (2020, 3000), &[])),
-        ("other.crl", list(&other, (2020, 3000), &[])),
+        ("namesake.crl", list(&same_name_ca, (2020, 3000), &[])),
+        ("other.crl", list(&other_identity, (2020, 3000), &[])),
         ("clean/0123abcd.r0", list(&authority, (2020, 3000), &[])),
         ("updated/0123abcd.r0", list(&authority, (2020, 3000), &[])),
         (
@@ -57,7 +60,7 @@ async fn a_certificate_needs_a_current_list_of_its_issuer_that_does_not_revoke_i
     ] {
         std::fs::write(directory.join(name), text).unwrap();
     }
-    for certificate in [leaf.pem(), version1(&leaf, &authority)] {
+    for certificate in [leaf.pem(), to_version1_pem(&leaf, &authority)] {
         let server = server_with(&certificate, leaf.key(), "");
         let base = server.url("postgres") + "?sslmode=verify-ca&sslrootcert=root.pem";
         for name in ["clean", "revoked", "root", "expired", "namesake", "other"] {
@@ -65,12 +68,12 @@ async fn a_certificate_needs_a_current_list_of_its_issuer_that_does_not_revoke_i
             let expected = name == "clean";
             let by_psql = psql_connects(&url, directory).await;
             assert_eq!(
-                (by_psql, connects(&url, directory).await),
+                (by_psql, can_connect(&url, directory).await),
                 (expected, expected),
                 "{url}"
             );
         }
-        assert!(connects(&format!("{base}&sslcrldir=clean"), directory).await);
-        assert!(!connects(&format!("{base}&sslcrldir=updated"), directory).await);
+        assert!(can_connect(&format!("{base}&sslcrldir=clean"), directory).await);
+        assert!(!can_connect(&format!("{base}&sslcrldir=updated"), directory).await);
     }
 }

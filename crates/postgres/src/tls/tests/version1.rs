@@ -9,7 +9,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{Identity, connects, identity, psql_connects, server};
+use super::{Identity, can_connect, identity, psql_connects, server};
 use crate::DatabaseSettings;
 
 /// Returns the length of the header and of the content of the first DER element.
@@ -45,7 +45,7 @@ fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
 }
 
 /// Returns `certificate` without its version and extensions, signed by `signer`, in PEM format.
-pub(super) fn version1(certificate: &Identity, signer: &Identity) -> String {
+pub(super) fn to_version1_pem(certificate: &Identity, signer: &Identity) -> String {
     let outer = elements(certificate.der());
     let data = encode(0x30, &elements(outer[0])[1..7].concat());
     let mut signature = signer.key().sign(&data).unwrap();
@@ -74,11 +74,11 @@ pub(super) fn server_with(certificate: &str, key: &KeyPair, settings: &str) -> P
 #[tokio::test]
 async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
     let authority = identity("ca", &[], None);
-    let namesake = identity("ca", &[], None);
+    let same_name_ca = identity("ca", &[], None);
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     std::fs::write(directory.join("root.pem"), authority.pem()).unwrap();
-    std::fs::write(directory.join("namesake.pem"), namesake.pem()).unwrap();
+    std::fs::write(directory.join("namesake.pem"), same_name_ca.pem()).unwrap();
     let valid = |from, until| {
         let mut params = CertificateParams::default();
         params.not_before = date_time_ymd(from, 1, 1);
@@ -91,7 +91,7 @@ async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
         (valid(2000, 2001), false, false),
         (valid(3000, 3001), false, false),
     ] {
-        let server = server_with(&version1(&leaf, &authority), leaf.key(), "");
+        let server = server_with(&to_version1_pem(&leaf, &authority), leaf.key(), "");
         let base = server.url("postgres").replace("127.0.0.1", "localhost");
         for (query, expected) in [
             ("sslmode=require", true),
@@ -104,7 +104,7 @@ async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
             let url = format!("{base}?{query}");
             let by_psql = psql_connects(&url, directory).await;
             assert_eq!(
-                (by_psql, connects(&url, directory).await),
+                (by_psql, can_connect(&url, directory).await),
                 (expected, expected),
                 "{url}"
             );
@@ -115,14 +115,14 @@ async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
 #[tokio::test]
 async fn a_server_without_the_key_of_its_version_1_certificate_is_rejected() {
     let owner = identity("db", &[], None);
-    let other = identity("db", &[], None);
-    let chain = pem::certificates(version1(&owner, &owner).as_bytes()).unwrap();
+    let other_identity = identity("db", &[], None);
+    let chain = pem::certificates(to_version1_pem(&owner, &owner).as_bytes()).unwrap();
     let settings = DatabaseSettings::from_url("postgres://localhost/a?sslmode=require").unwrap();
     for (version, signer, expected) in [
         (&TLS12, &owner, true),
-        (&TLS12, &other, false),
+        (&TLS12, &other_identity, false),
         (&TLS13, &owner, true),
-        (&TLS13, &other, false),
+        (&TLS13, &other_identity, false),
     ] {
         let key = pem::private_key(signer.key().serialize_pem().as_bytes()).unwrap();
         let key = provider().key_provider.load_private_key(key).unwrap();
@@ -158,12 +158,16 @@ async fn a_version_1_client_certificate_logs_in_only_with_its_own_key() {
     let client = identity("postgres", &[], Some(&authority));
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
-    std::fs::write(directory.join("a.crt"), version1(&client, &authority)).unwrap();
+    std::fs::write(
+        directory.join("a.crt"),
+        to_version1_pem(&client, &authority),
+    )
+    .unwrap();
     std::fs::write(directory.join("a.key"), client.key().serialize_pem()).unwrap();
     std::fs::write(directory.join("b.key"), authority.key().serialize_pem()).unwrap();
     let url = server.url("postgres") + "?sslmode=require";
-    assert!(!connects(&url, directory).await);
-    assert!(connects(&format!("{url}&sslcert=a.crt&sslkey=a.key"), directory).await);
+    assert!(!can_connect(&url, directory).await);
+    assert!(can_connect(&format!("{url}&sslcert=a.crt&sslkey=a.key"), directory).await);
     let mismatched = DatabaseSettings::from_url_relative_to(
         &format!("{url}&sslcert=a.crt&sslkey=b.key"),
         directory,

@@ -30,11 +30,11 @@ const MAX_PREVIEW_BODY: usize = 64 << 10;
 const NO_PARKING: &str = "this gateway cannot reach the workers' parking store\n\
     hint: set `parking.table` or `parking.database` and restart it, or use the `hookgate` commands on a worker's machine";
 
-const UNTESTABLE: &str = "this is not an HTTP destination, or it is in the file and this gateway runs no worker\n\
+const UNTESTABLE_MESSAGE: &str = "this is not an HTTP destination, or it is in the file and this gateway runs no worker\n\
     hint: use `hookgate destinations test` or `hookgate check`";
 
 #[expect(clippy::needless_pass_by_value, reason = "the argument of `map_err`")]
-fn failed(error: ParkingError) -> DeliveryError {
+fn to_delivery_error(error: ParkingError) -> DeliveryError {
     DeliveryError::Store(error.to_string())
 }
 
@@ -51,7 +51,7 @@ fn assumed_remains(error: ParkingError, has_worker: bool) -> Result<ParkingRemai
     } else if is_denied && !has_worker {
         Ok(ParkingRemains::OfAnyTenant)
     } else {
-        Err(failed(error))
+        Err(to_delivery_error(error))
     }
 }
 
@@ -94,7 +94,7 @@ fn test_result(result: SampleResult) -> TestResult {
 impl DeliveryHost for TenantHost {
     async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
         let parking = self.parking()?;
-        let stored = parking.destination(name).await.map_err(failed)?;
+        let stored = parking.destination(name).await.map_err(to_delivery_error)?;
         let mut status = destination_status(&stored);
         if stored.events > 0 && !status.paused {
             let store = parking.store();
@@ -103,11 +103,11 @@ impl DeliveryHost for TenantHost {
         Ok(status)
     }
 
-    async fn waits(&self, event: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError> {
+    async fn wait_reasons(&self, event: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError> {
         let store = self.parking()?.store();
-        waiting::waits(&*store, event, wall_ms())
+        waiting::wait_reasons(&*store, event, wall_ms())
             .await
-            .map_err(failed)
+            .map_err(to_delivery_error)
     }
 
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
@@ -115,7 +115,7 @@ impl DeliveryHost for TenantHost {
             .parking()?
             .destinations()
             .await
-            .map_err(failed)?
+            .map_err(to_delivery_error)?
             .into_iter();
         Ok(stored
             .map(|(name, stored)| (name, destination_status(&stored)))
@@ -126,7 +126,7 @@ impl DeliveryHost for TenantHost {
         self.parking()?
             .tenant_backlogs(tenant)
             .await
-            .map_err(failed)
+            .map_err(to_delivery_error)
     }
 
     fn destinations_losing_routes(
@@ -157,7 +157,7 @@ impl DeliveryHost for TenantHost {
             return Usage::default();
         };
         let limits = api.tenant_limits(&serde_json::from_value(limits).unwrap_or_default());
-        crate::usage::of_tenant(&gateway.pressure.storage, tenant, &limits)
+        crate::usage::tenant_usage(&gateway.pressure.storage, tenant, &limits)
     }
 
     async fn is_backlog_off(&self) -> bool {
@@ -186,14 +186,14 @@ impl DeliveryHost for TenantHost {
             Some(worker) => worker.set_paused(name, is_paused).await,
             None => self.parking()?.set_paused(name, is_paused).await,
         }
-        .map_err(failed)
+        .map_err(to_delivery_error)
     }
 
     async fn pause_as_admin(&self, name: &str) -> Result<(), DeliveryError> {
         self.parking()?
             .pause_as_operator(name)
             .await
-            .map_err(failed)?;
+            .map_err(to_delivery_error)?;
         self.set_paused(name, true).await
     }
 
@@ -260,7 +260,7 @@ impl DeliveryHost for TenantHost {
         };
         result
             .map(test_result)
-            .ok_or(DeliveryError::Unsupported(UNTESTABLE))
+            .ok_or(DeliveryError::Unsupported(UNTESTABLE_MESSAGE))
     }
 
     async fn preview(&self, input: PreviewInput) -> Result<EventPreview, String> {
@@ -270,29 +270,36 @@ impl DeliveryHost for TenantHost {
         } else {
             Audience::Api
         };
-        let built = tokio::task::spawn_blocking(move || {
+        let build_task = tokio::task::spawn_blocking(move || {
             let loaded = &context.active.loaded;
             (
                 loaded.previewer(&input.tenant, input.config.as_ref(), audience),
                 input,
             )
         });
-        let (previewer, input) = built
+        let (previewer, input) = build_task
             .await
             .map_err(|_| "the preview was interrupted".to_owned())?;
         let preview = previewer.run(&input.message, None).await?;
         Ok(describe(preview, input.config.as_ref(), MAX_PREVIEW_BODY))
     }
 
-    async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
+    async fn run_parked_request(
+        &self,
+        request: ParkedRequest,
+    ) -> Result<ParkedPage, DeliveryError> {
         let history = self.recorder().unwrap_or_default();
         super::parked::run(&self.parking()?, request, history)
             .await
-            .map_err(failed)
+            .map_err(to_delivery_error)
     }
 
     async fn parked_audit(&self, limit: usize) -> Result<Vec<serde_json::Value>, DeliveryError> {
-        let records = self.parking()?.audit(limit).await.map_err(failed)?;
+        let records = self
+            .parking()?
+            .audit(limit)
+            .await
+            .map_err(to_delivery_error)?;
         Ok(records
             .iter()
             .map(|record| serde_json::json!(record))
@@ -307,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_denial_is_an_outage_only_for_a_process_with_a_worker() {
+    fn a_parking_store_access_denial_is_an_outage_only_for_a_process_with_a_worker() {
         let table = |reason: &str| ParkingError::Table {
             table: "parked".into(),
             reason: reason.into(),
@@ -320,8 +327,8 @@ mod tests {
             ]
         };
         for denial in denials() {
-            let assumed = assumed_remains(denial, false);
-            assert!(matches!(assumed, Ok(ParkingRemains::OfAnyTenant)));
+            let assumed_result = assumed_remains(denial, false);
+            assert!(matches!(assumed_result, Ok(ParkingRemains::OfAnyTenant)));
         }
         for denial in denials() {
             assert!(assumed_remains(denial, true).is_err());

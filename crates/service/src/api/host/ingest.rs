@@ -33,11 +33,11 @@ fn plugin_of(
     let uploaded = (!is_in_file).then(|| plugins.uploads.provider(name, &*plugins.context));
     match uploaded.flatten() {
         Some(uploaded) => uploaded.ok(),
-        None => plugins.context.installed(name),
+        None => plugins.context.installed_plugin(name),
     }
 }
 
-fn unsigned(error: &SampleError) -> TestEventError {
+fn signing_error(error: &SampleError) -> TestEventError {
     // The error's own hint is for the command line.
     let text = error.to_string();
     let cause = text.lines().next().unwrap_or_default();
@@ -90,8 +90,8 @@ impl IngestHost for TenantHost {
                 headers: event.headers,
                 body: event.body.map(Into::into),
             };
-            let (request, setup) =
-                sign_test_event(&plugin, &ready.setup, values).map_err(|error| unsigned(&error))?;
+            let (request, setup) = sign_test_event(&plugin, &ready.setup, values)
+                .map_err(|error| signing_error(&error))?;
             Ok((
                 request.shown_target(),
                 to_delivery(request, &path, now_ms),
@@ -142,8 +142,9 @@ impl IngestHost for TenantHost {
         let Some(gateway) = self.gateway.upgrade() else {
             return Vec::new();
         };
-        let all = gateway.silent_sources.load();
-        all.iter()
+        let all_sources = gateway.silent_sources.load();
+        all_sources
+            .iter()
             .filter(|source| tenant.is_none_or(|only| source.tenant.as_str() == only))
             .map(|source| SilentSource {
                 tenant: source.tenant.to_string(),
@@ -154,7 +155,7 @@ impl IngestHost for TenantHost {
     }
 
     fn claim_key(&self, event: &str) -> Option<String> {
-        claims::key_of(event)
+        claims::parse_claim_key(event)
     }
 
     async fn claim(&self, key: &str, forgets: bool) -> Result<EventClaim, String> {

@@ -48,10 +48,10 @@ fn skipped_item(part: &SkippedPart) -> Option<SkippedItem> {
 }
 
 fn parked_key(row: Row, skipped: &[SkippedPart], has_records: bool) -> ParkedKey {
-    let own = skipped.iter().filter(|part| part.key == row.key);
-    let skipped_items = own.clone().filter_map(skipped_item).collect();
-    let whole = own.filter(|part| part.item.is_none());
-    let skipped_whole_at = whole
+    let skipped_for_key = skipped.iter().filter(|part| part.key == row.key);
+    let skipped_items = skipped_for_key.clone().filter_map(skipped_item).collect();
+    let skipped_whole_events = skipped_for_key.filter(|part| part.item.is_none());
+    let skipped_whole_at = skipped_whole_events
         .map(|part| part.destination.clone().unwrap_or_default())
         .collect();
     let mut events: Vec<_> = row

@@ -22,7 +22,7 @@ impl InstalledPlugins for TenantContext {
         self.active.registry.file(name).is_some()
     }
 
-    fn installed(&self, name: &str) -> Option<Arc<WasmPlugin>> {
+    fn installed_plugin(&self, name: &str) -> Option<Arc<WasmPlugin>> {
         let plugins = &mut *self.plugins();
         if plugins.get(name).is_none() && shipped::find(name).is_some() {
             compile(|| plugins.load_shipped(&self.sandbox, self.pins(), name));
@@ -72,7 +72,7 @@ impl PluginCatalog for TenantPlugins {
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
         Some(match self.uploads.provider(name, &*self.context) {
             Some(uploaded) => uploaded.ok()?,
-            None => self.context.installed(name)?,
+            None => self.context.installed_plugin(name)?,
         })
     }
 
@@ -92,7 +92,7 @@ impl PluginCatalog for TenantPlugins {
             );
         }
         let plugins = self.context.plugins();
-        match plugins.withheld(name) {
+        match plugins.unavailable_reason(name) {
             Some(_) => plugins.missing_plugin_problem(name, path),
             None => self
                 .context
@@ -152,7 +152,7 @@ impl PluginHost for TenantHost {
             .as_ref()
             .and_then(|upload| upload.base())
             .map(str::to_owned);
-        let uploads = Arc::new(uploads.with(name, upload));
+        let uploads = Arc::new(uploads.with_upload(name, upload));
         let plugin = uploads.provider(name, &*context).transpose();
         let plugin = plugin.map_err(|error| error.to_string())?;
         let plugins = TenantPlugins { context, uploads };
@@ -180,7 +180,7 @@ impl PluginHost for TenantHost {
             .map(|content| self.read_upload(name, content))
             .transpose()?;
         self.uploads
-            .store(Arc::new(self.uploads.load().with(name, upload)));
+            .store(Arc::new(self.uploads.load().with_upload(name, upload)));
         Ok(())
     }
 }

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 /// Masks the query and the headers of a message's request. A message without credentials stays exactly as it is.
 pub fn mask(message: &mut Message) {
-    let kept = KeptNames::of(message);
-    let is_hidden = |name: &str| is_credential_name(name) || kept.is_signature(name);
+    let kept_names = KeptNames::of(message);
+    let is_hidden = |name: &str| is_credential_name(name) || kept_names.is_signature(name);
     let mut attributes = message.attributes.iter_mut();
     let Some((_, text)) = attributes.find(|(name, _)| *name == attribute::HOOKGATE) else {
         return;
@@ -59,8 +59,8 @@ mod tests {
         assert_eq!(context.header("x-proof"), Some("***"));
 
         let original = sample("a", "e2", 2).whole();
-        let mut shown = original.clone();
-        mask(&mut shown);
-        assert_eq!(shown, original);
+        let mut masked_message = original.clone();
+        mask(&mut masked_message);
+        assert_eq!(masked_message, original);
     }
 }

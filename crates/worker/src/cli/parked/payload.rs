@@ -4,24 +4,24 @@ use hookgate_net::body::display::{hex_lines, json_tokens};
 use serde::de::IgnoredAny;
 
 /// The number of bytes shown of a payload that is not UTF-8.
-const BYTES: usize = 256;
+const MAX_SHOWN_BYTES: usize = 256;
 
 /// Returns a description of the payload's format, and the formatted text. Control characters are not escaped.
 pub fn readable(body: &[u8]) -> (&'static str, String) {
     match str::from_utf8(body) {
         Ok(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => {
-            ("JSON, indented here", indented(text))
+            ("JSON, indented here", indent_json(text))
         }
         Ok(text) => ("text", text.to_owned()),
-        Err(_) if body.len() <= BYTES => ("not UTF-8", hex_lines(body).collect()),
+        Err(_) if body.len() <= MAX_SHOWN_BYTES => ("not UTF-8", hex_lines(body).collect()),
         Err(_) => (
             "not UTF-8; truncated here, --json prints all of it",
-            hex_lines(&body[..BYTES]).collect(),
+            hex_lines(&body[..MAX_SHOWN_BYTES]).collect(),
         ),
     }
 }
 
-fn indented(json: &str) -> String {
+fn indent_json(json: &str) -> String {
     json_tokens(json.as_bytes())
         .flat_map(|(whitespace, token)| [whitespace.as_str(), &json[token]])
         .collect()

@@ -13,9 +13,9 @@ use hookgate_payloads::{KEPT_ATTRIBUTE, KEPT_PREFIX};
 use serde::Serialize;
 
 use super::payload;
-use crate::cli::{CommandError, failed};
+use crate::cli::{CommandError, command_failure};
 
-const TITLES: [&str; 8] = [
+const COLUMN_TITLES: [&str; 8] = [
     "KEY",
     "STATE",
     "EVENTS",
@@ -27,27 +27,27 @@ const TITLES: [&str; 8] = [
 ];
 
 /// The maximum width to which a column is padded, so that one long cell does not widen every row.
-const COLUMN: usize = 48;
+const MAX_COLUMN_WIDTH: usize = 48;
 
 /// The maximum number of characters of an error in a table. `show` prints the full error.
-const ERROR: usize = 200;
+const MAX_ERROR_CHARS: usize = 200;
 
 /// The latest Unix time that RFC 3339 can represent.
 const LAST_SECOND: u64 = 253_402_300_799;
 
 /// Prints through a buffer. A broken pipe, for example from `head`, is not an error.
-pub(super) fn buffered(
+pub(super) fn print_buffered(
     out: &mut dyn Write,
     print: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> Result<(), CommandError> {
     let mut out = BufWriter::new(out);
     match print(&mut out).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(failed(error)),
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(command_failure(error)),
         _ => Ok(()),
     }
 }
 
-pub(super) fn json(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn print_json(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", lines(&serde_json::to_string_pretty(value)?))
 }
 
@@ -55,17 +55,17 @@ pub(super) fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-fn time(ms: u64) -> String {
-    let at = UNIX_EPOCH + Duration::from_secs((ms / 1000).min(LAST_SECOND));
-    humantime::format_rfc3339_seconds(at).to_string()
+fn format_time(ms: u64) -> String {
+    let system_time = UNIX_EPOCH + Duration::from_secs((ms / 1000).min(LAST_SECOND));
+    humantime::format_rfc3339_seconds(system_time).to_string()
 }
 
 /// Quotes a key for a command that is pasted into a shell.
-fn quoted(key: &str) -> String {
+fn shell_quote(key: &str) -> String {
     format!("'{}'", line(key).replace('\'', r"'\''"))
 }
 
-fn skipped_part(part: &SkippedPart, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
+fn print_skipped_part(part: &SkippedPart, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
     let verb = if is_dry_run { "would skip" } else { "skipped" };
     let event = format!(
         "event {} of {} at {}",
@@ -101,11 +101,11 @@ pub(super) fn report(
         CommandKind::Show => report
             .keys
             .iter()
-            .try_for_each(|row| key(row, command, out))?,
-        _ => table(&report.keys, out)?,
+            .try_for_each(|row| print_key(row, command, out))?,
+        _ => print_table(&report.keys, out)?,
     }
     for part in skipped {
-        skipped_part(part, command.dry_run, out)?;
+        print_skipped_part(part, command.dry_run, out)?;
     }
     let keys = report.keys.len() as u64;
     write!(out, "{}", count(keys, "key"))?;
@@ -124,16 +124,16 @@ pub(super) fn report(
         write!(out, "; dry run: {} would {verb}", count(events, "event"))?;
     }
     if let Some(next) = &report.next {
-        write!(out, "; the next page: --after {}", quoted(next))?;
+        write!(out, "; the next page: --after {}", shell_quote(next))?;
     }
     writeln!(out)
 }
 
 /// Prints one line per key. Column headings are printed only to a terminal, because scripts treat every line as a key.
-pub(super) fn table(keys: &[Row], out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn print_table(keys: &[Row], out: &mut dyn Write) -> io::Result<()> {
     let cells = |row: &Row| {
         let error = row.error.as_deref().unwrap_or("-");
-        let error = match error.char_indices().nth(ERROR) {
+        let error = match error.char_indices().nth(MAX_ERROR_CHARS) {
             Some((end, _)) => &format!("{}…", &error[..end]),
             None => error,
         };
@@ -150,11 +150,11 @@ pub(super) fn table(keys: &[Row], out: &mut dyn Write) -> io::Result<()> {
         ]
         .map(line)
     };
-    let titles = (io::stdout().is_terminal() && !keys.is_empty()).then(|| TITLES.map(line));
+    let titles = (io::stdout().is_terminal() && !keys.is_empty()).then(|| COLUMN_TITLES.map(line));
     let rows: Vec<_> = titles.into_iter().chain(keys.iter().map(cells)).collect();
-    let widths: [usize; TITLES.len()] = std::array::from_fn(|column| {
-        let widest = rows.iter().map(|row| row[column].chars().count()).max();
-        widest.unwrap_or(0).min(COLUMN)
+    let widths: [usize; COLUMN_TITLES.len()] = std::array::from_fn(|column| {
+        let max_width = rows.iter().map(|row| row[column].chars().count()).max();
+        max_width.unwrap_or(0).min(MAX_COLUMN_WIDTH)
     });
     for [cells @ .., error] in rows {
         for (cell, width) in cells.iter().zip(widths) {
@@ -165,17 +165,17 @@ pub(super) fn table(keys: &[Row], out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-fn key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()> {
+fn print_key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()> {
     let name = line(&row.key);
     let state = row.state.name();
     let events = count(row.events, "event");
     writeln!(
         out,
         "key {name}  {state}  {events}  since {}\n",
-        time(row.since)
+        format_time(row.since)
     )?;
     for parked in &row.all {
-        event(parked, out)?;
+        print_event(parked, out)?;
     }
     let omitted = row.events.saturating_sub(row.all.len() as u64);
     if omitted > 0 && command.id.is_none() {
@@ -190,7 +190,7 @@ fn key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()> {
 
 /// Prints a field name and its values, one per line. Every value is indented so that it cannot be mistaken for another
 /// field.
-fn field(
+fn print_field(
     out: &mut dyn Write,
     mut name: &str,
     values: impl IntoIterator<Item = impl AsRef<str>>,
@@ -206,33 +206,33 @@ fn field(
     Ok(())
 }
 
-fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
+fn print_event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
     let event = &parked.event;
     writeln!(out, "event {}", line(event.id()))?;
-    field(out, "source", [event.source()])?;
-    field(out, "type", [event.kind()])?;
-    field(out, "received", event.received_at().map(time))?;
-    field(out, "effect", [&event.effect])?;
-    field(out, "done at", &parked.done)?;
+    print_field(out, "source", [event.source()])?;
+    print_field(out, "type", [event.kind()])?;
+    print_field(out, "received", event.received_at().map(format_time))?;
+    print_field(out, "effect", [&event.effect])?;
+    print_field(out, "done at", &parked.done)?;
     if let Some(failed) = &parked.failed {
-        field(out, "failed at", failed.destination.lines())?;
-        field(out, "error", failed.error.lines())?;
-        let first = time(failed.first_at);
-        let last = time(failed.last_at);
-        field(
+        print_field(out, "failed at", failed.destination.lines())?;
+        print_field(out, "error", failed.error.lines())?;
+        let first = format_time(failed.first_at);
+        let last = format_time(failed.last_at);
+        print_field(
             out,
             "attempts",
             [format!("{}, first {first}, last {last}", failed.attempts)],
         )?;
     } else {
-        field(out, "attempts", ["0, not attempted yet"])?;
+        print_field(out, "attempts", ["0, not attempted yet"])?;
     }
     let message = event.whole();
     let pair = |name: &str, value: &str| format!("{name}: {value}");
     let body = if let Ok(received) = Received::read_unresolved(&message) {
-        field(out, "flags", &received.context.flags)?;
-        field(out, "content type", received.content_type)?;
-        field(
+        print_field(out, "flags", &received.context.flags)?;
+        print_field(out, "content type", received.content_type)?;
+        print_field(
             out,
             "headers",
             received
@@ -243,7 +243,7 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
         )?;
         received.body
     } else {
-        field(
+        print_field(
             out,
             "attributes",
             message
@@ -254,13 +254,13 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
         event.body.as_bytes().into()
     };
     if let Some(object) = message.object() {
-        let kept = message
+        let kept_key = message
             .attribute(KEPT_ATTRIBUTE)
             .map(|name| format!("{KEPT_PREFIX}{name}"));
-        let key = kept
+        let key = kept_key
             .or(message.object_location().map(|location| location.key))
             .unwrap_or_default();
-        return field(
+        return print_field(
             out,
             "payload",
             [format!(
@@ -270,7 +270,7 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
         );
     }
     let (form, text) = payload::readable(&body);
-    field(
+    print_field(
         out,
         "payload",
         [format!("{}, {form}", count(body.len() as u64, "byte"))],
@@ -281,18 +281,23 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out)
 }
 
-pub(super) fn audit(records: &[Audit], limit: usize, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn print_audit(records: &[Audit], limit: usize, out: &mut dyn Write) -> io::Result<()> {
     for record in records {
         let kind = format!("{:?}", record.what).to_lowercase();
-        writeln!(out, "{}  {kind} by {}", time(record.at), line(&record.who))?;
-        field(out, "reason", record.reason.lines())?;
-        field(
+        writeln!(
+            out,
+            "{}  {kind} by {}",
+            format_time(record.at),
+            line(&record.who)
+        )?;
+        print_field(out, "reason", record.reason.lines())?;
+        print_field(
             out,
             "rate",
             (record.rate > 0).then(|| record.rate.to_string()),
         )?;
-        field(out, "keys", &record.keys)?;
-        field(out, "removed", &record.removed)?;
+        print_field(out, "keys", &record.keys)?;
+        print_field(out, "removed", &record.removed)?;
     }
     let suffix = if records.len() == limit {
         "; raise --limit to see older records"

@@ -14,10 +14,10 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, count};
-use super::store::{PROGRESS, ParkingAccess};
+use super::store::{PROGRESS_INTERVAL, ParkingAccess};
 use super::{ChangeArgs, RetryArgs};
 use crate::cli::source::WorkerLocator;
-use crate::cli::{CommandError, failed, runtime};
+use crate::cli::{CommandError, command_failure, runtime};
 
 /// The interval for polling the keys that are being retried.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -84,7 +84,7 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
     let replayed = runtime()?.block_on(async {
         let store = ParkingAccess::open(&common.config, command.changes()).await?;
         if command.changes() && store.is_stopped_worker() {
-            return Err(failed(NO_WORKER));
+            return Err(command_failure(NO_WORKER));
         }
         let destination = selection.resolve(&mut command, &store, err).await?;
         let selected = (&command, destination.as_deref());
@@ -100,25 +100,25 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
         Ok(ReplayReport { report, failed })
     })?;
     let keys = replayed.report.keys.len() as u64;
-    let failed_again = replayed.failed.len() as u64;
-    print::buffered(out, |out| match (common.json, replayed.report.changed) {
-        (true, _) => print::json(&replayed, out),
+    let failed_count = replayed.failed.len() as u64;
+    print::print_buffered(out, |out| match (common.json, replayed.report.changed) {
+        (true, _) => print::print_json(&replayed, out),
         (false, false) => print::report(&command, &replayed.report, &[], out),
         (false, true) => {
-            print::table(&replayed.failed, out)?;
+            print::print_table(&replayed.failed, out)?;
             writeln!(
                 out,
                 "{} of {} unparked",
-                keys - failed_again,
+                keys - failed_count,
                 count(keys, "key")
             )
         }
     })?;
-    match failed_again {
+    match failed_count {
         0 => Ok(()),
-        _ => Err(failed(format!(
+        _ => Err(command_failure(format!(
             "{} parked again\nhint: `{} parked show` prints the errors",
-            count(failed_again, "key"),
+            count(failed_count, "key"),
             program::name()
         ))),
     }
@@ -137,14 +137,14 @@ async fn watch(
         .iter()
         .map(|row| (row.key.clone(), row.events))
         .collect();
-    let amount = |remaining: &BTreeMap<String, u64>| {
+    let format_amount = |remaining: &BTreeMap<String, u64>| {
         format!(
             "{} of {}",
             count(remaining.values().sum(), "event"),
             count(remaining.len() as u64, "key")
         )
     };
-    let mut reported = amount(&remaining);
+    let mut reported = format_amount(&remaining);
     let mut reported_at = Instant::now();
     let mut moved_at = Instant::now();
     let _ = writeln!(err, "{verb} {reported}");
@@ -171,14 +171,14 @@ async fn watch(
             })?;
         // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.report.next.clone();
-        if settle(&mut remaining, page.report, &mut failed) {
+        if remove_finished_keys(&mut remaining, page.report, &mut failed) {
             list.after = next;
         } else {
             sleep(POLL_INTERVAL).await;
         }
-        if reported_at.elapsed() >= PROGRESS {
+        if reported_at.elapsed() >= PROGRESS_INTERVAL {
             reported_at = Instant::now();
-            if std::mem::replace(&mut reported, amount(&remaining)) != reported {
+            if std::mem::replace(&mut reported, format_amount(&remaining)) != reported {
                 moved_at = reported_at;
             }
             let hint = if moved_at.elapsed() >= STALL_THRESHOLD {
@@ -194,24 +194,28 @@ async fn watch(
 
 /// Removes the keys whose retry has finished, according to `page`, from `remaining`. Returns whether all retried keys on
 /// the page have finished.
-fn settle(remaining: &mut BTreeMap<String, u64>, page: Report, failed: &mut Vec<Row>) -> bool {
+fn remove_finished_keys(
+    remaining: &mut BTreeMap<String, u64>,
+    page: Report,
+    failed: &mut Vec<Row>,
+) -> bool {
     // The API's `next` is not a key.
     let last = page.keys.last().map_or("", |row| &row.key);
-    let later = page
+    let later_keys = page
         .next
         .as_ref()
         .map(|_| remaining.split_off(&format!("{last}\0")));
-    let covered = std::mem::replace(remaining, later.unwrap_or_default());
-    let before = remaining.len();
+    let page_keys = std::mem::replace(remaining, later_keys.unwrap_or_default());
+    let count_before = remaining.len();
     for row in page
         .keys
         .into_iter()
-        .filter(|row| covered.contains_key(&row.key))
+        .filter(|row| page_keys.contains_key(&row.key))
     {
         match row.state {
             KeyState::Retry => drop(remaining.insert(row.key, row.events)),
             KeyState::Parked => failed.push(row),
         }
     }
-    remaining.len() == before
+    remaining.len() == count_before
 }

@@ -10,10 +10,10 @@ use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row, 
 use hookgate_message::{Name, attribute, escape};
 
 use super::store::ParkingAccess;
-use crate::cli::{CommandError, failed};
+use crate::cli::{CommandError, command_failure};
 
 /// The maximum number of keys that an error lists.
-const MAX_LISTED: usize = 10;
+const MAX_LISTED_KEYS: usize = 10;
 
 /// The period of a [`KeyFilter`]'s flags. The filter's own numbers do not distinguish a date from its midnight.
 #[derive(Debug)]
@@ -22,8 +22,11 @@ struct TypedPeriod(Period);
 impl FromArgMatches for TypedPeriod {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let now = wall_ms();
-        let moment = |id| Moment::parse(matches.get_raw(id)?.next()?.to_str()?, now).ok();
-        Ok(Self(Period::new(moment("since"), moment("until"))))
+        let parse_moment = |id| Moment::parse(matches.get_raw(id)?.next()?.to_str()?, now).ok();
+        Ok(Self(Period::new(
+            parse_moment("since"),
+            parse_moment("until"),
+        )))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -47,7 +50,7 @@ pub struct Selection {
     #[command(flatten)]
     period: TypedPeriod,
     /// Select only keys of this tenant
-    #[arg(long, value_parser = tenant)]
+    #[arg(long, value_parser = parse_tenant)]
     tenant: Option<String>,
     #[command(flatten)]
     filter: KeyFilter,
@@ -56,14 +59,14 @@ pub struct Selection {
     destination: Option<String>,
 }
 
-fn tenant(text: &str) -> Result<String, &'static str> {
+fn parse_tenant(text: &str) -> Result<String, &'static str> {
     let name = text.trim().trim_matches('/').to_ascii_lowercase();
     Name::new(&name)
         .map(|_| name)
         .ok_or("a name consists of letters, digits and hyphens")
 }
 
-fn removes(kind: CommandKind) -> bool {
+fn removes_events(kind: CommandKind) -> bool {
     matches!(kind, CommandKind::Skip | CommandKind::Drop)
 }
 
@@ -75,7 +78,7 @@ fn ordering_key(key: &str) -> Option<&str> {
 }
 
 /// Returns the keys that a command lists or shows.
-async fn rows(
+async fn fetch_rows(
     store: &ParkingAccess,
     command: &Command,
     destination: Option<&str>,
@@ -96,7 +99,7 @@ async fn keys_with_ordering_key(
     let mut list = Command::default();
     list.which.source = source;
     let mut keys = Vec::new();
-    for row in rows(store, &list, None, err).await? {
+    for row in fetch_rows(store, &list, None, err).await? {
         // An ordering key that is not valid in a message group is replaced by a digest.
         let is_match = if row.key.starts_with('~') {
             let mut show = Command {
@@ -105,8 +108,8 @@ async fn keys_with_ordering_key(
                 ..Command::default()
             };
             show.which.key = Some(row.key.clone());
-            let shown = rows(store, &show, None, err).await?;
-            shown
+            let shown_rows = fetch_rows(store, &show, None, err).await?;
+            shown_rows
                 .iter()
                 .flat_map(|row| &row.all)
                 .any(|parked| parked.event.attribute(attribute::SUBJECT) == Some(wanted))
@@ -135,8 +138,8 @@ impl Selection {
             (None, None) => None,
             (None, Some(name)) if Name::of_source(&name).is_some() => {
                 // A script's `$TENANT/orders` must not select all tenants if the variable is empty.
-                if removes(kind) {
-                    return Err(failed(format!(
+                if removes_events(kind) {
+                    return Err(command_failure(format!(
                         "`--source` names no tenant\nhint: write it as TENANT/{name}, or as '*/{name}' for all tenants"
                     )));
                 }
@@ -149,7 +152,11 @@ impl Selection {
                 Some((named, name)) if named == tenant || named == "*" => {
                     Some(format!("{tenant}/{name}"))
                 }
-                Some(_) => return Err(failed("`--tenant` and `--source` name different tenants")),
+                Some(_) => {
+                    return Err(command_failure(
+                        "`--tenant` and `--source` name different tenants",
+                    ));
+                }
             },
         })
     }
@@ -192,14 +199,14 @@ impl Selection {
             limit: Some(1),
             ..Command::default()
         };
-        if rows(store, &first, Some(name), err).await?.is_empty() {
+        if fetch_rows(store, &first, Some(name), err).await?.is_empty() {
             let source = command.which.source.as_deref().unwrap_or_default();
             let tenant = source
                 .split_once('/')
                 .map(|(tenant, _)| tenant)
                 .filter(|tenant| !tenant.contains('*'));
             // Repeating a command for a global destination must not remove the events of a tenant's own.
-            if let Some(tenant) = tenant.filter(|_| !removes(command.what)) {
+            if let Some(tenant) = tenant.filter(|_| !removes_events(command.what)) {
                 return Ok(Some(format!("{tenant}/{name}")));
             }
             let _ = writeln!(err, "hint: write a tenant's own destination as TENANT/NAME");
@@ -217,9 +224,12 @@ async fn resolve_key(
     let Some(wanted) = filter.key.as_deref() else {
         return Ok(None);
     };
-    let mut exact = Command::default();
-    exact.which.key = Some(wanted.to_owned());
-    if !rows(store, &exact, None, err).await?.is_empty() {
+    let mut exact_command = Command::default();
+    exact_command.which.key = Some(wanted.to_owned());
+    if !fetch_rows(store, &exact_command, None, err)
+        .await?
+        .is_empty()
+    {
         return Ok(None);
     }
     // A value of this form is usually a key that is no longer parked, which is not worth reading all the others.
@@ -232,8 +242,8 @@ async fn resolve_key(
     }
     let mut keys = keys_with_ordering_key(store, wanted, filter.source.clone(), err).await?;
     if keys.len() > 1 {
-        keys.truncate(MAX_LISTED);
-        return Err(failed(format!(
+        keys.truncate(MAX_LISTED_KEYS);
+        return Err(command_failure(format!(
             "several sources have parked this ordering key\nhint: add `--source`, or use one of these keys: {}",
             escape::line(&keys.join(", "))
         )));

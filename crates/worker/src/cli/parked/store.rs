@@ -22,11 +22,11 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use super::print::count;
 use crate::cli::admin_client::{COMMAND_TIMEOUT, send_request};
 use crate::cli::source::{RemoteParking, WorkerLocator};
-use crate::cli::{CommandError, failed};
+use crate::cli::{CommandError, command_failure};
 use crate::config::admin::AdminEndpoint;
 
 /// The interval between progress lines.
-pub(super) const PROGRESS: Duration = Duration::from_secs(2);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) enum ParkingAccess {
     Store(AnyParking),
@@ -40,7 +40,7 @@ impl ParkingAccess {
             return Ok(Self::Remote(remote));
         }
         let (settings, proxy) = outside_runtime(|| config.parking())?;
-        let opened = match &settings {
+        let open_result = match &settings {
             ParkingSettings::File(directory) => {
                 if !writes {
                     hide_panics_of_redb();
@@ -49,11 +49,11 @@ impl ParkingAccess {
             }
             remote => AnyParking::open(remote, proxy).await,
         };
-        match opened {
+        match open_result {
             Err(ParkingError::InUse(_)) => Ok(Self::Worker(
                 outside_runtime(|| config.endpoint(true))?.into(),
             )),
-            opened => opened.map(Self::Store).map_err(failed),
+            opened => opened.map(Self::Store).map_err(command_failure),
         }
     }
 
@@ -71,20 +71,21 @@ impl ParkingAccess {
     ) -> Result<DetailedReport, CommandError> {
         let report = match (self, destination) {
             (Self::Store(parking), _) => {
-                let related = RelatedStores {
+                let related_stores = RelatedStores {
                     history: history.clone(),
                     kept: None,
                 };
                 let scope = scope_of(destination);
-                let page = Box::pin(command.page_in(parking, scope, unit, &related, wall_ms()));
-                return page.await.map_err(failed);
+                let page =
+                    Box::pin(command.page_in(parking, scope, unit, &related_stores, wall_ms()));
+                return page.await.map_err(command_failure);
             }
             (Self::Remote(remote), _) => {
                 let remote = Arc::clone(remote);
                 let command = command.clone();
                 let destination = destination.map(str::to_owned);
                 let page = move || remote.page(&command, destination.as_deref(), unit);
-                return spawn_blocking(page).await.map_err(failed)?;
+                return spawn_blocking(page).await.map_err(command_failure)?;
             }
             // An older worker, which would remove all items of a split event, rejects this path.
             (Self::Worker(worker), _) if command.what == CommandKind::Skip => {
@@ -104,7 +105,7 @@ impl ParkingAccess {
 
     pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
         match self {
-            Self::Store(parking) => parking.audit(limit).await.map_err(failed),
+            Self::Store(parking) => parking.audit(limit).await.map_err(command_failure),
             Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
             Self::Remote(remote) => outside_runtime(|| remote.audit(limit)),
         }
@@ -118,13 +119,13 @@ impl ParkingAccess {
         history: &WorkerHistory,
         err: &mut dyn Write,
     ) -> Result<DetailedReport, CommandError> {
-        let mut all = DetailedReport::default();
+        let mut full_report = DetailedReport::default();
         let mut rest = command.clone();
         let started_at = Instant::now();
-        let mut ticks = interval_at(started_at + PROGRESS, PROGRESS);
+        let mut ticks = interval_at(started_at + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
-            let progress = count(all.report.keys.len() as u64, "key");
+            let progress = count(full_report.report.keys.len() as u64, "key");
             let report_progress = || {
                 let _ = writeln!(err, "{progress} after {} s", started_at.elapsed().as_secs());
             };
@@ -135,8 +136,8 @@ impl ParkingAccess {
             )
             .await
             {
-                Ok(page) => all.extend(page),
-                Err((code, message)) if all.report.changed => {
+                Ok(page) => full_report.extend(page),
+                Err((code, message)) if full_report.report.changed => {
                     return Err((
                         code,
                         format!(
@@ -147,12 +148,12 @@ impl ParkingAccess {
                 }
                 Err(error) => return Err(error),
             }
-            rest.after.clone_from(&all.report.next);
+            rest.after.clone_from(&full_report.report.next);
             rest.limit = command
                 .limit
-                .map(|limit| limit.saturating_sub(all.report.keys.len()));
+                .map(|limit| limit.saturating_sub(full_report.report.keys.len()));
             if rest.after.is_none() || rest.limit == Some(0) {
-                return Ok(all);
+                return Ok(full_report);
             }
         }
     }
@@ -198,14 +199,14 @@ async fn post<T: DeserializeOwned>(
     path: &str,
     request: &impl Serialize,
 ) -> Result<T, CommandError> {
-    let body = serde_json::to_vec(request).map_err(failed)?;
+    let body = serde_json::to_vec(request).map_err(command_failure)?;
     match send_request(worker, Method::POST, path, body, COMMAND_TIMEOUT).await? {
-        (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(failed),
-        (StatusCode::NOT_FOUND, _) => Err(failed(
+        (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(command_failure),
+        (StatusCode::NOT_FOUND, _) => Err(command_failure(
             "the running worker is older than this command\n\
              hint: restart the worker with this release, or run the command from the worker's release",
         )),
-        (_, body) => Err(failed(format!(
+        (_, body) => Err(command_failure(format!(
             "the worker returned an error: {}",
             String::from_utf8_lossy(&body)
         ))),

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use crate::config::destination::parse_url;
 use crate::config::loader::Loader;
 
-const REQUIRED: &str = "this key is required";
+const REQUIRED_MESSAGE: &str = "this key is required";
 
 /// The maximum number of entries in `headers` and `secret_headers` together. Servers commonly accept 100 headers.
 const MAX_HEADERS: usize = 100;
@@ -35,34 +35,38 @@ pub(super) fn read(
         );
     }
     if let Some(basic) = &raw.basic_auth {
-        let both = "this key cannot be combined with `oauth2`\nhint: remove one of them";
-        loader.reject(at("basic_auth"), raw.oauth2.is_some().then_some(both));
-        basic_auth(basic, options, &at("basic_auth"), loader);
+        let conflict_message =
+            "this key cannot be combined with `oauth2`\nhint: remove one of them";
+        loader.reject(
+            at("basic_auth"),
+            raw.oauth2.is_some().then_some(conflict_message),
+        );
+        read_basic_auth(basic, options, &at("basic_auth"), loader);
     }
     if let Some(section) = &raw.oauth2 {
-        options.oauth2 = oauth2(section, raw, &at("oauth2"), loader);
+        options.oauth2 = read_oauth2(section, raw, &at("oauth2"), loader);
     }
     for (name, value) in &raw.headers {
-        let at = at("headers").then(name);
+        let key_path = at("headers").then(name);
         if name.eq_ignore_ascii_case("authorization") || SecretRef::parse(value).is_some() {
             let message = "this value is sent exactly as it is written\n\
                 hint: for a credential, use `secret_headers` with a reference such as \"env:NAME\"";
-            loader.warn(at.clone(), message);
+            loader.warn(key_path.clone(), message);
         }
         if name.eq_ignore_ascii_case("authorization") {
             options.masker.add_secret(value.as_bytes());
         } else if hookgate_mask::is_credential_name(name) {
             options.masker.add_possible_secret(value.as_bytes());
         }
-        let added = add_header(options, raw, (name, value.as_bytes()), false);
-        loader.take(&at, added);
+        let add_result = add_header(options, raw, (name, value.as_bytes()), false);
+        loader.ok_or_report(&key_path, add_result);
     }
     for (name, secret_ref) in raw
         .template
         .iter()
         .flat_map(|template| &template.secret_fields)
     {
-        let value = secret(
+        let value = read_text_secret(
             &at("template").then("secret_fields").then(name),
             Some(secret_ref),
             loader,
@@ -78,12 +82,12 @@ pub(super) fn read(
         ]);
     }
     for (name, secret_ref) in &raw.secret_headers {
-        let at = at("secret_headers").then(name);
-        if let Some(value) = secret(&at, Some(secret_ref), loader) {
+        let key_path = at("secret_headers").then(name);
+        if let Some(value) = read_text_secret(&key_path, Some(secret_ref), loader) {
             options.masker.add_secret(value.expose());
             options.masker.add_basic_auth(value.expose());
-            let added = add_header(options, raw, (name, value.expose()), true);
-            loader.take(&at, added);
+            let add_result = add_header(options, raw, (name, value.expose()), true);
+            loader.ok_or_report(&key_path, add_result);
         }
     }
 }
@@ -114,22 +118,22 @@ const CONTROL_CHARACTER: &str = "the value contains a line break or another cont
     hint: save the value on one line, encoded as UTF-8";
 
 /// Reads a required secret that is sent as text.
-fn secret(
+fn read_text_secret(
     at: &KeyPath,
     secret_ref: Option<&SecretRef>,
     loader: &mut Loader<'_>,
 ) -> Option<SecretValue> {
-    let secret_ref = loader.take(at, secret_ref.ok_or(REQUIRED))?;
+    let secret_ref = loader.ok_or_report(at, secret_ref.ok_or(REQUIRED_MESSAGE))?;
     let value = loader.secret(at, secret_ref)?;
-    let checked = match value.expose() {
+    let check_result = match value.expose() {
         [] => Err("the secret is empty"),
         bytes if bytes.iter().any(u8::is_ascii_control) => Err(CONTROL_CHARACTER),
         _ => Ok(value),
     };
-    loader.take(at, checked)
+    loader.ok_or_report(at, check_result)
 }
 
-fn basic_auth(
+fn read_basic_auth(
     basic: &BasicAuthTable,
     options: &mut HttpOptions,
     at: &KeyPath,
@@ -138,33 +142,33 @@ fn basic_auth(
     let user = match basic.user.as_deref() {
         Some(user) if user.contains(':') => Err("a user name must not contain a colon"),
         Some(user) if user.contains(char::is_control) => Err(CONTROL_CHARACTER),
-        user => user.ok_or(REQUIRED),
+        user => user.ok_or(REQUIRED_MESSAGE),
     };
-    let user = loader.take(&at.then("user"), user);
-    let password = secret(&at.then("password"), basic.password.as_ref(), loader);
+    let user = loader.ok_or_report(&at.then("user"), user);
+    let password = read_text_secret(&at.then("password"), basic.password.as_ref(), loader);
     let Some((user, password)) = user.zip(password) else {
         return;
     };
     let pair = Zeroizing::new([user.as_bytes(), b":", password.expose()].concat());
     let header = Zeroizing::new(format!("Basic {}", BASE64.encode(&pair)));
-    if let Some(mut value) = loader.take(at, HeaderValue::from_str(&header)) {
+    if let Some(mut value) = loader.ok_or_report(at, HeaderValue::from_str(&header)) {
         value.set_sensitive(true);
         options.masker.add_basic_auth(value.as_bytes());
         options.headers.insert(AUTHORIZATION, value);
     }
 }
 
-fn oauth2(
+fn read_oauth2(
     section: &OAuth2,
     raw: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<OAuth2Settings> {
-    let client_id = loader.take(
+    let client_id = loader.ok_or_report(
         &at.then("client_id"),
-        section.client_id.clone().ok_or(REQUIRED),
+        section.client_id.clone().ok_or(REQUIRED_MESSAGE),
     );
-    let client_secret = secret(
+    let client_secret = read_text_secret(
         &at.then("client_secret"),
         section.client_secret.as_ref(),
         loader,
@@ -176,21 +180,21 @@ fn oauth2(
             section.parameters.contains_key(name).then_some(message),
         );
     }
-    let at = at.then("token_url");
+    let key_path = at.then("token_url");
     let token_url = section
         .token_url
         .as_deref()
-        .ok_or(REQUIRED)
+        .ok_or(REQUIRED_MESSAGE)
         .and_then(parse_url);
-    let token_url = loader.take(&at, token_url)?;
-    loader.take(&at, check_address(&token_url, raw.allow_private))?;
+    let token_url = loader.ok_or_report(&key_path, token_url)?;
+    loader.ok_or_report(&key_path, check_address(&token_url, raw.allow_private))?;
     let local =
         "the URL refers to the local host\nhint: if this is intended, set `allow_private = true`";
     loader.reject(
-        at.clone(),
+        key_path.clone(),
         (is_local(&token_url) && !raw.allow_private).then_some(local),
     );
-    warn_of_plain_http(&token_url, raw, at, loader);
+    warn_of_plain_http(&token_url, raw, key_path, loader);
     Some(OAuth2Settings {
         token_url,
         client_id: client_id?,

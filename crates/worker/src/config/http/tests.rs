@@ -1,6 +1,6 @@
 use hookgate_delivery::destination::Deliver as _;
 
-use crate::config::tests::loaded;
+use crate::config::tests::load_text;
 
 /// Returns a configuration whose destination has these settings.
 fn configuration(settings: &str) -> String {
@@ -18,7 +18,8 @@ fn problems(settings: &str) -> String {
         ("lines", "hidden\r\nX-B: c"),
         ("empty", ""),
     ];
-    let problems = loaded(&text, &files).map_or_else(|problems| problems, |loaded| loaded.problems);
+    let problems =
+        load_text(&text, &files).map_or_else(|problems| problems, |loaded| loaded.problems);
     problems.to_string()
 }
 
@@ -124,7 +125,7 @@ fn expect_problems(cases: &[(&str, &str)]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rate_spaces_the_requests() {
+async fn a_rate_limit_sets_the_interval_between_requests() {
     for (settings, milliseconds) in [
         ("", 0),
         ("max_per_second = 10", 100),
@@ -132,7 +133,7 @@ async fn a_rate_spaces_the_requests() {
         ("max_per_second = '30/m'", 2_000),
         ("max_per_second = '1e-300'", 365 * 86_400_000),
     ] {
-        let worker = loaded(&configuration(settings), &[]).unwrap().settings;
+        let worker = load_text(&configuration(settings), &[]).unwrap().settings;
         let pace = worker.destinations["app"].call.pace().unwrap();
         let started_at = tokio::time::Instant::now();
         pace.next_request().await;

@@ -29,16 +29,16 @@ pub(in crate::config) fn read(
         proxy: proxy.and_then(|text| loader.proxy(&at("proxy"), text)),
         ..Transport::default()
     };
-    let at = at("certificate_authorities");
+    let key_path = at("certificate_authorities");
     if let Some(location) = &section.certificate_authorities
-        && let Some(trusted) = certificates(&at, location, loader)
+        && let Some(trusted) = read_certificates(&key_path, location, loader)
     {
         let verifier = CertificateVerifier::new(
             trusted.clone(),
             RootCertStore::empty(),
             NameCheck::AlternativeName,
         );
-        loader.take(&at, verifier.map_err(|_| NO_CERTIFICATE));
+        loader.ok_or_report(&key_path, verifier.map_err(|_| NO_CERTIFICATE));
         transport.trusted = Some(trusted);
     }
     transport
@@ -57,29 +57,32 @@ fn client_certificate(
         loader.reject(at("client_certificate"), missing);
         return None;
     };
-    let chain = certificates(&at("client_certificate"), certificate, loader)?;
-    let at = at("client_key");
+    let chain = read_certificates(&at("client_certificate"), certificate, loader)?;
+    let key_path = at("client_key");
     let key = pem_text(
-        &at,
+        &key_path,
         section.client_key.as_ref().unwrap_or(certificate),
         loader,
     )?;
     // The parser's errors may quote a line of the key.
     let no_key = "no private key was found\n\
         hint: set this key to a PEM file (-----BEGIN PRIVATE KEY-----) that has no passphrase";
-    let key = loader.take(&at, pem::private_key(key.expose()).map_err(|_| no_key))?;
+    let key = loader.ok_or_report(
+        &key_path,
+        pem::private_key(key.expose()).map_err(|_| no_key),
+    )?;
     let pair = CertifiedKey::from_der(chain, key, &tls::provider());
     let mismatch = |error| format!("the key cannot be used with `client_certificate`: {error}");
-    loader.take(&at, pair.map_err(mismatch))
+    loader.ok_or_report(&key_path, pair.map_err(mismatch))
 }
 
-fn certificates(
+fn read_certificates(
     at: &KeyPath,
     location: &str,
     loader: &mut Loader<'_>,
 ) -> Option<Vec<CertificateDer<'static>>> {
     let text = pem_text(at, location, loader)?;
-    loader.take(
+    loader.ok_or_report(
         at,
         pem::certificates(text.expose()).map_err(|_| NO_CERTIFICATE),
     )

@@ -36,10 +36,13 @@ async fn only_the_operator_sees_the_paths_and_header_values_of_the_file() {
         let preview = Box::pin(previewer.run(&message, Some(b"{}".as_slice())))
             .await
             .unwrap();
-        let shown = &preview.destinations[0];
-        assert_eq!(shown.error, None);
-        let request = &shown.requests[0];
-        let text = format!("{:?} {} {:?}", shown.refetch, request.url, request.headers);
+        let destination_preview = &preview.destinations[0];
+        assert_eq!(destination_preview.error, None);
+        let request = &destination_preview.requests[0];
+        let text = format!(
+            "{:?} {} {:?}",
+            destination_preview.refetch, request.url, request.headers
+        );
         for value in ["in-path", "in-header", "in-template", "in-refetch"] {
             assert_eq!(
                 text.contains(value),
@@ -137,17 +140,17 @@ async fn a_preview_for_the_api_ends_after_ten_seconds() {
     for audience in [Audience::Operator, Audience::Api, Audience::Tenant] {
         let (sandbox, release) = SlowSandbox::new();
         let previewer = sandbox.previewer("", "when = 'body.paid'", audience);
-        let mut running = Box::pin(previewer.run(&message, None));
+        let mut preview_future = Box::pin(previewer.run(&message, None));
         for seconds in [9, 2] {
-            assert!(running.as_mut().now_or_never().is_none());
+            assert!(preview_future.as_mut().now_or_never().is_none());
             tokio::time::advance(Duration::from_secs(seconds)).await;
         }
         if audience == Audience::Operator {
-            assert!(running.as_mut().now_or_never().is_none());
+            assert!(preview_future.as_mut().now_or_never().is_none());
             drop(release);
-            assert_eq!(running.await.unwrap().routes[0].result, "filtered");
+            assert_eq!(preview_future.await.unwrap().routes[0].result, "filtered");
         } else {
-            let error = running.await.err();
+            let error = preview_future.await.err();
             assert_eq!(error.as_deref(), Some("the preview took more than 10s"));
         }
     }

@@ -29,8 +29,8 @@ async fn exists(store: &dyn BacklogStore, tenant: &str) -> Result<bool, ParkingE
             continue;
         }
         // A global destination also has the keys of other tenants. Each key has at least one event.
-        let shared = totals.iter().filter(|((name, _), _)| name == destination);
-        let max_keys: u64 = shared.map(|(_, events)| events).sum();
+        let destination_totals = totals.iter().filter(|((name, _), _)| name == destination);
+        let max_keys: u64 = destination_totals.map(|(_, events)| events).sum();
         let limit = usize::try_from(max_keys).unwrap_or(usize::MAX);
         let mut keys = store.due(destination, limit).await?;
         keys.retain(|(_, key)| key.starts_with(&prefix) || key.starts_with(DIGEST_PREFIX));
@@ -97,8 +97,8 @@ mod tests {
             ("notified", false),
             ("new", false),
         ] {
-            let found = may_exist(&*backlog.store, tenant).await;
-            assert_eq!(found, expected, "{tenant}");
+            let has_backlog = may_exist(&*backlog.store, tenant).await;
+            assert_eq!(has_backlog, expected, "{tenant}");
         }
     }
 }

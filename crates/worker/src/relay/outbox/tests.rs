@@ -47,12 +47,15 @@ async fn only_first_rows_are_leased_and_an_old_lease_changes_nothing() {
     assert_eq!(idempotency_keys, "a1 b1 c1");
     outbox.release(&old[0]).await.unwrap();
     outbox
-        .fail(&old[0], 1, "late", Some(Duration::ZERO))
+        .record_failure(&old[0], 1, "late", Some(Duration::ZERO))
         .await
         .unwrap();
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "");
     outbox.delete(&rows[0]).await.unwrap();
-    outbox.fail(&rows[1], 1, "no\0", None).await.unwrap();
+    outbox
+        .record_failure(&rows[1], 1, "no\0", None)
+        .await
+        .unwrap();
     outbox.release(&rows[2]).await.unwrap();
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a2 c1");
     let Backlog { rows, parked, .. } = outbox.backlogs().await.unwrap()["mail"];
@@ -62,14 +65,14 @@ async fn only_first_rows_are_leased_and_an_old_lease_changes_nothing() {
 #[tokio::test]
 async fn a_row_that_commits_after_a_later_one_has_left_is_still_found() {
     let (slow, settings) = migrated().await;
-    let quick = hookgate_backends::postgres::Postgres::shared()
+    let fast_connection = hookgate_backends::postgres::Postgres::shared()
         .connect(&slow.name)
         .await
         .unwrap();
     let outbox = Outbox::new(settings);
     slow.query("BEGIN").await;
     write(&slow, "a1").await;
-    write(&quick, "a2").await;
+    write(&fast_connection, "a2").await;
     let (idempotency_keys, rows) = take(&outbox, "", 9, HOUR).await;
     assert_eq!(idempotency_keys, "a2");
     outbox.delete(&rows[0]).await.unwrap();
@@ -132,10 +135,10 @@ async fn rows_after_the_first_of_a_key_are_not_read() {
          SELECT 'mail', 'k' || n % 3, 'sent', '' FROM generate_series(1, 30000) n; ANALYZE hookgate.outbox",
     )
     .await;
-    let take = Outbox::new(settings).0.sql(LEASE_ROWS);
+    let lease_query = Outbox::new(settings).0.sql(LEASE_ROWS);
     let plan = sql
         .query(&format!(
-            "PREPARE take (text, text, bigint, float8, float8) AS {take}; EXPLAIN (ANALYZE, BUFFERS) EXECUTE take('mail', '', 32, 1, 660)"
+            "PREPARE take (text, text, bigint, float8, float8) AS {lease_query}; EXPLAIN (ANALYZE, BUFFERS) EXECUTE take('mail', '', 32, 1, 660)"
         ))
         .await;
     let pages = plan
@@ -153,7 +156,10 @@ async fn rows_from_before_the_clock_was_set_back_are_leased_once() {
     let outbox = Outbox::new(settings);
     write(&sql, "a1,b1").await;
     let (_, rows) = take(&outbox, "", 9, HOUR).await;
-    outbox.fail(&rows[1], 1, "parked", None).await.unwrap();
+    outbox
+        .record_failure(&rows[1], 1, "parked", None)
+        .await
+        .unwrap();
     write(&sql, "a2,c1").await;
     sql.query("UPDATE hookgate.outbox SET created_at = created_at + interval '1 day', due_at = due_at + interval '1 day'").await;
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a1 c1");

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::io_reason;
 use hookgate_message::escape;
-use hookgate_recovery::restore::counted;
+use hookgate_recovery::restore::count_with_noun;
 use http::{HeaderValue, Method, header};
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ use super::progress::StepCounter;
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, print};
 
-const MAX_FILE: u64 = 256 << 20;
+const MAX_FILE_BYTES: u64 = 256 << 20;
 
 /// The arguments of `tenants apply`.
 #[derive(Debug, clap::Args)]
@@ -35,19 +35,19 @@ pub struct ApplyArgs {
 }
 
 impl ApplyArgs {
-    fn invalid(&self, message: &str) -> AdminClientError {
+    fn invalid_file_error(&self, message: &str) -> AdminClientError {
         let text = format!("{}: {message}", self.file.display());
         AdminClientError::Absent(escape::lines(&text))
     }
 
     fn read(&self) -> Result<Value, String> {
         let mut bytes = Vec::new();
-        let read = match self.file.to_str() {
-            Some("-") => io::stdin().take(MAX_FILE + 1).read_to_end(&mut bytes),
+        let read_result = match self.file.to_str() {
+            Some("-") => io::stdin().take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes),
             _ => File::open(&self.file)
-                .and_then(|opened| opened.take(MAX_FILE + 1).read_to_end(&mut bytes)),
+                .and_then(|opened| opened.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)),
         };
-        if read.map_err(|error| io_reason(&error))? as u64 > MAX_FILE {
+        if read_result.map_err(|error| io_reason(&error))? as u64 > MAX_FILE_BYTES {
             return Err("the file is larger than 256 MiB\nhint: split it by tenant".into());
         }
         file::parse(&bytes)
@@ -66,7 +66,7 @@ impl ApplyArgs {
         for (name, wanted) in entries(tenants) {
             let current = read_tenant(client, name)?;
             let plan = TenantPlan::new(name, [wanted, &current], self.prune, directory)
-                .map_err(|message| self.invalid(&message))?;
+                .map_err(|message| self.invalid_file_error(&message))?;
             for note in &plan.notes {
                 writeln!(err, "note: {}", escape::line(note))?;
             }
@@ -82,7 +82,9 @@ impl ApplyArgs {
 
 impl ApiCommand for ApplyArgs {
     fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
-        let tenants = self.read().map_err(|message| self.invalid(&message))?;
+        let tenants = self
+            .read()
+            .map_err(|message| self.invalid_file_error(&message))?;
         let client = self.api.connect()?;
         let (changes, unlisted) = self.plan(&client, &tenants, err)?;
         let mut sink = io::sink();
@@ -95,7 +97,7 @@ impl ApiCommand for ApplyArgs {
         let mut rollout = Rollout {
             client: &client,
             changes: &changes,
-            reports: changes.iter().map(report).collect(),
+            reports: changes.iter().map(change_to_json).collect(),
         };
         let mut result = rollout.validate(self.dry_run, err);
         if result.is_ok() && !self.dry_run {
@@ -104,7 +106,7 @@ impl ApiCommand for ApplyArgs {
         let body = json!({
             "ok": result.is_ok(), "dry_run": self.dry_run, "changes": rollout.reports, "unlisted": unlisted,
         });
-        let count = counted(changes.len() as u64, "change");
+        let count = count_with_noun(changes.len() as u64, "change");
         client.print(&body, out, |out| match &result {
             Err(_) => Ok(()),
             Ok(()) if changes.is_empty() => writeln!(out, "no changes"),
@@ -115,7 +117,7 @@ impl ApiCommand for ApplyArgs {
     }
 }
 
-fn report(change: &PlannedChange) -> Value {
+fn change_to_json(change: &PlannedChange) -> Value {
     json!({
         "action": change.action(), "path": change.path, "fields": change.fields, "status": "planned", "warnings": [],
     })
@@ -137,7 +139,7 @@ fn print_diff(
             let key = field["key"].as_str().unwrap_or_default();
             for (sign, side) in [('-', "from"), ('+', "to")] {
                 if let Some(value) = field.get(side) {
-                    writeln!(out, "  {sign} {key} = {}", file::inline(value))?;
+                    writeln!(out, "  {sign} {key} = {}", file::format_inline_toml(value))?;
                 }
             }
         }
@@ -170,19 +172,22 @@ impl Rollout<'_> {
                 continue;
             }
             let target = format!("{}?dry_run=true", change.path);
-            match self.client.call(method(change), &target, &change.after) {
+            match self
+                .client
+                .call(http_method(change), &target, &change.after)
+            {
                 Ok(body) if is_dry_run => record_warnings(&body, report, err)?,
                 Ok(_) => {}
                 Err(error) => {
                     report["status"] = "failed".into();
-                    return Err(failure(change, &error, "nothing was changed"));
+                    return Err(change_failed_error(change, &error, "nothing was changed"));
                 }
             }
         }
         let unchecked = self.changes.iter().filter(|change| !change.is_checkable);
         let count = unchecked.count() as u64;
         if is_dry_run && count > 0 {
-            let count = counted(count, "change");
+            let count = count_with_noun(count, "change");
             writeln!(
                 err,
                 "note: the API can validate {count} only after the earlier ones are applied"
@@ -217,7 +222,7 @@ impl Rollout<'_> {
                             "{state}\nwarning: the tenant stays paused until you run `hookgate tenants resume {tenant}`"
                         );
                     }
-                    return Err(failure(change, &error, &state));
+                    return Err(change_failed_error(change, &error, &state));
                 }
             };
             is_held = change.stage == Stage::Hold || (is_held && change.stage != Stage::Release);
@@ -230,7 +235,11 @@ impl Rollout<'_> {
     }
 }
 
-fn failure(change: &PlannedChange, error: &AdminClientError, state: &str) -> AdminClientError {
+fn change_failed_error(
+    change: &PlannedChange,
+    error: &AdminClientError,
+    state: &str,
+) -> AdminClientError {
     let path = escape::line(&change.path);
     AdminClientError::Absent(format!(
         "cannot {} {path}: {error}\n{state}",
@@ -241,13 +250,13 @@ fn failure(change: &PlannedChange, error: &AdminClientError, state: &str) -> Adm
 fn record_warnings(body: &Value, report: &mut Value, err: &mut dyn Write) -> io::Result<()> {
     let warnings = body["warnings"].as_array().cloned().unwrap_or_default();
     if !warnings.is_empty() {
-        writeln!(err, "{}:", print::text(&report["path"]))?;
+        writeln!(err, "{}:", print::display_value(&report["path"]))?;
     }
     report["warnings"] = Value::Array(warnings);
-    print::warnings(body, err)
+    print::print_warnings(body, err)
 }
 
-fn method(change: &PlannedChange) -> Method {
+fn http_method(change: &PlannedChange) -> Method {
     if change.after.is_null() {
         Method::DELETE
     } else {
@@ -255,7 +264,7 @@ fn method(change: &PlannedChange) -> Method {
     }
 }
 
-fn conflict(message: &str) -> AdminClientError {
+fn conflict_error(message: &str) -> AdminClientError {
     AdminClientError::Api(http::StatusCode::CONFLICT, message.to_owned())
 }
 
@@ -288,21 +297,21 @@ fn send(client: &ApiClient, change: &PlannedChange) -> Result<Value, AdminClient
             None => entries(&change.before).all(|(field, value)| current.body[field] == *value),
         };
         if !is_unchanged {
-            return Err(conflict(
+            return Err(conflict_error(
                 "somebody else has changed it meanwhile\nhint: review that change with `--dry-run`",
             ));
         }
         let etag = current.etag.ok_or_else(|| {
-            conflict("the response has no ETag\nhint: let the proxy in front of the API pass that header")
+            conflict_error("the response has no ETag\nhint: let the proxy in front of the API pass that header")
         })?;
         (header::IF_MATCH, etag)
     };
     if change.stage == Stage::DeletedDestination && has_events(client, change)? {
-        return Err(conflict(
+        return Err(conflict_error(
             "it has waiting or parked events\n\
              hint: wait until they are delivered or moved, or use `hookgate destinations delete`",
         ));
     }
-    let response = client.send(method(change), path, Some(precondition), &change.after)?;
+    let response = client.send(http_method(change), path, Some(precondition), &change.after)?;
     Ok(response.body)
 }

@@ -5,17 +5,17 @@ use std::io::Write;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::file::{self, ACCOUNTS, COLLECTIONS, OWN_FIELDS, TABLES};
+use super::file::{self, ACCOUNTS, COLLECTIONS, TABLES, TENANT_FIELDS};
 use super::progress::StepCounter;
 use super::secrets;
 use crate::cli::admin_client::AdminClientError;
-use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, name};
+use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, parse_name};
 
 /// The arguments of `tenants export`.
 #[derive(Debug, clap::Args)]
 pub struct ExportArgs {
     /// The tenants to export [default: all tenants of the management API]
-    #[arg(value_name = "TENANT", value_parser = name)]
+    #[arg(value_name = "TENANT", value_parser = parse_name)]
     tenants: Vec<String>,
     #[command(flatten)]
     api: ApiArgs,
@@ -36,18 +36,18 @@ fn find(client: &ApiClient, path: &str) -> Result<Value, AdminClientError> {
 /// Returns all settings of a tenant, or `null` if it does not exist. Empty tables and collections are omitted.
 pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, AdminClientError> {
     let path = format!("tenants/{name}");
-    let found = find(client, &path)?;
-    if found.is_null() || is_deleted(&found) {
+    let current_tenant = find(client, &path)?;
+    if current_tenant.is_null() || is_deleted(&current_tenant) {
         return Ok(Value::Null);
     }
-    if found["managed_by"] != "api" {
+    if current_tenant["managed_by"] != "api" {
         return Err(AdminClientError::Absent(format!(
             "the configuration file defines the tenant `{name}`\nhint: `export` and `apply` are for the tenants of the management API"
         )));
     }
-    let mut tenant: Value = OWN_FIELDS
+    let mut tenant: Value = TENANT_FIELDS
         .iter()
-        .filter_map(|field| Some((field.clone(), found.get(field)?.clone())))
+        .filter_map(|field| Some((field.clone(), current_tenant.get(field)?.clone())))
         .collect();
     for table in TABLES {
         // Release 0.3.0 has no routing settings.
@@ -63,12 +63,12 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
             tenant[collection][object] = item["settings"].clone();
         }
     }
-    let listed = match client.list(&format!("{path}/{ACCOUNTS}"), None) {
+    let accounts_page = match client.list(&format!("{path}/{ACCOUNTS}"), None) {
         // Release 0.3.0 has no accounts.
         Err(AdminClientError::Api(status, _)) if status == StatusCode::NOT_FOUND => Value::Null,
         other => other?,
     };
-    for item in listed["items"].as_array().into_iter().flatten() {
+    for item in accounts_page["items"].as_array().into_iter().flatten() {
         match &mut tenant[ACCOUNTS][item["source"].as_str().unwrap_or_default()] {
             Value::Array(accounts) => accounts.push(item["account"].clone()),
             unset => *unset = json!([item["account"]]),
@@ -89,9 +89,12 @@ impl ApiCommand for ExportArgs {
         let mut names = self.tenants.clone();
         if names.is_empty() {
             let body = client.list("tenants", None)?;
-            let all = body["items"].as_array().into_iter().flatten();
-            let own = all.filter(|tenant| tenant["managed_by"] == "api" && !is_deleted(tenant));
-            names.extend(own.filter_map(|tenant| tenant["name"].as_str().map(str::to_owned)));
+            let tenant_items = body["items"].as_array().into_iter().flatten();
+            let api_tenants =
+                tenant_items.filter(|tenant| tenant["managed_by"] == "api" && !is_deleted(tenant));
+            names.extend(
+                api_tenants.filter_map(|tenant| tenant["name"].as_str().map(str::to_owned)),
+            );
         }
         let mut progress = StepCounter::new("reading tenants", names.len());
         let mut document = json!({ "tenants": {} });
@@ -110,7 +113,7 @@ impl ApiCommand for ExportArgs {
             for collection in COLLECTIONS {
                 let objects = tenant.get_mut(collection).and_then(Value::as_object_mut);
                 for (_, settings) in objects.into_iter().flatten() {
-                    *settings = secrets::masked(collection, settings);
+                    *settings = secrets::mask_secrets(collection, settings);
                 }
             }
             document["tenants"][name] = tenant;

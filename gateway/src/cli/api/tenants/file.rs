@@ -27,7 +27,7 @@ pub(super) const COLLECTIONS: [&str; 3] = ["sources", "destinations", "routes"];
 pub(super) const ACCOUNTS: &str = "accounts";
 
 /// The fields of the tenant itself, such as `state`. `inherit` is an instruction, not a setting.
-pub(super) static OWN_FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
+pub(super) static TENANT_FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let document = hookgate_control::openapi();
     let fields = entries(&document["components"]["schemas"]["TenantSettings"]["properties"]);
     let names = fields.map(|(name, _)| name.clone());
@@ -46,45 +46,47 @@ pub(super) fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> 
 
 /// Returns the values in an object by their dotted TOML keys.
 pub(super) fn flatten(object: &Value) -> BTreeMap<String, Value> {
-    let mut found = BTreeMap::new();
+    let mut flat_fields = BTreeMap::new();
     for (name, value) in entries(object) {
         if entries(value).next().is_some() {
             for (rest, inner) in flatten(value) {
-                found.insert(format!("{}.{rest}", key(name)), inner);
+                flat_fields.insert(format!("{}.{rest}", format_toml_key(name)), inner);
             }
         } else if !value.is_null() {
-            found.insert(key(name), value.clone());
+            flat_fields.insert(format_toml_key(name), value.clone());
         }
     }
-    found
+    flat_fields
 }
 
-fn is_bare(name: &str) -> bool {
+fn is_bare_key(name: &str) -> bool {
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     !name.is_empty() && name.bytes().all(is_valid)
 }
 
 /// Formats a TOML key.
-pub(super) fn key(name: &str) -> String {
-    if is_bare(name) {
+pub(super) fn format_toml_key(name: &str) -> String {
+    if is_bare_key(name) {
         name.to_owned()
     } else {
-        inline(&json!(name))
+        format_inline_toml(&json!(name))
     }
 }
 
 /// Formats a value as one line of TOML. Unlike the `toml` crate, this escapes every character that could mislead a
 /// terminal or a reviewer.
-pub(super) fn inline(value: &Value) -> String {
+pub(super) fn format_inline_toml(value: &Value) -> String {
     match value {
         Value::Array(items) => {
-            let items: Vec<_> = items.iter().map(inline).collect();
+            let items: Vec<_> = items.iter().map(format_inline_toml).collect();
             format!("[{}]", items.join(", "))
         }
         Value::Object(fields) if !fields.is_empty() => {
             let pairs: Vec<_> = fields
                 .iter()
-                .map(|(name, value)| format!("{} = {}", key(name), inline(value)))
+                .map(|(name, value)| {
+                    format!("{} = {}", format_toml_key(name), format_inline_toml(value))
+                })
                 .collect();
             format!("{{ {} }}", pairs.join(", "))
         }
@@ -98,16 +100,16 @@ pub(super) fn to_toml(tenants: &Value) -> String {
     let mut section = |title: &str, settings: &Value| {
         let _ = writeln!(text, "\n[tenants.{title}]");
         for (name, value) in flatten(settings) {
-            let _ = writeln!(text, "{name} = {}", inline(&value));
+            let _ = writeln!(text, "{name} = {}", format_inline_toml(&value));
         }
     };
     for (name, tenant) in entries(tenants) {
-        let name = key(name);
-        let own: Value = entries(tenant)
-            .filter(|(field, _)| OWN_FIELDS.contains(*field))
+        let name = format_toml_key(name);
+        let tenant_fields: Value = entries(tenant)
+            .filter(|(field, _)| TENANT_FIELDS.contains(*field))
             .map(|(field, value)| (field.clone(), value.clone()))
             .collect();
-        section(&name, &own);
+        section(&name, &tenant_fields);
         for table in TABLES.into_iter().chain([ACCOUNTS]) {
             if let Some(settings) = tenant.get(table) {
                 section(&format!("{name}.{table}"), settings);
@@ -115,7 +117,10 @@ pub(super) fn to_toml(tenants: &Value) -> String {
         }
         for collection in COLLECTIONS {
             for (object, settings) in entries(&tenant[collection]) {
-                section(&format!("{name}.{collection}.{}", key(object)), settings);
+                section(
+                    &format!("{name}.{collection}.{}", format_toml_key(object)),
+                    settings,
+                );
             }
         }
     }
@@ -131,8 +136,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
         serde_json::from_str(&text).map_err(|error| format!("the file is not JSON: {error}"))?
     } else {
         let table = toml::from_str::<toml::Table>(&text).map_err(|error| {
-            let before = error.span().and_then(|span| text.get(..span.start));
-            let line = before.unwrap_or_default().matches('\n').count() + 1;
+            let text_before_error = error.span().and_then(|span| text.get(..span.start));
+            let line = text_before_error.unwrap_or_default().matches('\n').count() + 1;
             format!("line {line}: {}", error.message().trim_end())
         })?;
         from_toml(toml::Value::Table(table))
@@ -141,11 +146,15 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
     if let Some((name, _)) = entries(&root).find(|(name, _)| *name != "tenants") {
         return Err(format!(
             "{}: unknown key\nhint: the file has only [tenants.NAME] sections, as `hookgate tenants export` writes them",
-            key(name)
+            format_toml_key(name)
         ));
     }
-    let none = json!({});
-    named("tenants", root.get("tenants").unwrap_or(&none), tenant)
+    let empty_table = json!({});
+    convert_named_table(
+        "tenants",
+        root.get("tenants").unwrap_or(&empty_table),
+        parse_tenant,
+    )
 }
 
 fn from_toml(value: toml::Value) -> Value {
@@ -180,20 +189,20 @@ fn map_table(
     }
     let mut converted = Map::new();
     for (name, value) in entries(table) {
-        let value = convert(&format!("{path}.{}", key(name)), name, value)?;
+        let value = convert(&format!("{path}.{}", format_toml_key(name)), name, value)?;
         converted.insert(name.clone(), value);
     }
     Ok(Value::Object(converted))
 }
 
 /// Converts a table whose keys become segments of a URL.
-fn named(
+fn convert_named_table(
     path: &str,
     table: &Value,
     convert: fn(&str, &Value) -> Result<Value, String>,
 ) -> Result<Value, String> {
     map_table(path, table, |path, name, value| {
-        if is_bare(name) {
+        if is_bare_key(name) {
             convert(path, value)
         } else {
             Err(format!(
@@ -203,25 +212,28 @@ fn named(
     })
 }
 
-fn tenant(path: &str, table: &Value) -> Result<Value, String> {
+fn parse_tenant(path: &str, table: &Value) -> Result<Value, String> {
     map_table(path, table, |path, name, value| match name {
         "limits" => normalize::<Limits>(path, value),
         "routing" => normalize::<RoutingSettings>(path, value),
-        "sources" => named(path, value, normalize::<SourceSettings>),
-        "destinations" => named(path, value, normalize::<DestinationSettings>),
-        "routes" => named(path, value, normalize::<RouteSettings>),
-        ACCOUNTS => map_table(path, value, accounts),
-        _ if OWN_FIELDS.iter().any(|field| field == name) => {
+        "sources" => convert_named_table(path, value, normalize::<SourceSettings>),
+        "destinations" => convert_named_table(path, value, normalize::<DestinationSettings>),
+        "routes" => convert_named_table(path, value, normalize::<RouteSettings>),
+        ACCOUNTS => map_table(path, value, parse_accounts),
+        _ if TENANT_FIELDS.iter().any(|field| field == name) => {
             // The API trims text.
             let trimmed = value.as_str().map(str::trim);
             Ok(trimmed.map_or_else(|| value.clone(), Value::from))
         }
         _ => {
-            let own = OWN_FIELDS.iter().map(String::as_str);
+            let tenant_fields = TENANT_FIELDS.iter().map(String::as_str);
             let hint = nearest(
                 name,
                 "valid keys",
-                own.chain(TABLES).chain(COLLECTIONS).chain([ACCOUNTS]),
+                tenant_fields
+                    .chain(TABLES)
+                    .chain(COLLECTIONS)
+                    .chain([ACCOUNTS]),
             );
             Err(format!("{path}: unknown key\nhint: {hint}"))
         }
@@ -229,18 +241,18 @@ fn tenant(path: &str, table: &Value) -> Result<Value, String> {
 }
 
 /// Converts the accounts of one source.
-fn accounts(path: &str, source: &str, list: &Value) -> Result<Value, String> {
+fn parse_accounts(path: &str, source: &str, list: &Value) -> Result<Value, String> {
     if !source
         .split_once('/')
-        .is_some_and(|(owner, name)| is_bare(owner) && is_bare(name))
+        .is_some_and(|(owner, name)| is_bare_key(owner) && is_bare_key(name))
     {
         return Err(format!(
             "{path}: the key must name a source\nhint: write it as \"TENANT/SOURCE\""
         ));
     }
-    let written: Vec<WrittenAccount> = serde_json::from_value(list.clone())
+    let written_accounts: Vec<WrittenAccount> = serde_json::from_value(list.clone())
         .map_err(|_| format!("{path}: the value must be a list of accounts"))?;
-    let ids: Result<BTreeSet<_>, _> = written.iter().map(WrittenAccount::parse).collect();
+    let ids: Result<BTreeSet<_>, _> = written_accounts.iter().map(WrittenAccount::parse).collect();
     Ok(json!(ids.map_err(|error| format!("{path}: {error}"))?))
 }
 
@@ -284,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_its_place_and_quotes_no_value() {
+    fn a_parse_error_names_its_location_and_quotes_no_value() {
         for (text, expected) in [
             ("[tenants.a]\nstate = hush", "line 2: "),
             ("[server]\nlisten = 'hush'", "server: unknown key"),

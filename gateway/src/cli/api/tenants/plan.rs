@@ -5,9 +5,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::file::{ACCOUNTS, COLLECTIONS, OWN_FIELDS, TABLES, entries, flatten};
+use super::file::{ACCOUNTS, COLLECTIONS, TABLES, TENANT_FIELDS, entries, flatten};
 use super::secrets;
-use crate::cli::api::encode;
+use crate::cli::api::percent_encode;
 
 /// The place of a change among those of its tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,7 +116,7 @@ impl<'a> TenantPlan<'a> {
             plan.compare_unlisted(collection, prunes)?;
         }
         plan.compare_accounts(prunes);
-        plan.compare_own_fields();
+        plan.compare_tenant_fields();
         plan.add_notes();
         plan.changes.sort_by_key(|change| change.stage);
         Ok(plan)
@@ -128,7 +128,8 @@ impl<'a> TenantPlan<'a> {
             return;
         }
         let collection = rest.first().copied().unwrap_or_default();
-        let [old, new] = [before, after].map(|settings| secrets::masked(collection, settings));
+        let [old, new] =
+            [before, after].map(|settings| secrets::mask_secrets(collection, settings));
         let needs_new_destination = entries(&self.wanted["destinations"]).any(|(name, _)| {
             self.current["destinations"][name].is_null() && self.sends_to(after, name)
         });
@@ -153,8 +154,8 @@ impl<'a> TenantPlan<'a> {
                 "{name} stays paused, because the file has no `state` for it"
             ));
         }
-        let has = |stage| self.changes.iter().any(|change| change.stage == stage);
-        if has(Stage::NewRoute) && has(Stage::DeletedRoute) {
+        let has_stage = |stage| self.changes.iter().any(|change| change.stage == stage);
+        if has_stage(Stage::NewRoute) && has_stage(Stage::DeletedRoute) {
             self.notes.push(format!(
                 "{name} gets a route and loses another, which parks the backlog of the old one; \
                  to move a backlog, keep the route's name and change its `to`"
@@ -192,10 +193,11 @@ impl<'a> TenantPlan<'a> {
     fn compare_listed(&mut self, collection: &str, directory: &Path) -> Result<(), String> {
         let (wanted, current) = (self.wanted, self.current);
         for (name, settings) in entries(&wanted[collection]) {
-            let before = &current[collection][name];
-            let after = secrets::resolved(collection, settings, before, directory)
-                .map_err(|rest| format!("tenants.{}.{collection}.{name}{rest}", self.name))?;
-            if secrets::has_unread_reference(collection, settings, &after) {
+            let current_settings = &current[collection][name];
+            let new_settings =
+                secrets::resolve_secrets(collection, settings, current_settings, directory)
+                    .map_err(|rest| format!("tenants.{}.{collection}.{name}{rest}", self.name))?;
+            if secrets::has_unread_reference(collection, settings, &new_settings) {
                 self.notes.push(format!(
                     "{}/{collection}/{name} keeps its stored secrets; `hookgate {collection} update` replaces them",
                     self.name
@@ -204,10 +206,15 @@ impl<'a> TenantPlan<'a> {
             let stage = match collection {
                 "sources" => Stage::Source,
                 "destinations" => Stage::Destination,
-                _ if before.is_null() => Stage::NewRoute,
+                _ if current_settings.is_null() => Stage::NewRoute,
                 _ => Stage::ChangedRoute,
             };
-            self.add(stage, &[collection, name.as_str()], before, &after);
+            self.add(
+                stage,
+                &[collection, name.as_str()],
+                current_settings,
+                &new_settings,
+            );
         }
         Ok(())
     }
@@ -245,7 +252,7 @@ impl<'a> TenantPlan<'a> {
         let paths = |tenant: &Value| -> BTreeSet<String> {
             let by_source = entries(&tenant[ACCOUNTS]).map(|(source, accounts)| {
                 let ids = accounts.as_array().into_iter().flatten();
-                ids.filter_map(move |id| Some(format!("{source}/{}", encode(id.as_str()?))))
+                ids.filter_map(move |id| Some(format!("{source}/{}", percent_encode(id.as_str()?))))
             });
             by_source.flatten().collect()
         };
@@ -274,10 +281,10 @@ impl<'a> TenantPlan<'a> {
     }
 
     /// A field that the file omits keeps its value, as in the API. The changes of the routes must be known.
-    fn compare_own_fields(&mut self) {
+    fn compare_tenant_fields(&mut self) {
         let (wanted, current) = (self.wanted, self.current);
         let (mut before, mut after) = (json!({}), json!({}));
-        for (field, value) in entries(wanted).filter(|(field, _)| OWN_FIELDS.contains(*field)) {
+        for (field, value) in entries(wanted).filter(|(field, _)| TENANT_FIELDS.contains(*field)) {
             let is_still_unset = current[field].is_null() && value.as_str() == Some("");
             if current[field] != *value && !is_still_unset {
                 before[field] = current[field].clone();
@@ -308,7 +315,7 @@ impl<'a> TenantPlan<'a> {
 mod tests {
     use super::*;
 
-    fn steps(wanted: &Value, current: &Value, prunes: bool) -> Result<Vec<String>, String> {
+    fn planned_steps(wanted: &Value, current: &Value, prunes: bool) -> Result<Vec<String>, String> {
         let plan = TenantPlan::new("a", [wanted, current], prunes, Path::new(""))?;
         let changes = plan.changes.iter();
         Ok(changes
@@ -317,7 +324,7 @@ mod tests {
             .collect())
     }
 
-    fn shop(destination: &str, state: &str) -> Value {
+    fn shop_tenant(destination: &str, state: &str) -> Value {
         json!({
             "state": state,
             "sources": { destination: { "plugin": "github" } },
@@ -327,9 +334,14 @@ mod tests {
     }
 
     #[test]
-    fn routes_exist_before_their_sources_and_after_their_destinations() {
+    fn a_plan_creates_destinations_then_routes_then_sources() {
         assert_eq!(
-            steps(&shop("new", "active"), &shop("old", "paused"), true).unwrap(),
+            planned_steps(
+                &shop_tenant("new", "active"),
+                &shop_tenant("old", "paused"),
+                true
+            )
+            .unwrap(),
             [
                 "create a/destinations/new",
                 "create a/routes/new",
@@ -344,15 +356,15 @@ mod tests {
 
     #[test]
     fn an_unread_secret_a_remaining_pause_and_a_renamed_route_get_notes() {
-        let mut current = shop("old", "paused");
+        let mut current = shop_tenant("old", "paused");
         current["destinations"]["old"]["secrets"] = json!([{ "stored": "1" }]);
-        let wanted = json!({
+        let desired = json!({
             "destinations": { "old": { "url": "https://a", "secrets": ["env:NEW"] } },
             "routes": { "new": { "to": ["old"] } },
         });
-        let plan = TenantPlan::new("a", [&wanted, &current], true, Path::new("")).unwrap();
+        let plan = TenantPlan::new("a", [&desired, &current], true, Path::new("")).unwrap();
         assert_eq!(plan.notes.len(), 3, "{:?}", plan.notes);
-        let unchanged = shop("old", "paused");
+        let unchanged = shop_tenant("old", "paused");
         let plan = TenantPlan::new("a", [&unchanged, &unchanged], true, Path::new("")).unwrap();
         assert!(plan.notes.is_empty());
     }
@@ -361,13 +373,17 @@ mod tests {
     fn only_pruning_removes_objects_and_limits_that_the_file_lacks() {
         let current =
             json!({ "state": "paused", "limits": { "burst": 1 }, "routes": { "b": { "to": [] } } });
-        assert!(steps(&json!({}), &current, false).unwrap().is_empty());
+        assert!(
+            planned_steps(&json!({}), &current, false)
+                .unwrap()
+                .is_empty()
+        );
         assert_eq!(
-            steps(&json!({}), &current, true).unwrap(),
+            planned_steps(&json!({}), &current, true).unwrap(),
             ["update a/limits", "delete a/routes/b"]
         );
         let route = json!({ "routes": { "all": { "to": ["a/old"] } } });
-        let error = steps(&route, &shop("old", "active"), true).unwrap_err();
+        let error = planned_steps(&route, &shop_tenant("old", "active"), true).unwrap_err();
         assert!(error.contains("its destination `old`"), "{error}");
     }
 
@@ -378,7 +394,7 @@ mod tests {
             json!({ "state": "active", "routes": { "b": b, "c": c } })
         };
         assert_eq!(
-            steps(&tenant("y", "x"), &tenant("x", "y"), false).unwrap(),
+            planned_steps(&tenant("y", "x"), &tenant("x", "y"), false).unwrap(),
             [
                 "update a",
                 "update a/routes/b",
@@ -387,7 +403,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            steps(&tenant("z", "y"), &tenant("x", "y"), false).unwrap(),
+            planned_steps(&tenant("z", "y"), &tenant("x", "y"), false).unwrap(),
             ["update a/routes/b"]
         );
     }

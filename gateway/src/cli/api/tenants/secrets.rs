@@ -10,14 +10,14 @@ use hookgate_settings::secret::SecretRef;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::file::key;
+use super::file::format_toml_key;
 use crate::cli::api::settings::read_secret;
 
 /// Stands for a value that the control store has.
-const STORED: &str = "stored";
+const STORED_PLACEHOLDER: &str = "stored";
 
 /// Stands for a value that has been read on this machine.
-const NEW: &str = "(a new secret)";
+const NEW_SECRET_PLACEHOLDER: &str = "(a new secret)";
 
 /// Changes the values of one field. The second argument has the values that the API has there.
 type FieldEdit<'a> = dyn Fn(&[Value], &[Value]) -> Result<Vec<Value>, String> + 'a;
@@ -61,13 +61,13 @@ fn edit_fields(
             _ => kind.field(name).map_or(Kind::Object, |field| field.kind),
         };
         edit_fields(inner_kind, inner, &current[name.as_str()], edit)
-            .map_err(|rest| format!(".{}{rest}", key(name)))?;
+            .map_err(|rest| format!(".{}{rest}", format_toml_key(name)))?;
     }
     Ok(())
 }
 
 fn is_stored(secret: &Value) -> bool {
-    secret.get(STORED).is_some()
+    secret.get(STORED_PLACEHOLDER).is_some()
 }
 
 /// Returns whether this is a previous value, which a rotation accepts for some time.
@@ -76,10 +76,10 @@ fn is_expiring(secret: &Value) -> bool {
 }
 
 /// Returns an object's settings without the values and ids of its secrets, so that a rotation changes nothing in them.
-pub(super) fn masked(collection: &str, settings: &Value) -> Value {
+pub(super) fn mask_secrets(collection: &str, settings: &Value) -> Value {
     let mask = |secret: &Value| match secret {
-        Value::String(_) => Value::from(NEW),
-        _ if is_stored(secret) => Value::from(STORED),
+        Value::String(_) => Value::from(NEW_SECRET_PLACEHOLDER),
+        _ if is_stored(secret) => Value::from(STORED_PLACEHOLDER),
         _ => secret.clone(),
     };
     let mut settings = settings.clone();
@@ -89,8 +89,8 @@ pub(super) fn masked(collection: &str, settings: &Value) -> Value {
         &mut settings,
         &Value::Null,
         &|secrets, _| {
-            let lasting = secrets.iter().filter(|secret| !is_expiring(secret));
-            Ok(lasting.map(mask).collect())
+            let permanent_secrets = secrets.iter().filter(|secret| !is_expiring(secret));
+            Ok(permanent_secrets.map(mask).collect())
         },
     );
     settings
@@ -98,7 +98,7 @@ pub(super) fn masked(collection: &str, settings: &Value) -> Value {
 
 /// Returns the settings to send for an object of the file. `current` has those of the API, if the object exists. The
 /// path of a secret's file is relative to `directory`. An error starts with the rest of the field's path.
-pub(super) fn resolved(
+pub(super) fn resolve_secrets(
     collection: &str,
     wanted: &Value,
     current: &Value,
@@ -130,7 +130,12 @@ pub(super) fn has_unread_reference(collection: &str, wanted: &Value, resolved: &
         let count = Cell::new(0);
         let add = |secrets: &[Value], _: &[Value]| {
             let texts = secrets.iter().filter_map(Value::as_str);
-            count.set(count.get() + texts.filter(|text| text.trim() != STORED).count());
+            count.set(
+                count.get()
+                    + texts
+                        .filter(|text| text.trim() != STORED_PLACEHOLDER)
+                        .count(),
+            );
             Ok(secrets.to_vec())
         };
         // The edit cannot fail.
@@ -167,7 +172,7 @@ fn resolve_field(
             Some(reference) if listed_count != stored_count => {
                 read_secret(&reference.below(directory).to_string())?
             }
-            None if text != STORED => {
+            None if text != STORED_PLACEHOLDER => {
                 return Err("give the secret as \"env:NAME\" or \"file:PATH\", or keep it with \"stored\"".into());
             }
             None if listed_count < stored_count => {
@@ -193,16 +198,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rotation_changes_nothing_in_the_file_and_survives_it() {
+    fn a_secret_rotation_does_not_change_the_export_and_survives_applying_it() {
         let current = json!({ "options": { "a": "stored" }, "secrets": { "secret": [
             { "stored": "1" }, { "stored": "2", "expires_at": "2030-01-01T00:00:00Z" }, { "reference": "env:A" },
         ] } });
-        let exported = masked("sources", &current);
+        let exported = mask_secrets("sources", &current);
         assert_eq!(
             exported["secrets"]["secret"],
             json!(["stored", { "reference": "env:A" }])
         );
-        let applied = resolved("sources", &exported, &current, Path::new(""));
+        let applied = resolve_secrets("sources", &exported, &current, Path::new(""));
         assert_eq!(applied.unwrap(), current);
     }
 
@@ -212,18 +217,18 @@ mod tests {
         std::fs::write(directory.path().join("key"), "hush\r\n").unwrap();
         let current = json!({ "url": "https://a", "secrets": [{ "stored": "1" }] });
         let resolve = |url: &str, secrets: &[&str]| {
-            let wanted = json!({ "url": url, "secrets": secrets });
-            resolved("destinations", &wanted, &current, directory.path())
+            let desired = json!({ "url": url, "secrets": secrets });
+            resolve_secrets("destinations", &desired, &current, directory.path())
                 .map(|settings| settings["secrets"].clone())
         };
-        let kept = resolve("https://a", &["file:missing"]);
-        assert_eq!(kept.unwrap(), current["secrets"]);
+        let same_url_secrets = resolve("https://a", &["file:missing"]);
+        assert_eq!(same_url_secrets.unwrap(), current["secrets"]);
         let other_path = resolve("https://a/b", &["stored"]);
         assert_eq!(other_path.unwrap(), current["secrets"]);
         let added = resolve("https://a", &["file:key", "stored"]);
         assert_eq!(added.unwrap(), json!(["hush", { "stored": "1" }]));
-        let moved = resolve("https://b", &["file:key"]);
-        assert_eq!(moved.unwrap(), json!(["hush"]));
+        let new_url_secrets = resolve("https://b", &["file:key"]);
+        assert_eq!(new_url_secrets.unwrap(), json!(["hush"]));
         let error = resolve("https://b", &["stored"]).unwrap_err();
         assert!(error.starts_with(".secrets: there is no stored"), "{error}");
         let error = resolve("https://a", &["hush"]).unwrap_err();

@@ -62,7 +62,7 @@ pub(super) fn payload(request: api::StoredRequest) -> Result<Payload> {
     })
 }
 
-fn outages(gaps: &[api::Gap]) -> Vec<Gap> {
+fn convert_gaps(gaps: &[api::Gap]) -> Vec<Gap> {
     let convert = |gap: &api::Gap| Gap {
         from: gap.start.0,
         to: gap.end.0,
@@ -79,7 +79,7 @@ pub(super) fn omissions(list: &GapList) -> (Vec<Gap>, Option<RemovedPeriod>) {
         before: before.0,
         is_early: list.gaps.iter().any(|gap| gap.is_removed),
     });
-    (outages(&list.gaps), removed)
+    (convert_gaps(&list.gaps), removed)
 }
 
 fn entry(entry: api::TimelineEntry) -> TimelineEntry {
@@ -103,7 +103,7 @@ pub(super) fn timeline(timeline: api::Timeline) -> Result<Timeline> {
         event: timeline.event.map(event).transpose()?,
         payload: timeline.request.map(payload).transpose()?,
         entries: timeline.entries.into_iter().map(entry).collect(),
-        gaps: outages(&timeline.gaps),
+        gaps: convert_gaps(&timeline.gaps),
     })
 }
 
@@ -163,7 +163,7 @@ pub(super) fn replay(job: api::Replay) -> Result<(Replay, Vec<ReplayFailure>)> {
             .cancelled_at
             .map(|at| (at.0, job.cancelled_by.unwrap_or_else(|| "-".into()))),
         finished_at: job.finished_at.map(|at| at.0),
-        renewal: (job.state != "waiting").then(|| Renewal::reported(SystemClock.wall_ms())),
+        renewal: (job.state != "waiting").then(|| Renewal::reported_at(SystemClock.wall_ms())),
     };
     let failures = job.failures.into_iter().flatten().map(failure);
     Ok((replay, failures.collect::<Result<_>>()?))

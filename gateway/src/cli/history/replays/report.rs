@@ -6,14 +6,14 @@ use hookgate_history::{Replay, ReplayFailure, ReplayOutcome, ReplayRequest, Repl
 use hookgate_message::escape;
 use serde_json::{Value, json};
 
-use crate::cli::history::arguments::arguments;
+use crate::cli::history::arguments::to_cli_arguments;
 use crate::cli::history::show::{details, write_field};
-use crate::cli::history::{count, time};
+use crate::cli::history::{count_with_noun, format_time};
 use crate::cli::table;
 
 /// Describes where and how a job sends its events.
-pub(in crate::cli::history) fn plan(request: &ReplayRequest) -> String {
-    let to = request
+pub(in crate::cli::history) fn describe_request(request: &ReplayRequest) -> String {
+    let destination_text = request
         .to
         .as_deref()
         .map_or("the current routes".into(), escape::line);
@@ -26,19 +26,19 @@ pub(in crate::cli::history) fn plan(request: &ReplayRequest) -> String {
     } else {
         "the original"
     };
-    format!("to {to}, {rate}, with {keys} idempotency keys")
+    format!("to {destination_text}, {rate}, with {keys} idempotency keys")
 }
 
-pub(super) fn fraction(replay: &Replay) -> String {
+pub(super) fn format_progress(replay: &Replay) -> String {
     format!(
         "{} of {}",
         replay.progress.counts.done(),
-        count(replay.progress.total, "event")
+        count_with_noun(replay.progress.total, "event")
     )
 }
 
 /// Returns the reason why a job is not advancing, if one is known.
-pub(super) fn obstacle(replay: &Replay, state: ReplayState) -> Option<String> {
+pub(super) fn stall_reason(replay: &Replay, state: ReplayState) -> Option<String> {
     let waiting_for = &replay.progress.waiting_for;
     let text = match (state, &replay.request.to) {
         (ReplayState::Waiting, None) => "waiting for a worker with this history".into(),
@@ -71,12 +71,12 @@ pub(super) fn write_list(replays: &[Replay], now: u64, out: &mut dyn Write) -> i
         let progress = &replay.progress;
         [
             &*replay.id.to_string(),
-            &time(replay.created_at),
+            &format_time(replay.created_at),
             &request.who,
             replay.state(now).name(),
             &format!("{}/{}", progress.counts.done(), progress.total),
             request.to.as_deref().unwrap_or("-"),
-            &arguments(&request.filter),
+            &to_cli_arguments(&request.filter),
         ]
         .map(escape::line)
     };
@@ -88,7 +88,7 @@ pub(super) fn write_list(replays: &[Replay], now: u64, out: &mut dyn Write) -> i
             out,
         )?;
     }
-    writeln!(out, "{}", count(rows.len() as u64, "replay"))
+    writeln!(out, "{}", count_with_noun(rows.len() as u64, "replay"))
 }
 
 pub(super) fn write_request(replay: &Replay, out: &mut dyn Write) -> io::Result<()> {
@@ -96,17 +96,19 @@ pub(super) fn write_request(replay: &Replay, out: &mut dyn Write) -> io::Result<
     write_field("replay", &replay.id.to_string(), out)?;
     write_field(
         "created",
-        &format!("{} by {}", time(replay.created_at), request.who),
+        &format!("{} by {}", format_time(replay.created_at), request.who),
         out,
     )?;
     write_field("reason", &request.reason, out)?;
-    write_field("events", &arguments(&request.filter), out)?;
-    write_field("sent", &plan(request), out)?;
+    write_field("events", &to_cli_arguments(&request.filter), out)?;
+    write_field("sent", &describe_request(request), out)?;
     match (&replay.cancelled, replay.finished_at) {
-        (Some((at, actor)), _) => {
-            write_field("cancelled", &format!("{} by {actor}", time(*at)), out)
-        }
-        (None, Some(at)) => write_field("ended", &time(at), out),
+        (Some((at, actor)), _) => write_field(
+            "cancelled",
+            &format!("{} by {actor}", format_time(*at)),
+            out,
+        ),
+        (None, Some(at)) => write_field("ended", &format_time(at), out),
         (None, None) => Ok(()),
     }
 }
@@ -132,12 +134,16 @@ pub(super) fn write_result(
 ) -> io::Result<()> {
     let state = replay.state(now);
     let counts = replay.progress.counts;
-    let obstacle = obstacle(replay, state)
+    let obstacle = stall_reason(replay, state)
         .map(|text| format!("; {text}"))
         .unwrap_or_default();
     write_field(
         "state",
-        &format!("{}, {} done{obstacle}", state.name(), fraction(replay)),
+        &format!(
+            "{}, {} done{obstacle}",
+            state.name(),
+            format_progress(replay)
+        ),
         out,
     )?;
     for outcome in ReplayOutcome::ALL
@@ -167,7 +173,7 @@ pub(super) fn write_result(
             &*event.group,
             destination,
             &event.provider_id,
-            &time(event.received_at),
+            &format_time(event.received_at),
             &error,
         ]
         .map(escape::line)

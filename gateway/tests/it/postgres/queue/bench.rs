@@ -11,7 +11,7 @@ use hookgate_postgres::testing::migrated;
 use hookgate_postgres_backend::{PostgresBroker, PostgresPair, PostgresQueue, PostgresStore};
 use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 
-use crate::contract::{QueueBench, StoreBench, Time, WINDOW};
+use crate::contract::{DEDUP_WINDOW, QueueBench, StoreBench, Time};
 use crate::postgres::pooler;
 
 pub const VISIBILITY: Duration = Duration::from_secs(30);
@@ -35,11 +35,14 @@ pub struct QueueFixture {
 
 pub fn open(url: &str, policy: QueuePolicy) -> PostgresPair {
     let settings = DatabaseSettings::from_url(url).unwrap();
-    PostgresPair::new(PostgresQueue::new(settings, policy, WINDOW, None), WINDOW)
+    PostgresPair::new(
+        PostgresQueue::new(settings, policy, DEDUP_WINDOW, None),
+        DEDUP_WINDOW,
+    )
 }
 
 pub async fn direct() -> QueueFixture {
-    QueueFixture::with(QueuePolicy::default()).await
+    QueueFixture::with_policy(QueuePolicy::default()).await
 }
 
 /// Connects through PgBouncer in transaction mode.
@@ -50,7 +53,7 @@ pub async fn pooled() -> QueueFixture {
 }
 
 impl QueueFixture {
-    pub async fn with(policy: QueuePolicy) -> Self {
+    pub async fn with_policy(policy: QueuePolicy) -> Self {
         let (sql, _) = migrated().await;
         let name = &sql.name;
         sql.query(&format!(
@@ -62,7 +65,7 @@ impl QueueFixture {
             sql,
             clock: ManualClock::at(START),
         };
-        fixture.pass(Duration::ZERO).await;
+        fixture.advance_time(Duration::ZERO).await;
         fixture
     }
 
@@ -77,7 +80,7 @@ impl Time for QueueFixture {
         Arc::<ManualClock>::clone(&self.clock)
     }
 
-    async fn pass(&self, time: Duration) {
+    async fn advance_time(&self, time: Duration) {
         self.clock.advance(time);
         let update = format!("UPDATE manual.clock SET ms = {}", self.clock.wall_ms());
         self.sql.query(&update).await;

@@ -16,16 +16,16 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::bench::{VISIBILITY, direct, open};
 use super::{message_of, receive, send, summary};
-use crate::contract::accepted;
+use crate::contract::accepted_claim;
 
-const WAITING: &str =
+const COUNT_WAITERS_SQL: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event =";
 
 fn acceptance(key: &str, body: &str) -> AcceptRequest {
     let message = message_of(key, body);
     AcceptRequest {
         key: message.deduplication_id.clone(),
-        claim: accepted(SystemClock.wall_ms(), ClaimToken::new(), 0, ""),
+        claim: accepted_claim(SystemClock.wall_ms(), ClaimToken::new(), 0, ""),
         message,
         closes: None,
     }
@@ -69,7 +69,12 @@ async fn a_message_that_commits_late_is_neither_overtaken_nor_stranded() {
     broker.delete(&first[0].receipt).await.unwrap();
     assert!(receive(&broker, 10).await.is_empty());
     let commit = async {
-        until(&fixture.sql, &format!("{WAITING} 'advisory'"), "1").await;
+        until(
+            &fixture.sql,
+            &format!("{COUNT_WAITERS_SQL} 'advisory'"),
+            "1",
+        )
+        .await;
         slow.query("COMMIT").await;
     };
     tokio::join!(send(queue, "t.a", &["2"]), commit);
@@ -120,7 +125,7 @@ async fn competing_gateways_and_workers_keep_each_senders_order_and_leave_nothin
 }
 
 #[tokio::test]
-async fn a_damaged_message_is_replaced_and_spares_the_others() {
+async fn a_damaged_message_is_replaced_without_affecting_other_messages() {
     let fixture = direct().await;
     send(&fixture.pair.queue, "t.a", &["one", "two"]).await;
     let damage = "
@@ -202,7 +207,7 @@ async fn no_response_relies_on_a_commit_that_the_synchronous_standby_lacks() {
         .await;
     sql.query("SELECT pg_reload_conf()").await;
     let first = acceptance("t.a", "1");
-    let waiting = format!("{WAITING} 'SyncRep'");
+    let waiting = format!("{COUNT_WAITERS_SQL} 'SyncRep'");
     let cancel = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
     let interrupt = async || {
         until(&sql, &waiting, "1").await;

@@ -62,7 +62,7 @@ async fn pages(sql: &Sql) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn the_work_does_not_depend_on_the_depth() {
+async fn pages_read_per_queue_operation_do_not_grow_with_the_queue_depth() {
     let (sql, _) = migrated().await;
     fill(&sql, "1, 1", "n::text").await;
     sql.query("DELETE FROM hookgate.queue_messages; DELETE FROM hookgate.queue_keys")

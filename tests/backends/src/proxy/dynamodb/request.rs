@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::units::item_size;
 use crate::proxy::Protocol;
-use crate::proxy::frame::head;
+use crate::proxy::frame::head_length;
 
 /// The table and the primary key of an item.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -37,7 +37,7 @@ pub(super) struct Request {
 
 /// Returns the body of an HTTP message, or null if it is not JSON.
 pub(super) fn json_body(message: &[u8]) -> Value {
-    let start = head(message).unwrap_or_default();
+    let start = head_length(message).unwrap_or_default();
     serde_json::from_slice(&message[start..]).unwrap_or_default()
 }
 
@@ -115,16 +115,16 @@ impl Request {
             key["sk"] = json!({ "S": sort });
         }
         let body = json!({ "TableName": write.id.table, "Key": key }).to_string();
-        let end = head(&self.bytes).unwrap_or_default();
+        let end = head_length(&self.bytes).unwrap_or_default();
         let original = String::from_utf8_lossy(&self.bytes[..end]);
-        let is_kept = |line: &&str| {
+        let keeps_header = |line: &&str| {
             let line = line.to_ascii_lowercase();
             !line.starts_with("content-length:") && !line.starts_with("x-amz-target:")
         };
-        let kept: Vec<&str> = original.trim_end().lines().filter(is_kept).collect();
+        let kept_lines: Vec<&str> = original.trim_end().lines().filter(keeps_header).collect();
         let request = format!(
             "{}\r\nx-amz-target: DynamoDB_20120810.GetItem\r\ncontent-length: {}\r\n\r\n{body}",
-            kept.join("\r\n"),
+            kept_lines.join("\r\n"),
             body.len()
         );
         request.into_bytes()

@@ -22,8 +22,10 @@ pub(super) fn item_size(item: &Value) -> usize {
 }
 
 fn attribute_size(attribute: &Value) -> usize {
-    let typed = attribute.as_object().into_iter().flatten();
-    typed.map(|(kind, value)| value_size(kind, value)).sum()
+    let typed_values = attribute.as_object().into_iter().flatten();
+    typed_values
+        .map(|(kind, value)| value_size(kind, value))
+        .sum()
 }
 
 fn value_size(kind: &str, value: &Value) -> usize {

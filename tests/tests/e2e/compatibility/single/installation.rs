@@ -41,20 +41,27 @@ impl Installation {
         store: ParkingStore,
         status: fn(&RecordedRequest) -> u16,
     ) -> Self {
-        let common = release_directory(release).join("single");
-        let fixtures = common.join(store.name());
+        let common_directory = release_directory(release).join("single");
+        let fixtures = common_directory.join(store.name());
         let remote = RemoteStore::create(store).await;
         let application = MockServer::start(move |request| Some((status(request), String::new())));
         let application = application.await.unwrap();
-        let config = [common.join("hookgate.toml"), fixtures.join("stores.toml")]
-            .map(|file| fs::read_to_string(file).unwrap())
-            .concat()
-            .replace("@APPLICATION@", &application.address.to_string())
-            .replace("@ADMIN_PORT@", &setup::port().to_string())
-            .replace("@PLUGIN_CACHE@", setup::PLUGIN_CACHE);
+        let config = [
+            common_directory.join("hookgate.toml"),
+            fixtures.join("stores.toml"),
+        ]
+        .map(|file| fs::read_to_string(file).unwrap())
+        .concat()
+        .replace("@APPLICATION@", &application.address.to_string())
+        .replace("@ADMIN_PORT@", &setup::port().to_string())
+        .replace("@PLUGIN_CACHE@", setup::PLUGIN_CACHE);
         let directory = setup::directory();
         let path = directory.path();
-        fs::copy(common.join("envelope.wasm"), path.join("envelope.wasm")).unwrap();
+        fs::copy(
+            common_directory.join("envelope.wasm"),
+            path.join("envelope.wasm"),
+        )
+        .unwrap();
         // The URLs in the control store cannot name a free port, so the application also acts as their proxy.
         fs::write(
             path.join("proxy"),
@@ -82,10 +89,10 @@ impl Installation {
         if archive.starts_with("backup") {
             let backup = installation.path().join("backup");
             fs::create_dir(&backup).unwrap();
-            succeed(tar.current_dir(backup)).await;
+            run_expecting_success(tar.current_dir(backup)).await;
             installation.run("restore backup").await;
         } else {
-            succeed(tar.current_dir(installation.path())).await;
+            run_expecting_success(tar.current_dir(installation.path())).await;
             let report = installation.run("repair").await;
             assert!(report.ends_with(b"No damage was found.\n"));
         }
@@ -122,7 +129,7 @@ impl Installation {
     }
 
     pub async fn run(&self, arguments: &str) -> Vec<u8> {
-        succeed(&mut self.command(arguments)).await
+        run_expecting_success(&mut self.command(arguments)).await
     }
 
     pub async fn start(&mut self, arguments: &str) {
@@ -183,11 +190,11 @@ impl Installation {
     }
 
     pub async fn queued(&self) -> Vec<Value> {
-        self.gateway().queued().await
+        self.gateway().queued_events().await
     }
 
     /// Waits until the queue is empty, and these numbers of events are in backlogs and parked.
-    pub async fn settle(&self, waiting: u64, parked: u64) {
+    pub async fn until_settled(&self, waiting: u64, parked: u64) {
         let total = async |query: &str, field: &str| -> u64 {
             let list = self.query(query).await;
             let items = list["items"].as_array().unwrap().iter();
@@ -228,14 +235,14 @@ impl Drop for Installation {
             let log = fs::read_to_string(self.path().join("log"));
             eprintln!("{}", log.unwrap_or_default());
             for request in self.application.requests() {
-                eprintln!("{} {}", request.line(), request.header("ce-id"));
+                eprintln!("{} {}", request.request_line(), request.header("ce-id"));
             }
         }
     }
 }
 
 /// Runs a command, expects success, and returns its standard output.
-pub async fn succeed(command: &mut Command) -> Vec<u8> {
+pub async fn run_expecting_success(command: &mut Command) -> Vec<u8> {
     let output = command.output().await.unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
     output.stdout

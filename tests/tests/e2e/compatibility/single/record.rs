@@ -9,8 +9,8 @@ use hookgate_tests::poll::until;
 use serde_json::{Map, Value, json};
 use tokio::process::Command;
 
-use super::installation::{Installation, STORED_SECRET, succeed};
-use super::{BACKUP, KILLED, RecordedEvent, RecordedState, deliver_everything};
+use super::installation::{Installation, STORED_SECRET, run_expecting_success};
+use super::{BACKUP_ARCHIVE, KILLED_ARCHIVE, RecordedEvent, RecordedState, deliver_everything};
 use crate::compatibility::deployment::{
     ORDERS_SECRET, ParkingStore, release_directory, write_json,
 };
@@ -49,7 +49,13 @@ fn failing_application(request: &RecordedRequest) -> u16 {
 /// Compiles the crate that `plugin new --transform` creates, without this machine's paths in its panic messages.
 async fn compile_transform(fixtures: &Path) {
     let directory = setup::directory();
-    succeed(command(directory.path()).args(["plugin", "new", "envelope", "--transform"])).await;
+    run_expecting_success(command(directory.path()).args([
+        "plugin",
+        "new",
+        "envelope",
+        "--transform",
+    ]))
+    .await;
     let flags = format!("--remap-path-prefix={}=", std::env::var("HOME").unwrap());
     let mut build = command(directory.path());
     build
@@ -57,7 +63,7 @@ async fn compile_transform(fixtures: &Path) {
         .arg(fixtures)
         .env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES)
         .env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS", flags);
-    succeed(&mut build).await;
+    run_expecting_success(&mut build).await;
 }
 
 async fn create_tenants(site: &Installation) {
@@ -163,7 +169,7 @@ async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEve
     if store == ParkingStore::File {
         fill_segment(site).await;
     }
-    site.settle(0, 0).await;
+    site.until_settled(0, 0).await;
     until_listed(site, "GET tenants/hosted/events?state=delivered").await;
 
     site.api("POST tenants/hosted/destinations/crm/pause", json!({}))
@@ -184,10 +190,10 @@ async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEve
         let requests = site.application.requests();
         requests
             .iter()
-            .any(|request| request.line() == "POST /alerts")
+            .any(|request| request.request_line() == "POST /alerts")
     })
     .await;
-    site.settle(5, 4).await;
+    site.until_settled(5, 4).await;
     site.run("parked drop --key acme.orders.dropped --who operator --reason unwanted")
         .await;
     until_listed(site, "GET tenants/acme/events?state=dropped&source=orders").await;
@@ -211,7 +217,7 @@ async fn archive(directory: &Path, file: &Path) {
         .args(["--exclude=RESERVE", "--exclude=admin-address", "-czf"])
         .arg(file)
         .args(stores.filter_map(Path::file_name));
-    succeed(tar.current_dir(directory)).await;
+    run_expecting_success(tar.current_dir(directory)).await;
 }
 
 async fn record_store(release: &str, store: ParkingStore) {
@@ -257,15 +263,15 @@ async fn record_store(release: &str, store: ParkingStore) {
         let backup = setup::directory();
         site.run(&format!("backup {}", backup.path().display()))
             .await;
-        archive(backup.path(), &site.fixtures.join(BACKUP)).await;
+        archive(backup.path(), &site.fixtures.join(BACKUP_ARCHIVE)).await;
         openapi::save(release, &site.api("GET openapi.json", json!({})).await);
     }
     site.kill().await;
-    archive(site.path(), &site.fixtures.join(KILLED)).await;
+    archive(site.path(), &site.fixtures.join(KILLED_ARCHIVE)).await;
     site.remote.save(&site.fixtures).await;
 
     // Later builds must send the same requests as the release does when it continues with this data.
-    let mut site = Installation::restore(release, store, KILLED).await;
+    let mut site = Installation::restore(release, store, KILLED_ARCHIVE).await;
     let requests = deliver_everything(&mut site).await;
     let metrics = site.metrics().await;
     let state = RecordedState {

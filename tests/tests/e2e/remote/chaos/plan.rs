@@ -101,7 +101,7 @@ impl Plan {
             crashes: Vec::new(),
         };
         for number in 0..rng.usize(5..=7) {
-            plan.line(number, &mut rng);
+            plan.add_event_sequence(number, &mut rng);
         }
         for gateway in 0..rng.usize(2..=3) {
             let count = rng.usize(1..=2);
@@ -119,7 +119,7 @@ impl Plan {
         plan
     }
 
-    fn line(&mut self, number: usize, rng: &mut Rng) {
+    fn add_event_sequence(&mut self, number: usize, rng: &mut Rng) {
         let is_letter = number % 2 == 1;
         // Some sequences share a message group.
         let group = format!("group-{}", if number > 3 { number - 2 } else { number });
@@ -162,7 +162,7 @@ fn network_faults(rng: &mut Rng) -> Vec<(f64, Fault)> {
 
 /// Returns the fault plan for the proxy between a gateway and AWS. Rejections are injected only once the gateway is
 /// serving, because at startup they would count as configuration errors.
-pub fn faults_of_aws(seed: u64, serves: bool) -> proxy::Plan {
+pub fn aws_faults(seed: u64, serves: bool) -> proxy::Plan {
     let mut faults = network_faults(&mut Rng::with_seed(seed));
     faults.extend([
         (0.02, Fault::aws(400, "ThrottlingException")),
@@ -175,7 +175,7 @@ pub fn faults_of_aws(seed: u64, serves: bool) -> proxy::Plan {
 }
 
 /// Returns the fault plan for the proxy between a gateway and Redis.
-pub fn faults_of_redis(seed: u64) -> proxy::Plan {
+pub fn redis_faults(seed: u64) -> proxy::Plan {
     let mut faults = network_faults(&mut Rng::with_seed(!seed));
     faults.push((
         0.03,

@@ -138,8 +138,8 @@ impl Providers {
         for _ in 0..ATTEMPTS {
             let gateway = rng.usize(0..self.gateways.len());
             let limit = Duration::from_millis([400, 1500, 8000][rng.usize(0..3)]);
-            let at = *self.gateways[gateway].borrow();
-            if let Some(at) = at {
+            let address = *self.gateways[gateway].borrow();
+            if let Some(at) = address {
                 let response = self.attempt(event, &mut Connection::to(at), limit).await;
                 if response.is_some_and(|response| response.is_success()) {
                     return;
@@ -163,7 +163,7 @@ impl Providers {
         self.journal().seen[event].first_sent.get_or_insert(sent);
         self.deliveries.fetch_add(1, Ordering::Relaxed);
         let response = timeout(limit, to.deliver(&signed)).await.ok()?.ok()?;
-        let read = self.now();
+        let response_time = self.now();
         self.responses.send_modify(|responses| *responses += 1);
         let is_expected = match response.status {
             202 => !response.duplicate,
@@ -177,9 +177,9 @@ impl Providers {
             self.record_error(format!("event {event} was answered {response:?}"));
         }
         if response.is_success() {
-            let seen = &mut self.journal().seen[event];
-            seen.acknowledged.get_or_insert(read);
-            seen.successes += 1;
+            let event_log = &mut self.journal().seen[event];
+            event_log.acknowledged.get_or_insert(response_time);
+            event_log.successes += 1;
         }
         Some(response)
     }

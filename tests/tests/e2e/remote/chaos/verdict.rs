@@ -30,24 +30,24 @@ impl Verdict {
             by_event.entry(key).or_default().push(message);
         }
         let mut verdict = Self::default();
-        let mut firsts = Vec::new();
+        let mut first_copies = Vec::new();
         for ((event, body), seen) in events.iter().zip(seen) {
             let queued = by_event.remove(&(event.source(), event.id.as_str()));
             let queued = queued.unwrap_or_default();
-            verdict.count(event, seen, queued.len());
+            verdict.check_copy_count(event, seen, queued.len());
             let first = queued.first().copied();
             verdict
                 .errors
-                .extend(first.and_then(|message| altered(event, body, message)));
-            firsts.push(first);
+                .extend(first.and_then(|message| check_unaltered(event, body, message)));
+            first_copies.push(first);
         }
         let unknown = by_event.keys().map(|key| format!("{key:?} was never sent"));
         verdict.errors.extend(unknown);
-        verdict.order(events, seen, &firsts);
+        verdict.check_order(events, seen, &first_copies);
         verdict
     }
 
-    fn count(&mut self, event: &Event, seen: &EventLog, times: usize) {
+    fn check_copy_count(&mut self, event: &Event, seen: &EventLog, times: usize) {
         let id = &event.id;
         if times == 0 && seen.acknowledged.is_some() {
             self.lost += 1;
@@ -62,10 +62,15 @@ impl Verdict {
 
     /// Checks the ordering guarantee: if one event's 2xx was read before another event's first request started, the
     /// first event precedes the second in their message group.
-    fn order(&mut self, events: &[(Event, Bytes)], seen: &[EventLog], firsts: &[Option<&Message>]) {
-        let all = || events.iter().zip(seen).zip(firsts);
-        for (((one, _), seen_one), first) in all() {
-            for (((other, _), seen_other), second) in all() {
+    fn check_order(
+        &mut self,
+        events: &[(Event, Bytes)],
+        seen: &[EventLog],
+        firsts: &[Option<&Message>],
+    ) {
+        let events_with_logs = || events.iter().zip(seen).zip(firsts);
+        for (((one, _), seen_one), first) in events_with_logs() {
+            for (((other, _), seen_other), second) in events_with_logs() {
                 let (Some(first), Some(second)) = (first, second) else {
                     continue;
                 };
@@ -89,7 +94,7 @@ impl Verdict {
     }
 }
 
-fn altered(event: &Event, body: &Bytes, message: &Message) -> Option<String> {
+fn check_unaltered(event: &Event, body: &Bytes, message: &Message) -> Option<String> {
     if message.body.as_bytes() != &body[..] {
         return Some(format!("{} has another body", event.id));
     }
@@ -124,14 +129,14 @@ mod tests {
     }
 
     fn describe_errors(queue: &[Message]) -> (usize, usize, String) {
-        let seen = |sent, read| EventLog {
+        let event_log = |sent, read| EventLog {
             first_sent: Some(sent),
             acknowledged: Some(read),
             successes: 1,
         };
         let verdict = Verdict::evaluate(
             &[event("a"), event("b")].map(|event| (event, Bytes::from("body"))),
-            &[seen(0, 1), seen(2, 3)],
+            &[event_log(0, 1), event_log(2, 3)],
             queue,
         );
         assert!(queue.len() < 2 || verdict.ordered_pairs == 1);
@@ -146,15 +151,21 @@ mod tests {
             describe_errors(&[a.clone(), b.clone()]),
             (0, 0, String::new())
         );
-        let lost = describe_errors(std::slice::from_ref(&a));
-        assert!(lost.0 == 1 && lost.2.contains("b is LOST"), "{lost:?}");
+        let loss_report = describe_errors(std::slice::from_ref(&a));
+        assert!(
+            loss_report.0 == 1 && loss_report.2.contains("b is LOST"),
+            "{loss_report:?}"
+        );
         let duplicated = describe_errors(&[a.clone(), b.clone(), message("b", 3)]);
         assert!(
             duplicated.1 == 1 && duplicated.2.contains("2 times"),
             "{duplicated:?}"
         );
-        let turned = describe_errors(&[message("a", 3), b.clone()]);
-        assert!(turned.2.contains("a comes after b"), "{turned:?}");
+        let reorder_report = describe_errors(&[message("a", 3), b.clone()]);
+        assert!(
+            reorder_report.2.contains("a comes after b"),
+            "{reorder_report:?}"
+        );
         let group = Message {
             group: "acme.orders.h".into(),
             ..b.clone()

@@ -11,12 +11,12 @@ use super::*;
 use crate::develop::Running;
 
 /// The owner `platform` with the shared source `github`. More keys of the source may be appended.
-const OWNER: &str = "[tenants.platform.sources.github]\nplugin = 'github'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n";
+const OWNER_CONFIG: &str = "[tenants.platform.sources.github]\nplugin = 'github'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n";
 
 const STORES: &str = "[history]\n[payloads]\ndirectory = 'payloads'\n";
 
 /// Returns the section that binds an account in the file.
-fn bound_in_file(tenant: &str, account: u32) -> String {
+fn binding_config(tenant: &str, account: u32) -> String {
     format!("[tenants.{tenant}.accounts]\n'platform/github' = [{account}]\n")
 }
 
@@ -46,17 +46,17 @@ fn event(account: u32, id: &str) -> Signed {
 
 /// Returns the events that an application has received, as `/TENANT/SOURCE ID`.
 fn received(application: &Application) -> Vec<String> {
-    let called = application.mock.called().into_iter();
-    called
+    let received_events = application.mock.accepted_events().into_iter();
+    received_events
         .map(|event| event.split('~').next().unwrap().to_owned())
         .collect()
 }
 
 /// Sends an event, and returns how the application has received it.
 async fn deliver(gateway: &Gateway, application: &Application, event: &Signed) -> String {
-    let before = application.mock.calls();
+    let calls_before = application.mock.calls();
     gateway.assert_status(event, 202).await;
-    application.mock.until_calls(before + 1).await;
+    application.mock.until_calls(calls_before + 1).await;
     received(application).pop().unwrap()
 }
 
@@ -86,10 +86,10 @@ impl Client {
 #[tokio::test]
 async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owner() {
     let application = Application::start().await;
-    let route = global(&application) + "source = 'github'\n[history]\n";
+    let route = global_destination_config(&application) + "source = 'github'\n[history]\n";
     let site = site_with(&format!(
-        "{route}{OWNER}keep_signature = true\n{}",
-        bound_in_file("filed", 1)
+        "{route}{OWNER_CONFIG}keep_signature = true\n{}",
+        binding_config("filed", 1)
     ));
     let gateway = site.serve().await;
     Client::for_gateway(&gateway)
@@ -111,7 +111,7 @@ async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owne
         (no_account, "/platform/github d", None),
     ] {
         assert_eq!(deliver(&gateway, &application, &event).await, expected);
-        let (got, _) = application.mock.latest().unwrap();
+        let (got, _) = application.mock.latest_request().unwrap();
         let text = |name| Some(got.get(name)?.to_str().unwrap());
         assert_eq!(
             text("ce-hookgatetenant").zip(text("ce-hookgateaccount")),
@@ -142,14 +142,14 @@ async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owne
 #[tokio::test]
 async fn a_retry_after_a_change_of_binding_is_a_duplicate_and_a_redelivery_has_the_new_tenants_group()
  {
-    let site = site_with(&format!("destinations = false\n{OWNER}"));
+    let site = site_with(&format!("destinations = false\n{OWNER_CONFIG}"));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     gateway.assert_status(&event(1, "a"), 202).await;
     client.create_with_account("acme", 1).await;
     gateway.assert_status(&event(1, "a"), 200).await;
     gateway.assert_status(&event(1, "b"), 202).await;
-    let id = gateway.queued().await[0]["attributes"]["ce-id"].clone();
+    let id = gateway.queued_events().await[0]["attributes"]["ce-id"].clone();
     site.run(
         &format!(
             "claims forget acme/platform_github/{}",
@@ -164,16 +164,16 @@ async fn a_retry_after_a_change_of_binding_is_a_duplicate_and_a_redelivery_has_t
         .await;
     gateway.assert_status(&event(1, "b"), 200).await;
     gateway.assert_status(&event(1, "c"), 202).await;
-    let queued = gateway.queued().await;
+    let queued = gateway.queued_events().await;
     let groups: Vec<_> = queued.iter().map(|event| &event["group_id"]).collect();
     let [owners, tenants] = ["platform.github.1", "acme.platform_github.1"];
     assert_eq!(groups, [owners, tenants, tenants, owners]);
 }
 
 #[tokio::test]
-async fn a_tenants_own_source_of_the_same_name_has_other_routes_and_other_events() {
+async fn a_tenants_source_named_like_a_shared_source_has_separate_routes_and_events() {
     let [own, shared] = [Application::start().await, Application::start().await];
-    let site = site_with(OWNER);
+    let site = site_with(OWNER_CONFIG);
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     client.create("acme", json!({})).await;
@@ -197,7 +197,7 @@ async fn a_tenants_own_source_of_the_same_name_has_other_routes_and_other_events
         let route = client.create(&format!("acme/routes/{name}"), route).await;
         assert_eq!(route["warnings"], json!([]));
     }
-    let direct = signed(
+    let direct_request = signed(
         "acme/github",
         "a",
         String::from_utf8_lossy(&event(1, "a").body).into(),
@@ -206,7 +206,10 @@ async fn a_tenants_own_source_of_the_same_name_has_other_routes_and_other_events
         deliver(&gateway, &shared, &event(1, "a")).await,
         "/acme/platform_github a"
     );
-    assert_eq!(deliver(&gateway, &own, &direct).await, "/acme/github a");
+    assert_eq!(
+        deliver(&gateway, &own, &direct_request).await,
+        "/acme/github a"
+    );
     until_drained(&gateway).await;
     assert_eq!([own.mock.calls(), shared.mock.calls()], [1, 1]);
     gateway
@@ -217,9 +220,9 @@ async fn a_tenants_own_source_of_the_same_name_has_other_routes_and_other_events
 #[tokio::test]
 async fn an_account_has_one_tenant_and_only_an_admin_binds_it() {
     let file = format!(
-        "{OWNER}{}{}",
-        setup::github("plain", "SECRET"),
-        bound_in_file("filed", 1)
+        "{OWNER_CONFIG}{}{}",
+        setup::github_source("plain", "SECRET"),
+        binding_config("filed", 1)
     );
     let site = site_with(&file);
     let gateway = site.serve().await;
@@ -277,8 +280,8 @@ async fn an_account_has_one_tenant_and_only_an_admin_binds_it() {
             .send(token, &line, body.to_string().into(), status)
             .await;
     }
-    let taken = format!("{API}{file}{}", bound_in_file("late", 2));
-    assert!(!site.reload(&gateway, &taken).await);
+    let conflicting_config = format!("{API}{file}{}", binding_config("late", 2));
+    assert!(!site.reload(&gateway, &conflicting_config).await);
     site.expect(
         "check",
         78,
@@ -290,8 +293,8 @@ async fn an_account_has_one_tenant_and_only_an_admin_binds_it() {
 #[tokio::test]
 async fn bindings_outlast_a_reload_and_a_crash() {
     let application = Application::start().await;
-    let file = format!("{}{OWNER}", global(&application));
-    let site = site_with(&(file.clone() + &bound_in_file("filed", 1)));
+    let file = format!("{}{OWNER_CONFIG}", global_destination_config(&application));
+    let site = site_with(&(file.clone() + &binding_config("filed", 1)));
     let gateway = site.serve().await;
     Client::for_gateway(&gateway)
         .create_with_account("acme", 2)
@@ -299,7 +302,7 @@ async fn bindings_outlast_a_reload_and_a_crash() {
     assert!(
         site.reload(
             &gateway,
-            &format!("{API}{file}{}", bound_in_file("other", 1))
+            &format!("{API}{file}{}", binding_config("other", 1))
         )
         .await
     );
@@ -322,7 +325,7 @@ async fn bindings_outlast_a_reload_and_a_crash() {
 
 #[tokio::test]
 async fn accounts_are_exported_and_moved_by_applying_a_file() {
-    let site = site_with(OWNER);
+    let site = site_with(OWNER_CONFIG);
     site.edit(
         "listen = '127.0.0.1:0'",
         &format!("listen = '127.0.0.1:{}'", setup::port()),
@@ -335,10 +338,10 @@ async fn accounts_are_exported_and_moved_by_applying_a_file() {
         .await;
     let first = client.get("tenants/zeta/accounts?limit=1").await;
     assert_eq!(first["next"], "platform/github/1");
-    let rest = client
+    let next_page = client
         .get("tenants/zeta/accounts?after=platform/github/1")
         .await;
-    assert_eq!(rest["items"][0]["account"], "a/b&c");
+    assert_eq!(next_page["items"][0]["account"], "a/b&c");
     let exported = site.run("tenants export", 0).await;
     assert_contains(&exported, r#""platform/github" = ["1", "a/b&c"]"#);
     site.write("tenants.toml", &exported);
@@ -346,7 +349,7 @@ async fn accounts_are_exported_and_moved_by_applying_a_file() {
         .await;
     site.write(
         "tenants.toml",
-        exported.replace(r#""1", "#, "") + &bound_in_file("acme", 1),
+        exported.replace(r#""1", "#, "") + &binding_config("acme", 1),
     );
     site.expect("tenants apply tenants.toml --prune", 0, "applied 3 changes")
         .await;
@@ -362,12 +365,12 @@ async fn accounts_are_exported_and_moved_by_applying_a_file() {
 }
 
 #[tokio::test]
-async fn the_owners_source_recovers_with_a_tenants_event_which_listen_shows() {
+async fn a_tenants_event_clears_the_shared_sources_failing_state_and_is_shown_by_listen() {
     let application = Application::start().await;
     let file = format!(
-        "{STORES}{}{OWNER}{}",
-        global(&application),
-        bound_in_file("acme", 1)
+        "{STORES}{}{OWNER_CONFIG}{}",
+        global_destination_config(&application),
+        binding_config("acme", 1)
     );
     let site = develop::site_with_fixed_ports(&file);
     let gateway = site.serve().await;
@@ -384,6 +387,6 @@ async fn the_owners_source_recovers_with_a_tenants_event_which_listen_shows() {
     gateway.assert_status(&forged, 401).await;
     until_failing(true).await;
     gateway.assert_status(&event(1, "a"), 202).await;
-    assert_contains(&listen.line().await, "  acme/platform_github  ");
+    assert_contains(&listen.next_line().await, "  acme/platform_github  ");
     until_failing(false).await;
 }

@@ -35,7 +35,7 @@ async fn start() -> (SingleSite, Gateway) {
     let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     site.write("api.pem", created.cert.pem());
     site.write("api.key", created.signing_key.serialize_pem());
-    site.write("admin.key", format!("\u{feff}{ADMIN}\r\n"));
+    site.write("admin.key", format!("\u{feff}{ADMIN_TOKEN}\r\n"));
     let api = API.replace(":0'", &format!(":{}'", setup::port()));
     site.configure(&format!(
         "{api}tls_certificate = 'api.pem'\ntls_key = 'api.key'\n"
@@ -51,7 +51,7 @@ async fn commands_onboard_change_and_delete_a_tenant() {
     site.write("next.key", "the next secret of the provider\r\n");
     site.write(
         "orders.json",
-        format!("\u{feff}{:#}", orders()).replace('\n', "\r\n"),
+        format!("\u{feff}{:#}", orders_source()).replace('\n', "\r\n"),
     );
     for line in COMMANDS.trim().replace("URL", &application.url).lines() {
         let fields: Vec<_> = line.split(" | ").map(str::trim).collect();
@@ -136,7 +136,7 @@ async fn a_file_creates_a_tenant_whose_export_changes_nothing_and_has_no_secret(
         json!([{ "key": "keep_signature", "to": true }])
     );
     send(&gateway, "acme", "a1").await;
-    application.receives(&["acme a1"]).await;
+    application.assert_receives(&["acme a1"]).await;
 }
 
 #[tokio::test]
@@ -235,9 +235,9 @@ async fn another_address_gets_only_the_token_that_is_configured_for_it() {
         .await;
     assert!(
         !site
-            .run(&format!("tenants list {api} --token {ADMIN}"), 1)
+            .run(&format!("tenants list {api} --token {ADMIN_TOKEN}"), 1)
             .await
-            .contains(ADMIN)
+            .contains(ADMIN_TOKEN)
     );
 
     let admin = format!("{api} --token file:admin.key");

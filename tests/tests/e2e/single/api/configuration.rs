@@ -19,7 +19,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
     send(&gateway, "filed", "a1").await;
     until_drained(&gateway).await;
     send(&gateway, "acme", "a1").await;
-    application.receives(&["filed a1", "acme a1"]).await;
+    application.assert_receives(&["filed a1", "acme a1"]).await;
     client.expect("PUT tenants/filed", json!({}), 409).await;
 
     assert!(
@@ -36,12 +36,12 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
         "tenants.acme: the management API also defines this tenant",
     )
     .await;
-    let moved = format!(
+    let other_database_config = format!(
         "{API}database = 'main'\n[databases.main]\nurl = 'postgres://nobody@127.0.0.1:{}/none'\n",
         setup::port()
     );
-    assert!(!site.reload(&gateway, &moved).await);
-    site.logs("the control store cannot move").await;
+    assert!(!site.reload(&gateway, &other_database_config).await);
+    site.until_logged("the control store cannot move").await;
     site.write("new.key", "the second encryption key of the tests");
     let with_keys = |keys| API.replace("'file:encryption.key'", keys);
     assert!(!site.reload(&gateway, &with_keys("'file:new.key'")).await);
@@ -62,7 +62,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
     assert!(site.reload(&gateway, &with_keys("'file:new.key'")).await);
     send(&gateway, "acme", "a2").await;
     application
-        .receives(&["filed a1", "acme a1", "acme a2"])
+        .assert_receives(&["filed a1", "acme a1", "acme a2"])
         .await;
 }
 
@@ -79,12 +79,12 @@ async fn events_are_parked_if_the_file_loses_a_destination_that_a_route_of_the_a
     client
         .create("acme/routes/all", json!({ "to": ["archive"] }))
         .await;
-    client.create("acme/sources/orders", orders()).await;
+    client.create("acme/sources/orders", orders_source()).await;
     send(&gateway, "acme", "a1").await;
-    archive.receives(&["acme a1"]).await;
+    archive.assert_receives(&["acme a1"]).await;
 
     assert!(site.reload(&gateway, API).await);
-    site.logs("there is no destination `archive`").await;
+    site.until_logged("there is no destination `archive`").await;
     send(&gateway, "acme", "b1").await;
     until("the event is parked", async || {
         site.run("parked list", 0).await.contains("acme.orders.b")
@@ -101,21 +101,24 @@ async fn a_worker_that_a_reload_starts_knows_the_tenants_of_the_api() {
     for (tenant, state) in [("held", "paused"), ("acme", "active")] {
         client.create(tenant, json!({ "state": state })).await;
         client
-            .create(&format!("{tenant}/sources/orders"), orders())
+            .create(&format!("{tenant}/sources/orders"), orders_source())
             .await;
         send(&gateway, tenant, "a1").await;
     }
-    let all = format!(
+    let catch_all_config = format!(
         "[destinations.all]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['all']\n",
         application.url
     );
-    assert!(site.reload(&gateway, &format!("{API}{all}")).await);
+    assert!(
+        site.reload(&gateway, &format!("{API}{catch_all_config}"))
+            .await
+    );
     gateway.until_dequeued().await;
-    application.receives(&["acme a1"]).await;
+    application.assert_receives(&["acme a1"]).await;
 }
 
 #[tokio::test]
-async fn check_names_the_mistakes_in_the_section() {
+async fn check_reports_each_mistake_in_the_api_section() {
     let site = site_with("");
     site.write("short.key", "short");
     site.expect("check", 0, "no problems").await;
@@ -160,7 +163,7 @@ async fn check_names_the_mistakes_in_the_section() {
 
 /// A key that the file gains must be added to the API, or to the keys that only the file has.
 #[tokio::test]
-async fn the_api_has_the_keys_of_the_file() {
+async fn the_api_accepts_the_same_setting_keys_as_the_configuration_file() {
     const ONLY_IN_FILE: [&str; 7] = [
         "database",
         "function",
@@ -202,7 +205,7 @@ async fn the_api_has_the_keys_of_the_file() {
 async fn a_tenant_that_was_removed_from_the_file_is_purged_on_request() {
     let application = Application::start().await;
     let archive = Application::start().await;
-    let shared = format!("[history]\n{}", global(&archive));
+    let shared = format!("[history]\n{}", global_destination_config(&archive));
     let site = site_with(&(shared.clone() + &application.tenant("filed", "")));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
@@ -267,10 +270,10 @@ async fn a_search_says_that_the_tenants_own_retention_has_removed_events() {
         )
         .await;
     assert_contains(&preview["warnings"].to_string(), "have been removed");
-    let absent = client
+    let not_found_error = client
         .expect("GET tenants/acme/deliveries/a1", json!({}), 404)
         .await;
-    assert_contains(&absent.to_string(), "have been removed");
+    assert_contains(&not_found_error.to_string(), "have been removed");
     site.expect("history search --tenant filed", 0, "have been removed")
         .await;
 }

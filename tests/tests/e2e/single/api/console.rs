@@ -14,7 +14,10 @@ async fn run_in_browser(name: &str, variables: &[(&str, &str)]) {
             "{}/console/{name}.test.mjs",
             env!("CARGO_MANIFEST_DIR")
         ))
-        .env("CARGO_TARGET_DIR", gateway::plugins().parent().unwrap())
+        .env(
+            "CARGO_TARGET_DIR",
+            gateway::plugins_directory().parent().unwrap(),
+        )
         .envs(variables.iter().copied())
         .kill_on_drop(true)
         .output()
@@ -77,13 +80,13 @@ async fn the_worker_may_be_another_process() {
 #[tokio::test]
 async fn a_tenant_is_moved_to_a_separate_queue() {
     let aws = Aws::start().unwrap();
-    let at = aws.endpoint();
-    let site = SingleSite::new(&queues::sections(&at));
+    let endpoint = aws.endpoint();
+    let site = SingleSite::new(&queues::sections(&endpoint));
     cli::expect(
         site.command("dev create-tables").envs(queues::CREDENTIALS),
         0,
     )
     .await;
-    let variables = [&queues::CREDENTIALS[..], &[("SQS_URL", &*at)]].concat();
+    let variables = [&queues::CREDENTIALS[..], &[("SQS_URL", &*endpoint)]].concat();
     run_in_browser("queues", &variables).await;
 }

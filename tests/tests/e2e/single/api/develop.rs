@@ -21,7 +21,7 @@ pub(super) fn site_with_fixed_ports(sections: &str) -> SingleSite {
 }
 
 #[tokio::test]
-async fn send_record_and_replay_take_a_source_of_the_api() {
+async fn send_record_and_replay_work_with_a_source_created_through_the_api() {
     let application = Application::start().await;
     let site = site_with_fixed_ports("");
     let gateway = site.serve().await;
@@ -35,8 +35,8 @@ async fn send_record_and_replay_take_a_source_of_the_api() {
     site.write("order.json", r#"{"id":"a1","customer":"a"}"#);
     site.expect(&format!("send --body order.json --to {url}"), 0, "202")
         .await;
-    assert_contains(&recorder.line().await, "deliveries/");
-    application.receives(&["acme a1"]).await;
+    assert_contains(&recorder.next_line().await, "deliveries/");
+    application.assert_receives(&["acme a1"]).await;
     site.expect("replay --sign deliveries", 0, "hookgate-duplicate")
         .await;
 }
@@ -91,12 +91,12 @@ async fn listen_forwards_a_tenants_events_beside_the_worker_and_across_a_disconn
     let (mut of_all, _) = Running::start(site.path(), "listen").await;
     send(&gateway, "globex", "g1").await;
     send(&gateway, "acme", "a1").await;
-    assert_contains(&listen.line().await, "  acme/orders  ");
-    assert_eq!(listen.line().await, "  -> 200 OK");
-    assert_contains(&of_all.line().await, "  globex/orders  ");
+    assert_contains(&listen.next_line().await, "  acme/orders  ");
+    assert_eq!(listen.next_line().await, "  -> 200 OK");
+    assert_contains(&of_all.next_line().await, "  globex/orders  ");
     application.mock.until_calls(3).await;
     gateway.stop().await;
-    assert_contains(&listen.line().await, "waiting for the API");
+    assert_contains(&listen.next_line().await, "waiting for the API");
 
     // This gateway's API has another port, so `listen` cannot see its events yet.
     let address = client.0.to_string();
@@ -109,8 +109,15 @@ async fn listen_forwards_a_tenants_events_beside_the_worker_and_across_a_disconn
     gateway.stop().await;
     site.edit("listen = '127.0.0.1:0'", &format!("listen = '{address}'"));
     let _gateway = site.serve().await;
-    local.receives(&["acme a1", "acme a2", "acme a3"]).await;
+    local
+        .assert_receives(&["acme a1", "acme a2", "acme a3"])
+        .await;
 
-    let other = format!("listen globex/orders --api http://{address} --token file:acme.key");
-    cli::expect(gateway::command(laptop.path()).args(other.split(' ')), 1).await;
+    let other_tenant_command =
+        format!("listen globex/orders --api http://{address} --token file:acme.key");
+    cli::expect(
+        gateway::command(laptop.path()).args(other_tenant_command.split(' ')),
+        1,
+    )
+    .await;
 }

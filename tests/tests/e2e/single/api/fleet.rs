@@ -11,8 +11,9 @@ async fn events_follow_their_sources_at_once(rounds: usize) {
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     // The file's tenant makes the gateways compile the plugin before they start.
-    let sites =
-        [(); 2].map(|()| site_with(&(shared(&database.url) + &application.tenant("filed", ""))));
+    let sites = [(); 2].map(|()| {
+        site_with(&(shared_store_config(&database.url) + &application.tenant("filed", "")))
+    });
     let gateways = [sites[0].serve().await, sites[1].serve().await];
     for round in 0..rounds {
         let tenant = format!("t{round}");
@@ -45,7 +46,7 @@ async fn a_thousand_new_sources_work_at_both_gateways_at_once() {
 async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_stopped() {
     let application = Application::start().await;
     let server = Postgres::start("", &[]).unwrap();
-    let [site, new] = [(); 2].map(|()| site_with(&shared(&server.url("postgres"))));
+    let [site, new] = [(); 2].map(|()| site_with(&shared_store_config(&server.url("postgres"))));
     let gateway = site.serve().await;
     Client::for_gateway(&gateway)
         .onboard("acme", &application)
@@ -62,7 +63,7 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
     })
     .await;
     send(&gateway, "acme", "a1").await;
-    application.receives(&["acme a1"]).await;
+    application.assert_receives(&["acme a1"]).await;
     Client::for_gateway(&gateway)
         .expect("GET tenants", json!({}), 503)
         .await;
@@ -72,14 +73,14 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
     let gateway = site.serve().await;
     let without_snapshot = new.serve().await;
     send(&gateway, "acme", "a2").await;
-    application.receives(&["acme a1", "acme a2"]).await;
+    application.assert_receives(&["acme a1", "acme a2"]).await;
     assert_eq!(status(&gateway, "acme/unknown", SECRET, "a").await, 503);
     assert_eq!(
         status(&without_snapshot, "acme/orders", SECRET, "a").await,
         503
     );
     assert_eq!(status(&gateway, "Not/a-name", SECRET, "a").await, 404);
-    let readiness = gateway.page("/readyz").await;
+    let readiness = gateway.admin_page("/readyz").await;
     assert_contains(&readiness, "\"ready\":true");
     assert_contains(&readiness, "the control store cannot be read");
     site.expect("check", 0, "the control store cannot be used")
@@ -90,7 +91,7 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
 async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_delivers_the_others() {
     let old = Application::start().await;
     let new = Application::start().await;
-    let other = Application::start().await;
+    let other_app = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     let role = &database.name;
     database
@@ -98,7 +99,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
         .await;
     let sections = format!(
         "{}[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:admin.key'\n[worker]\nmax_in_flight = 10\nadmin_listen = '127.0.0.1:0'\n",
-        shared("env:DATABASE"),
+        shared_store_config("env:DATABASE"),
         setup::port()
     );
     let site = site_with(&sections);
@@ -110,7 +111,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
     let gateway = Gateway::launch(serve("gateway", &database.url), site.path()).await;
     let client = Client::for_gateway(&gateway);
     client.onboard("acme", &old).await;
-    client.onboard("other", &other).await;
+    client.onboard("other", &other_app).await;
     let url = format!(
         "postgres://{role}@{}",
         database.url.split_once('@').unwrap().1
@@ -139,7 +140,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
         send(&gateway, "acme", id).await;
     }
     send(&gateway, "other", "x1").await;
-    other.receives(&["other x1"]).await;
+    other_app.assert_receives(&["other x1"]).await;
     gateway.until_dequeued().await;
     assert_eq!((old.mock.calls(), new.mock.calls()), (0, 0));
 
@@ -152,9 +153,12 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
     })
     .await;
     for key in [" a", " b", " c"] {
-        let mut called = new.mock.called();
-        called.retain(|event| event.contains(key));
-        assert!(called.is_sorted() && called.len() == 10, "{called:?}");
+        let mut received_events = new.mock.accepted_events();
+        received_events.retain(|event| event.contains(key));
+        assert!(
+            received_events.is_sorted() && received_events.len() == 10,
+            "{received_events:?}"
+        );
     }
     assert_eq!(old.mock.calls(), 0);
 }
@@ -163,7 +167,8 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
 async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
-    let [site, other] = [(); 2].map(|()| site_with(&(shared(&database.url) + "[history]\n")));
+    let [site, other] =
+        [(); 2].map(|()| site_with(&(shared_store_config(&database.url) + "[history]\n")));
     // Only the control store is in this database, and it creates its own schema.
     assert_eq!(site.run("migrate", 0).await, "");
     let gateway = site.serve().await;
@@ -183,7 +188,7 @@ async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
     .await;
     site.expect("parked list", 0, "acme.orders.p").await;
     let _gateway = site.serve().await;
-    site.logs("the data of a deleted tenant has been removed")
+    site.until_logged("the data of a deleted tenant has been removed")
         .await;
     assert!(!site.run("parked list", 0).await.contains("acme"));
     site.until_found("--tenant acme", &[]).await;

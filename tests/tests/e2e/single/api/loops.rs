@@ -27,7 +27,7 @@ async fn a_reshaped_event_that_loops_through_two_tenants_is_parked() {
             client.create(&format!("{tenant}{path}"), body).await;
         }
     }
-    client.create("acme/sources/orders", orders()).await;
+    client.create("acme/sources/orders", orders_source()).await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a0").await, 202);
     until("the loop is stopped", async || {
         let parked = client.get("tenants/globex/parked").await.to_string();

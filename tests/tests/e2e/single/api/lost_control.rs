@@ -12,12 +12,12 @@ async fn follow_runbook(site: &SingleSite, database: &Sql, words: &str) {
     let (_, rest) = RUNBOOK
         .split_once("\n## The control store is lost\n")
         .unwrap();
-    let commands = setup::blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
+    let commands = setup::code_blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
     assert_eq!(commands.lines().count(), 4, "each command needs a test");
     let command = commands.lines().find(|line| line.contains(words)).unwrap();
     let programs = [
         postgres::program("pg_dump").unwrap(),
-        gateway::built("hookgate"),
+        gateway::built_path("hookgate"),
     ];
     let path = std::env::join_paths(programs.iter().filter_map(|program| program.parent()));
     let mut program = Command::new("/bin/sh");
@@ -38,7 +38,7 @@ async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
     Postgres::shared().connect(name).await.unwrap()
 }
 
-async fn recovers(gateway: &Gateway) {
+async fn until_recovered(gateway: &Gateway) {
     until("unknown sources get 404", async || {
         status(gateway, "nobody/orders", SECRET, "a").await == 404
     })
@@ -61,8 +61,8 @@ async fn console_overview(gateway: &Gateway) -> String {
 async fn a_database_with_all_stores_is_restored_while_processes_run() {
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
-    let sections =
-        shared(&database.url) + "[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n";
+    let sections = shared_store_config(&database.url)
+        + "[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n";
     let site = site_with(&format!("{sections}[worker]\nvisibility = '3s'\n"));
     site.run("migrate", 0).await;
     let gateway = site.serve().await;
@@ -79,21 +79,21 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
         .until_page("/readyz", "the control store is missing")
         .await;
     send(&gateway, "acme", "a2").await;
-    site.logs("the history cannot be written").await;
+    site.until_logged("the history cannot be written").await;
     site.expect("migrate", 1, "nothing was migrated").await;
     let new_site = site_with(&format!("destinations = false\n{sections}"));
     let new = new_site.serve().await;
-    assert_contains(&new.page("/readyz").await, "\"ready\":false");
+    assert_contains(&new.admin_page("/readyz").await, "\"ready\":false");
     assert_eq!(status(&new, "acme/orders", SECRET, "b").await, 503);
     Client::for_gateway(&new)
         .expect("PUT tenants/new", json!({}), 503)
         .await;
-    new_site.logs("the history cannot be written").await;
+    new_site.until_logged("the history cannot be written").await;
 
     follow_runbook(&site, &database, "pg_restore --single-transaction --dbname").await;
-    recovers(&gateway).await;
-    recovers(&new).await;
-    application.receives(&["acme a1", "acme a2"]).await;
+    until_recovered(&gateway).await;
+    until_recovered(&new).await;
+    application.assert_receives(&["acme a1", "acme a2"]).await;
     site.until_found("--state delivered", &["a1", "a2"]).await;
 
     // This is the state of the tables in the middle of a restore without a transaction.
@@ -123,7 +123,8 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
         "[api.sso]\nheader = 'x-user'\nproxies = ['127.0.0.1/32']\nadmins = ['ann']\n";
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
-    let [site, new_site] = [(); 2].map(|()| site_with(&(shared(&database.url) + SIGN_ON)));
+    let [site, new_site] =
+        [(); 2].map(|()| site_with(&(shared_store_config(&database.url) + SIGN_ON)));
     let gateway = site.serve().await;
     Client::for_gateway(&gateway)
         .onboard("acme", &application)
@@ -134,12 +135,12 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
     let database = replace_with_empty(&database).await;
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
-    application.receives(&["acme a1"]).await;
+    application.assert_receives(&["acme a1"]).await;
     assert_eq!(status(&gateway, "nobody/orders", SECRET, "a").await, 503);
     gateway.assert_metric("hookgate_control_lost", 1).await;
-    site.logs("the control store is missing").await;
+    site.until_logged("the control store is missing").await;
     for report in [
-        gateway.page("/readyz").await,
+        gateway.admin_page("/readyz").await,
         site.run("check", 0).await,
         site.run("status", 0).await,
         console_overview(&gateway).await,
@@ -158,16 +159,16 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
         .until_page("/readyz", "the control store is empty")
         .await;
     follow_runbook(&site, &database, "--clean").await;
-    recovers(&gateway).await;
-    recovers(&new).await;
+    until_recovered(&gateway).await;
+    until_recovered(&new).await;
     send(&new, "acme", "b1").await;
 
     let database = replace_with_empty(&database).await;
     new.until_page("/readyz", "the control store is missing")
         .await;
     follow_runbook(&site, &database, "accept-loss").await;
-    recovers(&gateway).await;
-    recovers(&new).await;
+    until_recovered(&gateway).await;
+    until_recovered(&new).await;
     assert_eq!(status(&new, "acme/orders", SECRET, "b2").await, 404);
     Client::for_gateway(&new)
         .onboard("acme", &application)
@@ -179,7 +180,7 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
 async fn the_loss_of_a_database_with_the_parking_store_can_be_accepted() {
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
-    let sections = shared(&database.url) + "[parking]\ndatabase = 'main'\n";
+    let sections = shared_store_config(&database.url) + "[parking]\ndatabase = 'main'\n";
     let site = site_with(&sections);
     site.run("migrate", 0).await;
     let gateway = site.serve().await;
@@ -197,5 +198,5 @@ async fn the_loss_of_a_database_with_the_parking_store_can_be_accepted() {
     site.run("stores accept-loss parking", 0).await;
     site.run("stores accept-loss control", 0).await;
     site.run("migrate", 0).await;
-    recovers(&site.serve().await).await;
+    until_recovered(&site.serve().await).await;
 }

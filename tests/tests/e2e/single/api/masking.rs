@@ -3,7 +3,7 @@
 use super::*;
 
 /// Starts an application that rejects each request, and quotes it with the escapes of a cautious JSON encoder.
-async fn echo() -> SocketAddr {
+async fn start_echo_server() -> SocketAddr {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -31,7 +31,7 @@ async fn responses_rejections_and_settings_reveal_no_credential() {
          [tenants.acme.destinations.app]\nurl = 'http://{}/private+path'\nallow_private = true\n\
          request = 'original'\nheaders.X-Fixed = 'private+header'\nsecret_headers.X-Key = 'file:app.key'\n\
          [[tenants.acme.routes]]\nto = ['app']\n",
-        echo().await
+        start_echo_server().await
     ));
     site.write("source.key", "private+secret+of+the+source");
     site.write("app.key", "private+key");
@@ -42,8 +42,8 @@ async fn responses_rejections_and_settings_reveal_no_credential() {
         status(&gateway, "acme/orders?token=private+token", secret, "a1").await,
         202
     );
-    let quiet = setup::order("acme/quiet", secret, "b1", "a-customer", "");
-    assert_eq!(gateway.status_of(&quiet).await, 202);
+    let quiet_order = setup::order("acme/quiet", secret, "b1", "a-customer", "");
+    assert_eq!(gateway.status_of(&quiet_order).await, 202);
     for (source, expected) in [("orders", 401), ("typo", 404)] {
         let path = format!("acme/{source}/{}", secret.replace('+', "%2B"));
         assert_eq!(status(&gateway, &path, "wrong", "c1").await, expected);
@@ -54,20 +54,20 @@ async fn responses_rejections_and_settings_reveal_no_credential() {
             && site.log().matches("its key is parked").count() == 2
     })
     .await;
-    let mut shown = site.log();
-    assert_contains(&shown, "x-fixed: ***");
-    assert!(!shown.contains("a-customer"), "{shown}");
+    let mut visible_text = site.log();
+    assert_contains(&visible_text, "x-fixed: ***");
+    assert!(!visible_text.contains("a-customer"), "{visible_text}");
     for path in ["parked", "rejections", "tenants/acme/sources/orders"] {
-        shown += &client.get(path).await.to_string();
+        visible_text += &client.get(path).await.to_string();
     }
     let delivery = client.get("events?id=a1").await["items"][0]["delivery"].take();
     let path = format!(
         "tenants/acme/deliveries/{}/message",
         delivery.as_str().unwrap()
     );
-    shown += &client.get(&path).await.to_string();
+    visible_text += &client.get(&path).await.to_string();
     for command in ["history show a1 --json", "rejects show"] {
-        shown += &site.run(command, 0).await;
+        visible_text += &site.run(command, 0).await;
     }
-    assert!(!shown.contains("private"), "{shown}");
+    assert!(!visible_text.contains("private"), "{visible_text}");
 }

@@ -28,15 +28,15 @@ impl Caller {
     }
 
     /// Waits until the items of a list have these values at a JSON pointer.
-    async fn lists(&self, path: &str, pointer: &str, expected: &[&str]) {
+    async fn until_listed(&self, path: &str, pointer: &str, expected: &[&str]) {
         until(&format!("{path} lists {expected:?}"), async || {
-            column(&self.get(path).await, pointer) == expected
+            values_at(&self.get(path).await, pointer) == expected
         })
         .await;
     }
 }
 
-fn column<'a>(list: &'a Value, pointer: &str) -> Vec<&'a str> {
+fn values_at<'a>(list: &'a Value, pointer: &str) -> Vec<&'a str> {
     let items = list["items"].as_array().unwrap().iter();
     items
         .map(|item| item.pointer(pointer).and_then(Value::as_str).unwrap_or("-"))
@@ -59,17 +59,17 @@ impl Platform {
     /// With a `database`, all stores are in PostgreSQL, and the worker is another process.
     async fn start(database: Option<&str>) -> Self {
         let own_app = Application::start().await;
-        let other = Application::start().await;
+        let other_app = Application::start().await;
         let archive = Application::start().await;
         let stores = database.map_or("[history]\n".into(), |url| {
             format!(
                 "{}[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n[worker]\nadmin_listen = '127.0.0.1:0'\n\
                  [queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:admin.key'\n",
-                shared(url),
+                shared_store_config(url),
                 setup::port()
             )
         });
-        let site = site_with(&(stores + &global(&archive)));
+        let site = site_with(&(stores + &global_destination_config(&archive)));
         let serve = |role| {
             let mut command = gateway::command(site.path());
             command.args(["serve", "--role", role]);
@@ -87,7 +87,7 @@ impl Platform {
         };
         let client = Client::for_gateway(&gateway);
         client.onboard("acme", &own_app).await;
-        client.onboard("acme-2", &other).await;
+        client.onboard("acme-2", &other_app).await;
         let settings = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
         let token = client.expect("POST tokens", settings, 201).await;
         site.until_found("", &[]).await;
@@ -96,9 +96,9 @@ impl Platform {
             gateway,
             worker,
             own_app,
-            other,
+            other: other_app,
             archive,
-            admin: Caller(client, ADMIN.into()),
+            admin: Caller(client, ADMIN_TOKEN.into()),
             tenant: Caller(client, token["secret"].as_str().unwrap().into()),
         }
     }
@@ -118,7 +118,7 @@ impl Platform {
             }
         }
         self.admin
-            .lists("parked", "/events/0/id", &["a1", "p1", "h1"])
+            .until_listed("parked", "/events/0/id", &["a1", "p1", "h1"])
             .await;
         self.site
             .until_found("--tenant acme-2 --state parked", &["p1", "h1"])
@@ -128,16 +128,16 @@ impl Platform {
     async fn history_is_scoped(&self) {
         let Self { admin, tenant, .. } = self;
         admin
-            .lists("events?state=parked", "/id", &["h1", "p1", "a1"])
+            .until_listed("events?state=parked", "/id", &["h1", "p1", "a1"])
             .await;
         tenant
-            .lists("events?state=parked", "/id", &["h1", "p1"])
+            .until_listed("events?state=parked", "/id", &["h1", "p1"])
             .await;
         tenant
-            .lists("events?state=delivered", "/state", &["delivered"])
+            .until_listed("events?state=delivered", "/state", &["delivered"])
             .await;
         tenant
-            .lists("events?source=acme-2/orders", "/id", &[])
+            .until_listed("events?source=acme-2/orders", "/id", &[])
             .await;
         let page = tenant
             .get("events?limit=3&source=orders&since=2020-01-01T00:00:00Z")
@@ -150,7 +150,7 @@ impl Platform {
             json!({ "acme/app": "delivered" })
         );
 
-        let path = format!("deliveries/{}", column(&last, "/delivery")[0]);
+        let path = format!("deliveries/{}", values_at(&last, "/delivery")[0]);
         let timeline = tenant.get(&path).await;
         assert_contains(
             timeline["request"]["body"].as_str().unwrap(),
@@ -168,29 +168,31 @@ impl Platform {
             status(&self.gateway, "acme/orders", "a wrong secret", "x1").await,
             401
         );
-        tenant.lists("rejections", "/source", &["orders"]).await;
+        tenant
+            .until_listed("rejections", "/source", &["orders"])
+            .await;
     }
 
     async fn parked_keys_are_scoped(&self) {
         let Self { admin, tenant, .. } = self;
         let first = tenant.get("parked?limit=1").await;
-        assert_eq!(column(&first, "/key"), ["acme.orders.p"]);
+        assert_eq!(values_at(&first, "/key"), ["acme.orders.p"]);
         tenant
-            .lists(
+            .until_listed(
                 &format!("parked?after={}", first["next"].as_str().unwrap()),
                 "/events/0/id",
                 &["h1"],
             )
             .await;
         tenant
-            .lists(
+            .until_listed(
                 "parked?key=acme.orders.p",
                 "/events/1/body",
                 &[r#"{"id":"p2","customer":"p","note":""}"#],
             )
             .await;
-        let foreign = admin.0.get("tenants/acme-2/parked").await;
-        for key in column(&foreign, "/key")
+        let other_tenant_parked = admin.0.get("tenants/acme-2/parked").await;
+        for key in values_at(&other_tenant_parked, "/key")
             .into_iter()
             .chain(["acme.orders.a"])
         {
@@ -214,7 +216,7 @@ impl Platform {
         let skip =
             json!({ "action": "skip", "filter": { "key": "acme.orders.p" }, "reason": "obsolete" });
         tenant.post("parked", skip, 200).await;
-        self.own_app.receives(&["acme a1", "acme p2"]).await;
+        self.own_app.assert_receives(&["acme a1", "acme p2"]).await;
         self.own_app.mock.recover();
         tenant
             .post(
@@ -227,10 +229,15 @@ impl Platform {
             .post("parked", json!({ "action": "retry", "filter": {} }), 200)
             .await;
         self.own_app
-            .receives(&["acme a1", "acme p2", "acme h1"])
+            .assert_receives(&["acme a1", "acme p2", "acme h1"])
             .await;
-        admin.lists("parked", "/key", &["acme.orders.a"]).await;
-        assert_eq!(admin.0.get("tenants/acme-2/parked").await, foreign);
+        admin
+            .until_listed("parked", "/key", &["acme.orders.a"])
+            .await;
+        assert_eq!(
+            admin.0.get("tenants/acme-2/parked").await,
+            other_tenant_parked
+        );
         self.site.expect("parked audit", 0, "portal (token ").await;
     }
 
@@ -245,13 +252,15 @@ impl Platform {
             2
         );
         let id = tenant.post("replays", replay, 201).await["id"].clone();
-        tenant.lists("replays", "/state", &["completed"]).await;
+        tenant
+            .until_listed("replays", "/state", &["completed"])
+            .await;
         assert_eq!(
             tenant.get(&format!("replays/{id}")).await["counts"]["delivered"],
             2
         );
         self.own_app
-            .receives(&["acme a1", "acme p2", "acme h1", "acme p1", "acme p2"])
+            .assert_receives(&["acme a1", "acme p2", "acme h1", "acme p1", "acme p2"])
             .await;
         assert_eq!(self.archive.mock.calls(), archived);
         self.site
@@ -362,12 +371,14 @@ async fn replays_for_a_paused_destination_do_not_keep_other_jobs_from_running() 
     for _ in 0..16 {
         admin.post("replays", replay.clone(), 201).await;
     }
-    admin.lists("replays", "/state", &["running"; 16]).await;
+    admin
+        .until_listed("replays", "/state", &["running"; 16])
+        .await;
     admin
         .0
         .expect("POST tenants/acme-2/replays", replay, 201)
         .await;
-    other.receives(&["acme-2 a1", "acme-2 a1"]).await;
+    other.assert_receives(&["acme-2 a1", "acme-2 a1"]).await;
 }
 
 #[tokio::test]
@@ -403,7 +414,7 @@ async fn the_pause_of_a_deleted_destination_is_removed() {
         .0
         .expect("DELETE tenants/acme/destinations/old", json!({}), 204)
         .await;
-    site.logs("the pause of a deleted destination has been removed")
+    site.until_logged("the pause of a deleted destination has been removed")
         .await;
     admin.0.expect(path, destination(own_app), 201).await;
     assert_eq!(admin.get("destinations/old/status").await["paused"], false);
@@ -434,10 +445,12 @@ async fn a_tenant_token_sees_no_reference_that_a_worker_cannot_read() {
         .create("acme/routes/none", json!({ "to": [] }))
         .await;
     send(gateway, "acme", "a1").await;
-    tenant.lists("events?destination=app", "/id", &["a1"]).await;
+    tenant
+        .until_listed("events?destination=app", "/id", &["a1"])
+        .await;
     let path = format!(
         "deliveries/{}",
-        column(&tenant.get("events").await, "/delivery")[0]
+        values_at(&tenant.get("events").await, "/delivery")[0]
     );
     until("an attempt fails", async || {
         tenant
@@ -447,15 +460,18 @@ async fn a_tenant_token_sees_no_reference_that_a_worker_cannot_read() {
             .contains("cannot be used")
     })
     .await;
-    let seen = [
+    let responses = [
         tenant.get(&path).await,
         tenant.post("destinations/app/test", json!({}), 200).await,
     ];
-    assert!(!json!(seen).to_string().contains("hush"), "{seen:?}");
+    assert!(
+        !json!(responses).to_string().contains("hush"),
+        "{responses:?}"
+    );
 }
 
 #[tokio::test]
-async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
+async fn parked_key_pagination_reveals_nothing_about_other_tenants() {
     let Platform {
         gateway,
         own_app,
@@ -474,21 +490,21 @@ async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
     }
     until_drained(gateway).await;
     until("the keys are parked", async || {
-        column(&admin.get("parked").await, "/key").len() == 5
+        values_at(&admin.get("parked").await, "/key").len() == 5
     })
     .await;
-    let all = tenant.get("parked").await;
+    let full_page = tenant.get("parked").await;
     assert_eq!(
-        (column(&all, "/key").len(), &all["next"]),
+        (values_at(&full_page, "/key").len(), &full_page["next"]),
         (5, &Value::Null)
     );
     let first = tenant.get("parked?limit=3").await;
-    let rest = tenant
+    let next_page = tenant
         .get(&format!("parked?after={}", first["next"].as_str().unwrap()))
         .await;
     assert_eq!(
-        [column(&first, "/key"), column(&rest, "/key")].concat(),
-        column(&all, "/key")
+        [values_at(&first, "/key"), values_at(&next_page, "/key")].concat(),
+        values_at(&full_page, "/key")
     );
 }
 
@@ -511,7 +527,7 @@ async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
         .await;
     client.set_state("acme", "active").await;
     tenant
-        .lists("parked", "/events/0/destination", &["acme/(held)"])
+        .until_listed("parked", "/events/0/destination", &["acme/(held)"])
         .await;
 
     for action in ["skip", "drop"] {
@@ -526,5 +542,5 @@ async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
     tenant
         .post("parked", json!({ "action": "retry", "filter": {} }), 200)
         .await;
-    application.receives(&["acme a1"]).await;
+    application.assert_receives(&["acme a1"]).await;
 }

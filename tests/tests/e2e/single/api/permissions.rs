@@ -66,7 +66,7 @@ impl LocalFleet {
     fn deny(&self, operations: &str) {
         let plan = Plan::always(Fault::aws(403, "AccessDenied"));
         self.proxy
-            .set(operations.split(' ').fold(plan, Plan::for_operation));
+            .set_plan(operations.split(' ').fold(plan, Plan::for_operation));
     }
 }
 
@@ -87,7 +87,10 @@ async fn create_tables_prepares_a_whole_fleet_and_a_live_check_leaves_its_events
         .await;
     let worker = Worker::spawn(fleet.command("serve --role worker"), fleet.site.path());
     let _worker = worker.await.unwrap();
-    fleet.application.receives(&["acme a1", "acme a2"]).await;
+    fleet
+        .application
+        .assert_receives(&["acme a1", "acme a2"])
+        .await;
 
     fleet.site.edit(
         "'parking'\nregion = 'eu-central-1'\nendpoint",
@@ -124,7 +127,7 @@ async fn a_live_check_names_each_denied_action_of_its_role() {
     fleet.deny(&format!(
         "{only_workers} SendMessageBatch GetItem Query PutItem UpdateItem DeleteItem GET PUT DELETE"
     ));
-    let of_both = [
+    let shared_actions = [
         "dynamodb:GetItem on `parking`",
         "dynamodb:Query on `parking`",
         "dynamodb:PutItem on `parking`",
@@ -134,7 +137,7 @@ async fn a_live_check_names_each_denied_action_of_its_role() {
         "s3:ListBucket",
         "sqs:SendMessage",
     ];
-    let of_worker = [
+    let worker_actions = [
         "sqs:ReceiveMessage",
         "sqs:DeleteMessage",
         "sqs:ChangeMessageVisibility",
@@ -142,18 +145,18 @@ async fn a_live_check_names_each_denied_action_of_its_role() {
         "s3:DeleteObject on s3://payloads/fleet/kept/*",
         "s3:PutObject on s3://payloads/stage",
     ];
-    let of_gateway = [
+    let gateway_actions = [
         "dynamodb:PutItem on `claims`",
         "dynamodb:PutItem on the partition `rates#gateways`",
         "s3:PutObject on s3://payloads/fleet/large/*",
         "s3:DeleteObject on s3://payloads/fleet/spill/*",
     ];
     for (role, needed, others) in [
-        ("worker", &of_worker[..], &of_gateway[..]),
-        ("gateway", &of_gateway, &of_worker),
+        ("worker", &worker_actions[..], &gateway_actions[..]),
+        ("gateway", &gateway_actions, &worker_actions),
     ] {
         let report = fleet.run(&format!("check --live --role {role}"), 78).await;
-        for action in of_both.iter().chain(needed) {
+        for action in shared_actions.iter().chain(needed) {
             assert_contains(&report, &format!("cannot call {action}"));
         }
         assert!(
@@ -176,7 +179,7 @@ async fn a_live_check_names_a_denied_redis_command_and_missing_privileges_in_pos
     let (_, server) = database.url.split_once('@').unwrap();
     let site = site_with(&format!(
         "{}[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n[store]\nkind = 'redis'\nredis.nodes = ['{}']\n",
-        shared(&format!("postgres://live_check@{server}")),
+        shared_store_config(&format!("postgres://live_check@{server}")),
         redis.url()
     ));
     site.run("migrate", 0).await;

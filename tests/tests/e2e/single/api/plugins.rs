@@ -22,7 +22,7 @@ fn preset(version: &str, header: &str, required: &[&str]) -> Vec<u8> {
     format!("\u{feff}{preset:#}").replace('\n', "\r\n").into()
 }
 
-async fn all_respond(gateways: &[Gateway], expected: u16) {
+async fn assert_all_respond(gateways: &[Gateway], expected: u16) {
     for gateway in gateways {
         until("the plugin is in use", async || {
             status(gateway, "acme/orders", SECRET, "a0").await == expected
@@ -35,20 +35,22 @@ async fn all_respond(gateways: &[Gateway], expected: u16) {
 async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
     let application = Application::start().await;
     let server = Postgres::start("", &[]).unwrap();
-    let sites = [(); 2].map(|()| site_with(&shared(&server.url("postgres"))));
+    let sites = [(); 2].map(|()| site_with(&shared_store_config(&server.url("postgres"))));
     let gateways = [sites[0].serve().await, sites[1].serve().await];
     let [first, second] = [0, 1].map(|index| Client::for_gateway(&gateways[index]));
     first.onboard("acme", &application).await;
-    let good = preset("1", "X-Orders-Signature", &[]);
+    let valid_preset = preset("1", "X-Orders-Signature", &[]);
 
     first
-        .send(ADMIN, "PUT plugins/hmax", component(), 201)
+        .send(ADMIN_TOKEN, "PUT plugins/hmax", component(), 201)
         .await;
     until("both gateways have compiled it", async || {
         second.get("providers").await.to_string().contains("hmax")
     })
     .await;
-    second.send(ADMIN, "PUT plugins/shop", good, 201).await;
+    second
+        .send(ADMIN_TOKEN, "PUT plugins/shop", valid_preset, 201)
+        .await;
     let source = json!({ "plugin": "shop", "secrets": { "secret": [SECRET] } });
     first.create("acme/sources/new", source.clone()).await;
     for gateway in &gateways {
@@ -58,24 +60,31 @@ async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
         .expect("PUT tenants/acme/sources/orders", source, 200)
         .await;
 
-    let stricter = preset("2", "X-Orders-Signature", &["timestamp"]);
-    let error = first.send(ADMIN, "PUT plugins/shop", stricter, 409).await;
+    let stricter_preset = preset("2", "X-Orders-Signature", &["timestamp"]);
+    let error = first
+        .send(ADMIN_TOKEN, "PUT plugins/shop", stricter_preset, 409)
+        .await;
     assert_contains(&error["detail"].to_string(), "tenants.acme.sources.new");
     first.expect("DELETE plugins/hmax", json!({}), 409).await;
     first
-        .send(ADMIN, "PUT plugins/shop", preset("3", "X-Other", &[]), 200)
+        .send(
+            ADMIN_TOKEN,
+            "PUT plugins/shop",
+            preset("3", "X-Other", &[]),
+            200,
+        )
         .await;
-    all_respond(&gateways, 401).await;
+    assert_all_respond(&gateways, 401).await;
     let plugin = second
         .expect("POST plugins/shop/rollback", json!({}), 200)
         .await;
     assert_eq!(plugin["versions"][0]["version"], "1");
-    all_respond(&gateways, 200).await;
+    assert_all_respond(&gateways, 200).await;
 
     sites[0].configure(&format!(
         "[plugins.pinned]\nshop = '{}'\n{API}{}",
         "0".repeat(64),
-        shared(&server.url("postgres"))
+        shared_store_config(&server.url("postgres"))
     ));
     assert_contains(
         &sites[0].run("check", 78).await,
@@ -95,7 +104,7 @@ async fn a_file_that_cannot_be_used_is_rejected_with_the_cause() {
     let site = site_with("");
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
-    let good = preset("1", "X-Orders-Signature", &[]);
+    let valid_preset = preset("1", "X-Orders-Signature", &[]);
     for (name, content, cause) in [
         ("hmax", b"\0asm\x01\0\0\0".to_vec(), "module"),
         (
@@ -105,12 +114,12 @@ async fn a_file_that_cannot_be_used_is_rejected_with_the_cause() {
         ),
         (
             "other",
-            good.clone(),
+            valid_preset.clone(),
             "the name in the file's manifest is `shop`",
         ),
         (
             "shop",
-            good.clone(),
+            valid_preset.clone(),
             "the plugin `hmax`, which does not exist",
         ),
         (
@@ -120,7 +129,7 @@ async fn a_file_that_cannot_be_used_is_rejected_with_the_cause() {
         ),
     ] {
         let error = client
-            .send(ADMIN, &format!("PUT plugins/{name}"), content, 422)
+            .send(ADMIN_TOKEN, &format!("PUT plugins/{name}"), content, 422)
             .await;
         assert_contains(error["detail"].as_str().unwrap(), cause);
     }

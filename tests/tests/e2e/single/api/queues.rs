@@ -27,7 +27,7 @@ async fn a_tenant_moves_to_a_separate_queue_without_a_restart_and_keeps_its_orde
     let application = Application::start().await;
     let stores = format!(
         "{}[parking]\ndatabase = 'main'\n[worker]\nadmin_listen = '127.0.0.1:{}'\nvisibility = '3s'\ndrain = '1s'\n",
-        shared(&database.url),
+        shared_store_config(&database.url),
         setup::port()
     );
     let site = site_with(&format!("{stores}{}", sections(&aws.endpoint())));
@@ -59,8 +59,8 @@ async fn a_tenant_moves_to_a_separate_queue_without_a_restart_and_keeps_its_orde
     for _ in 0..20 {
         send_next().await;
     }
-    let moving = "acme is moving to the queue large";
-    site.expect(&format!("{queue_command} --to large"), 0, moving)
+    let moving_message = "acme is moving to the queue large";
+    site.expect(&format!("{queue_command} --to large"), 0, moving_message)
         .await;
     gateway.until_metric("hookgate_tenants_moving", 1).await;
     let depth = "hookgate_separate_queue_depth{queue=\"large\"}";
@@ -74,7 +74,7 @@ async fn a_tenant_moves_to_a_separate_queue_without_a_restart_and_keeps_its_orde
     gateway.until_metric("hookgate_tenants_moving", 0).await;
     send_next().await;
     let sent: Vec<_> = sent.iter().map(String::as_str).collect();
-    application.receives(&sent).await;
+    application.assert_receives(&sent).await;
     site.expect(&queue_command, 0, "acme uses the queue large")
         .await;
 

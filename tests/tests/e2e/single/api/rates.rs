@@ -11,7 +11,7 @@ async fn two_gateways_share_a_tenants_rate_until_one_of_them_stops() {
     let database = Postgres::shared().database().await.unwrap();
     let sections = format!(
         "destinations = false\n{}[parking]\ndatabase = 'main'\n[queue]\nkind = 'memory'\n[limits]\nrate = '10/h'\nscope = 'fleet'\n",
-        shared(&database.url)
+        shared_store_config(&database.url)
     );
     let sites = [(); 2].map(|()| site_with(&sections));
     sites[0].run("migrate", 0).await;
@@ -22,7 +22,7 @@ async fn two_gateways_share_a_tenants_rate_until_one_of_them_stops() {
     for tenant in ["acme", "globex"] {
         client.create(tenant, json!({})).await;
         client
-            .create(&format!("{tenant}/sources/orders"), orders())
+            .create(&format!("{tenant}/sources/orders"), orders_source())
             .await;
     }
     let accepted = async |gateways: &[Gateway], source| {
@@ -34,8 +34,8 @@ async fn two_gateways_share_a_tenants_rate_until_one_of_them_stops() {
         accepted
     };
     // Separately, the gateways would accept 20. Reports that cross can shift a few events.
-    let together = accepted(&gateways, "acme/orders").await;
-    assert!((8..=13).contains(&together), "{together}");
+    let total_accepted = accepted(&gateways, "acme/orders").await;
+    assert!((8..=13).contains(&total_accepted), "{total_accepted}");
 
     let [first, second] = gateways;
     second.stop().await;
@@ -44,12 +44,12 @@ async fn two_gateways_share_a_tenants_rate_until_one_of_them_stops() {
 }
 
 #[tokio::test]
-async fn the_worker_shares_rates_from_a_reload_on() {
+async fn the_worker_starts_sharing_rate_limits_after_a_reload() {
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     let sections = format!(
         "{}[parking]\ndatabase = 'main'\n{}",
-        shared(&database.url),
+        shared_store_config(&database.url),
         application.tenant("acme", "max_per_second = 100")
     );
     let site = site_with(&sections);
@@ -63,5 +63,5 @@ async fn the_worker_shares_rates_from_a_reload_on() {
         }
         send(&gateway, "acme", id).await;
     }
-    application.receives(&["acme a1", "acme a2"]).await;
+    application.assert_receives(&["acme a1", "acme a2"]).await;
 }

@@ -22,7 +22,7 @@ fn source(plugin: &str, provider: &Provider, keys: &str) -> String {
 }
 
 fn site_for(application: &Application, sections: &str) -> SingleSite {
-    let site = develop::site_with_fixed_ports(&(global(application) + sections));
+    let site = develop::site_with_fixed_ports(&(global_destination_config(application) + sections));
     site.write("provider.key", format!("\u{feff}{TOKEN}\r\n"));
     site
 }
@@ -30,7 +30,12 @@ fn site_for(application: &Application, sections: &str) -> SingleSite {
 /// Returns the ids of the events that an application has received.
 fn ids(application: &Application) -> Vec<String> {
     let id = |event: String| event.split([' ', '~']).nth(1).unwrap().to_owned();
-    application.mock.called().into_iter().map(id).collect()
+    application
+        .mock
+        .accepted_events()
+        .into_iter()
+        .map(id)
+        .collect()
 }
 
 /// Waits for a scheduled run that has finished and meets a condition.
@@ -40,19 +45,19 @@ async fn until_scheduled(
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
     let path = format!("tenants/acme/sources/{source}/recovery");
-    let found = std::cell::RefCell::new(Value::Null);
+    let latest_run = std::cell::RefCell::new(Value::Null);
     until("a scheduled run ends", async || {
         let run = Client::for_gateway(gateway).get(&path).await["scheduled"].take();
-        let is_met = run["finished_at"].is_string() && condition(&run);
-        found.replace(run);
-        is_met
+        let is_condition_met = run["finished_at"].is_string() && condition(&run);
+        latest_run.replace(run);
+        is_condition_met
     })
     .await;
-    found.take()
+    latest_run.take()
 }
 
 #[tokio::test]
-async fn github_redelivers_only_what_has_neither_a_success_nor_a_claim_oldest_first() {
+async fn recovery_redelivers_only_failed_and_unclaimed_github_deliveries_oldest_first() {
     let (application, provider) = (Application::start().await, Provider::start().await);
     let site = site_for(&application, &source("github", &provider, GITHUB));
     let gateway = site.serve().await;
@@ -153,7 +158,7 @@ async fn the_cursor_outlasts_a_restart_a_renamed_repository_and_a_refused_reques
     let gateway = site.serve().await;
     until_scheduled(&gateway, "github", |_| true).await;
     let path = "tenants/acme/sources/github/recovery";
-    let before = Client::for_gateway(&gateway).get(path).await;
+    let state_before = Client::for_gateway(&gateway).get(path).await;
     provider.records().gateway = Some(gateway.ingress);
     gateway.stop().await;
     provider.add_attempt("a", 502, 0, false);
@@ -163,12 +168,12 @@ async fn the_cursor_outlasts_a_restart_a_renamed_repository_and_a_refused_reques
     application.mock.until_calls(1).await;
     assert_eq!(
         Client::for_gateway(&gateway).get(path).await["enabled_at"],
-        before["enabled_at"]
+        state_before["enabled_at"]
     );
 }
 
 #[tokio::test]
-async fn an_event_that_stripe_lists_late_hides_no_other() {
+async fn recovery_misses_no_event_when_stripe_lists_one_late() {
     let (application, provider) = (Application::start().await, Provider::start().await);
     let site = site_for(&application, &source("stripe", &provider, STRIPE));
     let _gateway = site.serve().await;
@@ -207,7 +212,7 @@ async fn a_fetched_stripe_event_and_its_webhook_are_one_event_in_either_order() 
     .await;
     application.mock.until_calls(3).await;
     assert_eq!(ids(&application), ["evt_here", "evt_1", "evt_2"]);
-    let (headers, _) = application.mock.latest().unwrap();
+    let (headers, _) = application.mock.latest_request().unwrap();
     assert_eq!(
         [&headers["ce-type"], &headers["ce-subject"]],
         ["stripe.invoice.paid", "in_1"]
@@ -291,10 +296,10 @@ async fn a_source_of_the_api_is_recovered_within_its_tenants_rate_and_only_an_ad
             .to_string()
             .contains(TOKEN)
     );
-    let mut moved = client.get("tenants/acme/sources/stripe").await["settings"].take();
-    moved["recover"]["api_url"] = format!("{}/other", provider.url).into();
+    let mut changed_settings = client.get("tenants/acme/sources/stripe").await["settings"].take();
+    changed_settings["recover"]["api_url"] = format!("{}/other", provider.url).into();
     assert_contains(
-        &client.expect(put, moved, 422).await.to_string(),
+        &client.expect(put, changed_settings, 422).await.to_string(),
         "must be sent again",
     );
     provider.add_event("evt_1", "invoice.paid", 600);

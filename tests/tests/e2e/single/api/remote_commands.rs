@@ -46,7 +46,7 @@ impl Fixture {
     }
 
     /// Returns an empty directory whose commands have the API's variables.
-    fn laptop(&self, token: &str) -> Site {
+    fn remote_cli_site(&self, token: &str) -> Site {
         let url = format!("http://{}", self.client().0);
         Site::for_gateway(
             setup::directory(),
@@ -54,17 +54,17 @@ impl Fixture {
         )
     }
 
-    async fn laptop_of_acme(&self) -> Site {
+    async fn remote_cli_site_for_acme(&self) -> Site {
         let settings = json!({ "name": "dev", "role": "tenant", "tenant": "acme" });
         let token = self.client().expect("POST tokens", settings, 201).await;
-        self.laptop(token["secret"].as_str().unwrap())
+        self.remote_cli_site(token["secret"].as_str().unwrap())
     }
 }
 
 #[tokio::test]
 async fn commands_print_the_same_locally_and_through_the_api() {
     let fixture = Fixture::start().await;
-    let laptop = fixture.laptop(ADMIN);
+    let laptop = fixture.remote_cli_site(ADMIN_TOKEN);
     for command in [
         "history search",
         "history search --limit 1",
@@ -163,7 +163,10 @@ async fn an_export_continues_after_a_damaged_payload_and_reports_it() {
         &format!("the payload of delivery {delivery} is damaged"),
     );
     assert_eq!(
-        fixture.laptop(ADMIN).run("history export", 1).await,
+        fixture
+            .remote_cli_site(ADMIN_TOKEN)
+            .run("history export", 1)
+            .await,
         exported
     );
 
@@ -175,7 +178,7 @@ async fn an_export_continues_after_a_damaged_payload_and_reports_it() {
 #[tokio::test]
 async fn an_admin_repairs_replays_and_erases_through_the_api() {
     let fixture = Fixture::start().await;
-    let laptop = fixture.laptop(ADMIN);
+    let laptop = fixture.remote_cli_site(ADMIN_TOKEN);
     for text in ["acme/orders", "globex/app", "2 keys with 2 events"] {
         until("the status has every result", async || {
             laptop.run("status", 0).await.contains(text)
@@ -250,7 +253,7 @@ async fn an_admin_repairs_replays_and_erases_through_the_api() {
 #[tokio::test]
 async fn a_tenant_token_operates_its_own_tenant_and_no_other() {
     let fixture = Fixture::start().await;
-    let laptop = fixture.laptop_of_acme().await;
+    let laptop = fixture.remote_cli_site_for_acme().await;
     for command in [
         "status",
         "history search",
@@ -305,7 +308,10 @@ async fn a_tenant_token_operates_its_own_tenant_and_no_other() {
         ],
         [202, 200]
     );
-    fixture.application.receives(&["acme a1", "acme a2"]).await;
+    fixture
+        .application
+        .assert_receives(&["acme a1", "acme a2"])
+        .await;
     laptop
         .expect("history replay --id a1 --to app", 0, "completed, 1 of 1")
         .await;
@@ -316,9 +322,9 @@ async fn a_tenant_token_operates_its_own_tenant_and_no_other() {
 }
 
 #[tokio::test]
-async fn the_variable_does_not_override_a_configuration() {
+async fn the_api_url_variable_does_not_override_a_local_configuration() {
     let fixture = Fixture::start().await;
-    let laptop = fixture.laptop(ADMIN);
+    let laptop = fixture.remote_cli_site(ADMIN_TOKEN);
     laptop.write("hookgate.toml", "[unknown]\n");
     laptop.run("parked drop --all", 78).await;
     laptop
@@ -337,7 +343,7 @@ async fn the_variable_does_not_override_a_configuration() {
 #[tokio::test]
 async fn the_api_finds_the_claim_of_a_test_event_by_the_providers_id() {
     let fixture = Fixture::start().await;
-    let laptop = fixture.laptop(ADMIN);
+    let laptop = fixture.remote_cli_site(ADMIN_TOKEN);
     let github = json!({ "plugin": "github", "secrets": { "secret": [SECRET] } });
     fixture.client().create("acme/sources/github", github).await;
     laptop
@@ -390,7 +396,7 @@ async fn the_queue_is_listed_with_the_selectors_of_the_history() {
     for (tenant, id) in [("acme", "a1"), ("globex", "b1")] {
         client.create(tenant, json!({})).await;
         client
-            .create(&format!("{tenant}/sources/orders"), orders())
+            .create(&format!("{tenant}/sources/orders"), orders_source())
             .await;
         send(&gateway, tenant, id).await;
     }

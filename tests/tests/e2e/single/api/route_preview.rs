@@ -42,13 +42,16 @@ async fn a_recorded_delivery_is_authenticated_filtered_and_rendered_but_not_sent
 #[tokio::test]
 async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
     let application = Application::start().await;
-    let site = site_with(&format!("[history]\n{}", global(&application)));
+    let site = site_with(&format!(
+        "[history]\n{}",
+        global_destination_config(&application)
+    ));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     client.onboard("acme", &application).await;
     client.create("other", json!({})).await;
     send(&gateway, "acme", "a1").await;
-    application.receives(&["acme a1", "acme a1"]).await;
+    application.assert_receives(&["acme a1", "acme a1"]).await;
     until("the history has the event", async || {
         let mut show = gateway::command(site.path());
         cli::run(show.args(["history", "show", "a1"])).await.code == Some(0)
@@ -63,12 +66,12 @@ async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
     let line = "GET tenants/acme/deliveries/a1/preview";
     let token = json!({ "name": "acme", "role": "tenant", "tenant": "acme" });
     let token = client.expect("POST tokens", token, 201).await;
-    let own = client
+    let own_preview = client
         .send(token["secret"].as_str().unwrap(), line, Vec::new(), 200)
         .await;
-    assert_eq!(own["routes"][0]["name"], "all");
+    assert_eq!(own_preview["routes"][0]["name"], "all");
     for (preview, has_global) in [
-        (own, false),
+        (own_preview, false),
         (client.expect(line, json!({}), 200).await, true),
         (site.json("routes test a1").await, true),
     ] {
@@ -89,7 +92,10 @@ async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
 #[tokio::test]
 async fn unsaved_settings_are_tried_on_the_tenants_recent_events() {
     let application = Application::start().await;
-    let site = site_with(&format!("[history]\n{}", global(&application)));
+    let site = site_with(&format!(
+        "[history]\n{}",
+        global_destination_config(&application)
+    ));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     for (tenant, id) in [("acme", "a1"), ("other", "b1")] {
@@ -100,7 +106,7 @@ async fn unsaved_settings_are_tried_on_the_tenants_recent_events() {
     application.mock.until_calls(4).await;
     let token = json!({ "name": "acme", "role": "tenant", "tenant": "acme" });
     let token = client.expect("POST tokens", token, 201).await;
-    let try_out = async |object: &str, settings: Value| {
+    let preview_with = async |object: &str, settings: Value| {
         let line = format!("POST tenants/acme/{object}/preview");
         let secret = token["secret"].as_str().unwrap();
         let body = settings.to_string().into_bytes();
@@ -114,15 +120,15 @@ async fn unsaved_settings_are_tried_on_the_tenants_recent_events() {
         trial["items"][0].take()
     };
     for (kind, result) in [("hmac.other", "skipped"), ("*", "matched")] {
-        let tried = try_out("routes/new", json!({ "type": kind, "to": ["app"] })).await;
-        assert_eq!(tried["event"]["provider_id"], "a1");
-        assert_eq!(tried["routes"].as_array().unwrap().len(), 1);
-        assert_eq!(tried["routes"][0]["result"], result);
+        let preview = preview_with("routes/new", json!({ "type": kind, "to": ["app"] })).await;
+        assert_eq!(preview["event"]["provider_id"], "a1");
+        assert_eq!(preview["routes"].as_array().unwrap().len(), 1);
+        assert_eq!(preview["routes"][0]["result"], result);
     }
     let settings =
         json!({ "url": "https://example.com/new", "secret_headers": { "x-key": "hush" } });
-    let tried = try_out("destinations/new", settings).await;
-    let request = &tried["destination"]["requests"][0];
+    let preview = preview_with("destinations/new", settings).await;
+    let request = &preview["destination"]["requests"][0];
     assert_eq!(request["url"], "https://example.com/new");
     assert_contains(&request.to_string(), "x-key: ***");
     assert_eq!(application.mock.calls(), 4);

@@ -38,11 +38,15 @@ async fn history_and_parked_take_the_same_selectors() {
     ] {
         for command in ["history search", "parked list"] {
             let output = site.run(&format!("{command} {flags}"), 0).await;
-            let found: Vec<_> = ["first", "second", "third"]
+            let listed_ids: Vec<_> = ["first", "second", "third"]
                 .into_iter()
                 .filter(|id| output.contains(id))
                 .collect();
-            assert_eq!(found.join(" "), expected, "{command} {flags}: {output}");
+            assert_eq!(
+                listed_ids.join(" "),
+                expected,
+                "{command} {flags}: {output}"
+            );
         }
     }
     for command in ["history search", "parked list", "parked drop --tenant acme"] {

@@ -12,9 +12,9 @@ use crate::consume::client::Consumer;
 use crate::remote::site::{RemoteSite, StoreKind, emulator};
 use crate::worker::create_table;
 
-const LOST: &str = "is missing or empty";
-const FOREIGN: &str = "is not the one";
-const OLDER: &str = "restored from an older copy";
+const LOST_STORE_ERROR: &str = "is missing or empty";
+const FOREIGN_STORE_ERROR: &str = "is not the one";
+const OLDER_COPY_MESSAGE: &str = "restored from an older copy";
 const IN_POSTGRES: &str = "[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n";
 
 /// An installation whose control store is in PostgreSQL.
@@ -38,14 +38,17 @@ impl Installation {
         let application = Application::start().await;
         let sections = format!(
             "{API}{}{sections}[worker]\nvisibility = '3s'\n{}",
-            shared(&database.url),
-            global(&application)
+            shared_store_config(&database.url),
+            global_destination_config(&application)
         );
         let site = SingleSite {
-            site: Site::for_gateway(remote.directory(&remote.direct(), &sections), &ENVIRONMENT),
+            site: Site::for_gateway(
+                remote.directory(&remote.direct_endpoints(), &sections),
+                &ENVIRONMENT,
+            ),
             head: String::new(),
         };
-        site.write("admin.key", ADMIN);
+        site.write("admin.key", ADMIN_TOKEN);
         site.write("encryption.key", "the first encryption key of the tests");
         Self {
             remote,
@@ -74,38 +77,38 @@ impl Installation {
         Gateway::launch(self.command("serve"), self.site.path()).await
     }
 
-    async fn has_row(&self, rows: &str) {
+    async fn until_row_exists(&self, rows: &str) {
         let query = format!("SELECT 1 FROM {rows}");
         until(rows, async || {
-            let found = self.database.client.query(query.as_str(), &[]).await;
-            found.is_ok_and(|found| !found.is_empty())
+            let query_result = self.database.client.query(query.as_str(), &[]).await;
+            query_result.is_ok_and(|found| !found.is_empty())
         })
         .await;
     }
 
     /// Starts, and waits until the control store has recorded the parking store.
-    async fn adopt(&self) -> Gateway {
+    async fn start_and_register_parking(&self) -> Gateway {
         let gateway = self.serve().await;
-        self.has_row("hookgate_control.head WHERE parking_ids ~ 'generation.:[1-9]'")
+        self.until_row_exists("hookgate_control.head WHERE parking_ids ~ 'generation.:[1-9]'")
             .await;
         gateway
     }
 
     async fn first_start(&self) -> Gateway {
         self.run("migrate", 0).await;
-        let gateway = self.adopt().await;
-        self.site.logs("the parking store had no id").await;
+        let gateway = self.start_and_register_parking().await;
+        self.site.until_logged("the parking store had no id").await;
         gateway
     }
 
-    async fn rejects_parking(&self, cause: &str) {
+    async fn assert_rejects_parking(&self, cause: &str) {
         let error = self.run("serve", 1).await;
         for text in [cause, "restore it", "`hookgate stores accept-loss parking`"] {
             assert_contains(&error, text);
         }
     }
 
-    async fn delivers(&self, gateway: &Gateway) {
+    async fn assert_delivers(&self, gateway: &Gateway) {
         let webhook = self.remote.order("a1", "a");
         gateway.assert_status(&webhook, 202).await;
         self.application.mock.until_calls(1).await;
@@ -142,27 +145,27 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
     installation.first_start().await.kill().await.unwrap();
     installation.dump("hookgate").await;
     installation.serve().await.kill().await.unwrap();
-    assert!(!installation.site.log().contains(OLDER));
+    assert!(!installation.site.log().contains(OLDER_COPY_MESSAGE));
     for (fault, cause) in [
         (
             "UPDATE hookgate.backlog_settings SET value = 'other' WHERE name = 'identity:id'",
-            FOREIGN,
+            FOREIGN_STORE_ERROR,
         ),
-        ("TRUNCATE hookgate.backlog_settings", LOST),
-        (DROP, LOST),
+        ("TRUNCATE hookgate.backlog_settings", LOST_STORE_ERROR),
+        (DROP, LOST_STORE_ERROR),
     ] {
         installation.database.query(fault).await;
-        installation.rejects_parking(cause).await;
+        installation.assert_rejects_parking(cause).await;
     }
     installation.restore("hookgate").await;
     let gateway = installation.serve().await;
-    installation.site.logs(OLDER).await;
+    installation.site.until_logged(OLDER_COPY_MESSAGE).await;
     gateway.kill().await.unwrap();
 
     installation.database.query(DROP).await;
     installation.run("stores accept-loss parking", 0).await;
     installation
-        .delivers(&installation.first_start().await)
+        .assert_delivers(&installation.first_start().await)
         .await;
 }
 
@@ -171,7 +174,7 @@ async fn a_running_worker_reports_a_lost_parking_store_until_it_is_restored() {
     let installation = Installation::new(IN_POSTGRES).await;
     installation.first_start().await.kill().await.unwrap();
     let gateway = installation.serve().await;
-    installation.delivers(&gateway).await;
+    installation.assert_delivers(&gateway).await;
     let gauge_is = async |value| {
         gateway
             .metric("hookgate_worker_parking_lost")
@@ -208,31 +211,36 @@ async fn each_fault_of_a_parking_table_has_a_remedy() {
         )
     };
     installation.first_start().await.kill().await.unwrap();
-    let older = Box::pin(client.scan().table_name("parking").send())
+    let older_snapshot = Box::pin(client.scan().table_name("parking").send())
         .await
         .unwrap();
 
     Box::pin(client.delete_table().table_name("parking").send())
         .await
         .unwrap();
-    installation.rejects_parking(LOST).await;
+    installation.assert_rejects_parking(LOST_STORE_ERROR).await;
     create_table(&endpoint, &installation.remote.account).await;
-    installation.rejects_parking(LOST).await;
-    for item in older.items() {
+    installation.assert_rejects_parking(LOST_STORE_ERROR).await;
+    for item in older_snapshot.items() {
         put(item.clone()).await.unwrap();
     }
     installation.serve().await.kill().await.unwrap();
 
-    let foreign = [
+    let foreign_identity = [
         ("pk", "settings"),
         ("sk", "identity:id"),
         ("setting", "other"),
     ];
-    let foreign = foreign.map(|(name, text)| (name.to_owned(), AttributeValue::S(text.into())));
-    put(HashMap::from(foreign)).await.unwrap();
-    installation.rejects_parking(FOREIGN).await;
+    let foreign_identity =
+        foreign_identity.map(|(name, text)| (name.to_owned(), AttributeValue::S(text.into())));
+    put(HashMap::from(foreign_identity)).await.unwrap();
+    installation
+        .assert_rejects_parking(FOREIGN_STORE_ERROR)
+        .await;
     installation.run("stores accept-loss parking", 0).await;
-    installation.delivers(&installation.adopt().await).await;
+    installation
+        .assert_delivers(&installation.start_and_register_parking().await)
+        .await;
 }
 
 #[tokio::test]
@@ -247,7 +255,7 @@ async fn each_fault_of_a_control_schema_has_a_remedy() {
         .create("later", json!({}))
         .await;
     installation
-        .has_row("hookgate.backlog_settings WHERE name = 'identity:control'")
+        .until_row_exists("hookgate.backlog_settings WHERE name = 'identity:control'")
         .await;
     gateway.kill().await.unwrap();
     for (fault, cause) in [
@@ -259,12 +267,12 @@ async fn each_fault_of_a_control_schema_has_a_remedy() {
             "TRUNCATE hookgate_control.tenants; UPDATE hookgate_control.head SET version = 0",
             "the control store is empty",
         ),
-        ("DROP SCHEMA hookgate_control CASCADE", LOST),
+        ("DROP SCHEMA hookgate_control CASCADE", LOST_STORE_ERROR),
     ] {
         installation.database.query(fault).await;
         let gateway = installation.serve().await;
-        installation.site.logs(cause).await;
-        installation.site.logs("`pg_restore`").await;
+        installation.site.until_logged(cause).await;
+        installation.site.until_logged("`pg_restore`").await;
         assert_eq!(status(&gateway, "nobody/orders", SECRET, "a").await, 503);
         gateway.kill().await.unwrap();
     }
@@ -283,7 +291,7 @@ async fn each_loss_of_a_history_schema_is_reported() {
     let installation = Installation::new(IN_POSTGRES).await;
     let mut gateway = installation.first_start().await;
     installation
-        .has_row("hookgate.backlog_settings WHERE name LIKE 'identity:marker:%'")
+        .until_row_exists("hookgate.backlog_settings WHERE name LIKE 'identity:marker:%'")
         .await;
     installation.dump("hookgate_history").await;
     for fault in [
@@ -294,11 +302,13 @@ async fn each_loss_of_a_history_schema_is_reported() {
         gateway.kill().await.unwrap();
         installation.database.query(fault).await;
         gateway = installation.serve().await;
-        installation.site.logs(REPORT).await;
+        installation.site.until_logged(REPORT).await;
     }
     gateway.kill().await.unwrap();
     installation.restore("hookgate_history").await;
-    installation.delivers(&installation.serve().await).await;
+    installation
+        .assert_delivers(&installation.serve().await)
+        .await;
     assert!(!installation.site.log().contains(REPORT));
 }
 
@@ -308,5 +318,8 @@ async fn a_lost_directory_is_reported_beside_sqs() {
     installation.serve().await.kill().await.unwrap();
     std::fs::remove_dir_all(installation.site.path().join("history")).unwrap();
     let _gateway = installation.serve().await;
-    installation.site.logs(&format!("history {LOST}")).await;
+    installation
+        .site
+        .until_logged(&format!("history {LOST_STORE_ERROR}"))
+        .await;
 }

@@ -13,7 +13,7 @@ fn sections(subscriber: &Application, expect_every: &str) -> String {
         "[destinations.alerts]\nurl = '{}'\nallow_private = true\n[[routes]]\ntype = 'hookgate.source.*'\nto = ['alerts']\n\
          [[routes]]\nto = []\n{}{expect_every}\n",
         subscriber.url,
-        setup::orders("acme", "orders", "SECRET"),
+        setup::orders_source("acme", "orders", "SECRET"),
     )
 }
 
@@ -21,7 +21,7 @@ fn sections(subscriber: &Application, expect_every: &str) -> String {
 async fn notification(subscriber: &Application, number: usize) -> Value {
     subscriber.mock.until_calls(number).await;
     assert_eq!(subscriber.mock.calls(), number);
-    serde_json::from_slice(&subscriber.mock.latest().unwrap().1).unwrap()
+    serde_json::from_slice(&subscriber.mock.latest_request().unwrap().1).unwrap()
 }
 
 #[tokio::test]
@@ -29,9 +29,9 @@ async fn a_silence_is_reported_once_across_restarts_and_so_is_its_end() {
     let subscriber = Application::start().await;
     let site = site_with(&sections(&subscriber, "expect_every = '1s'"));
     let gateway = site.serve().await;
-    let silent = notification(&subscriber, 1).await;
+    let silence_alert = notification(&subscriber, 1).await;
     assert_eq!(
-        [&silent["type"], &silent["source"]],
+        [&silence_alert["type"], &silence_alert["source"]],
         ["hookgate.source.silent", "orders"]
     );
     gateway.until_metric(METRIC, 1).await;
@@ -41,19 +41,19 @@ async fn a_silence_is_reported_once_across_restarts_and_so_is_its_end() {
     let gateway = site.serve().await;
     gateway.until_metric(METRIC, 1).await;
     let client = Client::for_gateway(&gateway);
-    let listed = client.get("tenants/acme/silent-sources").await;
-    assert_eq!(listed["items"][0]["since"], silent["since"]);
+    let listing = client.get("tenants/acme/silent-sources").await;
+    assert_eq!(listing["items"][0]["since"], silence_alert["since"]);
     assert_eq!(
         status(&gateway, "acme/orders", "a wrong secret", "a0").await,
         401
     );
-    let longer = format!("{API}{}", sections(&subscriber, "expect_every = '1h'"));
-    assert!(site.reload(&gateway, &longer).await);
+    let longer_period_config = format!("{API}{}", sections(&subscriber, "expect_every = '1h'"));
+    assert!(site.reload(&gateway, &longer_period_config).await);
     gateway.until_metric(METRIC, 0).await;
     send(&gateway, "acme", "a1").await;
     let recovered = notification(&subscriber, 2).await;
     assert_eq!(recovered["type"], "hookgate.source.recovered");
-    assert_eq!(recovered["incident"], silent["incident"]);
+    assert_eq!(recovered["incident"], silence_alert["incident"]);
     assert_eq!(client.get("silent-sources").await["items"], json!([]));
 
     assert!(
@@ -61,13 +61,13 @@ async fn a_silence_is_reported_once_across_restarts_and_so_is_its_end() {
             .await
     );
     until("the series is removed", async || {
-        !gateway.page("/metrics").await.contains(METRIC)
+        !gateway.admin_page("/metrics").await.contains(METRIC)
     })
     .await;
 }
 
 #[tokio::test]
-async fn the_time_starts_again_for_a_source_that_was_not_watched_in_between() {
+async fn the_silence_timer_restarts_when_a_source_is_monitored_again() {
     let subscriber = Application::start().await;
     let site = SingleSite::new(&sections(&subscriber, "expect_every = '1s'"));
     let gateway = site.serve().await;
@@ -88,19 +88,20 @@ async fn the_time_starts_again_for_a_source_that_was_not_watched_in_between() {
 #[tokio::test]
 async fn a_silence_ends_if_its_source_is_removed_while_no_gateway_runs() {
     let subscriber = Application::start().await;
-    let others = setup::orders("acme", "other", "SECRET");
-    let site = SingleSite::new(&(sections(&subscriber, "expect_every = '1s'") + &others));
+    let other_source = setup::orders_source("acme", "other", "SECRET");
+    let site = SingleSite::new(&(sections(&subscriber, "expect_every = '1s'") + &other_source));
     let gateway = site.serve().await;
-    let silent = notification(&subscriber, 1).await;
+    let silence_alert = notification(&subscriber, 1).await;
     until_drained(&gateway).await;
     gateway.stop().await;
-    site.configure(
-        &sections(&subscriber, "").replace(&setup::orders("acme", "orders", "SECRET"), &others),
-    );
+    site.configure(&sections(&subscriber, "").replace(
+        &setup::orders_source("acme", "orders", "SECRET"),
+        &other_source,
+    ));
     let _gateway = site.serve().await;
     assert_eq!(
         notification(&subscriber, 2).await["incident"],
-        silent["incident"]
+        silence_alert["incident"]
     );
 }
 
@@ -113,17 +114,17 @@ async fn a_shutdown_stores_the_time_of_the_latest_event() {
     let started = sign::now();
     until("a second has passed", async || sign::now() > started).await;
     let now = std::time::Duration::from_secs(sign::now());
-    let before = humantime::format_rfc3339_millis(std::time::UNIX_EPOCH + now).to_string();
+    let earliest_time = humantime::format_rfc3339_millis(std::time::UNIX_EPOCH + now).to_string();
     send(&gateway, "acme", "a1").await;
     gateway.stop().await;
     site.edit("'1h'", "'1s'");
     let _gateway = site.serve().await;
-    assert!(notification(&subscriber, 1).await["since"].as_str() >= Some(&*before));
+    assert!(notification(&subscriber, 1).await["since"].as_str() >= Some(&*earliest_time));
 }
 
 #[tokio::test]
-async fn check_warns_of_a_gateway_without_a_parking_store_which_still_has_the_metric() {
-    let source = setup::orders("acme", "orders", "SECRET");
+async fn without_a_parking_store_check_warns_but_the_silence_metric_still_works() {
+    let source = setup::orders_source("acme", "orders", "SECRET");
     let site = SingleSite::new(&format!("{source}expect_every = '0s'"));
     site.expect("check --offline", 78, "must be greater than zero")
         .await;
@@ -141,7 +142,7 @@ async fn in_a_fleet_an_event_at_one_gateway_ends_the_silence_at_all() {
         .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
     let file = format!(
         "{}{}[parking]\ndatabase = 'main'\n{}",
-        shared(&database.url),
+        shared_store_config(&database.url),
         tables.concat(),
         sections(&subscriber, "expect_every = '4s'")
     );

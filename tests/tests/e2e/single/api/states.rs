@@ -5,13 +5,13 @@ use super::*;
 #[tokio::test]
 async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() {
     let own_app = Application::start().await;
-    let other = Application::start().await;
+    let other_app = Application::start().await;
     let archive = Application::start().await;
-    let site = site_with(&global(&archive));
+    let site = site_with(&global_destination_config(&archive));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     client.onboard("acme", &own_app).await;
-    client.onboard("other", &other).await;
+    client.onboard("other", &other_app).await;
     client.set_state("acme", "paused").await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -23,16 +23,18 @@ async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() 
 
     let gateway = site.serve().await;
     send(&gateway, "other", "b1").await;
-    other.receives(&["other b1"]).await;
-    archive.receives(&["other b1"]).await;
+    other_app.assert_receives(&["other b1"]).await;
+    archive.assert_receives(&["other b1"]).await;
     assert_eq!(own_app.mock.calls(), 0);
     Client::for_gateway(&gateway)
         .set_state("acme", "active")
         .await;
     send(&gateway, "acme", "a4").await;
-    own_app.receives(&["acme a1", "acme a2", "acme a4"]).await;
+    own_app
+        .assert_receives(&["acme a1", "acme a2", "acme a4"])
+        .await;
     archive
-        .receives(&["other b1", "acme a1", "acme a2", "acme a4"])
+        .assert_receives(&["other b1", "acme a1", "acme a2", "acme a4"])
         .await;
 }
 
@@ -40,7 +42,10 @@ async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() 
 async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_nothing_else() {
     let application = Application::start().await;
     let archive = Application::start().await;
-    let site = site_with(&format!("[history]\n{}", global(&archive)));
+    let site = site_with(&format!(
+        "[history]\n{}",
+        global_destination_config(&archive)
+    ));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     for tenant in ["acme", "acme-2"] {
@@ -75,10 +80,10 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
     site.until_found("--tenant acme-2", &["p1"]).await;
     site.until_found("--tenant acme", &[]).await;
     assert_eq!(
-        gateway.page("/destinations").await,
+        gateway.admin_page("/destinations").await,
         "acme-2/app  active\narchive  active\n"
     );
-    archive.receives(&["acme p1", "acme-2 p1"]).await;
+    archive.assert_receives(&["acme p1", "acme-2 p1"]).await;
     client.expect("PUT tenants/acme", json!({}), 409).await;
 }
 
@@ -86,7 +91,7 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
 async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
     let application = Application::start().await;
     let archive = Application::start().await;
-    let site = site_with(&global(&archive));
+    let site = site_with(&global_destination_config(&archive));
     let mut command = gateway::command(site.path());
     command.args(["serve", "--role", "gateway"]);
     let gateway = Gateway::launch(command, site.path()).await;
@@ -103,13 +108,13 @@ async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
 
     let gateway = site.serve().await;
     until_drained(&gateway).await;
-    application.receives(&["other a1"]).await;
-    archive.receives(&["other a1"]).await;
+    application.assert_receives(&["other a1"]).await;
+    archive.assert_receives(&["other a1"]).await;
     assert!(!site.run("parked list", 0).await.contains("acme"));
 }
 
 #[tokio::test]
-async fn the_time_of_a_pause_does_not_count_for_max_age() {
+async fn time_spent_paused_does_not_count_toward_max_age() {
     let application = Application::start().await;
     let max_age = std::time::Duration::from_secs(20);
     let mut site = site_with("");
@@ -125,11 +130,14 @@ async fn the_time_of_a_pause_does_not_count_for_max_age() {
     tokio::time::sleep(max_age).await;
 
     let failures = || site.log().matches("an attempt failed").count();
-    let before = failures();
+    let failures_before = failures();
     client.set_state("acme", "active").await;
-    until("another attempt fails", async || failures() > before).await;
+    until("another attempt fails", async || {
+        failures() > failures_before
+    })
+    .await;
     application.mock.recover();
-    application.receives(&["acme a1"]).await;
+    application.assert_receives(&["acme a1"]).await;
 }
 
 #[tokio::test]
@@ -139,7 +147,7 @@ async fn a_timeline_says_why_its_event_waits() {
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     client.onboard("acme", &application).await;
-    let waits = async |id: &str, expected: Value| {
+    let assert_wait_reasons = async |id: &str, expected: Value| {
         send(&gateway, "acme", id).await;
         site.until_found(&format!("--id {id}"), &[id]).await;
         let path = format!("tenants/acme/deliveries/{id}");
@@ -148,14 +156,14 @@ async fn a_timeline_says_why_its_event_waits() {
         })
         .await;
     };
-    let at =
+    let wait_reason =
         |destination: &str, reason: &str| json!([{ "destination": destination, "reason": reason }]);
     application.mock.reject("/acme/orders p1", 422);
-    waits("p1", Value::Null).await;
-    waits("p2", at("acme/app", "behind-parked")).await;
+    assert_wait_reasons("p1", Value::Null).await;
+    assert_wait_reasons("p2", wait_reason("acme/app", "behind-parked")).await;
     let pause = "POST tenants/acme/destinations/app/pause";
     client.expect(pause, json!({}), 200).await;
-    waits("a1", at("acme/app", "destination-paused")).await;
+    assert_wait_reasons("a1", wait_reason("acme/app", "destination-paused")).await;
     client.set_state("acme", "paused").await;
-    waits("b1", at("acme/(held)", "tenant-paused")).await;
+    assert_wait_reasons("b1", wait_reason("acme/(held)", "tenant-paused")).await;
 }

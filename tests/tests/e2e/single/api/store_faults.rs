@@ -35,7 +35,7 @@ enum Remedy {
 type FaultRow = (&'static str, Fault, &'static str, Remedy, &'static str);
 
 #[rustfmt::skip]
-const TABLE: [FaultRow; 30] = [
+const FAULT_CASES: [FaultRow; 30] = [
     ("data",     Missing,    "is missing or empty",         Restore,    "12345"),
     ("data",     Empty,      "is missing",                  AcceptLoss, "125"),
     ("data",     Older,      "queue is older",              NotNeeded,  "125"),
@@ -92,7 +92,7 @@ async fn prepare() -> SingleSite {
         let client = Client::for_gateway(&gateway);
         client.create(tenant, json!({ "state": "paused" })).await;
         client
-            .create(&format!("{tenant}/sources/orders"), orders())
+            .create(&format!("{tenant}/sources/orders"), orders_source())
             .await;
         send_order(&gateway, id).await;
         gateway.until_dequeued().await;
@@ -153,7 +153,7 @@ async fn resume(gateway: &Gateway, application: &Application) {
     let client = Client::for_gateway(gateway);
     if client.get("tenants").await["items"] == json!([]) {
         client.create("acme", json!({ "state": "paused" })).await;
-        client.create("acme/sources/orders", orders()).await;
+        client.create("acme/sources/orders", orders_source()).await;
     }
     if client.get("tenants/acme/routes").await["items"] == json!([]) {
         client
@@ -167,7 +167,7 @@ async fn resume(gateway: &Gateway, application: &Application) {
 }
 
 /// Returns the error of a start, or else the log once it names the cause.
-async fn report(
+async fn error_or_log(
     site: &SingleSite,
     application: &Application,
     (store, _, cause, ..): FaultRow,
@@ -182,8 +182,8 @@ async fn report(
     } else {
         resume(&gateway, application).await;
     }
-    site.logs(cause).await;
-    site.logs("`hookgate ").await;
+    site.until_logged(cause).await;
+    site.until_logged("`hookgate ").await;
     gateway.terminate().await.unwrap();
     site.log()
 }
@@ -191,13 +191,13 @@ async fn report(
 async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
     let (store, fault, cause, remedy, delivered) = row;
     for name in STORES {
-        let from = match (name == store).then_some(fault) {
+        let source_root = match (name == store).then_some(fault) {
             Some(Missing) => continue,
             Some(Older) => own.join("older"),
             Some(Foreign) => foreign.to_owned(),
             _ => own.join("latest"),
         };
-        copy(&from.join(name), &site.path().join(name));
+        copy(&source_root.join(name), &site.path().join(name));
     }
     if matches!(fault, Empty | Truncated | BitChanged) {
         damage(&site.path().join(store), store, fault);
@@ -221,14 +221,14 @@ async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
         )),
     };
     if let Some((command, arguments)) = command {
-        let report = report(site, &application, row).await;
+        let report = error_or_log(site, &application, row).await;
         assert_contains(&report, cause);
         assert_contains(&report, &format!("`hookgate {command}"));
         site.run(&(command + &arguments), 0).await;
     }
     let gateway = site.serve().await;
     if matches!(remedy, NotNeeded) {
-        site.logs(cause).await;
+        site.until_logged(cause).await;
     }
     resume(&gateway, &application).await;
     let retry = json!({ "action": "retry", "filter": {} });
@@ -239,7 +239,7 @@ async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
     let numbers = || {
         application
             .mock
-            .called()
+            .accepted_events()
             .concat()
             .replace("/acme/orders a", "")
     };
@@ -257,7 +257,7 @@ async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
 #[tokio::test]
 async fn each_fault_of_each_store_is_survived_or_has_a_remedy() {
     let (own, foreign) = tokio::join!(prepare(), prepare());
-    let results = stream::iter(TABLE).map(async |row| {
+    let results = stream::iter(FAULT_CASES).map(async |row| {
         let site = site_with(SECTIONS);
         let run = Box::pin(run_row(&site, own.path(), foreign.path(), row));
         let has_failed = std::panic::AssertUnwindSafe(run)

@@ -11,7 +11,7 @@ async fn send_typed(gateway: &Gateway, id: &str) {
 /// Creates a tenant whose orders have types, and which subscribes to parked keys.
 async fn onboard(client: Client, application: &Application, alerts: &Application) {
     client.onboard("acme", application).await;
-    let mut source = orders();
+    let mut source = orders_source();
     source["options"]["type"] = "json:/note".into();
     client
         .expect("PUT tenants/acme/sources/orders", source, 200)
@@ -34,7 +34,7 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
     let operator = Application::start().await;
     let site = site_with(&format!(
         "[history]\n{}type = 'hookgate.*'\n",
-        global(&operator)
+        global_destination_config(&operator)
     ));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
@@ -82,7 +82,7 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
     let routing = call("PUT routing", json!({ "unmatched": "skip" })).await;
     assert_eq!(routing["warnings"], json!([]));
     change("retry").await;
-    application.receives(&["acme paid"]).await;
+    application.assert_receives(&["acme paid"]).await;
     send_typed(&gateway, "viewed").await;
     gateway.until_dequeued().await;
     client.set_state("acme", "paused").await;
@@ -90,7 +90,9 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
     send_typed(&gateway, "sent").await;
     gateway.until_dequeued().await;
     client.set_state("acme", "active").await;
-    application.receives(&["acme paid", "acme sent"]).await;
+    application
+        .assert_receives(&["acme paid", "acme sent"])
+        .await;
     until("the other types are filtered", async || {
         let events = call("GET events?state=filtered", json!({})).await;
         events["items"].as_array().unwrap().len() == 3
@@ -106,10 +108,10 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
 #[tokio::test]
 async fn the_operators_gauges_leave_out_the_keys_that_a_tenant_can_retry() {
     let application = Application::start().await;
-    let of_file = setup::orders("file", "orders", "SECRET");
+    let file_tenant = setup::orders_source("file", "orders", "SECRET");
     let site = site_with(&format!(
-        "{of_file}{}tenant = 'global'\n",
-        global(&application)
+        "{file_tenant}{}tenant = 'global'\n",
+        global_destination_config(&application)
     ));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
@@ -117,7 +119,7 @@ async fn the_operators_gauges_leave_out_the_keys_that_a_tenant_can_retry() {
     for tenant in ["unrouted", "global"] {
         client.create(tenant, json!({})).await;
         client
-            .create(&format!("{tenant}/sources/orders"), orders())
+            .create(&format!("{tenant}/sources/orders"), orders_source())
             .await;
     }
     for (tenant, events) in [("acme", 1), ("unrouted", 2), ("global", 4), ("file", 8)] {
@@ -171,8 +173,10 @@ async fn a_route_that_has_just_been_saved_applies_before_an_event_is_skipped() {
     let gateway = site.serve().await;
     send_typed(&gateway, "ping").await;
     send_typed(&gateway, "paid").await;
-    application.receives(&["acme paid"]).await;
+    application.assert_receives(&["acme paid"]).await;
     site.configure(&sections("'hmac.paid', 'hmac.sent'"));
     send_typed(&gateway, "sent").await;
-    application.receives(&["acme paid", "acme sent"]).await;
+    application
+        .assert_receives(&["acme paid", "acme sent"])
+        .await;
 }

@@ -4,7 +4,7 @@ use super::*;
 use crate::tmpfs::Tmpfs;
 
 /// Asserts that events are delivered between `interrupt` and `repair`, and that they are recorded with a gap afterwards.
-async fn survives(
+async fn assert_survives_outage(
     history: &str,
     site: SingleSite,
     interrupt: impl AsyncFnOnce(),
@@ -21,7 +21,7 @@ async fn survives(
         send(&gateway, "acme", id).await;
     }
     application
-        .receives(&["acme a1", "acme a2", "acme a3"])
+        .assert_receives(&["acme a1", "acme a2", "acme a3"])
         .await;
     until_drained(&gateway).await;
     gateway.assert_metric("hookgate_history_behind", 1).await;
@@ -29,7 +29,7 @@ async fn survives(
     repair().await;
     site.until_found("--state delivered", &["a1", "a2", "a3"])
         .await;
-    recovers_with_a_gap(&site, &gateway).await;
+    assert_recovers_with_gap(&site, &gateway).await;
     site.expect(
         "history replay --all",
         0,
@@ -48,7 +48,7 @@ async fn events_are_delivered_while_sqlite_is_locked() {
             .execute_batch(sql)
             .unwrap();
     };
-    survives(
+    assert_survives_outage(
         SQLITE,
         site,
         async || run("BEGIN IMMEDIATE"),
@@ -62,8 +62,8 @@ async fn events_are_delivered_while_postgres_is_locked() {
     let database = Postgres::shared().database().await.unwrap();
     let run = async |sql| drop(database.query(sql).await);
     let lock = async || run("BEGIN; LOCK TABLE hookgate_history.partitions").await;
-    survives(
-        &in_postgres(&database.url),
+    assert_survives_outage(
+        &postgres_history_config(&database.url),
         SingleSite::new(""),
         lock,
         async || run("ROLLBACK").await,
@@ -74,17 +74,20 @@ async fn events_are_delivered_while_postgres_is_locked() {
 #[tokio::test]
 #[allow(clippy::print_stderr, reason = "the notice that the test cannot run")]
 async fn events_are_delivered_while_the_disk_of_the_history_is_full() {
-    const KIBIBYTES: usize = 4096;
+    const DISK_KIB: usize = 4096;
     let site = SingleSite::new("");
     let location = setup::directory();
     let directory = location.path().join("disk");
-    let Some(disk) = Tmpfs::mount(directory.clone(), KIBIBYTES).await else {
+    let Some(disk) = Tmpfs::mount(directory.clone(), DISK_KIB).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");
     };
     let fill = async || {
-        let written = std::fs::write(directory.join("filler"), vec![1; KIBIBYTES << 10]);
-        assert_eq!(written.unwrap_err().kind(), std::io::ErrorKind::StorageFull);
+        let write_result = std::fs::write(directory.join("filler"), vec![1; DISK_KIB << 10]);
+        assert_eq!(
+            write_result.unwrap_err().kind(),
+            std::io::ErrorKind::StorageFull
+        );
     };
     let history = format!("[history]\npath = '{}/history'\n", directory.display());
-    survives(&history, site, fill, async || assert!(disk.grow().await)).await;
+    assert_survives_outage(&history, site, fill, async || assert!(disk.grow().await)).await;
 }

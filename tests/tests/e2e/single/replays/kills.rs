@@ -61,7 +61,7 @@ async fn site_with(history: &str, application: &Application, count: usize) -> Si
 /// Returns the accepted requests of each key, in order.
 fn by_key(application: &Application) -> BTreeMap<usize, Vec<usize>> {
     let mut keys = BTreeMap::<_, Vec<_>>::new();
-    for event in application.mock.called() {
+    for event in application.mock.accepted_events() {
         let number: usize = event.rsplit(' ').next().unwrap().parse().unwrap();
         keys.entry(number % KEYS).or_default().push(number);
     }
@@ -108,7 +108,7 @@ async fn killed_five_times(history: &str) {
 #[tokio::test]
 async fn a_replay_of_ten_thousand_events_survives_five_kills_in_order_per_key() {
     let database = Postgres::shared().database().await.unwrap();
-    let postgres = in_postgres(&database.url);
+    let postgres = postgres_history_config(&database.url);
     // Most of the time is spent waiting for the leases of the killed workers.
     tokio::join!(killed_five_times(SQLITE), killed_five_times(&postgres));
 }
@@ -118,7 +118,7 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
     const EVENTS: usize = 2000;
     let database = Postgres::shared().database().await.unwrap();
     let application = Application::start().await;
-    let history = in_postgres(&database.url);
+    let history = postgres_history_config(&database.url);
     let sites = [
         site_with(&history, &application, EVENTS).await,
         SingleSite::new(&(application.tenant("acme", "") + &history)),
@@ -134,7 +134,7 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
     })
     .await;
     sites[0]
-        .job_has(1, "/waiting_for", json!(["acme/app"]))
+        .until_job_has(1, "/waiting_for", json!(["acme/app"]))
         .await;
 
     let owner = usize::from(sites[1].log().contains("running a replay job"));

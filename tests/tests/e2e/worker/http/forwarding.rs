@@ -63,9 +63,10 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
         site.edit("secrets = [\"file:signing.key\"]", "");
         put(&site, "/a%2Fb?to=1%202").await;
         let admin = site.consumed.gateway.admin;
-        let to = application.address;
-        let arguments =
-            format!("listen --admin {admin} --after 0 --request {mode} --to http://{to}/hooks");
+        let application_address = application.address;
+        let arguments = format!(
+            "listen --admin {admin} --after 0 --request {mode} --to http://{application_address}/hooks"
+        );
         let mut listen = gateway::command(site.path());
         listen
             .args(arguments.split(' '))
@@ -76,11 +77,14 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
         let _worker = site.worker("").await;
         let [listened, delivered] = application.until_requests(2).await.try_into().unwrap();
         assert_eq!(
-            (listened.line(), &listened.head.headers),
-            (delivered.line(), &delivered.head.headers)
+            (listened.request_line(), &listened.head.headers),
+            (delivered.request_line(), &delivered.head.headers)
         );
         assert_eq!(
-            (&*delivered.line(), &*delivered.header("ce-hookgatepath")),
+            (
+                &*delivered.request_line(),
+                &*delivered.header("ce-hookgatepath")
+            ),
             (line, path)
         );
         assert_eq!(
@@ -109,7 +113,7 @@ async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
         "{headers}"
     );
     assert_eq!(
-        (&*request.line(), &*request.header("x-env")),
+        (&*request.request_line(), &*request.header("x-env")),
         ("PUT /hooks/a", "prod")
     );
     let parked = run_cli(site.path(), "parked list", 0).await;
@@ -117,7 +121,7 @@ async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
 }
 
 #[tokio::test]
-async fn a_kept_signature_is_not_cut_and_check_warns_of_its_timestamp() {
+async fn a_forwarded_signature_is_not_truncated_and_check_warns_about_its_timestamp() {
     let site = WorkerSite::new(SOURCES).await;
     let application = MockServer::with_status(200).await.unwrap();
     site.deliver_to(&application, "");
@@ -159,7 +163,7 @@ async fn a_kept_signature_is_not_cut_and_check_warns_of_its_timestamp() {
 
 #[tokio::test]
 async fn the_inbox_has_the_providers_method_path_query_and_headers() {
-    let site = WorkerSite::parking(Parking::Database, SOURCES).await;
+    let site = WorkerSite::with_parking(Parking::Database, SOURCES).await;
     let settings = format!("url = \"{}\"\nsecrets = [\"file:signing.key\"]", site.url);
     site.edit(&settings, "database = 'main'");
     put(&site, "/a?to=1").await;

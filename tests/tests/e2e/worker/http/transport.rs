@@ -55,12 +55,12 @@ impl Identity {
         let acceptor = TlsAcceptor::from(Arc::new(config.expect("a pair")));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let plain = application.address;
+        let plain_address = application.address;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 if let (Ok(mut from), Ok(mut to)) = (
                     acceptor.accept(stream).await,
-                    TcpStream::connect(plain).await,
+                    TcpStream::connect(plain_address).await,
                 ) {
                     let _ = tokio::io::copy_bidirectional(&mut from, &mut to).await;
                 }
@@ -78,18 +78,18 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
     let application = MockServer::with_status(200).await.unwrap();
     let self_signed = |name, year| Identity::new(name, year, None);
     let authority = self_signed("authority", 2999);
-    let other = self_signed("127.0.0.1", 2999);
+    let other_identity = self_signed("127.0.0.1", 2999);
     let issued = |year| Identity::new("127.0.0.1", year, Some(&authority));
     for (server, trusted, code, expected) in [
         (issued(2999), Some(&authority), 0, "ok"),
         (issued(2999), None, 0, "ok"),
-        (issued(2999), Some(&other), 1, "TLS failed"),
+        (issued(2999), Some(&other_identity), 1, "TLS failed"),
         (issued(2001), Some(&authority), 1, "expired"),
         (issued(2001), None, 1, "expired"),
         (self_signed("127.0.0.1", 2999), None, 0, "ok"),
         (
             self_signed("127.0.0.1", 2999),
-            Some(&other),
+            Some(&other_identity),
             1,
             "TLS failed",
         ),
@@ -111,7 +111,7 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
     }
     let url = format!(
         "url = 'https://{}/'\nallow_private = true",
-        other.serve(&application, None).await
+        other_identity.serve(&application, None).await
     );
     assert_contains(
         &trial.run("destinations test app", &url, &[]).await,
@@ -219,13 +219,13 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
 }
 
 #[tokio::test]
-async fn the_environments_proxy_needs_the_setting_and_the_target_is_still_filtered() {
+async fn proxy_variables_apply_only_if_enabled_and_the_target_is_still_filtered() {
     let trial = DestinationTest::new();
     let application = MockServer::with_status(200).await.unwrap();
     let proxy = MockServer::proxy(application.address).await.unwrap();
-    let via = format!("http://{}", proxy.address);
+    let proxy_url = format!("http://{}", proxy.address);
     let test = "destinations test app";
-    let variables = [("HTTP_PROXY", &*via)];
+    let variables = [("HTTP_PROXY", &*proxy_url)];
     let local = format!(
         "url = 'http://{}/'\nallow_private = true\n",
         application.address
@@ -237,12 +237,12 @@ async fn the_environments_proxy_needs_the_setting_and_the_target_is_still_filter
         (test, local + "proxy = 'environment'", "ok: 200"),
         (
             test,
-            format!("url = 'http://localhost:{port}/'\nproxy = '{via}'"),
+            format!("url = 'http://localhost:{port}/'\nproxy = '{proxy_url}'"),
             "the address is private",
         ),
         (
             test,
-            format!("url = 'http://{unresolvable}.invalid/'\nproxy = '{via}'"),
+            format!("url = 'http://{unresolvable}.invalid/'\nproxy = '{proxy_url}'"),
             "needs `allow_private = true`",
         ),
     ] {
@@ -265,13 +265,13 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
     let endpoint = format!("http://127.0.0.1:{}", port());
     let directory = setup::directory();
     let queue = format!("{endpoint}/000000000000/events.fifo");
-    let via = format!("proxy = 'http://{}'", proxy.address);
+    let proxy_setting = format!("proxy = 'http://{}'", proxy.address);
     let backends = format!(
-        "[aws]\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n{via}\n[queue]\nkind = 'sqs'\nsqs.url = '{queue}'\n"
+        "[aws]\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n{proxy_setting}\n[queue]\nkind = 'sqs'\nsqs.url = '{queue}'\n"
     );
     setup::configure(
         directory.path(),
-        &(setup::head() + &backends + &setup::orders("acme", "orders", "SECRET")),
+        &(setup::base_config() + &backends + &setup::orders_source("acme", "orders", "SECRET")),
     )
     .unwrap();
     for command in ["dev create-tables", "check"] {
@@ -279,15 +279,15 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
         assert_eq!(code, 0, "{printed}");
     }
     let config = format!(
-        "[aws]\n{via}\n[queue]\nurl = '{queue}'\nregion = 'eu-central-1'\n[[routes]]\nto = []\n"
+        "[aws]\n{proxy_setting}\n[queue]\nurl = '{queue}'\nregion = 'eu-central-1'\n[[routes]]\nto = []\n"
     );
     std::fs::write(directory.path().join("worker.toml"), config).unwrap();
     let mut check = worker::command(directory.path());
-    let checked = check
+    let check_output = check
         .arg("check")
         .envs(crate::consume::ENVIRONMENT)
         .output()
         .await
         .unwrap();
-    assert!(checked.status.success(), "{checked:?}");
+    assert!(check_output.status.success(), "{check_output:?}");
 }

@@ -23,8 +23,8 @@ impl Shop {
 
     async fn expect_two_waiting(&self) {
         self.until_dequeued().await;
-        let listed = self.destinations().await;
-        assert_contains(&listed, "  2 in the backlog");
+        let listing = self.destinations().await;
+        assert_contains(&listing, "  2 in the backlog");
     }
 
     /// Asserts that both payments are credited exactly once.
@@ -52,7 +52,7 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
         .query("INSERT INTO hookgate.schema_versions VALUES (99, 99)")
         .await;
     let _worker = shop.worker("").await;
-    shop.logs("is at version 99, which needs a worker that supports version 99")
+    shop.until_logged("is at version 99, which needs a worker that supports version 99")
         .await;
     assert_eq!(shop.sql.query(TOTALS).await, "0|0");
     shop.sql
@@ -69,7 +69,7 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
     shop.edit("postgres@", &format!("{role}@"));
     shop.assert_check_fails("permission denied for schema hookgate")
         .await;
-    let grants = documented("GRANT").replace("worker", role);
+    let grants = guide_sql_block("GRANT").replace("worker", role);
     shop.sql.query(&grants.replace("DELETE", "SELECT")).await;
     shop.assert_check_fails("lacks DELETE on processed_events")
         .await;
@@ -96,7 +96,7 @@ async fn events_wait_while_the_primary_is_read_only() {
     shop.sql.query("INSERT INTO hookgate.processed_events VALUES ('old', 'wallets', now() - interval '1 year')").await;
     let worker = shop.worker("").await;
     // The pruning at startup closes the pool's connections, and this test needs one that stays open.
-    shop.logs("processed events were pruned").await;
+    shop.until_logged("processed events were pruned").await;
     shop.pay(&["b0"]).await;
     shop.until_drained().await;
     let read_only = async |value: &str| {
@@ -119,7 +119,7 @@ async fn events_wait_while_the_primary_is_read_only() {
         .await;
     // An existing connection fails at its next statement, and a new connection is rejected outright.
     shop.pay(&["a0", "a1"]).await;
-    shop.logs("SQLSTATE 25006").await;
+    shop.until_logged("SQLSTATE 25006").await;
     until("many attempts", || async {
         shop.log().matches("does not allow writes").count() > 10
     })
@@ -141,15 +141,16 @@ async fn events_wait_while_the_disk_is_full() {
         .sql
         .query("SELECT pg_relation_filepath('hookgate.webhook_events')")
         .await;
-    let file = server.data().join(inbox);
-    let moved_file = server.data().join("aside");
+    let file = server.data_directory().join(inbox);
+    let moved_file = server.data_directory().join("aside");
     shop.sql.query("CHECKPOINT").await;
     std::fs::rename(&file, &moved_file).unwrap();
     std::os::unix::fs::symlink("/dev/full", &file).unwrap();
     let _worker = shop
         .expect_to_wait("No space left on device (SQLSTATE 53100)")
         .await;
-    shop.logs("free up space on the database's disk").await;
+    shop.until_logged("free up space on the database's disk")
+        .await;
     assert_eq!(shop.sql.query(TOTALS).await, "0|0");
     std::fs::rename(&moved_file, &file).unwrap();
     shop.assert_recovers().await;
@@ -175,16 +176,16 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
         .arg("run")
         .env("HOOKGATE_LOG", "info,hookgate_consumer::work=debug");
     let worker = Worker::spawn(command, shop.path()).await.unwrap();
-    let waits = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
+    let waiters_query = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
     until("it waits for the row", || async {
-        shop.sql.query(waits).await == "1"
+        shop.sql.query(waiters_query).await == "1"
     })
     .await;
     shop.sql.query("COMMIT").await;
     shop.until_drained().await;
     assert_eq!(shop.sql.query(TOTALS).await, "1|101");
-    shop.logs("could not serialize access").await;
-    let metrics = worker.page("/metrics").await;
+    shop.until_logged("could not serialize access").await;
+    let metrics = worker.admin_page("/metrics").await;
     assert_contains(&metrics, "result=\"conflict\"} 1\n");
 }
 
@@ -192,19 +193,19 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
 async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() {
     let shop = Shop::new().await;
     shop.edit("# database", "database");
-    shop.trigger("IF new.customer = 'a' THEN RAISE 'the wallet is frozen'; END IF")
+    shop.install_trigger("IF new.customer = 'a' THEN RAISE 'the wallet is frozen'; END IF")
         .await;
     shop.pay(&["a0", "a1", "b0"]).await;
     let _worker = shop.worker("").await;
     shop.until_drained().await;
     assert_eq!(shop.sql.query(TOTALS).await, "1|100");
-    let shown = run_cli(shop.path(), "parked show", 0).await;
+    let show_output = run_cli(shop.path(), "parked show", 0).await;
     for expected in [
         "2 events",
         "the wallet is frozen (SQLSTATE P0001)",
         "credit(hookgate.webhook_events) line 5",
     ] {
-        assert!(shown.contains(expected), "{expected}: {shown}");
+        assert!(show_output.contains(expected), "{expected}: {show_output}");
     }
     assert_eq!(shop.log().matches("an attempt failed").count(), 1);
     shop.sql.query("DROP TRIGGER trouble ON wallets").await;
@@ -221,7 +222,7 @@ async fn a_failover_in_the_middle_loses_and_duplicates_nothing() {
         "IF new.balance > 2500 AND inet_server_port() = {} THEN PERFORM pg_sleep(600); END IF",
         primary.port()
     );
-    shop.trigger(&hang).await;
+    shop.install_trigger(&hang).await;
     let standby = primary.standby().unwrap();
     shop.sql
         .query("ALTER SYSTEM SET synchronous_standby_names = '*'")
@@ -253,7 +254,7 @@ async fn a_failover_in_the_middle_loses_and_duplicates_nothing() {
     })
     .await;
     primary.crash().unwrap();
-    shop.logs("does not allow writes").await;
+    shop.until_logged("does not allow writes").await;
     let sql = standby.connect(&shop.sql.name).await.unwrap();
     assert_eq!(sql.query("SELECT pg_promote()").await, "t");
     shop.until_drained().await;

@@ -40,7 +40,7 @@ fn message(n: usize, copy: usize) -> Message {
 }
 
 /// Writes `copies[n]` copies of each payment directly into the queue. A gateway would have deduplicated them.
-async fn filled(copies: &[usize]) -> QueueSite {
+async fn site_with_queued_copies(copies: &[usize]) -> QueueSite {
     let fill = async |data: &Path| {
         let clock: SharedClock = Arc::new(SystemClock);
         let lease = &Deadline::start(&clock, Duration::from_hours(1));
@@ -57,7 +57,7 @@ async fn filled(copies: &[usize]) -> QueueSite {
         }))
         .await;
     };
-    QueueSite::filled("[queue.embedded]\nmax_receives = 1000\n", fill).await
+    QueueSite::start_with_data("[queue.embedded]\nmax_receives = 1000\n", fill).await
 }
 
 #[tokio::test]
@@ -93,14 +93,14 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
     let mut random = fastrand::Rng::with_seed(1);
     let copies: Vec<_> = (0..payments).map(|_| random.usize(1..=5)).collect();
     let messages: usize = copies.iter().sum();
-    let shop = Shop::at(server, filled(&copies).await).await;
+    let shop = Shop::at(server, site_with_queued_copies(&copies).await).await;
     let pooler = server.pooler().unwrap();
     let queue = shop.consumed.consumer();
-    let left = async || {
+    let remaining_messages = async || {
         let (waiting, in_flight) = queue.depth().await;
         waiting + in_flight
     };
-    assert_eq!(left().await, messages);
+    assert_eq!(remaining_messages().await, messages);
     shop.edit("# database", "database");
     shop.edit("function = \"credit\"", options);
     shop.edit(&shop.sql.url, "env:DATABASE_URL");
@@ -113,9 +113,14 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
     };
     let mut workers = [start(0).await, start(1).await];
     let mut kills = 0;
-    while left().await > 0 {
-        let goal = left().await.saturating_sub(random.usize(1..messages / 10));
-        until("the queue shrinks", || async { left().await <= goal }).await;
+    while remaining_messages().await > 0 {
+        let target_depth = remaining_messages()
+            .await
+            .saturating_sub(random.usize(1..messages / 10));
+        until("the queue shrinks", || async {
+            remaining_messages().await <= target_depth
+        })
+        .await;
         let victim = random.usize(..2);
         workers[victim]
             .signal(rustix::process::Signal::KILL)
@@ -144,11 +149,11 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         .sql
         .query("SELECT sum(repeats) FROM hookgate.processed_events")
         .await;
-    let by_kills = skipped.parse::<usize>().unwrap() + payments - messages;
+    let repeats_from_kills = skipped.parse::<usize>().unwrap() + payments - messages;
     println!(
-        "{payments} payments in {messages} messages, {kills} kills: {skipped} skipped, {by_kills} of them after kills"
+        "{payments} payments in {messages} messages, {kills} kills: {skipped} skipped, {repeats_from_kills} of them after kills"
     );
-    assert!(by_kills > 0);
+    assert!(repeats_from_kills > 0);
     assert!(
         pooler
             .log()

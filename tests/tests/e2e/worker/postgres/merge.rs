@@ -12,10 +12,10 @@ const COUNTS: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FIL
 
 impl Shop {
     /// Creates a shop whose destination is the TOML block with index `block` in the guide's section on warehouses.
-    async fn merging(block: usize) -> Self {
+    async fn with_warehouse(block: usize) -> Self {
         let shop = Self::new().await;
-        let (_, section) = PAGE.split_once("\n## Warehouses\n").expect("the section");
-        let block = setup::blocks(section, "toml")[block].replace("breaker_rest", "# ");
+        let (_, section) = GUIDE.split_once("\n## Warehouses\n").expect("the section");
+        let block = setup::code_blocks(section, "toml")[block].replace("breaker_rest", "# ");
         let wallets = "[destinations.wallets]\ndatabase = \"shop\"\nfunction = \"credit\"";
         shop.edit(wallets, &block);
         shop.edit("[\"wallets\"]", "['history']");
@@ -24,11 +24,11 @@ impl Shop {
     }
 
     /// Merges 40 events with 10 keys. The first worker is killed after a batch, and a second worker finishes.
-    async fn merge_over_a_kill(&self) {
+    async fn merge_across_kill(&self) {
         for n in 0..40 {
             pay(&self.consumed, &format!("e{n}"), &format!("k{}", n % 10), n).await;
         }
-        self.killed_at("after-effect", 15).await;
+        self.until_killed_at("after-effect", 15).await;
         let _worker = self.worker("").await;
         self.until_drained().await;
         self.expect_nothing_parked().await;
@@ -42,20 +42,20 @@ impl Shop {
 
 #[tokio::test]
 async fn each_event_is_one_row_of_postgresql_across_a_kill() {
-    let shop = Shop::merging(0).await;
+    let shop = Shop::with_warehouse(0).await;
     assert_eq!(
         run_cli(shop.path(), "check", 0).await.lines().next(),
         Some("ok")
     );
-    shop.merge_over_a_kill().await;
+    shop.merge_across_kill().await;
     assert_eq!(shop.sql.query(COUNTS).await, "40|40|1");
 }
 
 #[tokio::test]
 async fn each_event_is_one_row_of_duckdb_across_a_kill() {
-    let shop = Shop::merging(1).await;
+    let shop = Shop::with_warehouse(1).await;
     shop.install_duckdb();
-    shop.merge_over_a_kill().await;
+    shop.merge_across_kill().await;
     assert_eq!(
         duckdb::query(&shop.path().join("events.duckdb"), COUNTS).unwrap(),
         "40|40|1"
@@ -64,7 +64,7 @@ async fn each_event_is_one_row_of_duckdb_across_a_kill() {
 
 #[tokio::test]
 async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
-    let shop = Shop::merging(1).await;
+    let shop = Shop::with_warehouse(1).await;
     shop.edit("\"duckdb\"", "'./duckdb'");
     let reported = run_cli(shop.path(), "check", 78).await;
     assert_contains(&reported, "hint: install DuckDB's command line program");
@@ -88,11 +88,11 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
 
     shop.pay(&["a0"]).await;
     let _worker = shop.worker("").await;
-    let outlasts =
+    let until_logged_often =
         async |words: &str| until(words, || async { shop.log().matches(words).count() > 3 }).await;
-    outlasts("cannot run ./duckdb").await;
+    until_logged_often("cannot run ./duckdb").await;
     std::os::unix::fs::symlink(program, shop.path().join("duckdb")).unwrap();
-    outlasts("hint: close the program that has the file open").await;
+    until_logged_often("hint: close the program that has the file open").await;
     reader.wait().await.unwrap();
     shop.until_drained().await;
     assert_eq!(duckdb::query(&file, COUNTS).unwrap(), "1|1|0");
@@ -100,7 +100,7 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
 
 #[tokio::test]
 async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_each() {
-    let shop = Shop::merging(2).await;
+    let shop = Shop::with_warehouse(2).await;
     let endpoint = emulator().endpoint();
     let bucket = format!("s3://lake-{}", shop.account);
     shop.edit("s3://lake", &bucket);
@@ -111,7 +111,7 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
         golden.replace("s3://lake", &bucket)
     );
     let aws = async |arguments: &str| {
-        let mut aws = tokio::process::Command::new(hookgate_backends::in_venv("aws").unwrap());
+        let mut aws = tokio::process::Command::new(hookgate_backends::venv_program("aws").unwrap());
         aws.current_dir(shop.path())
             .envs(environment(&shop.account, ""));
         aws.args(["--endpoint-url", &endpoint, "--region", "eu-west-1", "s3"]);
@@ -126,18 +126,18 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     .await;
     worker.terminate().await.unwrap();
     aws(&format!("mb {bucket}")).await;
-    shop.merge_over_a_kill().await;
+    shop.merge_across_kill().await;
     aws(&format!("sync {bucket} staged")).await;
 
     // DuckDB takes the place of the warehouse and runs its own merge statements on the staged files.
-    let local = Shop::merging(1).await;
+    let local = Shop::with_warehouse(1).await;
     let files = format!("{}/staged/hookgate/*/*.ndjson", shop.path().display());
     let statements = run_cli(local.path(), "statements history", 0)
         .await
         .replace("/dev/stdin", &files);
-    let twice = format!("{statements}{statements}{COUNTS}");
+    let repeated_statements = format!("{statements}{statements}{COUNTS}");
     assert_eq!(
-        duckdb::query(Path::new(":memory:"), &twice).unwrap(),
+        duckdb::query(Path::new(":memory:"), &repeated_statements).unwrap(),
         "41|41|1"
     );
 }

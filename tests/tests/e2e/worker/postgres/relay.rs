@@ -35,7 +35,7 @@ impl Relayed {
         let retry = "[retry]\nattempts = 3\nfirst = '10ms'\n";
         std::fs::write(
             relayed.file(),
-            setup::blocks(PAGE, "toml")[2].to_owned() + retry,
+            setup::code_blocks(GUIDE, "toml")[2].to_owned() + retry,
         )
         .expect("a file");
         let limits = "timeout = '2s'\nbreaker_failures = 2\nbreaker_rest = '50ms'";
@@ -93,10 +93,11 @@ impl Relayed {
     }
 
     /// Returns the outbox rows of an ordering key that the HTTP destination processed, in order.
-    fn mailed(&self, key: &str) -> Vec<String> {
-        let all = self.destination.effects().into_iter();
-        let all = all.filter_map(|event| Some(event.strip_prefix("/hookgate/outbox ")?.to_owned()));
-        all.filter(|effect| effect.starts_with(key)).collect()
+    fn published_rows(&self, key: &str) -> Vec<String> {
+        let effects = self.destination.effects().into_iter();
+        let effects =
+            effects.filter_map(|event| Some(event.strip_prefix("/hookgate/outbox ")?.to_owned()));
+        effects.filter(|effect| effect.starts_with(key)).collect()
     }
 }
 
@@ -104,7 +105,7 @@ impl Relayed {
 async fn a_committed_event_is_published_with_its_idempotency_key_and_a_rolled_back_one_is_not() {
     let shop = Relayed::at(Postgres::shared()).await;
     shop.sql
-        .query(documented("CREATE FUNCTION credit_and_thank"))
+        .query(guide_sql_block("CREATE FUNCTION credit_and_thank"))
         .await;
     shop.edit("credit", "credit_and_thank");
     shop.sql
@@ -115,14 +116,14 @@ async fn a_committed_event_is_published_with_its_idempotency_key_and_a_rolled_ba
         )
         .await;
     shop.pay(&["a0"]).await;
-    shop.killed_at("after-effect", 0).await;
+    shop.until_killed_at("after-effect", 0).await;
     shop.pay(&["b0"]).await;
     let _worker = shop.worker("").await;
     shop.until_drained().await;
     let relay = shop.relay(&[]).await;
     shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
     assert_eq!(shop.destination.calls(), 1);
-    let (headers, body) = shop.destination.latest().unwrap();
+    let (headers, body) = shop.destination.latest_request().unwrap();
     let effect = shop
         .sql
         .query("SELECT effect FROM hookgate.processed_events WHERE destination = 'wallets'")
@@ -153,7 +154,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
     let pooler = server.pooler().unwrap();
     let keys: Vec<_> = ('a'..='t').map(String::from).collect();
     for key in &keys {
-        shop.write("mail", &numbered(key, 50)).await;
+        shop.write("mail", &numbered_ids(key, 50)).await;
     }
     files::edit(&shop.file(), &shop.sql.url, "env:DATABASE_URL");
     files::edit(&shop.file(), "listen = ", "listen = '127.0.0.1:0' # ");
@@ -180,7 +181,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
     ];
     shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
     for key in &keys {
-        assert_eq!(shop.mailed(key), numbered(key, 50));
+        assert_eq!(shop.published_rows(key), numbered_ids(key, 50));
     }
     // A kill repeats at most the rows that were in flight.
     let repeats = shop.destination.calls() - 1_000;
@@ -192,13 +193,13 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
 async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
     let shop = Relayed::at(Postgres::shared()).await;
     for key in ["a", "b", "c"] {
-        shop.write("mail", &numbered(key, 3)).await;
+        shop.write("mail", &numbered_ids(key, 3)).await;
     }
-    shop.write("misspelt", &numbered("d", 1)).await;
+    shop.write("misspelt", &numbered_ids("d", 1)).await;
     shop.destination.reject("/hookgate/outbox a1", 422);
     shop.destination.reject("/hookgate/outbox b0", 500);
     let relay = shop.relay(&[]).await;
-    let parked = documented("SELECT position").replace(';', " ORDER BY 1");
+    let parked = guide_sql_block("SELECT position").replace(';', " ORDER BY 1");
     shop.until_query(
         &parked,
         "2|mail|a|1|422 Unprocessable Entity\n4|mail|b|3|500 Internal Server Error",
@@ -210,14 +211,22 @@ async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
     relay
         .until_page("/metrics", "outbox_rows{destination=\"misspelt\"} 1\n")
         .await;
-    shop.logs("a destination that this relay does not have")
+    shop.until_logged("a destination that this relay does not have")
         .await;
     shop.until_query(COUNT_OUTBOX_ROWS, "6").await;
-    assert_eq!([shop.mailed("a").len(), shop.mailed("b").len()], [1, 0]);
+    assert_eq!(
+        [
+            shop.published_rows("a").len(),
+            shop.published_rows("b").len()
+        ],
+        [1, 0]
+    );
 
     shop.destination.recover();
     shop.destination.reject("/hookgate/outbox b2", 410);
-    shop.sql.query(documented("UPDATE hookgate.outbox")).await;
+    shop.sql
+        .query(guide_sql_block("UPDATE hookgate.outbox"))
+        .await;
     relay
         .until_page("/metrics", "destination_paused{destination=\"mail\"} 1\n")
         .await;
@@ -232,7 +241,7 @@ async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
         .until_page("/metrics", "outbox_rows{destination=\"mail\"} 0\n")
         .await;
     for key in ["a", "b", "c"] {
-        assert_eq!(shop.mailed(key), numbered(key, 3));
+        assert_eq!(shop.published_rows(key), numbered_ids(key, 3));
     }
 }
 
@@ -240,7 +249,7 @@ async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
 async fn an_http_outage_uses_no_attempts_and_parks_a_row_only_at_max_age() {
     let shop = Relayed::at(Postgres::shared()).await;
     files::edit(&shop.file(), "attempts = 3", "max_age = '2s'");
-    shop.write("mail", &numbered("a", 2)).await;
+    shop.write("mail", &numbered_ids("a", 2)).await;
     shop.destination.reject("/hookgate/outbox a0", 404);
     let relay = shop.relay(&[]).await;
     let parked = "SELECT attempts, error FROM hookgate.outbox WHERE due_at IS NULL";
@@ -252,7 +261,7 @@ async fn an_http_outage_uses_no_attempts_and_parks_a_row_only_at_max_age() {
     relay
         .until_page("/metrics", "events_expired_total{destination=\"mail\"} 1\n")
         .await;
-    assert!(shop.mailed("a").is_empty(), "the later row waits");
+    assert!(shop.published_rows("a").is_empty(), "the later row waits");
 }
 
 #[tokio::test]
@@ -293,7 +302,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         "the queue's limit is 1048576\nhint: shorten the row",
     );
 
-    let read = shop.ledger.receive(10).await.into_iter().map(|message| {
+    let received_events = shop.ledger.receive(10).await.into_iter().map(|message| {
         let attributes = message.message_attributes.unwrap().into_iter();
         let message = hookgate_message::Message {
             deduplication_id: String::new(),
@@ -317,13 +326,13 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         "outbox e 1#2 änn b []",
         "outbox e2 änn b [123, 125]",
     ];
-    assert_eq!(read.collect::<Vec<_>>(), expected);
+    assert_eq!(received_events.collect::<Vec<_>>(), expected);
 }
 
 #[tokio::test]
 async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file() {
     let shop = Relayed::at(Postgres::shared()).await;
-    shop.write("mail", &numbered("a", 1)).await;
+    shop.write("mail", &numbered_ids("a", 1)).await;
     shop.sql
         .query("DELETE FROM hookgate.schema_versions WHERE version >= 2")
         .await;
@@ -333,16 +342,17 @@ async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file()
             .contains("hint: run `hookgate-worker migrate`")
     );
     let relay = shop.relay(&[]).await;
-    shop.logs("is at version 1, and this worker needs 2").await;
+    shop.until_logged("is at version 1, and this worker needs 2")
+        .await;
     assert_eq!(
-        relay.page("/readyz").await,
+        relay.admin_page("/readyz").await,
         "the database is not responding\n"
     );
     shop.sql
         .query("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
         .await;
     shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
-    assert_eq!(relay.page("/readyz").await, "ready\n");
+    assert_eq!(relay.admin_page("/readyz").await, "ready\n");
     for (arguments, hint) in [
         (
             "run --config relay.toml",

@@ -11,7 +11,7 @@ const LOG_TARGET: &str = "hookgate_consumer::work";
 
 /// The maximum number of entries that one write removes. A DynamoDB transaction has at most 100 items, and an entry at
 /// most four.
-const MAX_REMOVED: usize = 20;
+const MAX_REMOVED_ENTRIES: usize = 20;
 
 /// The total size of the removed entries, in bytes, at which a write is full. A DynamoDB transaction is limited to 4 MB.
 const MAX_REMOVED_BYTES: usize = 2 << 20;
@@ -32,12 +32,15 @@ impl KeyBacklog {
             reason,
             RemovalReason::Delivered | RemovalReason::TenantDeleted
         );
-        while let Some(mut record) = self.corrected().filter(|_| is_final || self.is_leased()) {
+        while let Some(mut record) = self
+            .corrected_record()
+            .filter(|_| is_final || self.is_leased())
+        {
             let now = wall_ms();
             let is_first = record.first == position;
             let is_stored = is_first
                 || self
-                    .entry_from(position)
+                    .entry_at_or_after(position)
                     .await?
                     .is_some_and(|found| found.position == position);
             let removed = Vec::from_iter(is_stored.then(|| (position.to_owned(), size)));
@@ -47,14 +50,14 @@ impl KeyBacklog {
                     .usage
                     .remove(stored_bytes(&entry.entry.event, size), remaining);
             }
-            let continues = self.is_leased() && is_stored && continues_in == Some(record.state);
-            if continues {
+            let keeps_lease = self.is_leased() && is_stored && continues_in == Some(record.state);
+            if keeps_lease {
                 self.grant_lease(&mut record, now);
             } else if self.is_leased() {
                 (record.lease, record.due) = (None, now);
             }
             if let Some(next) = self.remove_from(record, removed, reason).await? {
-                return Ok(next.filter(|_| continues));
+                return Ok(next.filter(|_| keeps_lease));
             }
         }
         Ok(None)
@@ -73,14 +76,17 @@ impl KeyBacklog {
         record.events = record.events.saturating_sub(remove.len() as u64);
         record.failure.take_if(|(position, _)| is_removed(position));
         while record.events > 0 && is_removed(&record.first) {
-            let Some(found) = self.entry_from(&after_position(&record.first)).await? else {
+            let Some(found) = self
+                .entry_at_or_after(&after_position(&record.first))
+                .await?
+            else {
                 self.refresh().await?;
                 return if self
                     .record
                     .as_ref()
                     .is_some_and(|stored| stored.version == record.version)
                 {
-                    Err(self.missing_entry())
+                    Err(self.missing_entry_error())
                 } else {
                     Ok(None)
                 };
@@ -92,7 +98,7 @@ impl KeyBacklog {
         tracing::trace!(target: LOG_TARGET, id = ?self.id, ?remove, ?reason, "removing entries");
         let change = KeyChange {
             remove,
-            ..self.change((record.events > 0).then_some(record))
+            ..self.record_change((record.events > 0).then_some(record))
         };
         Ok(self.apply(change, None).await?.then_some(next))
     }
@@ -106,18 +112,21 @@ impl KeyBacklog {
         rate: RetryRate,
         retried_at: Option<u64>,
     ) -> Result<(), ParkingError> {
-        while let Some(mut record) = self.corrected().filter(|record| !record.is_waiting()) {
+        while let Some(mut record) = self
+            .corrected_record()
+            .filter(|record| !record.is_waiting())
+        {
             let mut remove = Vec::new();
             let mut bytes = 0;
-            let mut examined = 0;
-            while examined < positions.len()
-                && remove.len() < MAX_REMOVED
+            let mut examined_count = 0;
+            while examined_count < positions.len()
+                && remove.len() < MAX_REMOVED_ENTRIES
                 && bytes < MAX_REMOVED_BYTES
             {
-                let position = &positions[examined];
-                examined += 1;
+                let position = &positions[examined_count];
+                examined_count += 1;
                 if let Some(found) = self
-                    .entry_from(position)
+                    .entry_at_or_after(position)
                     .await?
                     .filter(|found| found.position == *position)
                 {
@@ -130,7 +139,7 @@ impl KeyBacklog {
                 }
             }
             // Until the last removal, a retry could deliver the entries that are about to be removed.
-            let is_last = examined == positions.len();
+            let is_last = examined_count == positions.len();
             set_state(
                 &mut record,
                 if is_last { state } else { BacklogState::Parked },
@@ -143,7 +152,7 @@ impl KeyBacklog {
                 .await?
                 .is_some()
             {
-                positions = &positions[examined..];
+                positions = &positions[examined_count..];
                 if is_last {
                     break;
                 }

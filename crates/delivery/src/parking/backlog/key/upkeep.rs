@@ -15,7 +15,7 @@ impl KeyBacklog {
         &mut self,
         edit: impl Fn(&Self, &mut KeyRecord) -> T,
     ) -> Result<Option<T>, ParkingError> {
-        while let Some(mut record) = self.corrected() {
+        while let Some(mut record) = self.corrected_record() {
             let result = edit(self, &mut record);
             let is_unchanged = (self.record.clone()).is_some_and(|stored| {
                 record
@@ -24,7 +24,7 @@ impl KeyBacklog {
                         ..stored
                     }
             });
-            if is_unchanged || self.apply(self.change(Some(record)), None).await? {
+            if is_unchanged || self.apply(self.record_change(Some(record)), None).await? {
                 return Ok(Some(result));
             }
         }

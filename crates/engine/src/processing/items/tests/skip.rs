@@ -39,10 +39,11 @@ pub(super) async fn park_for_all(work: &TestProcessor, error: &str) {
 }
 
 async fn park_at(work: &TestProcessor, destination: &str, failed: FailureRecord) {
-    let mut new = NewEntry::sample(event(), 1, EntryRoute::default(), AddReason::Failed(failed));
+    let mut new_entry =
+        NewEntry::sample(event(), 1, EntryRoute::default(), AddReason::Failed(failed));
     let backlog = Backlog::new(work.parking.backlog().unwrap().0);
     let mut key = backlog.key(BacklogId::new("a", destination), None);
-    key.add(&mut new, None).await.unwrap();
+    key.add(&mut new_entry, None).await.unwrap();
 }
 
 /// Makes one attempt, and parks the event if it fails. Returns the ids that were accepted.
@@ -60,8 +61,14 @@ async fn run(work: &TestProcessor, unit: SkipUnit, dry_run: bool) -> DetailedRep
         dry_run,
         ..Command::default()
     };
-    let related = RelatedStores::default();
-    let page = command.page_in(&*work.parking, ParkedScope::Everything, unit, &related, 1);
+    let related_stores = RelatedStores::default();
+    let page = command.page_in(
+        &*work.parking,
+        ParkedScope::Everything,
+        unit,
+        &related_stores,
+        1,
+    );
     Box::pin(page).await.unwrap()
 }
 
@@ -74,13 +81,13 @@ async fn state(work: &TestProcessor) -> Option<KeyState> {
 }
 
 /// Returns the removals in the audit log, oldest first.
-async fn audited(work: &TestProcessor) -> Vec<String> {
+async fn audited_removals(work: &TestProcessor) -> Vec<String> {
     let records = work.parking.audit(100).await.unwrap().into_iter();
     records.rev().flat_map(|record| record.removed).collect()
 }
 
 #[tokio::test]
-async fn only_the_rejected_items_are_left_out() {
+async fn skip_omits_only_the_rejected_items() {
     for (bodies, expected) in [
         ([REJECTION, "b", "c"], "e_1 e_2"),
         (["a", REJECTION, "c"], "e_0 e_2"),
@@ -88,18 +95,18 @@ async fn only_the_rejected_items_are_left_out() {
         ([REJECTION, "b", REJECTION], "e_1"),
         ([REJECTION, REJECTION, REJECTION], ""),
     ] {
-        let (work, _directory) = processor(batch(&bodies));
-        let mut sent = deliver(&work).await;
+        let (work, _directory) = processor(batch_declaration(&bodies));
+        let mut sent_ids = deliver(&work).await;
         let mut removed = Vec::new();
         for number in (1..=bodies.len()).filter(|number| bodies[number - 1] == REJECTION) {
             let position = ItemPosition { number, count: 3 };
             assert_eq!(skip_item(&work).await.skipped[0].item, Some(position));
             removed.push(format!("e (item {number} of 3 at app)"));
-            sent.extend(deliver(&work).await);
+            sent_ids.extend(deliver(&work).await);
         }
-        assert_eq!(sent.join(" "), expected);
+        assert_eq!(sent_ids.join(" "), expected);
         assert_eq!(state(&work).await, Some(KeyState::Retry));
-        assert_eq!(audited(&work).await, removed);
+        assert_eq!(audited_removals(&work).await, removed);
 
         work.items().finish(&event(), "app").await;
         let key = ReservedKey::SkippedItems("app", event().idempotency_key()).encode();
@@ -110,7 +117,7 @@ async fn only_the_rejected_items_are_left_out() {
 
 #[tokio::test]
 async fn a_dry_run_and_a_second_skip_change_nothing() {
-    let (work, _directory) = processor(batch(&["a", REJECTION, "c", "d"]));
+    let (work, _directory) = processor(batch_declaration(&["a", REJECTION, "c", "d"]));
     deliver(&work).await;
     assert_eq!(run(&work, SkipUnit::Item, true).await.skipped.len(), 1);
     assert!(deliver(&work).await.is_empty());
@@ -120,14 +127,16 @@ async fn a_dry_run_and_a_second_skip_change_nothing() {
     assert_eq!(send(&work, |sent| sent == 0).await.0, ["e_2"]);
     assert_eq!(skip_item(&work).await.report.spared.len(), 1);
     assert_eq!(deliver(&work).await, ["e_3"]);
-    assert_eq!(audited(&work).await.len(), 1);
+    assert_eq!(audited_removals(&work).await.len(), 1);
 }
 
 #[tokio::test]
-async fn another_item_in_the_same_position_is_delivered() {
-    let (work, _directory) = processor(batch(&[REJECTION, "b"]));
+async fn a_different_item_at_a_skipped_position_is_delivered() {
+    let (work, _directory) = processor(batch_declaration(&[REJECTION, "b"]));
     deliver(&work).await;
-    work.routing.current.store(routing(batch(&["a", "b"])));
+    work.routing
+        .current
+        .store(routing(batch_declaration(&["a", "b"])));
     skip_item(&work).await;
     assert_eq!(deliver(&work).await, ["e_0", "e_1"]);
 }
@@ -147,7 +156,7 @@ async fn an_item_that_an_earlier_release_parked_is_skipped() {
         // The transform has changed.
         (0, "item 1 of 4: 422", "e_0 e_1 e_2"),
     ] {
-        let (work, _directory) = processor(splitting());
+        let (work, _directory) = processor(splitting_declaration());
         attempt(&work, |sent| sent < finished).await;
         park_for_all(&work, error).await;
         skip_item(&work).await;
@@ -159,27 +168,27 @@ async fn an_item_that_an_earlier_release_parked_is_skipped() {
 #[tokio::test]
 async fn a_destination_cannot_imitate_the_failure_of_an_item() {
     let imitation = "reject: item 2 of 2: invalid";
-    let (work, _directory) = processor(batch(&[imitation]));
+    let (work, _directory) = processor(batch_declaration(&[imitation]));
     deliver(&work).await;
     assert!(skip_item(&work).await.skipped.is_empty());
     assert_eq!(state(&work).await, None);
 
-    let (work, _other_directory) = processor(batch(&[imitation, "b"]));
+    let (work, _other_directory) = processor(batch_declaration(&[imitation, "b"]));
     deliver(&work).await;
     skip_item(&work).await;
     assert_eq!(deliver(&work).await, ["e_1"]);
 }
 
 #[tokio::test]
-async fn each_destination_loses_only_the_part_that_failed_there() {
-    let (work, _directory) = processor(splitting());
+async fn skip_removes_at_each_destination_only_the_part_that_failed_there() {
+    let (work, _directory) = processor(splitting_declaration());
     park_at(&work, "app", failure("app", "item 1 of 3: 422")).await;
     park_at(&work, "archive", failure("archive", "422: item 1 of 3: no")).await;
     park_at(&work, "copy", failure("app", "item 1 of 3: 422")).await;
     park_at(&work, "lines", failure("lines", "item 2 of 3: 422")).await;
     assert_eq!(skip_item(&work).await.skipped.len(), 3);
     assert_eq!(
-        audited(&work).await,
+        audited_removals(&work).await,
         ["e (item 1 of 3 at app)", "e (item 2 of 3 at lines)", "e"]
     );
     let store = work.parking.backlog().unwrap().0;
@@ -191,7 +200,7 @@ async fn each_destination_loses_only_the_part_that_failed_there() {
 
 #[tokio::test]
 async fn the_whole_event_is_removed_on_request() {
-    let (work, _directory) = processor(batch(&["a", REJECTION, "c"]));
+    let (work, _directory) = processor(batch_declaration(&["a", REJECTION, "c"]));
     deliver(&work).await;
     run(&work, SkipUnit::Event, false).await;
     assert_eq!(state(&work).await, None);

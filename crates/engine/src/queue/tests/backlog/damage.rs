@@ -26,7 +26,11 @@ async fn a_damaged_event_parks_its_key_until_it_is_skipped() {
                 for _ in 0..2 {
                     run_command(parking, CommandKind::Retry, None).await;
                     sleep(seconds(10)).await;
-                    assert_eq!(fleet.seen("a"), ["e0"], "{has_backlog}, {original}");
+                    assert_eq!(
+                        fleet.delivered_ids("a"),
+                        ["e0"],
+                        "{has_backlog}, {original}"
+                    );
                     let first = parking.events("e", None, 1).await.unwrap().remove(0);
                     assert_eq!(first.failed.unwrap().error, DAMAGED);
                 }
@@ -34,7 +38,7 @@ async fn a_damaged_event_parks_its_key_until_it_is_skipped() {
                 sleep(seconds(10)).await;
             })
             .await;
-        assert_eq!(fleet.seen("a"), ["e0", "e2"]);
-        assert_eq!(fleet.rig.amount().await.events, 0);
+        assert_eq!(fleet.delivered_ids("a"), ["e0", "e2"]);
+        assert_eq!(fleet.rig.parked_totals().await.events, 0);
     }
 }

@@ -33,7 +33,7 @@ async fn set_paused(store: &MemoryParking, names: &[String], is_paused: bool) {
 /// Returns a worker's store calls in a minute during which each of its destinations is paused and has a backlog. Then
 /// resumes the destinations, and checks that each gets its event.
 async fn calls_while_paused(destination_count: usize) -> usize {
-    let names = numbered("d", destination_count);
+    let names = numbered_ids("d", destination_count);
     let store = MemoryParking::default();
     set_paused(&store, &names, true).await;
     let messages = Arc::new(AtomicUsize::new(0));
@@ -61,7 +61,7 @@ async fn calls_while_paused(destination_count: usize) -> usize {
         sleep(seconds(1)).await;
         queue.send(sample("a", "a0", 0).received(wall_ms()));
         sleep(seconds(30)).await;
-        assert!(queue.is_empty() && effects.seen().is_empty());
+        assert!(queue.is_empty() && effects.delivered_ids().is_empty());
         let backlogs = store
             .contents()
             .records
@@ -76,7 +76,7 @@ async fn calls_while_paused(destination_count: usize) -> usize {
 
         set_paused(&store, &names, false).await;
         sleep(seconds(10)).await;
-        assert_eq!(effects.seen().len(), destination_count);
+        assert_eq!(effects.delivered_ids().len(), destination_count);
         stop.cancel();
         calls
     };
@@ -84,12 +84,12 @@ async fn calls_while_paused(destination_count: usize) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_calls_of_an_idle_worker_do_not_grow_with_its_paused_backlogs() {
-    let few = Box::pin(calls_while_paused(2)).await;
-    let many = Box::pin(calls_while_paused(30)).await;
+async fn the_store_calls_of_an_idle_worker_do_not_grow_with_its_paused_backlogs() {
+    let calls_with_few = Box::pin(calls_while_paused(2)).await;
+    let calls_with_many = Box::pin(calls_while_paused(30)).await;
     // The margin is for a poll at either end of the minute.
     assert!(
-        many <= few + 10,
-        "{few} calls with 2 paused destinations, and {many} with 30"
+        calls_with_many <= calls_with_few + 10,
+        "{calls_with_few} calls with 2 paused destinations, and {calls_with_many} with 30"
     );
 }

@@ -34,7 +34,7 @@ impl Fleet {
 /// destinations of the last routes then receive every event in order, and that no entry is waiting.
 async fn change_routes_during_an_outage(changes: &[(Duration, &str)]) {
     let fleet = Fleet::new(["a", "b", "c", "d"].map(|name| (name, ms(1))));
-    let ids = numbered("e", 3);
+    let ids = numbered_ids("e", 3);
     for id in &ids {
         fleet.send("a+b", "e", id);
         for name in fleet.destinations.keys() {
@@ -49,7 +49,10 @@ async fn change_routes_during_an_outage(changes: &[(Duration, &str)]) {
                 fleet.reload(work, route_all_to(names));
             }
             sleep(seconds(10)).await;
-            fleet.destinations.values().for_each(Effects::heal);
+            fleet
+                .destinations
+                .values()
+                .for_each(Effects::clear_failures);
             sleep(seconds(90)).await;
             let store = &work.backlog.as_ref().unwrap().backlog.store;
             assert_eq!(
@@ -60,9 +63,9 @@ async fn change_routes_during_an_outage(changes: &[(Duration, &str)]) {
         })
         .await;
     for name in changes.last().unwrap().1.split('+') {
-        let mut seen = fleet.seen(name);
-        seen.dedup();
-        assert_eq!(seen, ids, "{name} after {changes:?}");
+        let mut delivered_ids = fleet.delivered_ids(name);
+        delivered_ids.dedup();
+        assert_eq!(delivered_ids, ids, "{name} after {changes:?}");
     }
 }
 
@@ -112,7 +115,7 @@ async fn a_healthy_destination_gets_no_duplicates_when_another_is_replaced_twice
     for name in ["a", "c"] {
         fleet.fail(name, &["e0"]);
     }
-    for id in numbered("e", 4) {
+    for id in numbered_ids("e", 4) {
         fleet.send("a+b", "e", &id);
     }
     fleet
@@ -125,8 +128,8 @@ async fn a_healthy_destination_gets_no_duplicates_when_another_is_replaced_twice
         })
         .await;
     assert_eq!(
-        [fleet.seen("b"), fleet.seen("d")],
-        [numbered("e", 4), numbered("e", 4)]
+        [fleet.delivered_ids("b"), fleet.delivered_ids("d")],
+        [numbered_ids("e", 4), numbered_ids("e", 4)]
     );
 }
 
@@ -144,12 +147,15 @@ async fn an_entry_is_kept_while_its_message_has_not_reached_the_remaining_destin
             sleep(ms(50)).await;
             fleet.reload(work, route_all_to("b"));
             sleep(seconds(30)).await;
-            fleet.destinations["a"].heal();
+            fleet.destinations["a"].clear_failures();
             fleet.reload(work, route_all_to("a"));
             sleep(seconds(60)).await;
         })
         .await;
-    assert_eq!(fleet.seen("a").last().map(String::as_str), Some("e1"));
+    assert_eq!(
+        fleet.delivered_ids("a").last().map(String::as_str),
+        Some("e1")
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -166,7 +172,7 @@ async fn an_entry_moves_to_a_destination_that_its_interrupted_dispatch_never_rea
 
         (fleet.first_routes, fleet.rig.stop) =
             (Some(route_all_to(first)), CancellationToken::new());
-        fleet.destinations["b"].heal();
+        fleet.destinations["b"].clear_failures();
         fleet
             .run_scenario(async |work| {
                 sleep(seconds(5)).await;
@@ -174,7 +180,7 @@ async fn an_entry_moves_to_a_destination_that_its_interrupted_dispatch_never_rea
                 sleep(seconds(30)).await;
             })
             .await;
-        assert_eq!(fleet.seen("b"), ["e0", "e1"], "{first}");
+        assert_eq!(fleet.delivered_ids("b"), ["e0", "e1"], "{first}");
     }
 }
 
@@ -182,31 +188,37 @@ async fn an_entry_moves_to_a_destination_that_its_interrupted_dispatch_never_rea
 async fn a_backlog_without_a_route_is_parked_until_the_route_returns() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
     fleet.fail("a", &["e0"]);
-    for id in numbered("e", 3) {
+    for id in numbered_ids("e", 3) {
         fleet.send("a+b", "e", &id);
     }
     fleet
         .run_scenario(async |work| {
             sleep(seconds(10)).await;
             fleet.reload(work, route_all_to("b"));
-            fleet.destinations["a"].heal();
+            fleet.destinations["a"].clear_failures();
             sleep(seconds(60)).await;
             run_command(&*fleet.rig.parking, CommandKind::Skip, None).await;
             run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(10)).await;
             assert_eq!(
-                (fleet.seen("a").len(), fleet.rig.amount().await.events),
+                (
+                    fleet.delivered_ids("a").len(),
+                    fleet.rig.parked_totals().await.events
+                ),
                 (0, 3)
             );
             fleet.reload(work, route_all_to("a+b"));
             sleep(seconds(10)).await;
         })
         .await;
-    assert_eq!([fleet.seen("a"), fleet.seen("b")], [["e0", "e1", "e2"]; 2]);
+    assert_eq!(
+        [fleet.delivered_ids("a"), fleet.delivered_ids("b")],
+        [["e0", "e1", "e2"]; 2]
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_that_no_worker_saw_copies_the_backlog_once_and_keeps_it() {
+async fn a_route_change_that_no_worker_saw_copies_the_backlog_once_and_keeps_it() {
     let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
     fleet.fail("a", &["e0"]);
     for (n, routes) in ["a", "b", "b"].into_iter().enumerate() {
@@ -215,14 +227,14 @@ async fn a_change_that_no_worker_saw_copies_the_backlog_once_and_keeps_it() {
         fleet.send("a", "e", &format!("e{n}"));
         fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
     }
-    assert_eq!(fleet.seen("b"), numbered("e", 3));
-    assert_eq!(fleet.rig.amount().await.events, 1);
+    assert_eq!(fleet.delivered_ids("b"), numbered_ids("e", 3));
+    assert_eq!(fleet.rig.parked_totals().await.events, 1);
 
     run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
     fleet.rig.stop = CancellationToken::new();
     fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
-    assert_eq!(fleet.seen("b"), numbered("e", 3));
-    assert_eq!(fleet.rig.amount().await.events, 0);
+    assert_eq!(fleet.delivered_ids("b"), numbered_ids("e", 3));
+    assert_eq!(fleet.rig.parked_totals().await.events, 0);
 }
 
 /// A filter that passes only the events without a body.
@@ -230,11 +242,11 @@ struct HasNoBody;
 
 impl Program for HasNoBody {
     fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
-        let passed = input.event().body.is_empty().then(|| Item {
+        let passing_item = input.event().body.is_empty().then(|| Item {
             body: "true".into(),
             ..Item::default()
         });
-        Ok(Vec::from_iter(passed))
+        Ok(Vec::from_iter(passing_item))
     }
 
     fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
@@ -267,14 +279,14 @@ async fn a_retry_ends_if_the_new_routes_filter_excludes_the_event() {
             assert_eq!(states, [BacklogState::Parked]);
         })
         .await;
-    assert!(fleet.seen("b").is_empty());
+    assert!(fleet.delivered_ids("b").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_route_that_is_deleted_during_a_retry_drops_nothing() {
     let fleet = Fleet::new([("a", seconds(3))]);
     fleet.destinations["a"].fail("e0", Failure::Permanent("no".into()), 1);
-    for id in numbered("e", 3) {
+    for id in numbered_ids("e", 3) {
         fleet.send("a", "e", &id);
     }
     fleet
@@ -288,7 +300,7 @@ async fn a_route_that_is_deleted_during_a_retry_drops_nothing() {
             sleep(seconds(10)).await;
         })
         .await;
-    assert_eq!(fleet.seen("a"), numbered("e", 3));
+    assert_eq!(fleet.delivered_ids("a"), numbered_ids("e", 3));
 }
 
 #[tokio::test(start_paused = true)]
@@ -308,7 +320,7 @@ async fn a_missing_event_releases_its_parked_key_after_the_route_has_moved() {
             sleep(seconds(10)).await;
         })
         .await;
-    assert_eq!(fleet.seen("b"), numbered("e", 2));
+    assert_eq!(fleet.delivered_ids("b"), numbered_ids("e", 2));
 }
 
 #[tokio::test(start_paused = true)]
@@ -331,14 +343,14 @@ async fn destinations_whose_routes_are_narrowed_still_get_their_waiting_events()
                 sleep(seconds(10)).await;
                 fleet.reload(work, vec![route("x", "a"), route("y", "b")]);
                 for name in [first_healed, "a", "b"] {
-                    fleet.destinations[name].heal();
+                    fleet.destinations[name].clear_failures();
                     sleep(seconds(30)).await;
                 }
             })
             .await;
         assert_eq!(
-            [fleet.seen("a"), fleet.seen("b")],
-            [numbered("e", 6), numbered("e", 6)]
+            [fleet.delivered_ids("a"), fleet.delivered_ids("b")],
+            [numbered_ids("e", 6), numbered_ids("e", 6)]
         );
     }
 }
@@ -360,14 +372,14 @@ async fn two_backlogs_that_move_to_one_destination_keep_the_order() {
                 sleep(seconds(120)).await;
             })
             .await;
-        let mut seen = fleet.seen("c");
-        seen.dedup();
-        assert_eq!(seen, numbered("e", 6), "{guards_sequence}");
+        let mut delivered_ids = fleet.delivered_ids("c");
+        delivered_ids.dedup();
+        assert_eq!(delivered_ids, numbered_ids("e", 6), "{guards_sequence}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_event_does_not_overtake_a_moving_one_that_is_not_the_last_in_its_backlog() {
+async fn a_new_event_does_not_overtake_a_rerouted_one_in_the_middle_of_its_backlog() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
     let route = |kind: &str, to| Route {
         kind: format!("hmac.{kind}"),
@@ -384,13 +396,17 @@ async fn a_new_event_does_not_overtake_a_moving_one_that_is_not_the_last_in_its_
             fleet.reload(work, vec![route("moving", "b"), route("staying", "a")]);
             fleet.send_numbered("moving", 3);
             sleep(seconds(30)).await;
-            assert_eq!(fleet.seen("b"), ["e1", "e3"], "`a` is still failing");
-            fleet.destinations["a"].heal();
+            assert_eq!(
+                fleet.delivered_ids("b"),
+                ["e1", "e3"],
+                "`a` is still failing"
+            );
+            fleet.destinations["a"].clear_failures();
             sleep(seconds(120)).await;
         })
         .await;
     assert_eq!(
-        [fleet.seen("a"), fleet.seen("b")],
+        [fleet.delivered_ids("a"), fleet.delivered_ids("b")],
         [["e0", "e2"], ["e1", "e3"]]
     );
 }
@@ -407,7 +423,7 @@ async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
     fleet.rig.dead.send(letter);
 
     (fleet.first_routes, fleet.rig.stop) = (Some(route_all_to("a")), CancellationToken::new());
-    fleet.destinations["b"].heal();
+    fleet.destinations["b"].clear_failures();
     fleet
         .run_scenario(async |work| {
             sleep(seconds(5)).await;
@@ -416,7 +432,7 @@ async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
             sleep(seconds(30)).await;
         })
         .await;
-    assert_eq!(fleet.seen("b"), ["e0", "e1"]);
+    assert_eq!(fleet.delivered_ids("b"), ["e0", "e1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -431,13 +447,16 @@ async fn a_new_destination_waits_for_the_parked_events_that_are_routed_to_it() {
             fleet.reload(work, route_all_to("b+c"));
             fleet.send("a", "e", "e1");
             sleep(seconds(30)).await;
-            assert!(fleet.seen("b").is_empty());
-            assert_eq!(fleet.seen("c"), ["e0", "e1"]);
+            assert!(fleet.delivered_ids("b").is_empty());
+            assert_eq!(fleet.delivered_ids("c"), ["e0", "e1"]);
             run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(30)).await;
         })
         .await;
-    assert_eq!([fleet.seen("b"), fleet.seen("c")], [["e0", "e1"]; 2]);
+    assert_eq!(
+        [fleet.delivered_ids("b"), fleet.delivered_ids("c")],
+        [["e0", "e1"]; 2]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -463,5 +482,5 @@ async fn the_entries_behind_an_erased_accounts_event_are_handed_over_without_it(
             sleep(seconds(20)).await;
         })
         .await;
-    assert_eq!(fleet.seen("c"), ["e1"]);
+    assert_eq!(fleet.delivered_ids("c"), ["e1"]);
 }

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::*;
 use crate::processing::backlog::{SpaceCheck, SpaceReservation};
 
-const SILENT: Duration = Duration::from_mins(1);
+const UNRESPONSIVE_LATENCY: Duration = Duration::from_mins(1);
 
 /// The tenant `wide` has `count` destinations with this latency, and `quiet` has a fast one.
 fn fleet(count: usize, latency: Duration) -> Fleet {
-    let names = numbered("wide/", count);
-    let wide = names.iter().map(|name| (name.as_str(), latency));
-    let mut fleet = Fleet::new(wide.chain([("quiet/app", ms(1))]));
+    let names = numbered_ids("wide/", count);
+    let wide_destinations = names.iter().map(|name| (name.as_str(), latency));
+    let mut fleet = Fleet::new(wide_destinations.chain([("quiet/app", ms(1))]));
     let route = |tenant: &str, to| Route {
         tenant: tenant.into(),
         to,
@@ -51,7 +51,7 @@ fn attempts_in_flight(fleet: &Fleet) -> usize {
 #[tokio::test(start_paused = true)]
 async fn all_destinations_share_one_body_also_after_a_restart() {
     for (encoding, length) in [("identity", 40_000), ("base64", 30_000)] {
-        let mut fleet = fleet(5, SILENT);
+        let mut fleet = fleet(5, UNRESPONSIVE_LATENCY);
         send_sized(&fleet, "e", "e0", 40_000, encoding);
         for start in 1..=2 {
             fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
@@ -65,7 +65,7 @@ async fn all_destinations_share_one_body_also_after_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_destinations_that_fill_the_memory_delay_no_other_tenant_and_lose_no_order() {
+async fn unresponsive_destinations_that_fill_the_memory_keep_order_and_delay_no_other_tenant() {
     let mut fleet = fleet(3, seconds(4));
     fleet.rig.limits.max_bytes = 100_000;
     for n in 0..16 {
@@ -81,13 +81,16 @@ async fn silent_destinations_that_fill_the_memory_delay_no_other_tenant_and_lose
     fleet
         .run_scenario(async |_| {
             sleep(seconds(2)).await;
-            assert_eq!(fleet.seen("quiet/app"), ["q0"]);
+            assert_eq!(fleet.delivered_ids("quiet/app"), ["q0"]);
             let bytes: usize = take_buffers(&fleet).iter().map(|buffer| buffer.1).sum();
             assert!(bytes < 300_000, "{bytes}");
             sleep(seconds(80)).await;
         })
         .await;
-    for seen in numbered("wide/", 3).iter().map(|name| fleet.seen(name)) {
+    for seen in numbered_ids("wide/", 3)
+        .iter()
+        .map(|name| fleet.delivered_ids(name))
+    {
         let position = |n: usize| seen.iter().position(|id| *id == format!("e{n}")).unwrap();
         assert!(seen.len() == 16 && (0..8).all(|n| position(n) < position(n + 8)));
     }
@@ -95,9 +98,9 @@ async fn silent_destinations_that_fill_the_memory_delay_no_other_tenant_and_lose
 
 #[tokio::test(start_paused = true)]
 async fn many_destinations_do_not_multiply_a_tenants_slots() {
-    let mut fleet = fleet(12, SILENT);
+    let mut fleet = fleet(12, UNRESPONSIVE_LATENCY);
     fleet.rig.limits.max_in_flight = 9;
-    for id in numbered("e", 9) {
+    for id in numbered_ids("e", 9) {
         fleet.send("wide", &id, &id);
     }
     fleet
@@ -106,33 +109,33 @@ async fn many_destinations_do_not_multiply_a_tenants_slots() {
             assert_eq!(attempts_in_flight(&fleet), 4 * 9);
             fleet.send("quiet", "q", "q0");
             sleep(seconds(1)).await;
-            assert_eq!(fleet.seen("quiet/app"), ["q0"]);
+            assert_eq!(fleet.delivered_ids("quiet/app"), ["q0"]);
         })
         .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tenant_whose_messages_cannot_move_leaves_the_reserve_to_others() {
-    let mut fleet = fleet(1, SILENT);
+async fn a_tenant_with_stuck_messages_leaves_the_reserved_capacity_to_other_tenants() {
+    let mut fleet = fleet(1, UNRESPONSIVE_LATENCY);
     fleet.rig.has_backlog = false;
     fleet.rig.queue.state().can_skip_tenants = true;
-    for id in numbered("e", 150) {
+    for id in numbered_ids("e", 150) {
         fleet.send("wide", &id, &id);
     }
-    for id in numbered("q", 30) {
+    for id in numbered_ids("q", 30) {
         fleet.send("quiet", "q", &id);
     }
     fleet
         .run_scenario(async |_| {
             sleep(ms(200)).await;
-            assert_eq!(fleet.seen("quiet/app"), numbered("q", 30));
+            assert_eq!(fleet.delivered_ids("quiet/app"), numbered_ids("q", 30));
             assert_eq!(fleet.rig.queue.state().in_flight.len(), 100);
         })
         .await;
 }
 
 /// Returns a check that grants space while `has_room` is set.
-fn space_while(has_room: Arc<AtomicBool>) -> SpaceCheck {
+fn space_check(has_room: Arc<AtomicBool>) -> SpaceCheck {
     Box::new(move |_: &str, _: u64| {
         let reservation: SpaceReservation = Box::new(());
         has_room.load(Ordering::Relaxed).then_some(reservation)
@@ -140,26 +143,26 @@ fn space_while(has_room: Arc<AtomicBool>) -> SpaceCheck {
 }
 
 #[tokio::test(start_paused = true)]
-async fn held_and_parked_events_wait_in_order_for_the_space_of_several_copies() {
+async fn held_and_parked_events_wait_in_order_for_disk_space_for_all_their_copies() {
     for (is_held, copies) in [(true, 2), (false, 2), (true, 1), (false, 1)] {
         let mut fleet = Fleet::new([("a0", ms(1)), ("a1", ms(1))]);
         fleet.first_routes = Some(Vec::new());
-        let has_room = Arc::new(AtomicBool::new(false));
+        let has_space = Arc::new(AtomicBool::new(false));
         let scenario = async |work: &Processor<Effects, FileParking>| {
             let space = &work.backlog.as_ref().unwrap().space;
-            space.get_or_init(|| space_while(Arc::clone(&has_room)));
+            space.get_or_init(|| space_check(Arc::clone(&has_space)));
             if is_held {
                 work.routing
                     .refresh
                     .get_or_init(|| Box::new(|_| Box::pin(async { true })));
                 work.replace_tenant("acme", Some(empty_tenant(1, TenantMode::Hold)));
             }
-            for id in numbered("e", 3) {
+            for id in numbered_ids("e", 3) {
                 fleet.send("acme", "e", &id);
             }
             sleep(seconds(5)).await;
             let route = Route {
-                to: numbered("a", copies),
+                to: numbered_ids("a", copies),
                 ..Route::all_to("")
             };
             fleet.reload(work, vec![route]);
@@ -169,14 +172,22 @@ async fn held_and_parked_events_wait_in_order_for_the_space_of_several_copies() 
                 run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             }
             sleep(seconds(30)).await;
-            assert_eq!(fleet.seen("a0").is_empty(), copies > 1, "{is_held}");
-            has_room.store(true, Ordering::Relaxed);
+            assert_eq!(
+                fleet.delivered_ids("a0").is_empty(),
+                copies > 1,
+                "{is_held}"
+            );
+            has_space.store(true, Ordering::Relaxed);
             sleep(seconds(15)).await;
         };
         fleet.run_scenario(scenario).await;
-        for name in numbered("a", copies) {
-            assert_eq!(fleet.seen(&name), numbered("e", 3), "{is_held}");
+        for name in numbered_ids("a", copies) {
+            assert_eq!(
+                fleet.delivered_ids(&name),
+                numbered_ids("e", 3),
+                "{is_held}"
+            );
         }
-        assert_eq!(fleet.rig.amount().await.events, 0);
+        assert_eq!(fleet.rig.parked_totals().await.events, 0);
     }
 }

@@ -34,8 +34,8 @@ async fn an_event_is_skipped_only_if_its_source_has_a_route() {
     ] {
         let fleet = fleet(routes.clone(), true);
         fleet.run_scenario(async |_| sleep(seconds(1)).await).await;
-        assert!(fleet.rig.queue.is_empty() && fleet.seen("a").is_empty());
-        assert_eq!(fleet.rig.amount().await.events, parked, "{routes:?}");
+        assert!(fleet.rig.queue.is_empty() && fleet.delivered_ids("a").is_empty());
+        assert_eq!(fleet.rig.parked_totals().await.events, parked, "{routes:?}");
     }
 }
 
@@ -54,11 +54,15 @@ async fn an_undelivered_event_survives_a_narrowed_route_and_retries() {
                     fleet.reload(work, routes_for_type(kind));
                     run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
                 }
-                fleet.destinations["a"].heal();
+                fleet.destinations["a"].clear_failures();
                 sleep(seconds(120)).await;
             };
             fleet.run_scenario(scenario).await;
-            assert_eq!(fleet.seen("a"), ["e0"], "{has_backlog} {failure:?}");
+            assert_eq!(
+                fleet.delivered_ids("a"),
+                ["e0"],
+                "{has_backlog} {failure:?}"
+            );
         }
     }
 }
@@ -76,7 +80,7 @@ async fn a_redelivered_event_that_has_reached_a_destination_is_not_skipped() {
         .await
         .unwrap();
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
-    assert_eq!(fleet.rig.amount().await.events, 1);
+    assert_eq!(fleet.rig.parked_totals().await.events, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,16 +88,16 @@ async fn an_event_that_waited_in_the_queue_outlasts_a_restart_with_a_narrowed_ro
     let mut fleet = fleet(routes_for_type("*"), false);
     fleet.fail("a", &["e0"]);
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
-    fleet.destinations["a"].heal();
+    fleet.destinations["a"].clear_failures();
     fleet.rig.queue.state().waiting[0].receives = 2;
     fleet.rig.stop = CancellationToken::new();
     fleet.first_routes = Some(routes_for_type("hmac.sent"));
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
-    assert_eq!(fleet.seen("a"), ["e0"]);
+    assert_eq!(fleet.delivered_ids("a"), ["e0"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_skip_it() {
+async fn without_the_control_store_an_event_is_skipped_only_by_the_settings_it_arrived_under() {
     for (known_version, is_skipped) in [(None, false), (Some(4), false), (Some(5), true)] {
         let fleet = fleet(routes_for_type("hmac.sent"), true);
         let event = fleet.rig.queue.state().waiting.remove(0);
@@ -122,7 +126,7 @@ async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_sk
 }
 
 #[test]
-fn a_deleted_tenant_does_not_hide_the_setting_of_the_files_tenant_with_its_name() {
+fn a_deleted_api_tenant_does_not_override_a_file_tenant_with_the_same_name() {
     let mut index = RouteIndex::new(routes_for_type("hmac.sent"));
     index.unmatched.default = Unmatched::Skip;
     index
@@ -134,6 +138,6 @@ fn a_deleted_tenant_does_not_hide_the_setting_of_the_files_tenant_with_its_name(
     let deleted = empty_tenant(1, TenantMode::Discard);
     let routing = Routing::<Effects>::new([].into(), BTreeMap::new(), index, Backoff::default())
         .with_tenant("acme", Some(deleted));
-    let skips = ["acme", "other"].map(|tenant| routing.skips(tenant, "orders", "hmac.paid"));
+    let skips = ["acme", "other"].map(|tenant| routing.should_skip(tenant, "orders", "hmac.paid"));
     assert_eq!(skips, [false, true]);
 }

@@ -9,8 +9,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::*;
 
 /// Returns a gateway that spills, and whose claim store is down.
-fn spilling() -> (TestGateway<Weak>, TempDir) {
-    let mut rig = weak();
+fn gateway_with_spill() -> (TestGateway<Weak>, TempDir) {
+    let mut rig = unreliable_gateway();
     let directory = tempfile::tempdir().unwrap();
     let location = PayloadLocation::Directory(directory.path().into());
     rig.reconfigure(|gateway| {
@@ -24,7 +24,7 @@ fn spilling() -> (TestGateway<Weak>, TempDir) {
     (rig, directory)
 }
 
-async fn until(is_done: impl Fn() -> bool) {
+async fn wait_until(is_done: impl Fn() -> bool) {
     let polls = async {
         while !is_done() {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -37,7 +37,7 @@ impl TestGateway<Weak> {
     async fn spill_after(&self, seconds: u64, body: &'static str) {
         self.clock.advance(Duration::from_secs(seconds));
         assert!(matches!(self.deliver(body).await, Outcome::Accepted(_)));
-        until(|| self.gateway.acceptor.tasks.is_empty()).await;
+        wait_until(|| self.gateway.acceptor.tasks.is_empty()).await;
     }
 
     async fn start_draining(&self) -> AbortOnDropHandle<()> {
@@ -48,8 +48,8 @@ impl TestGateway<Weak> {
     }
 
     /// Waits until the spill is empty. Returns the body, generation and flags of each message.
-    async fn drained(&self) -> Vec<String> {
-        until(|| self.gateway.spill_status().unwrap().events == 0).await;
+    async fn drain_spill(&self) -> Vec<String> {
+        wait_until(|| self.gateway.spill_status().unwrap().events == 0).await;
         let describe = |stored: &StoredMessage| {
             let Received { body, context, .. } = Received::read(&stored.message).unwrap();
             format!(
@@ -65,7 +65,7 @@ impl TestGateway<Weak> {
 
 #[tokio::test]
 async fn equal_content_is_a_new_event_if_it_was_received_after_the_ttl() {
-    let (mut rig, _directory) = spilling();
+    let (mut rig, _directory) = gateway_with_spill();
     (rig.policy.no_event_id, rig.policy.content_ttl) = (NoEventId::Hash, Duration::from_secs(400));
     rig.set_result(Ok(Verdict::Accept(Event::default())));
     for seconds in [0, 399, 2] {
@@ -74,7 +74,7 @@ async fn equal_content_is_a_new_event_if_it_was_received_after_the_ttl() {
     rig.clock.advance(Duration::from_secs(3600));
     let _drain = rig.start_draining().await;
     assert_eq!(
-        rig.drained().await,
+        rig.drain_spill().await,
         [
             "a 0 possible-duplicate spilled",
             "a 1 possible-duplicate spilled"
@@ -85,7 +85,7 @@ async fn equal_content_is_a_new_event_if_it_was_received_after_the_ttl() {
 
 #[tokio::test]
 async fn time_in_the_spill_does_not_turn_a_duplicate_into_a_redelivery() {
-    let (mut rig, _directory) = spilling();
+    let (mut rig, _directory) = gateway_with_spill();
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
     rig.set_store_down(false);
     rig.spill_after(0, "a").await;
@@ -95,16 +95,16 @@ async fn time_in_the_spill_does_not_turn_a_duplicate_into_a_redelivery() {
     }
     rig.clock.advance(Duration::from_secs(3600));
     let _drain = rig.start_draining().await;
-    assert_eq!(rig.drained().await, ["a 0 ", "a 1 spilled"]);
+    assert_eq!(rig.drain_spill().await, ["a 0 ", "a 1 spilled"]);
     assert_eq!(
-        rig.settled("t.s.e1").await.accepted_at,
+        rig.settled_claim("t.s.e1").await.accepted_at,
         Some(NOON + 601_000)
     );
 }
 
 #[tokio::test]
 async fn the_next_event_waits_until_the_claim_is_accepted_and_keeps_its_own_identity() {
-    let (rig, _directory) = spilling();
+    let (rig, _directory) = gateway_with_spill();
     for body in ["a", "b", "b"] {
         rig.spill_after(1, body).await;
     }
@@ -113,9 +113,9 @@ async fn the_next_event_waits_until_the_claim_is_accepted_and_keeps_its_own_iden
         .settles_fail
         .store(true, Ordering::SeqCst);
     let _drain = rig.start_draining().await;
-    until(|| !rig.messages().is_empty()).await;
+    wait_until(|| !rig.messages().is_empty()).await;
     assert!(
-        timeout(Duration::from_millis(100), rig.drained())
+        timeout(Duration::from_millis(100), rig.drain_spill())
             .await
             .is_err()
     );
@@ -130,13 +130,16 @@ async fn the_next_event_waits_until_the_claim_is_accepted_and_keeps_its_own_iden
         .backend
         .settles_fail
         .store(false, Ordering::SeqCst);
-    assert_eq!(rig.drained().await, ["a 0 spilled", "b 0 same-id spilled"]);
+    assert_eq!(
+        rig.drain_spill().await,
+        ["a 0 spilled", "b 0 same-id spilled"]
+    );
     assert!(matches!(rig.deliver("b").await, Outcome::Duplicate(_)));
 }
 
 #[tokio::test]
 async fn an_event_that_cannot_be_spilled_is_queued_unless_it_would_overtake_its_key() {
-    let (rig, directory) = spilling();
+    let (rig, directory) = gateway_with_spill();
     rig.spill_after(0, "a").await;
     std::fs::rename(
         directory.path().join("spill"),
@@ -157,23 +160,23 @@ async fn an_event_that_cannot_be_spilled_is_queued_unless_it_would_overtake_its_
 
 #[tokio::test]
 async fn an_event_that_may_have_been_sent_without_a_claim_is_a_possible_duplicate() {
-    let (mut rig, _directory) = spilling();
+    let (mut rig, _directory) = gateway_with_spill();
     rig.policy.claim_outage = ClaimOutage::Forward;
     let throttles = &rig.gateway.backend.throttles;
     throttles.store(usize::MAX, Ordering::SeqCst);
     rig.spill_after(0, "a").await;
     throttles.store(0, Ordering::SeqCst);
     let _drain = rig.start_draining().await;
-    assert_eq!(rig.drained().await, ["a 0 possible-duplicate spilled"]);
+    assert_eq!(rig.drain_spill().await, ["a 0 possible-duplicate spilled"]);
 }
 
 #[tokio::test]
 async fn a_spilled_event_keeps_its_chosen_ordering_key() {
-    let (mut rig, _directory) = spilling();
+    let (mut rig, _directory) = gateway_with_spill();
     rig.identity.ordering_key = KeyLocator::parse("json:/customer").unwrap();
     rig.spill_after(0, r#"{"customer":"ann"}"#).await;
     let _drain = rig.start_draining().await;
-    rig.drained().await;
+    rig.drain_spill().await;
     let message = &rig.messages()[0].message;
     assert_eq!(message.attribute("ce-subject"), Some("ann"));
     assert!(message.group_id.ends_with("ann"));
@@ -184,7 +187,7 @@ async fn a_large_event_keeps_its_chosen_ordering_key_whether_or_not_it_is_spille
     let padding = "x".repeat(MAX_MESSAGE);
     let body: &str = format!(r#"{{"text":"{padding}","customer":"ann"}}"#).leak();
     for is_spilled in [false, true] {
-        let (mut rig, _directory) = spilling();
+        let (mut rig, _directory) = gateway_with_spill();
         rig.identity.ordering_key = KeyLocator::parse("json:/customer").unwrap();
         if !is_spilled {
             // A large body has a low priority, so a busy machine delays it.
@@ -195,7 +198,7 @@ async fn a_large_event_keeps_its_chosen_ordering_key_whether_or_not_it_is_spille
         rig.spill_after(0, body).await;
         assert_eq!(rig.messages().is_empty(), is_spilled);
         let _drain = rig.start_draining().await;
-        until(|| !rig.messages().is_empty()).await;
+        wait_until(|| !rig.messages().is_empty()).await;
         let message = &rig.messages()[0].message;
         assert_eq!(message.object().unwrap().body_size, body.len());
         assert_eq!(message.attribute("ce-subject"), Some("ann"));

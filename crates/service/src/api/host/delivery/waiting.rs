@@ -12,7 +12,7 @@ fn is_leased(record: &KeyRecord, now: u64) -> bool {
 }
 
 /// Returns the time for which a key's next attempt is scheduled. Under a lease, `due` may be the end of that lease instead.
-fn scheduled(record: &KeyRecord, now: u64) -> Option<Timestamp> {
+fn scheduled_attempt_time(record: &KeyRecord, now: u64) -> Option<Timestamp> {
     (record.is_waiting() && !is_leased(record, now) && record.due > now)
         .then_some(Timestamp(record.due))
 }
@@ -25,11 +25,11 @@ pub(super) async fn next_attempt(
 ) -> Option<Timestamp> {
     let (_, key) = store.due(destination, 1).await.ok()?.pop()?;
     let id = BacklogId::new(&key, destination);
-    scheduled(&store.record(&id).await.ok()??, now)
+    scheduled_attempt_time(&store.record(&id).await.ok()??, now)
 }
 
 /// Returns why an entry of `record` waits, or `None` if that entry is the parked one. `pause` is the pause that applies.
-fn reason_in(
+fn reason_in_backlog(
     record: &KeyRecord,
     is_first: bool,
     pause: Option<WaitReason>,
@@ -51,7 +51,7 @@ fn reason_in(
 }
 
 /// Returns why an event waits that is in no backlog.
-async fn reason_outside(
+async fn reason_outside_backlog(
     store: &dyn BacklogStore,
     event: &WaitingEvent,
     pause: Option<WaitReason>,
@@ -64,7 +64,7 @@ async fn reason_outside(
     })
 }
 
-pub(super) async fn waits(
+pub(super) async fn wait_reasons(
     store: &dyn BacklogStore,
     event: &WaitingEvent,
     now: u64,
@@ -93,9 +93,9 @@ pub(super) async fn waits(
             let first = store.entries(&record.id, &record.first, 1).await?.pop();
             let is_first = first
                 .is_some_and(|first| first.entry.event.idempotency_key() == event.idempotency_key);
-            reason_in(record, is_first, pause, now)
+            reason_in_backlog(record, is_first, pause, now)
         } else {
-            Some(reason_outside(store, event, pause).await?)
+            Some(reason_outside_backlog(store, event, pause).await?)
         };
         waits.extend(reason.map(|reason| {
             Wait {
@@ -103,7 +103,7 @@ pub(super) async fn waits(
                 reason,
                 until: record
                     .filter(|_| pause.is_none())
-                    .and_then(|record| scheduled(record, now)),
+                    .and_then(|record| scheduled_attempt_time(record, now)),
             }
         }));
     }
@@ -123,19 +123,29 @@ mod tests {
             due: 20,
             ..KeyRecord::default()
         };
-        let read =
-            |record: &KeyRecord, now| (reason_in(record, true, None, now), scheduled(record, now));
-        assert_eq!(read(&record, 30), (Some(WaitReason::Backlog), None));
+        let reason_and_time = |record: &KeyRecord, now| {
+            (
+                reason_in_backlog(record, true, None, now),
+                scheduled_attempt_time(record, now),
+            )
+        };
+        assert_eq!(
+            reason_and_time(&record, 30),
+            (Some(WaitReason::Backlog), None)
+        );
         record.failure = Some((String::new(), FailureRecord::default().into()));
         let retry = (Some(WaitReason::Retry), Some(Timestamp(20)));
-        assert_eq!(read(&record, 10), retry);
+        assert_eq!(reason_and_time(&record, 10), retry);
         record.lease = Some(LeaseRecord {
             worker: 1,
             token: 1,
             until: 20,
         });
-        assert_eq!(read(&record, 10), (Some(WaitReason::InFlight), None));
+        assert_eq!(
+            reason_and_time(&record, 10),
+            (Some(WaitReason::InFlight), None)
+        );
         record.state = BacklogState::Parked;
-        assert_eq!(read(&record, 10), (None, None));
+        assert_eq!(reason_and_time(&record, 10), (None, None));
     }
 }

@@ -5,7 +5,8 @@ use super::*;
 #[tokio::test]
 async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
     let site = SingleSite::new("");
-    let bind = |accounts: &str| format!("{STORES}{OWNER}[tenants.acme.accounts]\n{accounts}\n");
+    let bind =
+        |accounts: &str| format!("{STORES}{OWNER_CONFIG}[tenants.acme.accounts]\n{accounts}\n");
     let source = |keys: &str| {
         format!("{STORES}[tenants.platform.sources.app]\nsecrets.secret = ['env:SECRET']\n{keys}\n")
     };
@@ -17,7 +18,7 @@ async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
             "no problems",
         ),
         (
-            bind("'platform/github' = [1]") + &bound_in_file("beta", 1),
+            bind("'platform/github' = [1]") + &binding_config("beta", 1),
             78,
             "also bound to the tenant `acme`",
         ),
@@ -39,7 +40,7 @@ async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
             "there is no tenant `platfrom`",
         ),
         (
-            bind("'plain/github' = [1]") + &setup::github("plain", "SECRET"),
+            bind("'plain/github' = [1]") + &setup::github_source("plain", "SECRET"),
             78,
             "the source is not shared",
         ),
@@ -48,7 +49,7 @@ async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
             0,
             "no route matches this source",
         ),
-        (OWNER.into(), 0, "the source has no spill"),
+        (OWNER_CONFIG.into(), 0, "the source has no spill"),
         (
             source("plugin = 'shopify'\naccount = 'Auto'"),
             0,
@@ -76,7 +77,7 @@ async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
 }
 
 #[tokio::test]
-async fn auto_finds_the_account_of_each_provider() {
+async fn the_auto_account_setting_finds_the_account_id_of_each_provider() {
     let source = |plugin| {
         format!(
             "[tenants.platform.sources.{plugin}]\nplugin = '{plugin}'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n"
@@ -131,7 +132,8 @@ async fn auto_finds_the_account_of_each_provider() {
             gateway.ingress
         );
         site.run(&arguments, 0).await;
-        let source = gateway.queued().await.pop().unwrap()["attributes"]["ce-source"].clone();
+        let source =
+            gateway.queued_events().await.pop().unwrap()["attributes"]["ce-source"].clone();
         assert_eq!(
             source.as_str().unwrap().split('/').nth(1),
             Some(tenant),

@@ -14,25 +14,25 @@ async fn until_unbound(client: Client, expected: &[&str]) {
 
 /// Needs a history, and a global route to `global`.
 pub(super) async fn replay_and_delete(gateway: &Gateway, global: &Application) {
-    let own = Application::start().await;
+    let own_app = Application::start().await;
     let client = Client::for_gateway(gateway);
     for (account, id) in [(1, "a"), (1, "b"), (2, "c")] {
         deliver(gateway, global, &event(account, id)).await;
     }
-    let owners_key = global.mock.latest().unwrap().0["idempotency-key"].clone();
+    let owners_key = global.mock.latest_request().unwrap().0["idempotency-key"].clone();
     until_unbound(client, &["2", "1"]).await;
     let first = client.get("unbound-accounts?limit=1&owner=platform").await;
-    let rest = client
+    let next_page = client
         .get(&format!(
             "unbound-accounts?after={}",
             first["next"].as_str().unwrap()
         ))
         .await;
-    assert_eq!(rest["items"][0]["account"], "1");
+    assert_eq!(next_page["items"][0]["account"], "1");
 
     client.create("acme", json!({})).await;
     client
-        .create("acme/destinations/app", destination(&own))
+        .create("acme/destinations/app", destination(&own_app))
         .await;
     client
         .create("acme/routes/all", json!({ "to": ["app"] }))
@@ -41,14 +41,14 @@ pub(super) async fn replay_and_delete(gateway: &Gateway, global: &Application) {
     client.expect(&replay(1), json!({}), 404).await;
     assert_eq!(client.bind("acme", 1).await["earlier_events"], 2);
     until_unbound(client, &["2"]).await;
-    deliver(gateway, &own, &event(1, "d")).await;
+    deliver(gateway, &own_app, &event(1, "d")).await;
     client.expect(&replay(1), json!({}), 201).await;
-    own.mock.until_calls(3).await;
+    own_app.mock.until_calls(3).await;
     assert_eq!(
-        received(&own),
+        received(&own_app),
         ["d", "a", "b"].map(|id| format!("/acme/platform_github {id}"))
     );
-    let (headers, _) = own.mock.latest().unwrap();
+    let (headers, _) = own_app.mock.latest_request().unwrap();
     assert!(!headers.contains_key("x-hub-signature-256"));
     assert_eq!(headers["ce-hookgateaccount"], "1");
     client.until_history("acme", &["d", "b", "a"]).await;
@@ -65,8 +65,11 @@ pub(super) async fn replay_and_delete(gateway: &Gateway, global: &Application) {
     // A second account's replay neither repeats the first one's events nor changes its key.
     client.bind("acme", 2).await;
     client.expect(&replay(2), json!({}), 201).await;
-    own.mock.until_calls(4).await;
-    assert_eq!(own.mock.latest().unwrap().0["idempotency-key"], owners_key);
+    own_app.mock.until_calls(4).await;
+    assert_eq!(
+        own_app.mock.latest_request().unwrap().0["idempotency-key"],
+        owners_key
+    );
 
     let erasure = json!({ "tenant": "acme", "source": "platform_github", "id": "a" });
     assert_eq!(
@@ -91,15 +94,15 @@ pub(super) async fn replay_and_delete(gateway: &Gateway, global: &Application) {
 async fn earlier_events_are_listed_replayed_to_the_tenant_and_erased_with_it() {
     let application = Application::start().await;
     let site = site_with(&format!(
-        "{STORES}{}{OWNER}keep_signature = true\n",
-        global(&application)
+        "{STORES}{}{OWNER_CONFIG}keep_signature = true\n",
+        global_destination_config(&application)
     ));
     replay_and_delete(&site.serve().await, &application).await;
 }
 
 #[tokio::test]
 async fn an_event_is_replayed_to_one_tenant_even_if_its_account_moves() {
-    let site = site_with(&format!("{STORES}{OWNER}"));
+    let site = site_with(&format!("{STORES}{OWNER_CONFIG}"));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     gateway.assert_status(&event(1, "a"), 202).await;
@@ -135,7 +138,7 @@ async fn an_event_is_replayed_to_one_tenant_even_if_its_account_moves() {
 
 #[tokio::test]
 async fn a_deletion_drops_the_accounts_parked_events_at_the_owner_and_no_later_ones() {
-    let site = site_with(OWNER);
+    let site = site_with(OWNER_CONFIG);
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     for (account, id) in [(1, "a"), (1, "b"), (2, "c"), (3, "d")] {
@@ -151,7 +154,7 @@ async fn a_deletion_drops_the_accounts_parked_events_at_the_owner_and_no_later_o
     .await;
     let report = site.json("parked list").await;
     let keys = report["keys"].as_array().unwrap().iter();
-    let left: Vec<_> = keys
+    let remaining_keys: Vec<_> = keys
         .map(|key| {
             (
                 &key["first"].as_str().unwrap()[..1],
@@ -159,7 +162,7 @@ async fn a_deletion_drops_the_accounts_parked_events_at_the_owner_and_no_later_o
             )
         })
         .collect();
-    assert_eq!(left, [("e", 1), ("d", 1)]);
+    assert_eq!(remaining_keys, [("e", 1), ("d", 1)]);
 }
 
 /// The setting of a source that gives all accounts' events the same ordering key.
@@ -185,14 +188,14 @@ async fn delete_account_1(client: Client) {
 #[tokio::test]
 async fn a_deletion_drops_the_accounts_events_from_the_owners_backlog() {
     let application = Application::start().await;
-    let route = global(&application);
-    let site = site_with(&format!("{route}{OWNER}{ONE_KEY}"));
+    let route = global_destination_config(&application);
+    let site = site_with(&format!("{route}{OWNER_CONFIG}{ONE_KEY}"));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     let destination = |action| format!("POST destinations/archive/{action}");
     client.expect(&destination("pause"), json!({}), 200).await;
     until("the worker has read the pause", async || {
-        gateway.page("/destinations").await.contains("paused")
+        gateway.admin_page("/destinations").await.contains("paused")
     })
     .await;
     send_for_two_accounts(&gateway).await;
@@ -213,7 +216,7 @@ async fn a_deletion_drops_the_accounts_events_from_the_owners_backlog() {
 
 #[tokio::test]
 async fn a_deletion_drops_the_accounts_events_that_are_parked_behind_another_accounts() {
-    let site = site_with(&format!("{OWNER}{ONE_KEY}"));
+    let site = site_with(&format!("{OWNER_CONFIG}{ONE_KEY}"));
     let gateway = site.serve().await;
     send_for_two_accounts(&gateway).await;
     delete_account_1(Client::for_gateway(&gateway)).await;
@@ -229,8 +232,8 @@ async fn a_deletion_drops_the_accounts_events_that_are_parked_behind_another_acc
 #[tokio::test]
 async fn the_queued_events_of_a_deleted_tenants_accounts_are_not_delivered() {
     let application = Application::start().await;
-    let route = global(&application);
-    let site = site_with(&format!("{route}{OWNER}{ONE_KEY}"));
+    let route = global_destination_config(&application);
+    let site = site_with(&format!("{route}{OWNER_CONFIG}{ONE_KEY}"));
     let gateway = Gateway::launch(site.command("serve --role gateway"), site.path()).await;
     for (account, id) in [(1, "a"), (2, "b")] {
         gateway.assert_status(&event(account, id), 202).await;

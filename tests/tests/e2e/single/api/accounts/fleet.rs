@@ -9,10 +9,10 @@ async fn fleet(url: &str, application: &Application) -> ([SingleSite; 2], [Gatew
     let tables = ["store", "queue"]
         .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
     let file = format!(
-        "{}{}[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n{}{OWNER}keep_signature = true\n",
-        shared(url),
+        "{}{}[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n{}{OWNER_CONFIG}keep_signature = true\n",
+        shared_store_config(url),
         tables.concat(),
-        global(application)
+        global_destination_config(application)
     );
     let sites = [(); 2].map(|()| site_with(&file));
     sites[0].run("migrate", 0).await;
@@ -40,7 +40,7 @@ async fn a_binding_reaches_the_other_gateway_and_concurrent_ones_have_one_winner
     clients[1].create("beta", json!({})).await;
     for account in 100..120 {
         let bind = async |client: Client, tenant| {
-            let request = Signed::api(ADMIN, &format!("PUT {}", path(tenant, account)), "");
+            let request = Signed::api(ADMIN_TOKEN, &format!("PUT {}", path(tenant, account)), "");
             Connection::to(client.0).send(&request).await.status
         };
         let mut statuses = <[_; 2]>::from(tokio::join!(
@@ -58,8 +58,8 @@ async fn earlier_events_are_replayed_and_erased_and_stopped_tenants_wait() {
     let database = Postgres::shared().database().await.unwrap();
     let (_sites, gateways) = fleet(&database.url, &application).await;
     earlier::replay_and_delete(&gateways[0], &application).await;
-    let other = Application::start().await;
+    let other_app = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
-    let (_sites, gateways) = fleet(&database.url, &other).await;
-    limits::events_wait_while_stopped(&gateways[0], &other).await;
+    let (_sites, gateways) = fleet(&database.url, &other_app).await;
+    limits::events_wait_while_stopped(&gateways[0], &other_app).await;
 }

@@ -5,7 +5,10 @@ use super::*;
 #[tokio::test]
 async fn a_tenant_over_its_rate_has_a_spill_of_its_own_that_outlasts_a_crash() {
     let application = Application::start().await;
-    let site = site_with(&format!("{STORES}{}{OWNER}", global(&application)));
+    let site = site_with(&format!(
+        "{STORES}{}{OWNER_CONFIG}",
+        global_destination_config(&application)
+    ));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     client.create_with_account("acme", 1).await;
@@ -49,7 +52,7 @@ async fn a_tenant_over_its_rate_has_a_spill_of_its_own_that_outlasts_a_crash() {
         ["/acme/platform_github b", "/acme/platform_github c"]
     );
     assert_eq!(
-        application.mock.latest().unwrap().0["ce-hookgateaccount"],
+        application.mock.latest_request().unwrap().0["ce-hookgateaccount"],
         "1"
     );
     gateway.until_metric("hookgate_spill_events", 0).await;
@@ -62,10 +65,10 @@ async fn a_tenant_over_its_rate_has_a_spill_of_its_own_that_outlasts_a_crash() {
 #[tokio::test]
 async fn without_a_spill_only_the_tenant_over_its_rate_gets_429_and_a_reload_refills_nothing() {
     let file = format!(
-        "[limits]\nrate = '1/h'\n{OWNER}{}{}{}",
-        bound_in_file("acme", 1),
-        bound_in_file("beta", 2),
-        setup::github("beta", "SECRET"),
+        "[limits]\nrate = '1/h'\n{OWNER_CONFIG}{}{}{}",
+        binding_config("acme", 1),
+        binding_config("beta", 2),
+        setup::github_source("beta", "SECRET"),
     );
     let site = SingleSite::new(&file);
     let gateway = site.serve().await;
@@ -89,39 +92,42 @@ async fn without_a_spill_only_the_tenant_over_its_rate_gets_429_and_a_reload_ref
 #[tokio::test]
 async fn the_events_of_a_paused_or_disabled_tenant_wait_for_it() {
     let application = Application::start().await;
-    let site = site_with(&format!("{}{OWNER}", global(&application)));
+    let site = site_with(&format!(
+        "{}{OWNER_CONFIG}",
+        global_destination_config(&application)
+    ));
     events_wait_while_stopped(&site.serve().await, &application).await;
 }
 
 pub(super) async fn events_wait_while_stopped(gateway: &Gateway, application: &Application) {
     let client = Client::for_gateway(gateway);
     client.create_with_account("stopped", 7).await;
-    let before = application.mock.calls();
+    let calls_before = application.mock.calls();
     for state in ["paused", "disabled"] {
         client.set_state("stopped", state).await;
         gateway.assert_status(&event(7, state), 202).await;
-        let other = event(8, &format!("while-{state}"));
+        let other_event = event(8, &format!("while-{state}"));
         assert_contains(
-            &deliver(gateway, application, &other).await,
+            &deliver(gateway, application, &other_event).await,
             "/platform/github",
         );
     }
-    assert_eq!(application.mock.calls(), before + 2);
+    assert_eq!(application.mock.calls(), calls_before + 2);
     client.set_state("stopped", "active").await;
-    application.mock.until_calls(before + 4).await;
+    application.mock.until_calls(calls_before + 4).await;
     let expected = [
         "/stopped/platform_github paused",
         "/stopped/platform_github disabled",
     ];
-    assert_eq!(received(application)[before + 2..], expected);
+    assert_eq!(received(application)[calls_before + 2..], expected);
 }
 
 #[tokio::test]
 async fn a_tenant_over_max_stored_spills() {
     let limits = "[tenants.acme.limits]\nmax_stored = '1KiB'\nrate = '1/h'\n";
     let site = site_with(&format!(
-        "{STORES}{OWNER}{}{limits}",
-        bound_in_file("acme", 1)
+        "{STORES}{OWNER_CONFIG}{}{limits}",
+        binding_config("acme", 1)
     ));
     let gateway = site.serve().await;
     for id in ["a", "b", "c"] {

@@ -38,9 +38,9 @@ async fn recover_after_an_outage(count: usize) {
         .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
     let file = format!(
         "{}{}[worker]\nvisibility = '3s'\n[parking]\ndatabase = 'main'\n{}{}{}",
-        shared(&database.url),
+        shared_store_config(&database.url),
         tables.concat(),
-        global(&application),
+        global_destination_config(&application),
         source("github", &provider, GITHUB),
         source("stripe", &provider, STRIPE)
     );
@@ -91,7 +91,10 @@ async fn recover_after_an_outage(count: usize) {
         gateway.stop().await;
     }
     let mut keys = BTreeMap::<_, BTreeSet<_>>::new();
-    for (id, key) in ids(&application).into_iter().zip(application.mock.keys()) {
+    for (id, key) in ids(&application)
+        .into_iter()
+        .zip(application.mock.idempotency_keys())
+    {
         keys.entry(id).or_default().insert(key);
     }
     keys.retain(|_, keys| keys.len() > 1);

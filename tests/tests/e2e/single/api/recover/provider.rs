@@ -167,15 +167,15 @@ impl Provider {
             event["id"] = "evt_late".into();
             records.events.insert(index, event);
         }
-        let earlier = |id: &str| {
+        let position_of = |id: &str| {
             records
                 .events
                 .iter()
                 .position(|event| event["id"] == id)
                 .unwrap()
         };
-        let events =
-            &records.events[..parameter("starting_after").map_or(records.events.len(), earlier)];
+        let events = &records.events
+            [..parameter("starting_after").map_or(records.events.len(), position_of)];
         let mut events = events.iter().rev().filter(|event| {
             (since..until).contains(&event["created"].as_u64().unwrap())
                 && !records.delivered.contains(event["id"].as_str().unwrap())

@@ -16,14 +16,14 @@ fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
 /// `enable` turns the backlog on, `pause` and `resume` concern the tenant, `reject` makes `b` fail once, and `fail` stops `c`.
 /// `restart` starts another worker with the routes that follow. Destinations recover after the last worker's first step.
 /// Returns the events of `a`, `b` and `c`, and the number of parked events.
-async fn outcome(steps: &str) -> ([String; 3], u64) {
+async fn run_steps(steps: &str) -> ([String; 3], u64) {
     let names = ["a", "b", "c"];
     let mut fleet = Fleet::new(names.map(|name| (name, ms(1))));
     fleet.rig.has_backlog = steps.contains("enable");
     let store = fleet.rig.parking.backlog().unwrap().0;
     store.put_setting(ENABLED, "false").await.unwrap();
     fleet.fail("a", &["e0"]);
-    for id in numbered("e", 2) {
+    for id in numbered_ids("e", 2) {
         fleet.send("a+b", "e", &id);
     }
     let runs: Vec<_> = steps.split("restart").collect();
@@ -63,35 +63,35 @@ async fn outcome(steps: &str) -> ([String; 3], u64) {
                         names => fleet.reload(work, route_all_to(names)),
                     }
                     if is_last {
-                        fleet.destinations["a"].heal();
-                        fleet.destinations["c"].heal();
+                        fleet.destinations["a"].clear_failures();
+                        fleet.destinations["c"].clear_failures();
                     }
                     sleep(seconds(10)).await;
                 }
             })
             .await;
     }
-    let seen = names.map(|name| fleet.seen(name).join(" "));
-    (seen, fleet.rig.amount().await.events)
+    let delivered_ids = names.map(|name| fleet.delivered_ids(name).join(" "));
+    (delivered_ids, fleet.rig.parked_totals().await.events)
 }
 
 async fn assert_outcome(steps: &str, seen: [&str; 3], parked: u64) {
     assert_eq!(
-        outcome(steps).await,
+        run_steps(steps).await,
         (seen.map(str::to_owned), parked),
         "{steps}"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_key_continues_when_the_routes_return() {
+async fn a_parked_key_resumes_when_its_routes_are_restored() {
     for steps in ["b a+b", "none a+b", "none a a+b", "none b a+b"] {
         assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retry_without_the_route_leaves_no_destination_out() {
+async fn a_retry_after_a_route_was_removed_skips_no_destination() {
     assert_outcome("b retry", ["", "", ""], 2).await;
     for steps in ["b retry a+b", "none retry a+b"] {
         assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
@@ -99,7 +99,7 @@ async fn a_retry_without_the_route_leaves_no_destination_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_retry_moves_or_drops_the_event() {
+async fn only_a_retry_reroutes_or_drops_an_event_that_lost_its_route() {
     assert_outcome("b b+c", ["", "", ""], 2).await;
     assert_outcome("b b+c retry", ["", "e0 e1", "e0 e1"], 0).await;
     assert_outcome("none c a+c", ["", "", ""], 2).await;
@@ -108,12 +108,12 @@ async fn only_a_retry_moves_or_drops_the_event() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retry_that_a_worker_started_drops_nothing_under_other_routes() {
+async fn an_automatic_retry_drops_no_event_after_the_routes_change() {
     assert_outcome("b returns drop", ["", "", ""], 2).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retry_during_the_tenants_pause_leaves_no_destination_out() {
+async fn a_retry_while_the_tenant_is_paused_skips_no_destination() {
     for steps in [
         "b enable pause retry resume a+b",
         "b enable pause a+b b resume a+b",
@@ -129,7 +129,7 @@ async fn a_failed_retry_keeps_the_destinations_and_waits_for_an_operator() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_with_fewer_routes_leaves_no_destination_out() {
+async fn a_restart_with_fewer_routes_skips_no_destination() {
     assert_outcome("restart b", ["", "", ""], 2).await;
     for steps in [
         "restart b a+b",
@@ -141,12 +141,12 @@ async fn a_restart_with_fewer_routes_leaves_no_destination_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_hands_the_event_over_to_a_replacement() {
+async fn a_restart_reroutes_a_waiting_event_to_the_replacement_destination() {
     assert_outcome("restart b+c", ["", "e0 e1", "e0 e1"], 0).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_follows_the_reloads_before_it() {
+async fn a_restart_respects_the_route_changes_of_earlier_reloads() {
     assert_outcome("a+b+c restart b+c", ["", "", ""], 2).await;
     assert_outcome("fail b+c restart b b+c", ["", "e0 e1", "e0 e1"], 0).await;
 }
