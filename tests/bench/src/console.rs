@@ -68,10 +68,11 @@ const PAGES: [(&str, &str); 27] = [
 
 /// Responds with the status in the request's path.
 async fn serve_application(listener: TcpListener) {
-    let respond = async |request: Request<Incoming>| {
+    // With an async closure, incremental builds of Rust 1.95 crash.
+    let respond = |request: Request<Incoming>| {
         let mut response = Response::new(Full::<Bytes>::default());
         *response.status_mut() = request.uri().path()[1..].parse().unwrap_or_default();
-        Ok::<_, Infallible>(response)
+        std::future::ready(Ok::<_, Infallible>(response))
     };
     while let Ok((socket, _)) = listener.accept().await {
         tokio::spawn(
