@@ -2,22 +2,19 @@
 
 Usage: ADMIN_TOKEN=TOKEN conformance.py GATEWAY_URL APPLICATION_URL [SEED]
 
-The gateway needs a history and the global destination `archive`. It accepts no event, and each operation starts with a new
-destination at APPLICATION_URL, so it never calls a generated URL.
+The gateway needs a history and the global destination `archive`. It calls only APPLICATION_URL and a mock provider in this
+process: previews send nothing, and a request that would save a generated address is sent as a dry run.
 Hypothesis writes caches to the current directory.
 """
 
 import json
-import os
 import random
 import sys
-import time
 from collections import Counter
-from typing import Any
 
 import hypothesis
-import requests
 import schemathesis
+from fixtures import DESTINATION, PLUGIN, ROUTE, SOURCE, TENANT, TIMEOUT_SECONDS, Fixtures, preset
 from schemathesis import APIOperation, Case, GenerationMode
 from schemathesis.checks import not_a_server_error
 from schemathesis.core.failures import FailureGroup
@@ -37,93 +34,33 @@ CHECKS = [
 ]
 
 DEFAULT_SEED = 73
-TIMEOUT_SECONDS = 30
 
 # The numbers of examples for each operation, once with valid and once with invalid data.
 EXAMPLES_WITH_BODY = 80
 EXAMPLES_WITHOUT_BODY = 10
 
-TENANT = "/api/v1/tenants/{tenant}"
-SOURCE = TENANT + "/sources/{name}"
-DESTINATION = TENANT + "/destinations/{name}"
-ROUTE = TENANT + "/routes/{name}"
-REPLAYS = TENANT + "/replays"
-PLUGIN = "/api/v1/plugins/{plugin}"
-TOKENS = "/api/v1/tokens"
-
-# The name of the provider, and of the source, destination and route that exist beforehand.
-NAME = "github"
-
-# A body that the gateway accepts, for each path that takes one.
-ACCEPTED_BODIES: dict[str, dict[str, Any]] = {
-    TENANT: {},
-    DESTINATION: {"url": sys.argv[2], "allow_private": True},
-    ROUTE: {"to": [NAME]},
-    SOURCE: {"plugin": NAME, "secrets": {"secret": ["the secret of the GitHub webhook"]}},
-    SOURCE + "/secrets/{secret}": {"value": "the next secret of the webhook", "overlap": "1h"},
-    TENANT + "/limits": {},
-    TENANT + "/routing": {},
-    TENANT + "/portal-links": {},
-    TENANT + "/parked": {"action": "retry", "filter": {}},
-    REPLAYS: {"filter": {}},
-    PLUGIN + "/rollback": {},
-    TOKENS: {"name": "auditor", "role": "viewer"},
+# The fields that say where the gateway connects to, for each path that saves them.
+ADDRESS_FIELDS = {
+    DESTINATION: ("url", "queue", "kafka", "oauth2", "proxy", "refetch"),
+    SOURCE: ("recover", "key_hosts"),
 }
-
-
-def preset(version: int) -> dict[str, Any]:
-    return {"v": 1, "name": "shop", "version": str(version), "of": "hmac", "options": {"header": "X-Signature"}}
 
 
 class ConformanceTest:
     """Generates and sends requests, and collects their statuses and the failed checks."""
 
-    def __init__(self, gateway: str, seed: int) -> None:
-        self.gateway = gateway
+    def __init__(self, fixtures: Fixtures, seed: int) -> None:
+        self.fixtures = fixtures
         self.seed = seed
         self.random = random.Random()
-        self.session = requests.Session()
-        # Ignore proxy variables, so that requests go only to the gateway.
-        self.session.trust_env = False
-        self.session.headers["Authorization"] = f"Bearer {os.environ['ADMIN_TOKEN']}"
-        self.tenants = 0
-        self.existing = {"name": NAME, "secret": "secret", "plugin": "shop", "destination": "archive"}
         self.statuses: dict[str, Counter[int]] = {}
         self.failures: dict[tuple[str, str], str] = {}
 
-    def request(self, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
-        """Sends a request that must succeed, and returns the body of the response."""
-        url = self.gateway + path.format(**self.existing)
-        response = self.session.request(method, url, json=body, timeout=TIMEOUT_SECONDS, allow_redirects=False)
-        assert response.ok, f"{method} {url}: {response.status_code} {response.text}"
-        return response.json() if response.content else None
-
     def create_objects(self, operation: APIOperation) -> None:
-        """Creates a tenant with its objects, and a token. The name is new, because that of a deleted tenant is reserved."""
-        self.tenants += 1
-        self.existing["tenant"] = f"tenant-{self.tenants}"
-        for path in (TENANT, DESTINATION, ROUTE, SOURCE):
-            self.request("PUT", path, ACCEPTED_BODIES[path])
-        self.existing["id"] = self.request("POST", TOKENS, ACCEPTED_BODIES[TOKENS])["token"]["id"]
-        if "{replay}" in operation.path:
-            self.existing["replay"] = self.request("POST", REPLAYS, ACCEPTED_BODIES[REPLAYS])["id"]
-        if "{plugin}" in operation.path:
-            for version in (1, 2):
-                self.request("PUT", PLUGIN, preset(version))
-        if "{delivery}" in operation.path:
-            self.existing["delivery"] = self.rejected_delivery()
+        self.fixtures.create(operation.method.upper(), operation.path)
         # A destination cannot be deleted while a route names it, so most tenants of that operation have no route.
         if operation.label == f"DELETE {DESTINATION}" and self.random.random() < 0.8:
-            self.request("DELETE", ROUTE)
-
-    def rejected_delivery(self) -> str:
-        """Posts a request without a signature, and returns its id when the history has it."""
-        self.session.post(self.request("GET", SOURCE)["url"], timeout=TIMEOUT_SECONDS, headers={"Authorization": None})
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while not (rejections := self.request("GET", TENANT + "/rejections")["items"]):
-            assert time.monotonic() < deadline, "the rejection was not recorded"
-            time.sleep(0.05)
-        return str(rejections[0]["delivery"])
+            self.fixtures.request("DELETE", ROUTE)
 
     def steer(self, case: Case) -> None:
         """Changes most requests so that they reach the handler. Generated names, cursors and ETags almost never match."""
@@ -131,32 +68,43 @@ class ConformanceTest:
         share = 0.6 if case.operation.label == f"PUT {TENANT}" else 0.9
         for name in sorted(case.path_parameters):
             if self.random.random() < share:
-                case.path_parameters[name] = self.existing[name]
+                case.path_parameters[name] = self.fixtures.existing[name]
+        if "delivery" in case.path_parameters and self.random.random() < 0.3:
+            case.path_parameters["delivery"] = self.fixtures.rejection_id
         for name in ("If-Match", "If-None-Match"):
             if self.random.random() < 0.8:
                 case.headers.pop(name, None)
         # An invalid query is rejected before the handler runs.
         if self.random.random() < (0.7 if case.operation.body else 0.4):
             case.query.clear()
+            case.query.update(self.fixtures.accepted_query(case.path))
         if self.random.random() < 0.8:
             case.query.pop("after", None)
         if "tenant" in case.query and self.random.random() < 0.8:
-            case.query["tenant"] = self.existing["tenant"]
+            case.query["tenant"] = self.fixtures.existing["tenant"]
         # A body with many generated fields is almost always rejected, so add only a few of them to an accepted body.
         if case.path == PLUGIN:
             if case.method == "PUT" and self.random.random() < 0.5:
                 case.body = json.dumps(preset(self.random.randint(1, 20))).encode()
         elif isinstance(case.body, dict) and self.random.random() < 0.7:
             names = self.random.sample(sorted(case.body), min(len(case.body), self.random.randint(0, 2)))
-            case.body = ACCEPTED_BODIES[case.path] | {name: case.body[name] for name in names}
+            case.body = self.fixtures.accepted_bodies()[case.path] | {name: case.body[name] for name in names}
+
+    def saves_generated_address(self, case: Case) -> bool:
+        if case.path not in ADDRESS_FIELDS or not isinstance(case.body, dict):
+            return False
+        return any(case.body.get(name) not in (None, self.fixtures.application) for name in ADDRESS_FIELDS[case.path])
 
     def check(self, case: Case) -> None:
         """Sends a request. Failures are collected rather than shrunk, because a request changes the gateway's state."""
         self.steer(case)
+        if self.saves_generated_address(case):
+            case.query["dry_run"] = "true"
         # The first request of an operation has the token, because some operations have only one distinct request.
         lacks_token = self.statuses[case.operation.label] and self.random.random() < 0.02
         headers = {"Authorization": None} if lacks_token else {}
-        response = case.call(self.gateway, self.session, headers, timeout=TIMEOUT_SECONDS, allow_redirects=False)
+        gateway, session = self.fixtures.gateway, self.fixtures.session
+        response = case.call(gateway, session, headers, timeout=TIMEOUT_SECONDS, allow_redirects=False)
         label, sent = case.operation.label, response.request
         self.statuses[label][response.status_code] += 1
         try:
@@ -202,13 +150,23 @@ class ConformanceTest:
             self.failures[operation.label, "No response had the status 422"] = str(statuses)
 
 
+def require_accepted_bodies(operations: list[APIOperation], fixtures: Fixtures) -> None:
+    bodies = fixtures.accepted_bodies()
+    if missing := [operation.label for operation in operations if operation.body and operation.path not in bodies]:
+        sys.exit("Add a body to `accepted_bodies` in fixtures.py for each of these operations:\n" + "\n".join(missing))
+
+
 def main() -> None:
-    test = ConformanceTest(sys.argv[1], int(sys.argv[3]) if len(sys.argv) > 3 else DEFAULT_SEED)
-    schema = schemathesis.openapi.from_dict(test.request("GET", "/api/v1/openapi.json"))
+    fixtures = Fixtures(sys.argv[1], sys.argv[2])
+    schema = schemathesis.openapi.from_dict(fixtures.request("GET", "/api/v1/openapi.json"))
     # Otherwise many of the invalid requests would only lack the token.
     schema.config.generation.update(with_security_parameters=False)
-    for operation in schema.get_all_operations():
-        test.run(operation.ok())
+    operations = [operation.ok() for operation in schema.get_all_operations()]
+    require_accepted_bodies(operations, fixtures)
+
+    test = ConformanceTest(fixtures, int(sys.argv[3]) if len(sys.argv) > 3 else DEFAULT_SEED)
+    for operation in operations:
+        test.run(operation)
 
     for (label, title), details in test.failures.items():
         print(f"\n{label}: {title}\n{details}")
