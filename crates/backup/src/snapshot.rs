@@ -64,7 +64,7 @@ impl StoreSnapshots {
             parking,
         } = self;
         let sent = data
-            .map_or(Ok(()), |files| send_files(&files, &identity, to))
+            .map_or(Ok(()), |files| write_file_records(&files, &identity, to))
             .and_then(|()| {
                 parking.map_or(Ok(()), |rows| send_tables(BackupStore::Parking, &rows, to))
             });
@@ -80,7 +80,7 @@ impl StoreSnapshots {
     }
 }
 
-fn send_files(
+fn write_file_records(
     snapshot: &FileSnapshot,
     identity: &[u8],
     to: &mut dyn Write,

@@ -103,13 +103,13 @@ impl Embedded {
             handle: handle.clone(),
             per_second,
         };
-        tokio::spawn(running_move.run(self.last_dead_letter()));
+        tokio::spawn(running_move.run(self.sequence_after_last_dead_letter()));
         Some(handle)
     }
 
     /// Returns the sequence number that follows the last dead letter. The move task ignores dead letters that arrive
     /// later.
-    fn last_dead_letter(&self) -> u64 {
+    fn sequence_after_last_dead_letter(&self) -> u64 {
         let last = self.queues.index().last_sequence(QueueId::Dead);
         last.map_or(0, |last| last + 1)
     }

@@ -519,7 +519,7 @@ fn certificates_and_keys_that_are_unusable_are_distinguished() {
 }
 
 #[test]
-fn a_path_is_truncated_after_the_source_name() {
+fn a_path_is_split_after_the_source_name() {
     for (target, parts) in [
         ("/in/acme/shop", Some(("acme/shop", ""))),
         ("/in/acme/shop?next=/a/b", Some(("acme/shop", ""))),

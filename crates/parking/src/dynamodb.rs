@@ -49,8 +49,8 @@ use record::{
     primary_key, progress_item, progress_key, read, text_value, unpack_event,
 };
 
-/// The maximum number of attempts for an operation that conflicts with another transaction.
-const MAX_CONFLICT_ATTEMPTS: u32 = 8;
+/// The number of attempts of an operation between which the delay grows.
+const MAX_BACKOFF_ATTEMPTS: u32 = 8;
 
 /// The timeout for one DynamoDB operation.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -264,7 +264,7 @@ impl ParkedStore for DynamoParking {
     }
 
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
-        for _ in 0..MAX_CONFLICT_ATTEMPTS {
+        for _ in 0..MAX_BACKOFF_ATTEMPTS {
             let head = self.get(event_primary_key(group, sequence)).await?;
             let key = self.get(parked_key_primary_key(group)).await?;
             let (Some(head), Some(key)) = (head, &key) else {
@@ -350,7 +350,7 @@ impl ParkedStore for DynamoParking {
             [(":state", EventState::encode(parked)?)],
         )?;
         let progress = self.delete_request(progress_key(parked.event.idempotency_key()))?;
-        for _ in 0..MAX_CONFLICT_ATTEMPTS {
+        for _ in 0..MAX_BACKOFF_ATTEMPTS {
             let Some(key) = self.key_for_all(group).await? else {
                 return Ok(());
             };
@@ -429,7 +429,7 @@ impl ParkedStore for DynamoParking {
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
         // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
         let query = self.range_query(group, &format!("e#{}!", after.unwrap_or_default()), "e$");
-        for _ in 0..MAX_CONFLICT_ATTEMPTS {
+        for _ in 0..MAX_BACKOFF_ATTEMPTS {
             let heads = self.query_items(query.clone(), limit).await?;
             let mut events = Vec::new();
             for head in &heads {

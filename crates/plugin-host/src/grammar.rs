@@ -353,7 +353,7 @@ fn check_locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError>
     match known {
         LocatorKind::Header => check_header_name(name),
         LocatorKind::Json | LocatorKind::Claim => check_pointer(name),
-        LocatorKind::JsonEach => check_each_pointer(name),
+        LocatorKind::JsonEach => check_json_each_pointer(name),
         LocatorKind::Query | LocatorKind::Form | LocatorKind::Signature => Ok(()),
         LocatorKind::Element => match name.parse::<usize>() {
             Ok(1..) => Ok(()),
@@ -471,7 +471,7 @@ pub(super) fn split_locators(value: &str) -> impl Iterator<Item = &str> {
         .flat_map(split_joined_locators)
 }
 
-fn check_each_pointer(name: &str) -> Result<(), GrammarError> {
+fn check_json_each_pointer(name: &str) -> Result<(), GrammarError> {
     check_pointer(name)?;
     match name.split_once("/*/") {
         Some((_, field)) if !field.is_empty() && !field.contains("/*/") => Ok(()),

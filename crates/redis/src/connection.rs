@@ -114,7 +114,7 @@ impl SharedConnection {
         watch.has_reply = true;
         reply.map_err(|error| {
             let fault = CallError::from_call_error(self.0.target.name(), &error);
-            if fault.is_connection_error() {
+            if fault.may_succeed_on_new_connection() {
                 self.retire_connection(open.number);
             }
             fault

@@ -91,7 +91,7 @@ impl CallError {
     }
 
     /// Returns whether the call might succeed on a new connection or another server.
-    pub fn is_connection_error(&self) -> bool {
+    pub fn may_succeed_on_new_connection(&self) -> bool {
         matches!(self.kind, CallErrorKind::Ambiguous | CallErrorKind::Busy)
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn check_server(
     check.check_eviction_policy();
     check.check_evicted_keys();
     check.check_persistence();
-    check.check_aof_write_status();
+    check.check_last_disk_write();
     check.check_replication();
     check.check_replica_count();
     check.found
@@ -169,7 +169,7 @@ impl ServerCheck<'_> {
         );
     }
 
-    fn check_aof_write_status(&mut self) {
+    fn check_last_disk_write(&mut self) {
         let failed = self.info.text("aof_last_write_status") == "err"
             || self.info.text("rdb_last_bgsave_status") == "err";
         if !failed {

@@ -45,7 +45,7 @@ impl RedisStore {
         command.arg(position);
         command
             .arg("MATCH")
-            .arg(prefix_glob(&self.settings.key_prefix));
+            .arg(hashed_keys_glob(&self.settings.key_prefix));
         command.arg("COUNT").arg(PAGE_SIZE);
         let request = RedisRequest {
             command,
@@ -107,7 +107,7 @@ impl ScanClaims for RedisStore {
 }
 
 /// Returns the glob pattern for the keys under `prefix` that are digests.
-fn prefix_glob(prefix: &str) -> String {
+fn hashed_keys_glob(prefix: &str) -> String {
     let mut pattern = String::new();
     for character in prefix.chars() {
         if matches!(character, '*' | '?' | '[' | ']' | '\\') {

@@ -73,7 +73,7 @@ impl WatchedSource {
         }
     }
 
-    fn count_events(&mut self, now: u64) {
+    fn update_last_event_time(&mut self, now: u64) {
         let accepted = self.source.metrics.count(OutcomeLabel::Accepted);
         if std::mem::replace(&mut self.accepted, accepted) != accepted && accepted > 0 {
             self.last_event_at = now;
@@ -208,7 +208,7 @@ impl SilenceWatcher<'_> {
         let now = self.gateway.clock.wall_ms();
         let mut due_checks = Vec::new();
         for watched in self.watched.values_mut() {
-            watched.count_events(now);
+            watched.update_last_event_time(now);
             if watched.is_due(now, is_stopping) {
                 due_checks.push(watched.check(store, now));
             }

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_flood_is_rate_limited_and_the_next_line_reports_the_suppressed_count() {
+    fn a_log_flood_is_rate_limited_and_the_suppressed_lines_are_counted() {
         let lines = Arc::new(LogBudget::default());
         let limiter = LogLimiter::new(&lines);
         let logged_count = (0..10_000)

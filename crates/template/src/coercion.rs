@@ -76,7 +76,7 @@ fn convert_all(
     depth: usize,
 ) -> Result<Option<Vec<Value>>, Error> {
     let mut converted = None;
-    if decimal::is_in_use() && depth < MAX_DEPTH {
+    if decimal::has_been_read() && depth < MAX_DEPTH {
         for (index, value) in values.iter().enumerate() {
             if let Some(value) = convert(state, value, depth)? {
                 converted.get_or_insert_with(|| values.to_vec())[index] = value;

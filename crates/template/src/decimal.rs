@@ -56,7 +56,7 @@ pub(crate) fn reset(keeps_digits: bool) {
 }
 
 /// Returns whether the template has read a decimal.
-pub(crate) fn is_in_use() -> bool {
+pub(crate) fn has_been_read() -> bool {
     HAS_DECIMALS.get()
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn add_to(environment: &mut Environment<'_>) {
     environment.add_function("#keys", |object: &Value| {
         let pairs = object
             .as_object()
-            .filter(|_| decimal::is_in_use())
+            .filter(|_| decimal::has_been_read())
             .and_then(DynObject::try_iter_pairs);
         pairs.map_or_else(
             || object.clone(),

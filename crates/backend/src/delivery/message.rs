@@ -211,13 +211,13 @@ impl Envelope<'_> {
         let delivery = self.delivery;
         let sequence = event.sequence.as_deref().and_then(sanitize_attribute_text);
         let id = event.id.as_deref().and_then(sanitize_provider_id);
-        let is_named = |label: &EventPart| match label {
+        let is_present = |label: &EventPart| match label {
             EventPart::Id => event.id.is_some(),
             EventPart::Type => event.event_type.is_some(),
             EventPart::Ordering => event.ordering_key.is_some(),
             EventPart::Body => false,
         };
-        let unsigned = self.unsigned.iter().copied().filter(is_named);
+        let unsigned = self.unsigned.iter().copied().filter(is_present);
         let body = (!self.is_body_signed && !delivery.body.is_empty()).then_some(EventPart::Body);
         let query = delivery.query();
         let hidden = match self.kept_signatures {
@@ -294,7 +294,7 @@ impl Envelope<'_> {
 
     fn is_kept_signature(&self, header: &HeaderName) -> bool {
         self.kept_signatures.is_some_and(|kept| {
-            kept.is_signature_header(header, self.signature_headers, self.is_token_signature())
+            kept.should_keep_header(header, self.signature_headers, self.is_token_signature())
         })
     }
 

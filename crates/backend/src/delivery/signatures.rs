@@ -21,7 +21,7 @@ impl KeptSignatures {
     ///
     /// `declared` lists the source's signature headers. `is_token_signature` is true if the value that the `token`
     /// option names has turned out to be a signature, such as a JWT with a digest of the body.
-    pub(super) fn is_signature_header(
+    pub(super) fn should_keep_header(
         &self,
         name: &HeaderName,
         declared: &[HeaderName],

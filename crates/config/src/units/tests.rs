@@ -50,7 +50,7 @@ fn an_unclear_time_is_rejected() {
 }
 
 #[test]
-fn a_period_covers_a_whole_day_only_if_both_ends_are_that_date() {
+fn a_period_with_the_same_date_at_both_ends_covers_that_whole_day() {
     for (since, until, hours) in [
         ("2027-01-01", "today", 24),
         ("2027-01-01", "2027-01-02", 24),

@@ -253,7 +253,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             end = self.wait_for_reload(error) => Err(end),
             // Time in a backlog alone parks nothing: the destination must still be failing.
             () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => Err(self.expire(error)),
-            () = self.wait_for_retention_end(lease) => Err(self.expire_before_deletion(error)),
+            () = self.wait_until_retention_nearly_ends(lease) => Err(self.expire_before_deletion(error)),
         }
     }
 
@@ -339,7 +339,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     /// Completes when the event is still waiting for a failing HTTP destination in the last tenth of the queue's
     /// retention period. The queue would soon delete the event, whereas a parked event is kept.
-    async fn wait_for_retention_end(&self, lease: &impl WorkLease) {
+    async fn wait_until_retention_nearly_ends(&self, lease: &impl WorkLease) {
         let breaker = &self.destination.breaker;
         let mut interval = RETENTION_CHECK;
         while self.destination.call.max_age().is_some() {

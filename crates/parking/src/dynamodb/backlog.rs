@@ -23,7 +23,7 @@ use super::record::{
     Item, as_bytes, as_number, as_text, key_partition, marker_primary_key, number_value,
     parked_key_primary_key, primary_key, read, text_value,
 };
-use super::{DynamoParking, MAX_CONFLICT_ATTEMPTS};
+use super::{DynamoParking, MAX_BACKOFF_ATTEMPTS};
 
 /// The maximum number of totals of zero that one overview deletes.
 const MAX_DELETED_TOTALS: usize = 25;
@@ -243,7 +243,7 @@ impl BacklogStore for DynamoParking {
             &format!("{prefix}{from}"),
             &format!("{prefix}{}", char::MAX),
         );
-        for _ in 0..MAX_CONFLICT_ATTEMPTS {
+        for _ in 0..MAX_BACKOFF_ATTEMPTS {
             let heads = self.query_items(query.clone(), limit).await?;
             let mut entries = Vec::new();
             for head in &heads {

@@ -20,7 +20,7 @@ use super::pacing::MIN_PAUSE;
 use super::record::{
     self, Item, attribute_names, key_partition, parked_key, parked_key_primary_key, text_value,
 };
-use super::{DynamoParking, MAX_CONFLICT_ATTEMPTS};
+use super::{DynamoParking, MAX_BACKOFF_ATTEMPTS};
 
 /// Returns whether the code of an error, or of the reason for a cancelled transaction, means throttling.
 fn is_throttling(code: &str) -> bool {
@@ -268,7 +268,7 @@ impl DynamoParking {
     ) -> Result<(), ParkingError> {
         attempts.cancelled += 1;
         let count = attempts.cancelled;
-        if count < MAX_CONFLICT_ATTEMPTS {
+        if count < MAX_BACKOFF_ATTEMPTS {
             back_off(count - 1).await;
         } else if reasons.contains(&CancellationReason::Throttled) {
             return Err(self.table_error(format!(
@@ -305,7 +305,7 @@ impl DynamoParking {
             .return_values(ReturnValue::AllNew)
             .set_expression_attribute_names(Some(attribute_names(&[update, condition])))
             .set_expression_attribute_values(Some(values.collect()));
-        for round in 0..MAX_CONFLICT_ATTEMPTS {
+        for round in 0..MAX_BACKOFF_ATTEMPTS {
             let error = match request.clone().send().await {
                 Ok(response) => {
                     return parked_key(&response.attributes.unwrap_or_default()).map(Some);

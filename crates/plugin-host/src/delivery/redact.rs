@@ -111,7 +111,7 @@ pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
     // Mask escaped values first. Masking a verbatim match inside such a value could leave half of an escape sequence.
     let body = mask_ranges(body.clone(), |body| {
         let has_token = |at: &Range<usize>| text_contains_token(&body[at.clone()], tokens);
-        json_string_ranges(body)
+        escaped_json_string_ranges(body)
             .filter(is_long_enough)
             .filter(has_token)
             .collect()
@@ -164,7 +164,7 @@ fn mask_ranges(body: Bytes, ranges: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Byte
 }
 
 /// Returns the byte ranges, excluding the quotes, of the JSON strings that contain escape sequences.
-fn json_string_ranges(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
+fn escaped_json_string_ranges(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let mut position = 0;
     std::iter::from_fn(move || {
         loop {

@@ -91,7 +91,7 @@ fn may_lose_digits(
             item.as_object().is_some() && item.downcast_object_ref::<Container>().is_none();
         let key = attribute(item, group_path);
         let is_decimal = key.downcast_object_ref::<Decimal>().is_some();
-        Ok((is_decimal || (is_computed && decimal::is_in_use())).then_some(key))
+        Ok((is_decimal || (is_computed && decimal::has_been_read())).then_some(key))
     })?;
     Ok(affected_items.is_true())
 }

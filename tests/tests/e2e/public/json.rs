@@ -103,7 +103,7 @@ async fn bytes_that_queues_and_strict_readers_reject_are_kept_and_their_ids_are_
 
 /// From neuvector/neuvector#1750: the key `level` appears twice, with different values.
 #[tokio::test]
-async fn duplicate_json_keys_lose_no_event() {
+async fn a_duplicate_json_key_for_the_type_or_ordering_key_loses_no_event() {
     let rows = [
         ("none", ""),
         ("type", "options.type = \"json:/level\""),

@@ -509,7 +509,7 @@ async fn parked_key_pagination_reveals_nothing_about_other_tenants() {
 }
 
 #[tokio::test]
-async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
+async fn a_tenant_token_can_retry_but_not_remove_events_held_while_the_tenant_was_paused() {
     let site = site_with("");
     let application = Application::start().await;
     let gateway = site.serve().await;
