@@ -96,7 +96,9 @@ impl<S: BuiltInStore> Parking for S {
 
     async fn change(&self, change: &Change) -> Result<(), ParkingError> {
         let scope = ParkedScope::Everything;
-        parked::change(self.to_shared(), scope, change).await
+        parked::change(self.to_shared(), scope, change)
+            .await
+            .map(drop)
     }
 
     fn backlog(&self) -> Option<BacklogHandle> {

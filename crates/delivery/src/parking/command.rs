@@ -294,8 +294,8 @@ impl Command {
             }
         }
         if !change.steps.is_empty() {
-            parking.change(&change).await?;
-            removals.record(parking.parking).await;
+            let removed = parking.change(&change).await?;
+            removals.record(parking.parking, removed).await;
         }
         if !plans.is_empty() {
             Box::pin(skip::apply(self, plans, parking, related, now)).await?;
@@ -334,8 +334,8 @@ impl Command {
             change.add(&row.key, events.collect(), state);
             removals.add(page);
             if change.audit.removed.len() >= EVENTS_PAGE {
-                parking.change(change).await?;
-                removals.record(parking.parking).await;
+                let removed = parking.change(change).await?;
+                removals.record(parking.parking, removed).await;
                 *change = Change::new(self, change.audit.at);
             }
         }

@@ -108,10 +108,10 @@ impl<'a, P: Parking> ParkedView<'a, P> {
     }
 
     /// Applies an operator's change within the scope.
-    pub async fn change(&self, change: &Change) -> Result<(), ParkingError> {
+    pub async fn change(&self, change: &Change) -> Result<parked::RemovedEntries, ParkingError> {
         match self.backlog.clone() {
             Some(BacklogHandle(store)) => parked::change(store, self.scope, change).await,
-            None => self.parking.change(change).await,
+            None => self.parking.change(change).await.map(|()| Vec::new()),
         }
     }
 

@@ -134,11 +134,10 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
         }
         let parked = ParkedView::for_all(&*self.work.parking);
         match parked.first(guarded.group()).await? {
-            Some(first) if first.failed.is_none() && is_new(&first.event) => {
-                parked
-                    .change(&Change::retry_for(&first.event, wall_ms()))
-                    .await
-            }
+            Some(first) if first.failed.is_none() && is_new(&first.event) => parked
+                .change(&Change::retry_for(&first.event, wall_ms()))
+                .await
+                .map(drop),
             _ => Ok(()),
         }
     }

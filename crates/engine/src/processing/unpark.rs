@@ -10,6 +10,7 @@ use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::record::{KeyRecord, RetryRate};
+use hookgate_delivery::parking::backlog::store::KeyLookup;
 use hookgate_delivery::parking::damaged::DAMAGED;
 use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 use hookgate_interfaces::payloads::PayloadError;
@@ -43,13 +44,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         if parked.event.is_damaged() {
             return Box::pin(self.retry_damaged(parked)).await;
         }
-        // An earlier retry that crashed may have reached more destinations than the parked record lists.
         let event = &parked.event;
-        let mut lookup = work.store().look_up(event).await?;
+        let mut lookup = self.look_up(&parked).await?;
+        let done_before = lookup.done.len();
         work.telemetry.history.event(event);
-        lookup.done.extend(parked.done.iter().cloned());
-        lookup.done.sort_unstable();
-        lookup.done.dedup();
         if work.large.cannot_copy(event) {
             let failed = unattempted_failure(PayloadError::NotConfigured.to_string());
             return self.record_failure(parked, failed, lookup.done).await;
@@ -64,18 +62,18 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             match work.routing.event_mode(event, None).await {
                 Some(TenantMode::Deliver) if !lookup.records.iter().any(KeyRecord::is_held) => {}
                 Some(TenantMode::Discard) => {
-                    return self.unpark(&parked, &[], false).await;
+                    return self.unpark(&parked, &[], done_before, false).await;
                 }
                 Some(TenantMode::Deliver | TenantMode::Hold) | None => return Ok(false),
             }
         } else if let Some(at) =
             Box::pin(Delivery { work, event, lease }.hold_or_discard(&lookup)).await?
         {
-            return self.unpark(&parked, &at, false).await;
+            return self.unpark(&parked, &at, done_before, false).await;
         }
         if !was_routed && work.routing.should_skip(event, &lookup.done) {
             skip_unmatched(&work.telemetry, event);
-            return self.unpark(&parked, &[], true).await;
+            return self.unpark(&parked, &[], done_before, true).await;
         }
         let owed_destinations = required_destinations(work, &parked, &lookup.done, rate);
         let is_enabled = work.is_backlog_enabled() && owed_destinations.is_empty();
@@ -92,7 +90,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             match worker.dispatch(event, &lookup, &mode, lease).await? {
                 Ok(progress) if is_enabled => {
                     return self
-                        .unpark(&parked, &progress.done, progress.is_filtered)
+                        .unpark(&parked, &progress.done, done_before, progress.is_filtered)
                         .await;
                 }
                 Ok(progress) => lookup.done = progress.done,
@@ -113,12 +111,21 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             DeliveryResult::Done {
                 at, is_filtered, ..
             } => {
-                let has_more_events = self.unpark(&parked, &at, is_filtered).await?;
+                let has_more = self.unpark(&parked, &at, done_before, is_filtered).await?;
                 work.telemetry.event("retried");
-                Ok(has_more_events)
+                Ok(has_more)
             }
             DeliveryResult::Dead(failed, done) => self.record_failure(parked, failed, done).await,
         }
+    }
+
+    /// Reads an event's progress. An earlier retry that crashed may have reached more destinations than `parked` lists.
+    async fn look_up(&self, parked: &ParkedEvent) -> Result<KeyLookup, WorkError> {
+        let mut lookup = self.work.store().look_up(&parked.event).await?;
+        lookup.done.extend(parked.done.iter().cloned());
+        lookup.done.sort_unstable();
+        lookup.done.dedup();
+        Ok(lookup)
     }
 
     /// Reserves the space for an event's entries, if it `is_copied` to the destinations that are not `done`. Returns `None` if
@@ -144,18 +151,20 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             .routing
             .discards_damaged(source_of(&parked.event).0)
         {
-            return self.unpark(&parked, &[], false).await;
+            return self.unpark(&parked, &[], 0, false).await;
         }
         let done = parked.done.clone();
         self.record_failure(parked, unattempted_failure(DAMAGED.into()), done)
             .await
     }
 
-    /// Removes an event that has reached the destinations `at`, or their backlogs. Returns whether its key has more events.
+    /// Removes an event that has reached the destinations `at`, or their backlogs. `done_before` of them had it before this
+    /// retry. Returns whether its key has more events.
     async fn unpark(
         &self,
         parked: &ParkedEvent,
         at: &[String],
+        done_before: usize,
         is_filtered: bool,
     ) -> Result<bool, WorkError> {
         let Self { work, lease } = *self;
@@ -180,7 +189,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         }
         if at.is_empty() && !is_filtered {
             history.dropped_by_routes(event);
-        } else if !at.is_empty() && at.len() == parked.done.len() {
+        } else if !at.is_empty() && at.len() == done_before {
             history.unparked(event);
         }
         history.flush_event(event).await;

@@ -17,6 +17,7 @@ everywhere! {
     entries_keep_their_order_and_the_record_ends_with_the_last
     a_stale_record_neither_loses_nor_repeats_an_entry
     an_entry_that_is_handed_back_is_not_removed
+    an_entry_that_was_replaced_after_it_was_read_is_removed_with_its_stored_size
     one_task_at_a_time_has_the_lease
     keys_are_found_by_due_time_and_counted_by_tenant
     a_parked_key_is_one_entry_for_all_of_its_destinations
@@ -191,6 +192,28 @@ async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
         .unwrap();
     assert!(!removing_key.keep_lease().await.unwrap());
     assert_eq!(totals(&backlog).await, ["app a 1"]);
+}
+
+async fn an_entry_that_was_replaced_after_it_was_read_is_removed_with_its_stored_size(
+    parking: &impl Parking,
+) {
+    let backlog = worker_backlog(parking);
+    for n in [1, 2] {
+        add(&backlog, "app", entry("a", n, DUE_NOW)).await;
+    }
+    let mut key = open(&backlog, "a", "app").await;
+    let stale = key.first().await.unwrap().unwrap();
+    let mut other_worker = open(&backlog, "a", "app").await;
+    remove(&mut other_worker, &stale).await;
+    let usage_of_second = other_worker.record().unwrap().usage;
+    let mut replacement = entry("a", 1, DUE_NOW);
+    replacement.entry.added_at -= 1000;
+    replacement.entry.route.others = vec!["archive".into()];
+    add(&backlog, "app", replacement).await;
+
+    remove(&mut key, &stale).await;
+    let stored = open(&backlog, "a", "app").await;
+    assert_eq!(stored.record().unwrap().usage, usage_of_second);
 }
 
 async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {

@@ -8,6 +8,7 @@ use super::Backlog;
 use super::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use super::store::{BacklogStore, after_position};
 use crate::clock::wall_ms;
+use crate::event::Event;
 use crate::parking::change::{Change, CommandKind};
 use crate::parking::{KEYS_PAGE, Key, KeyState, ParkedEvent, ParkingError};
 
@@ -310,12 +311,15 @@ fn parked_event(
     }
 }
 
+/// The events that a change has removed from backlogs, without their bodies. Each comes with its destination.
+pub type RemovedEntries = Vec<(String, Event)>;
+
 /// Implements `Parking::change` within a scope.
 pub async fn change(
     store: Arc<dyn BacklogStore>,
     scope: ParkedScope<'_>,
     change: &Change,
-) -> Result<(), ParkingError> {
+) -> Result<RemovedEntries, ParkingError> {
     let scoped = ParkedKeys {
         store: &*store,
         scope,
@@ -360,7 +364,9 @@ pub async fn change(
         matches!(change.audit.what, CommandKind::Retry | CommandKind::Replay).then(wall_ms);
     let keys = steps_by_key.into_iter().map(|(group, steps)| async move {
         let records = backlog.store.records(group).await?;
+        let mut removed = RemovedEntries::new();
         for record in records.into_iter().filter(|record| scope.includes(record)) {
+            let destination = record.id.destination.clone();
             let mut key = backlog.key(record.id.clone(), Some(record));
             for step in &steps {
                 let state = match step.state {
@@ -369,11 +375,14 @@ pub async fn change(
                 };
                 let mut positions = step.remove.clone();
                 positions.dedup();
-                key.change_parked(&positions, state, rate, retried_at)
+                let events = key
+                    .change_parked(&positions, state, rate, retried_at)
                     .await?;
+                removed.extend(events.into_iter().map(|event| (destination.clone(), event)));
             }
         }
-        Ok(())
+        Ok::<_, ParkingError>(removed)
     });
-    futures_util::future::try_join_all(keys).await.map(drop)
+    let removed = futures_util::future::try_join_all(keys).await?;
+    Ok(removed.into_iter().flatten().collect())
 }

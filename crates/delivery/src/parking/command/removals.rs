@@ -1,6 +1,7 @@
 //! Records in the history that an operator has removed parked events, and deletes their large bodies and the progress of their
 //! items.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use hookgate_interfaces::history::StepKind;
@@ -8,6 +9,7 @@ use hookgate_interfaces::history::StepKind;
 use super::Command;
 use crate::event::Event;
 use crate::history::WorkerHistory;
+use crate::parking::backlog::parked::RemovedEntries;
 use crate::parking::items::forget_items;
 use crate::parking::kept::KeptBodies;
 use crate::parking::{ParkedEvent, Parking};
@@ -25,6 +27,11 @@ pub struct RelatedStores {
 pub(super) fn removal_reason(command: &Command) -> String {
     let separator = if command.reason.is_empty() { "" } else { ": " };
     format!("removed by {}{separator}{}", command.who, command.reason)
+}
+
+/// Returns the destination, ordering key and position of a stored event.
+fn copy_id((destination, event): &(String, Event)) -> (&str, &str, &str) {
+    (destination, event.group(), &event.sequence)
 }
 
 /// The events of a change that has yet to be applied, each with its destination.
@@ -65,8 +72,12 @@ impl<'a> Removals<'a> {
         }
     }
 
-    /// Records the events, after their change has been applied.
-    pub async fn record(&mut self, parking: &impl Parking) {
+    /// Records the events, after their change has been applied. The change may also have `removed` copies that were parked
+    /// or handed over after the events were read.
+    pub async fn record(&mut self, parking: &impl Parking, mut removed: RemovedEntries) {
+        let known: HashSet<_> = self.events.iter().map(copy_id).collect();
+        removed.retain(|copy| !known.contains(&copy_id(copy)));
+        self.events.append(&mut removed);
         for (destination, event) in self.events.drain(..) {
             self.related
                 .history

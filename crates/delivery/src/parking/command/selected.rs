@@ -82,11 +82,11 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
             // Until the last removal, a retry could deliver the events that are about to be removed.
             let mut removal = change.clone();
             removal.add(group, events.collect(), KeyState::Parked);
-            view.change(&removal).await?;
+            let removed = view.change(&removal).await?;
             has_changed = true;
             let mut removals = Removals::new(self.command, self.related);
             removals.add(page);
-            removals.record(self.parking).await;
+            removals.record(self.parking, removed).await;
         }
         if has_changed && is_retrying && view.key(group).await?.is_some() {
             change.audit.what = CommandKind::Retry;

@@ -207,11 +207,11 @@ pub(super) async fn apply(
             let removed = (parked.event.sequence.clone(), parked.event.id().to_owned());
             let mut change = Change::new(command, now);
             change.add(&plan.key, vec![removed], KeyState::Parked);
-            ParkedView::new(view.parking, scope).change(&change).await?;
+            let removed = ParkedView::new(view.parking, scope).change(&change).await?;
             removals.add([(location.clone(), parked.clone())]);
-            removals.record(view.parking).await;
+            removals.record(view.parking, removed).await;
         }
     }
     related.history.flush().await;
-    view.change(&retry).await
+    view.change(&retry).await.map(drop)
 }

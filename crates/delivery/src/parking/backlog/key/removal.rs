@@ -2,6 +2,7 @@
 
 use super::{KeyBacklog, RemovalReason, set_state};
 use crate::clock::wall_ms;
+use crate::event::Event;
 use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use crate::parking::backlog::store::{KeyChange, after_position};
@@ -27,7 +28,6 @@ impl KeyBacklog {
         continues_in: Option<BacklogState>,
     ) -> Result<Option<PlacedEntry>, ParkingError> {
         let position = &*entry.position;
-        let size = entry.size;
         let is_final = matches!(
             reason,
             RemovalReason::Delivered | RemovalReason::TenantDeleted
@@ -37,14 +37,17 @@ impl KeyBacklog {
             .filter(|_| is_final || self.is_leased())
         {
             let now = wall_ms();
-            let is_first = record.first == position;
-            let is_stored = is_first
-                || self
-                    .entry_at_or_after(position)
-                    .await?
-                    .is_some_and(|found| found.position == position);
-            let removed = Vec::from_iter(is_stored.then(|| (position.to_owned(), size)));
-            if is_stored {
+            // Since `entry` was read, the event may have been handed over and back, which changes its time and its size.
+            let stored_size = if record.first == position && record.oldest == entry.entry.added_at {
+                Some(entry.size)
+            } else {
+                let found = self.entry_at_or_after(position).await?;
+                let found = found.filter(|found| found.position == position);
+                found.map(|found| found.size)
+            };
+            let is_stored = stored_size.is_some();
+            let removed = Vec::from_iter(stored_size.map(|size| (position.to_owned(), size)));
+            if let Some(size) = stored_size {
                 let remaining = record.events.saturating_sub(1);
                 record
                     .usage
@@ -104,19 +107,21 @@ impl KeyBacklog {
     }
 
     /// Applies an operator's change to a key that is parked or being retried: removes the entries at `positions`, and
-    /// then sets the state. A worker that has the lease keeps it.
+    /// then sets the state. A worker that has the lease keeps it. Returns the removed events, without their bodies.
     pub async fn change_parked(
         &mut self,
         mut positions: &[String],
         state: BacklogState,
         rate: RetryRate,
         retried_at: Option<u64>,
-    ) -> Result<(), ParkingError> {
+    ) -> Result<Vec<Event>, ParkingError> {
+        let mut removed_events = Vec::new();
         while let Some(mut record) = self
             .corrected_record()
             .filter(|record| !record.is_waiting())
         {
             let mut remove = Vec::new();
+            let mut events = Vec::new();
             let mut bytes = 0;
             let mut examined_count = 0;
             while examined_count < positions.len()
@@ -136,6 +141,11 @@ impl KeyBacklog {
                     record
                         .usage
                         .remove(stored_bytes(&found.entry.event, found.size), remaining);
+                    events.push(Event {
+                        body: String::new(),
+                        sequence: position.clone(),
+                        ..found.entry.event
+                    });
                 }
             }
             // Until the last removal, a retry could deliver the entries that are about to be removed.
@@ -152,12 +162,13 @@ impl KeyBacklog {
                 .await?
                 .is_some()
             {
+                removed_events.append(&mut events);
                 positions = &positions[examined_count..];
                 if is_last {
                     break;
                 }
             }
         }
-        Ok(())
+        Ok(removed_events)
     }
 }
