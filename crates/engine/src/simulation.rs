@@ -35,6 +35,22 @@ use trace::{Observation, Violation};
 
 const EVERYDAY_SEEDS: Range<u64> = 0..500;
 
+/// Seeds with rare races. A change of the scenario generator, or of the engine's timing, gives a seed another scenario.
+const RARE_SEEDS: [u64; 8] = [
+    // An entry is handed over and back after a worker has read it.
+    179_913_484_701_337,
+    179_913_484_701_452,
+    179_913_484_711_521,
+    // A copy of an event is parked or handed over while an operator drops the event.
+    179_913_484_702_757,
+    179_913_484_716_973,
+    // A parked event is redelivered after an interrupted retry has delivered it.
+    179_913_484_709_894,
+    // The clock is set back before a move to another queue.
+    179_913_484_711_122,
+    179_913_484_717_881,
+];
+
 /// The number of failures after which a thread tries no further seed.
 const MAX_FAILURES: usize = 10;
 
@@ -113,6 +129,13 @@ fn every_accepted_event_is_accounted_for() {
         let results = threads.into_iter().map(|thread| thread.join().unwrap());
         results.flatten().collect()
     });
+    assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
+}
+
+#[test]
+fn every_event_is_accounted_for_after_rare_races() {
+    let reports = RARE_SEEDS.map(|seed| failure_report(seed, false));
+    let failures: Vec<_> = reports.into_iter().flatten().collect();
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
 }
 

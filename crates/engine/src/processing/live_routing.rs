@@ -252,6 +252,11 @@ impl<D: Deliver> LiveRouting<D> {
             .then(|| guard::sequence_position(sequence))
     }
 
+    /// Corrects the position of an event that lacks the epoch of a move. See [`QueueSwitches::reposition`].
+    pub(crate) fn reposition(&self, event: &mut Event) {
+        self.switches.reposition(event, &self.moves);
+    }
+
     /// Returns the event with its position among the events that are parked for all destinations.
     pub(super) fn with_position<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
         match self.guarded_position(event) {

@@ -12,6 +12,8 @@ use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_message::queue_epoch;
 
+use crate::routing::moves::QueueMoves;
+
 /// The prefix of the setting with a tenant's times, which are separated by commas.
 const SETTING_PREFIX: &str = "switches:";
 
@@ -59,17 +61,23 @@ impl QueueSwitches {
     }
 
     /// Places an event after those of a switch if it was accepted after that switch, but does not have its epoch.
-    pub fn reposition(&self, event: &mut Event) {
+    ///
+    /// The switch of an unfinished move is exempt. The gateways know its epoch, so an event without it is an earlier one,
+    /// even if the clock has since been set back.
+    pub fn reposition(&self, event: &mut Event, moves: &QueueMoves) {
         let switch_times = self.0.load();
         if switch_times.is_empty() {
             return;
         }
         let tenant = event.source().trim_start_matches('/').split('/').next();
-        let Some(times) = tenant.and_then(|tenant| switch_times.get(tenant)) else {
+        let Some((tenant, times)) = tenant.and_then(|tenant| switch_times.get_key_value(tenant))
+        else {
             return;
         };
+        let unfinished = moves.unfinished_epoch(tenant);
         let epoch = queue_epoch(&event.message).unwrap_or(0);
-        let mut missed_switches = times.iter().rev().take_while(|at| **at > epoch);
+        let later_switches = times.iter().rev().take_while(|at| **at > epoch);
+        let mut missed_switches = later_switches.filter(|at| Some(**at) != unfinished);
         if let Some(at) = missed_switches.find(|at| event.received_at() > Some(**at)) {
             event.set_epoch(at + 1);
         }

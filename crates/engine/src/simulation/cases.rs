@@ -101,6 +101,19 @@ fn events_in_the_new_queue_wait_for_a_deep_old_queue_and_for_a_killed_worker() {
 }
 
 #[test]
+fn a_move_keeps_the_order_if_the_clock_was_set_back_before_it() {
+    let mut scenario = scenario(1, 1);
+    scenario.setup.latency = 200;
+    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 1);
+    scenario.send(30, 1, Duration::ZERO);
+    scenario.add_action(Action::StepClock(-3600), 0);
+    scenario.add_action(Action::MoveQueue, 0);
+    scenario.send(3, 1, Duration::from_secs(1));
+    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 120);
+    assert_eq!(scenario.arrival_times().len(), 33);
+}
+
+#[test]
 fn a_backlog_keeps_its_order_when_its_tenant_moves_to_another_queue_and_back() {
     let mut scenario = scenario(2, 20);
     scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Down), 0);
