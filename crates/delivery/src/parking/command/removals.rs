@@ -39,7 +39,7 @@ pub(super) struct Removals<'a> {
     related: &'a RelatedStores,
     reason: String,
     events: Vec<(String, Event)>,
-    /// The destination and the idempotency key of each event that has failed, possibly within a batch.
+    /// The destination and the idempotency key of each event that may have failed, possibly within a batch.
     failed: Vec<(String, String)>,
 }
 
@@ -77,6 +77,10 @@ impl<'a> Removals<'a> {
     pub async fn record(&mut self, parking: &impl Parking, mut removed: RemovedEntries) {
         let known: HashSet<_> = self.events.iter().map(copy_id).collect();
         removed.retain(|copy| !known.contains(&copy_id(copy)));
+        for (destination, event) in &removed {
+            let idempotency_key = event.idempotency_key().to_owned();
+            self.failed.push((destination.clone(), idempotency_key));
+        }
         self.events.append(&mut removed);
         for (destination, event) in self.events.drain(..) {
             self.related
