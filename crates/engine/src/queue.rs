@@ -375,7 +375,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .await;
         for mut in_flight in events {
             let work = &self.work;
-            work.routing.reposition(&mut in_flight.event);
+            work.routing.reposition(&mut in_flight.event).await;
             let event = &in_flight.event;
             let started = Instant::now();
             let result = if lease.lasts().await {

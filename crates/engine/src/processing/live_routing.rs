@@ -9,7 +9,8 @@ use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, Guard};
-use futures_util::future::BoxFuture;
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, OptionFuture};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::guard;
@@ -253,8 +254,12 @@ impl<D: Deliver> LiveRouting<D> {
     }
 
     /// Corrects the position of an event that lacks the epoch of a move. See [`QueueSwitches::reposition`].
-    pub(crate) fn reposition(&self, event: &mut Event) {
-        self.switches.reposition(event, &self.moves);
+    pub(crate) async fn reposition(&self, event: &mut Event) {
+        let refresh = |tenant| {
+            OptionFuture::from(self.refresh.get().map(|refresh| refresh(tenant)))
+                .map(|is_current| is_current == Some(true))
+        };
+        self.switches.reposition(event, &self.moves, refresh).await;
     }
 
     /// Returns the event with its position among the events that are parked for all destinations.

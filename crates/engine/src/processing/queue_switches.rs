@@ -62,24 +62,83 @@ impl QueueSwitches {
 
     /// Places an event after those of a switch if it was accepted after that switch, but does not have its epoch.
     ///
-    /// The switch of an unfinished move is exempt. The gateways know its epoch, so an event without it is an earlier one,
-    /// even if the clock has since been set back.
-    pub fn reposition(&self, event: &mut Event, moves: &QueueMoves) {
-        let switch_times = self.0.load();
-        if switch_times.is_empty() {
-            return;
-        }
-        let tenant = event.source().trim_start_matches('/').split('/').next();
-        let Some((tenant, times)) = tenant.and_then(|tenant| switch_times.get_key_value(tenant))
-        else {
+    /// An earlier event looks the same if the clock was set back before the switch. A switch is therefore exempt while its
+    /// move waits for the previous queue, provided that `refresh` confirms that the control store still has the move.
+    pub async fn reposition(
+        &self,
+        event: &mut Event,
+        moves: &QueueMoves,
+        refresh: impl AsyncFnOnce(String) -> bool,
+    ) {
+        let Some(mut missed) = self.missed_switch(event, None) else {
             return;
         };
-        let unfinished = moves.unfinished_epoch(tenant);
+        let tenant = tenant_of(event);
+        let is_waiting = || moves.waiting_epoch(tenant) == Some(missed);
+        if is_waiting() && refresh(tenant.to_owned()).await && is_waiting() {
+            let Some(earlier) = self.missed_switch(event, Some(missed)) else {
+                return;
+            };
+            missed = earlier;
+        }
+        event.set_epoch(missed + 1);
+    }
+
+    /// Returns the latest switch, other than `exempt`, after which an event was accepted without its epoch.
+    fn missed_switch(&self, event: &Event, exempt: Option<u64>) -> Option<u64> {
+        let switch_times = self.0.load();
+        if switch_times.is_empty() {
+            return None;
+        }
+        let times = switch_times.get(tenant_of(event))?.iter().rev().copied();
         let epoch = queue_epoch(&event.message).unwrap_or(0);
-        let later_switches = times.iter().rev().take_while(|at| **at > epoch);
-        let mut missed_switches = later_switches.filter(|at| Some(**at) != unfinished);
-        if let Some(at) = missed_switches.find(|at| event.received_at() > Some(**at)) {
-            event.set_epoch(at + 1);
+        times
+            .take_while(|at| *at > epoch)
+            .find(|at| Some(*at) != exempt && event.received_at() > Some(*at))
+    }
+}
+
+fn tenant_of(event: &Event) -> &str {
+    let mut segments = event.source().trim_start_matches('/').split('/');
+    segments.next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_delivery::testing::sample;
+    use hookgate_schema::{QueueAssignment, QueuePeriod};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_event_without_the_epoch_precedes_a_move_only_if_the_control_store_confirms_it() {
+        let switches = QueueSwitches::default();
+        switches.load(Some(&[("switches:acme".into(), "1000".into())].into()));
+        let assignment = QueueAssignment {
+            current: QueuePeriod {
+                queue: Some("separate".into()),
+                since: 1000,
+            },
+            previous: Some(QueuePeriod {
+                queue: None,
+                since: 0,
+            }),
+        };
+        let original = sample("acme.orders.1", "1", 1).received(2000);
+        for (is_reachable, stored, is_repositioned) in [
+            (true, Some(&assignment), false),
+            (true, None, true),
+            (false, Some(&assignment), true),
+        ] {
+            let moves = QueueMoves::default();
+            moves.assign("acme", Some(&assignment));
+            let refresh = async |tenant: String| {
+                moves.assign(&tenant, stored);
+                is_reachable
+            };
+            let mut event = original.clone();
+            switches.reposition(&mut event, &moves, refresh).await;
+            assert_eq!(event.sequence > original.sequence, is_repositioned);
         }
     }
 }

@@ -86,7 +86,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 positions.clear();
             }
             for Pulled { mut event, receipt } in pulled {
-                self.work.routing.reposition(&mut event);
+                self.work.routing.reposition(&mut event).await;
                 let previous_position = positions.remove(event.group());
                 telemetry.history.event(&event);
                 let outcome = match Box::pin(self.park_letter(&mut event, previous_position)).await

@@ -104,11 +104,6 @@ impl QueueMoves {
         self.0.load().epochs.get(tenant) < Some(&epoch)
     }
 
-    /// Returns the epoch of a tenant's move, unless the control store records it as finished.
-    pub(crate) fn unfinished_epoch(&self, tenant: &str) -> Option<u64> {
-        Some(self.0.load().unfinished.get(tenant)?.since)
-    }
-
     /// Returns the epoch from which a tenant's events must wait, if any must.
     pub(crate) fn waiting_epoch(&self, tenant: &str) -> Option<u64> {
         let assignments = self.0.load();
