@@ -9,6 +9,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::record::EntryRoute;
 use hookgate_message::Received;
+use hookgate_process::failpoint::timer;
 use tokio::time::Instant;
 
 use super::Routing;
@@ -38,9 +39,10 @@ pub(crate) fn decide(
     cache: Option<&InputCache>,
     started_at: Instant,
 ) -> Option<bool> {
+    let time_limit = timer("filter-time-limit", TIME_LIMIT);
     let mut result = Some(filters.is_empty());
     for filter in filters {
-        let can_run = (cache.is_some() || !filter.reads_body) && started_at.elapsed() < TIME_LIMIT;
+        let can_run = (cache.is_some() || !filter.reads_body) && started_at.elapsed() < time_limit;
         match can_run
             .then(|| filter.try_evaluate_inline(event, cache.unwrap_or(&InputCache::default())))
             .flatten()

@@ -1,6 +1,7 @@
 //! Tests `when` on routes.
 
 use super::*;
+use crate::payloads::site::ENVIRONMENT;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
 
@@ -53,7 +54,9 @@ async fn an_excluded_event_is_recorded_and_one_without_a_route_is_parked() {
     let loose_route = destination_with_route("some", "", "source = 'events'\nwhen = 'body.n > 0'");
     let strict_route = destination_with_route("few", "", "source = 'events'\nwhen = 'body.n > 1'");
     let site = AppSite::new(&[HISTORY, &loose_route, &strict_route]).await;
-    let gateway = site.serve().await;
+    // On a busy machine, the second filter could otherwise be postponed, and the event would count as backlogged.
+    let timers = [("FAILPOINT_TIMERS", "filter-time-limit=60000")];
+    let gateway = Gateway::serve(site.path(), &[&ENVIRONMENT[..], &timers].concat()).await;
     for n in 0..3 {
         send(&gateway, &format!("a{n}"), json!({ "n": n })).await;
     }

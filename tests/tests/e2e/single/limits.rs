@@ -104,9 +104,11 @@ async fn a_deep_queue_rejects_the_tenant_that_filled_it_and_accepts_the_others()
     let site = SingleSite::new(&format!("{queue}{}", two_tenants()));
     let gateway = site.serve().await;
     let next = std::cell::Cell::new(0);
-    until("the queue is too deep", async || {
+    // Before the queue is full, a 429 may only mean that the tenant has used its share of one interval.
+    until("the queue is full", async || {
         let ids = (0..10).map(|_| format!("a{}", next.replace(next.get() + 1)));
-        send_distinct(&gateway, "acme", ids).await.contains(&429)
+        send_distinct(&gateway, "acme", ids).await;
+        site.log().contains("level=\"full\"")
     })
     .await;
     assert_eq!(statuses(&gateway, "beta", &["a", "b"]).await, [202; 2]);
