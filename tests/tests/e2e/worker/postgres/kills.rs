@@ -117,8 +117,8 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         let target_depth = remaining_messages()
             .await
             .saturating_sub(random.usize(1..messages / 10));
-        until("the queue shrinks", || async {
-            remaining_messages().await <= target_depth
+        until_zero("messages before the next kill", || async {
+            remaining_messages().await.saturating_sub(target_depth)
         })
         .await;
         let victim = random.usize(..2);
