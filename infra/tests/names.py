@@ -131,7 +131,7 @@ same(
 )
 
 # The Grafana dashboard and the Prometheus alerts.
-results = set(re.findall(r'"([a-z-]+)"', re.search(r"const RESULTS.*?= \[(.*?)\]", text("crates/engine/src/telemetry/labels.rs"), re.S)[1]))
+results = set(re.findall(r'"([a-z-]+)"', re.search(r"const RESULT_LABELS.*?= \[(.*?)\]", text("crates/engine/src/telemetry/labels.rs"), re.S)[1]))
 problems += query_names.problems(metrics | worker_metrics, histograms, {"outcome": names | worker_outcomes, "step": names, "result": results})
 
 # Keys of the configuration.
