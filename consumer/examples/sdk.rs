@@ -29,15 +29,13 @@ async fn consume(sqs: &aws_sdk_sqs::Client, url: &str) -> anyhow::Result<()> {
             _ => text.to_vec(),
         };
         let receipt = message.receipt_handle().unwrap_or_default();
-        let change_visibility = sqs.change_message_visibility().queue_url(url);
-        let change_visibility = change_visibility
-            .receipt_handle(receipt)
-            .visibility_timeout(60);
+        let hide = sqs.change_message_visibility().queue_url(url);
+        let hide = hide.receipt_handle(receipt).visibility_timeout(60);
         let mut work = tokio::task::spawn_blocking(move || handle(&effect, &kind, &body));
         loop {
             match timeout(Duration::from_secs(20), &mut work).await {
                 Ok(done) => break done??,
-                Err(_) => drop(change_visibility.clone().send().await), // Errors surface at the delete.
+                Err(_) => drop(hide.clone().send().await), // Errors surface at the delete.
             }
         }
         let delete = sqs.delete_message().queue_url(url);
