@@ -1,4 +1,4 @@
-//! Sample events, commands and a parking store for the tests of the worker's crates.
+//! Sample events, commands, a parking store and a history for the tests of the worker's crates.
 
 #![allow(
     clippy::unwrap_used,
@@ -6,6 +6,7 @@
     reason = "only tests use this module"
 )]
 
+pub mod history;
 pub mod memory;
 
 use std::time::Duration;

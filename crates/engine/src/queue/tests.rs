@@ -19,6 +19,7 @@ use hookgate_delivery::parking::ParkedTotals;
 use hookgate_delivery::parking::command::CommandKind;
 use hookgate_delivery::testing::{amount, run_command, sample};
 use hookgate_delivery::{breaker, parking};
+use hookgate_interfaces::history::{HistorySink, NoHistory, RecorderMetrics};
 use hookgate_message::Received;
 use hookgate_parking::file::FileParking;
 use tokio::sync::Notify;
@@ -233,6 +234,7 @@ struct TestEngine {
     dead: FakeBroker,
     effects: Effects,
     parking: Arc<FileParking>,
+    history: Arc<dyn HistorySink>,
     stop: CancellationToken,
     limits: Limits,
     names: Vec<&'static str>,
@@ -252,6 +254,7 @@ impl TestEngine {
                 ..Effects::default()
             },
             parking: Arc::new(FileParking::open(directory.path()).unwrap()),
+            history: Arc::new(NoHistory),
             stop: CancellationToken::new(),
             limits: Limits {
                 max_in_flight: 50,
@@ -266,6 +269,8 @@ impl TestEngine {
     }
 
     fn engine(&self) -> Arc<Engine<FakeBroker, Effects, FileParking>> {
+        let telemetry =
+            Telemetry::standalone(Arc::clone(&self.history), RecorderMetrics::default());
         let work = Work {
             destinations: self
                 .names
@@ -282,7 +287,7 @@ impl TestEngine {
                 first: Duration::from_millis(10),
                 most: Duration::from_millis(50),
             },
-            telemetry: Arc::<Telemetry>::default(),
+            telemetry: Arc::new(telemetry),
             stop: self.stop.clone(),
         };
         let mut work = Processor::new(work, &self.limits);

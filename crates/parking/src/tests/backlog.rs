@@ -64,7 +64,7 @@ pub(super) async fn add(backlog: &Backlog, destination: &str, mut new: NewEntry)
     key.add(&mut new, None).await.unwrap();
 }
 
-async fn park(backlog: &Backlog, destination: &str, key: &str, n: u64) {
+pub(super) async fn park(backlog: &Backlog, destination: &str, key: &str, n: u64) {
     let reason = AddReason::Failed(rejection_failure(destination));
     add(backlog, destination, entry(key, n, reason)).await;
 }

@@ -1,5 +1,17 @@
-//! Tests operator commands against the file, DynamoDB and PostgreSQL stores.
+//! Tests operator commands against the file, DynamoDB, PostgreSQL and in-memory stores.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use async_trait::async_trait;
+use hookgate_delivery::history::WorkerHistory;
+use hookgate_delivery::parking::command::RelatedStores;
+use hookgate_delivery::testing::history::MemoryHistory;
+use hookgate_delivery::testing::memory::{MemoryParking, StoreChange, StoreLink};
+use hookgate_interfaces::history::StepKind;
+
+use super::backlog::{park, worker_backlog};
 use super::*;
 
 everywhere! {
@@ -161,4 +173,71 @@ async fn replay_filters_on_every_event_and_retry_on_the_first(parking: &impl Par
             );
         }
     }
+}
+
+/// Parks a copy of `a1` for the destination `two` after a command has read the events to remove and written its audit
+/// record, but before the command changes the backlogs.
+struct LateCopyLink {
+    store: MemoryParking,
+    is_copy_due: AtomicBool,
+}
+
+#[async_trait]
+impl StoreLink for LateCopyLink {
+    async fn delay(&self) {
+        if self.is_copy_due.swap(false, Relaxed) {
+            let backlog = worker_backlog(&self.store);
+            park(&backlog, "two", "a", 1).await;
+        }
+    }
+
+    fn changed(&self, change: StoreChange<'_>) {
+        if matches!(change, StoreChange::Audited(_)) {
+            self.is_copy_due.store(true, Relaxed);
+        }
+    }
+}
+
+/// Parks `a1` for the destination `one`, and drops the event while a worker parks it for `two` as well.
+async fn drop_with_late_copy(store: &MemoryParking, related: &RelatedStores) {
+    park(&worker_backlog(store), "one", "a", 1).await;
+    let link = LateCopyLink {
+        store: store.clone(),
+        is_copy_due: AtomicBool::new(false),
+    };
+    let operator_store = store.with_link(link, false);
+    let report = command(CommandKind::Drop, Some("a"))
+        .run_recorded(&operator_store, related, NOON)
+        .await
+        .unwrap();
+    assert_eq!(report.events(), 1, "the command read only the first copy");
+    assert_eq!(amount(store).await, ParkedTotals::default());
+}
+
+#[tokio::test]
+async fn a_copy_that_is_parked_during_a_drop_is_recorded_as_dropped() {
+    let history = MemoryHistory::default();
+    let related = RelatedStores {
+        history: WorkerHistory(Arc::new(history.clone())),
+        ..RelatedStores::default()
+    };
+    drop_with_late_copy(&MemoryParking::default(), &related).await;
+    assert_eq!(
+        history.steps("a1"),
+        [
+            (StepKind::Dropped, "one".to_owned()),
+            (StepKind::Dropped, "two".to_owned()),
+        ]
+    );
+}
+
+#[tokio::test]
+async fn the_item_progress_of_a_copy_that_is_parked_during_a_drop_is_deleted() {
+    let store = MemoryParking::default();
+    let progress_key = ReservedKey::SentItems(None, "two", "effect of a1").encode();
+    let progress = ["digest".to_owned()];
+    store.progress(&progress_key, &progress).await.unwrap();
+    drop_with_late_copy(&store, &RelatedStores::default()).await;
+    let remaining = store.done(&progress_key).await.unwrap();
+    assert!(remaining.is_empty(), "{remaining:?}");
 }

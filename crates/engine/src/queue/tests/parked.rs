@@ -1,7 +1,10 @@
 //! Tests retries of parked keys and the handling of dead letters, using a paused clock.
 
 use hookgate_delivery::parking::command::Command;
+use hookgate_delivery::parking::{FailureRecord, ParkedEvent};
+use hookgate_delivery::testing::history::MemoryHistory;
 use hookgate_delivery::testing::{command, failed, fill, ids};
+use hookgate_interfaces::history::StepKind;
 
 use super::troubles::seconds;
 use super::*;
@@ -150,4 +153,51 @@ async fn a_predecessor_that_arrives_during_an_attempt_of_its_successor_is_not_lo
         .await;
     assert_eq!(harness.effects.delivered_ids(), ["a1", "a2", "a3"]);
     assert_eq!(harness.parked_totals().await.events, 0);
+}
+
+/// A step at a single destination ends the state for all destinations, but the second retry has no destination left at
+/// which to record one.
+#[tokio::test(start_paused = true)]
+async fn an_event_that_is_redelivered_after_an_interrupted_retry_is_unparked_in_the_history() {
+    let history = MemoryHistory::default();
+    let mut harness = TestEngine::new();
+    harness.history = Arc::new(history.clone());
+    let event = sample("a", "a0", 0);
+    // A failure without a destination is recorded for all destinations.
+    let parked = ParkedEvent {
+        failed: Some(FailureRecord {
+            error: "never acknowledged".into(),
+            ..FailureRecord::default()
+        }),
+        ..failed(event.clone())
+    };
+    harness.parking.park(&parked, 1).await.unwrap();
+    // The interrupted retry reached the only destination, but did not remove the parked event.
+    let done = ["orders".to_owned()];
+    harness
+        .parking
+        .progress(event.idempotency_key(), &done)
+        .await
+        .unwrap();
+
+    harness.queue.send(Event {
+        receives: 2,
+        ..event
+    });
+    harness.run_until(async || harness.queue.is_empty()).await;
+    assert_eq!(history.steps("a0"), [(StepKind::Parked, String::new())]);
+
+    harness.stop = CancellationToken::new();
+    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    harness
+        .run_until(async || harness.parked_totals().await.events == 0)
+        .await;
+    assert!(harness.effects.delivered_ids().is_empty());
+    assert_eq!(
+        history.steps("a0"),
+        [
+            (StepKind::Parked, String::new()),
+            (StepKind::Rerouted, String::new()),
+        ]
+    );
 }
