@@ -94,6 +94,7 @@ impl<T> BatchRules<T> {
         queue: &mut mpsc::Receiver<PendingCall<T, R>>,
         in_flight: &mut JoinSet<()>,
     ) -> Option<PendingCall<T, R>> {
+        self.wait_for_ready_callers(queue).await;
         while in_flight.try_join_next().is_some() {}
         let mut linger = pin!(self.linger(in_flight));
         let mut bytes: usize = batch.iter().map(|call| (self.size)(&call.input)).sum();
@@ -115,6 +116,18 @@ impl<T> BatchRules<T> {
             batch.push(next);
         }
         None
+    }
+
+    /// Lets the runtime's other ready tasks run for as long as they add calls. Callers tend to wake together, and the
+    /// first of them would otherwise have a batch to itself.
+    async fn wait_for_ready_callers<R>(&self, queue: &mpsc::Receiver<PendingCall<T, R>>) {
+        let mut queued = queue.len();
+        while queued + 1 < self.max_calls {
+            tokio::task::yield_now().await;
+            if std::mem::replace(&mut queued, queue.len()) == queued {
+                break;
+            }
+        }
     }
 
     /// Completes when an incomplete batch must be sent.
@@ -208,6 +221,24 @@ mod tests {
         };
         let finished = run_batches(rules, &[0; 300], false).await;
         assert_eq!(finished, [(44, 1), (256, 1)]);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn callers_that_wake_together_share_a_batch() {
+        let batcher = Batcher::spawn(rules(2, true), |batch| async move {
+            let length = batch.len();
+            for call in batch {
+                call.reply.send(length).unwrap();
+            }
+        });
+        let callers = tokio::spawn(async move {
+            let mut callers = JoinSet::new();
+            for batcher in std::iter::repeat_n(batcher, 8) {
+                callers.spawn(async move { batcher.call(1).await });
+            }
+            callers.join_all().await
+        });
+        assert_eq!(callers.await.unwrap(), [Some(8); 8]);
     }
 
     #[tokio::test(start_paused = true)]
