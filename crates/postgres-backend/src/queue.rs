@@ -4,6 +4,7 @@ pub(crate) mod broker;
 pub(crate) mod content;
 mod maintenance;
 pub(crate) mod position;
+mod receive;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

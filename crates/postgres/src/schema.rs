@@ -15,17 +15,18 @@ use tokio_postgres::types::Type;
 use crate::{Connector, DatabaseSettings, schema_name};
 
 /// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
-pub(crate) const MIGRATIONS: [(&str, i32); 6] = [
+pub(crate) const MIGRATIONS: [(&str, i32); 7] = [
     (include_str!("migrations/1.sql"), 1),
     (include_str!("migrations/2.sql"), 1),
     (include_str!("migrations/3.sql"), 1),
     (include_str!("migrations/4.sql"), 1),
     (include_str!("migrations/5.sql"), 1),
     (include_str!("migrations/6.sql"), 1),
+    (include_str!("migrations/7.sql"), 1),
 ];
 
 /// The latest schema version that this worker knows.
-const VERSION: i32 = 6;
+const VERSION: i32 = 7;
 
 /// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
 /// migration.

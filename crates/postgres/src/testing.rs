@@ -36,13 +36,13 @@ pub async fn until(sql: &Sql, query: &str, expected: &str) {
     timeout(Duration::from_secs(30), wait).await.expect(query);
 }
 
-/// Creates the schema as its first release did.
-pub async fn create_first_schema(sql: &Sql) {
-    let first = [
-        "CREATE SCHEMA {schema}",
-        "CREATE TABLE {schema}.schema_versions AS SELECT 1 AS version, 1 AS works_from",
-        schema::MIGRATIONS[0].0,
-    ];
-    sql.query(&schema::with_schema_name(&first.join(";"), "hookgate"))
+/// Creates the schema as the release with this schema version did.
+pub async fn create_schema(sql: &Sql, version: usize) {
+    let versions = format!(
+        "CREATE TABLE {{schema}}.schema_versions AS SELECT {version} AS version, 1 AS works_from"
+    );
+    let mut statements = vec!["CREATE SCHEMA {schema}", &versions];
+    statements.extend(schema::MIGRATIONS[..version].iter().map(|(sql, _)| *sql));
+    sql.query(&schema::with_schema_name(&statements.join(";"), "hookgate"))
         .await;
 }

@@ -4,7 +4,7 @@ use hookgate_backends::postgres::Postgres;
 use hookgate_delivery::processed::{Horizon, ProcessedTable as _};
 use tokio_postgres::config::SslMode;
 
-use super::testing::{create_first_schema, migrated, migrated_at};
+use super::testing::{create_schema, migrated, migrated_at};
 use super::*;
 
 /// Returns the error message from a failed attempt to connect to `url`.
@@ -218,7 +218,8 @@ fn a_released_migration_never_changes() {
             "bf594829edf61a29",
             "0405451b0e86b7a7",
             "4fee8e0ce0aab90b",
-            "68f7d5c7b73101d9"
+            "68f7d5c7b73101d9",
+            "8c014a95fa91fb97"
         ],
         "add a migration instead"
     );
@@ -227,7 +228,7 @@ fn a_released_migration_never_changes() {
 #[tokio::test]
 async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
     let sql = Postgres::shared().database().await.unwrap();
-    create_first_schema(&sql).await;
+    create_schema(&sql, 1).await;
     sql.query("SELECT hookgate.is_first('e1', 'a')").await;
     let settings = DatabaseSettings::from_url(&sql.url).unwrap();
     Database::new(settings.clone())
@@ -240,7 +241,7 @@ async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
         message.contains("is at version 1, and this worker needs 2"),
         "{message}"
     );
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 6 }));
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 7 }));
     outbox_database.check(&["outbox"]).await.unwrap();
     let query =
         "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
@@ -260,7 +261,7 @@ async fn only_one_of_several_concurrent_migrations_is_applied() {
         .map(|done| (done.from, done.to))
         .collect();
     version_steps.sort_unstable();
-    assert_eq!(version_steps, [(0, 6), (6, 6), (6, 6), (6, 6)]);
+    assert_eq!(version_steps, [(0, 7), (7, 7), (7, 7), (7, 7)]);
     Database::new(settings)
         .check(&["webhook_events"])
         .await
@@ -293,15 +294,15 @@ async fn a_failed_migration_rolls_back() {
 #[tokio::test]
 async fn a_newer_schema_is_used_unless_it_is_incompatible_with_this_worker() {
     let (sql, settings) = migrated().await;
-    sql.query("INSERT INTO hookgate.schema_versions VALUES (7, 6)")
-        .await;
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 7, to: 7 }));
-    Database::new(settings.clone()).check(&[]).await.unwrap();
     sql.query("INSERT INTO hookgate.schema_versions VALUES (8, 7)")
+        .await;
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 8, to: 8 }));
+    Database::new(settings.clone()).check(&[]).await.unwrap();
+    sql.query("INSERT INTO hookgate.schema_versions VALUES (9, 8)")
         .await;
     let message = connection_error(&sql.url).await;
     assert!(
-        message.contains("is at version 8, which needs a worker that supports version 7"),
+        message.contains("is at version 9, which needs a worker that supports version 8"),
         "{message}"
     );
     assert_eq!(settings.migrate().await.unwrap_err().to_string(), message);

@@ -71,9 +71,13 @@ impl InFlightBudget {
     }
 
     /// Waits for free capacity and returns how many messages to request, up to `max`. `requested` is the number of messages that pending
-    /// pulls have already requested. An additional concurrent pull is started only for a full batch.
+    /// pulls have already requested. An additional concurrent pull is started only for a large batch.
     pub async fn wait_for_pull_capacity(&self, requested: usize, max: usize) -> usize {
-        let min = if requested == 0 { 1 } else { BATCH_SIZE };
+        let min = if requested == 0 {
+            1
+        } else {
+            BATCH_SIZE.max(max / 2)
+        };
         loop {
             let free_capacity = self
                 .usage()
@@ -84,6 +88,8 @@ impl InFlightBudget {
                 return capacity.min(max);
             }
             self.freed.notified().await;
+            // Messages are deleted in batches, so the rest of this one is about to finish.
+            tokio::task::yield_now().await;
         }
     }
 

@@ -544,7 +544,7 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
         .await
         .unwrap();
     let role = &sql.name;
-    hookgate_postgres::testing::create_first_schema(&sql).await;
+    hookgate_postgres::testing::create_schema(&sql, 1).await;
     sql.query(&format!(
         "CREATE ROLE {role} LOGIN; GRANT USAGE ON SCHEMA hookgate TO {role};
          GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA hookgate TO {role}"

@@ -3,21 +3,33 @@
 //! A worker that finds no message polls. `LISTEN` does not work through a transaction pooler, and `NOTIFY` would make
 //! the commits of all gateways wait for each other.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hookgate_backend::queue::consume::QueueId;
 use hookgate_backend::store::StoreError;
-use hookgate_delivery::broker::{Broker, BrokerError, Pulled};
+use hookgate_delivery::broker::{BATCH_SIZE, Broker, BrokerError, Pulled};
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 use tokio_util::sync::CancellationToken;
 
+use super::receive::{MissingContents, RECEIVE, is_drained};
 use super::{LINGER, LOG_TARGET, PostgresQueue, content};
 use crate::batch::{BatchedStatement, Call};
 use crate::client::{Parameter, milliseconds, parameter, reason};
+
+/// A statement costs the server as much as many of its messages, so a pull may return more than in SQS. Each message can
+/// take an advisory lock, and PostgreSQL reserves room for 64 locks per connection.
+const MAX_BATCH_SIZE: usize = 64;
+
+/// How long a deletion waits for others, with which it shares a statement.
+const MAX_DELETION_DELAY: Duration = Duration::from_millis(5);
+
+/// The time from the start of a receive that has taken all messages to the next one, in which further messages collect.
+const DRAINED_INTERVAL: Duration = Duration::from_millis(6);
 
 /// The pause after the first receive that finds nothing. Each further one doubles it.
 const MIN_PAUSE: Duration = Duration::from_millis(2);
@@ -30,10 +42,14 @@ const MAX_DEAD_LETTER_PAUSE: Duration = Duration::from_secs(1);
 /// The number of statements that delete messages or extend leases at the same time.
 const MAX_UPDATERS: usize = 2;
 
-const RECEIVE: &str = "SELECT * FROM {schema}.queue_receive($1, $2, $3, $4, $5, $6, $7)";
-
-const READ: &str = "
-    SELECT content FROM {schema}.queue_messages WHERE group_id = $1 AND is_dead = $2 AND sequence = $3";
+/// The result of one receive.
+struct Lease {
+    token: i64,
+    /// The number to add to a sequence number to form a position.
+    offset: u128,
+    /// The row of `queue_receive` for each leased message.
+    rows: Vec<Row>,
+}
 
 /// Identifies a message and the lease under which it was received.
 struct Receipt {
@@ -67,8 +83,7 @@ impl Receipt {
 struct UpdateCall(Receipt, Option<i64>);
 
 impl Call for UpdateCall {
-    /// Each call can take an advisory lock, and PostgreSQL reserves room for 64 locks per connection.
-    const MAX_CALLS: usize = 64;
+    const MAX_CALLS: usize = MAX_BATCH_SIZE;
     const LINGER: Duration = LINGER;
 
     fn parameters(calls: &[Self]) -> Vec<Parameter<'_>> {
@@ -92,6 +107,8 @@ struct PollState {
     next_tenant: String,
     /// The pause after the previous receive, which is zero if it found a message.
     pause: Duration,
+    /// The earliest time of the next receive, if the previous one has taken all messages.
+    resume_at: Option<Instant>,
 }
 
 /// The event queue or the dead-letter queue of a [`PostgresQueue`], as the worker's engine sees it.
@@ -101,6 +118,8 @@ pub struct PostgresBroker {
     visibility: Duration,
     updates: BatchedStatement<UpdateCall>,
     poll: Mutex<PollState>,
+    /// Whether the schema is known to limit the messages of one key. Otherwise a large pull could let one key fill the worker.
+    limits_keys: AtomicBool,
     /// Ends a pause, because this worker has released a key that has more messages.
     released: Notify,
     interrupt: CancellationToken,
@@ -120,6 +139,7 @@ impl PostgresBroker {
             id,
             visibility,
             poll: Mutex::default(),
+            limits_keys: AtomicBool::new(false),
             released: Notify::new(),
             interrupt: CancellationToken::new(),
         }
@@ -129,7 +149,7 @@ impl PostgresBroker {
         self.poll.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn receive(&self, max: usize, skipped: &[String]) -> Result<Vec<Pulled>, StoreError> {
+    async fn receive(&self, max: usize, skipped: &[String]) -> Result<Lease, StoreError> {
         let offset = self.queue.positions.offset(&self.queue.client).await?;
         let token = fastrand::i64(..);
         let parameters = vec![
@@ -145,6 +165,7 @@ impl PostgresBroker {
         if let Some(last) = rows.last() {
             // No name sorts between a name and this one.
             self.poll_state().next_tenant = [last.get("owner"), "\u{1}"].concat();
+            self.limits_keys.store(last.get("limits_keys"), Relaxed);
         }
         for moved in rows.extract_if(.., |row| row.get("is_moved")) {
             tracing::warn!(
@@ -155,6 +176,23 @@ impl PostgresBroker {
                  without being deleted"
             );
         }
+        Ok(Lease {
+            token,
+            offset,
+            rows,
+        })
+    }
+
+    /// Returns the messages of a lease, except those that have expired before their contents were read.
+    async fn read(
+        &self,
+        Lease {
+            token,
+            offset,
+            rows,
+        }: Lease,
+    ) -> Result<Vec<Pulled>, StoreError> {
+        let mut missing = MissingContents::new(&self.queue.client, self.id == QueueId::Dead, &rows);
         let mut pulled = Vec::with_capacity(rows.len());
         for (index, row) in rows.iter().enumerate() {
             let group: &str = row.get("key");
@@ -165,38 +203,24 @@ impl PostgresBroker {
                 token,
                 is_last: next_group != Some(group),
             };
-            pulled.extend(self.read(row, &receipt, offset).await?);
+            let separate;
+            let mut stored: Option<&[u8]> = row.get("stored");
+            if stored.is_none() {
+                separate = missing.next().await?;
+                stored = separate.as_ref().and_then(|row| row.get(0));
+            }
+            pulled.extend(stored.map(|stored| Pulled {
+                event: content::decode(
+                    stored,
+                    row.get("crc"),
+                    group,
+                    offset + u128::from(receipt.sequence.unsigned_abs()),
+                    row.get::<_, i32>("received").unsigned_abs(),
+                ),
+                receipt: receipt.text(),
+            }));
         }
         Ok(pulled)
-    }
-
-    /// Returns the message in a row of `queue_receive`, or `None` if it is large and has expired in the meantime.
-    async fn read(
-        &self,
-        row: &Row,
-        receipt: &Receipt,
-        offset: u128,
-    ) -> Result<Option<Pulled>, StoreError> {
-        let pulled = |stored: &[u8]| Pulled {
-            event: content::decode(
-                stored,
-                row.get("crc"),
-                &receipt.group,
-                offset + u128::from(receipt.sequence.unsigned_abs()),
-                row.get::<_, i32>("received").unsigned_abs(),
-            ),
-            receipt: receipt.text(),
-        };
-        if let Some(stored) = row.get("stored") {
-            return Ok(Some(pulled(stored)));
-        }
-        let parameters = vec![
-            parameter(receipt.group.clone(), Type::TEXT),
-            parameter(self.id == QueueId::Dead, Type::BOOL),
-            parameter(receipt.sequence, Type::INT8),
-        ];
-        let rows = self.queue.client.execute(READ, parameters).await?;
-        Ok(rows.first().map(|row| pulled(row.get(0))))
     }
 
     async fn update(&self, receipt: &str, hidden: Option<Duration>) -> Result<(), BrokerError> {
@@ -210,6 +234,12 @@ impl PostgresBroker {
             self.released.notify_one();
         }
         row.get::<_, bool>(0).then_some(()).ok_or_else(lost)
+    }
+
+    /// Waits until `deadline`, unless this worker releases a key or stops first.
+    async fn pause_until(&self, deadline: Instant) {
+        let pause = timeout_at(deadline, self.released.notified());
+        self.interrupt.run_until_cancelled(pause).await;
     }
 
     /// Returns the pause after a receive.
@@ -234,13 +264,35 @@ fn unavailable(error: StoreError) -> BrokerError {
 
 impl Broker for PostgresBroker {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
-        let pulled = self.receive(max, &[]).await.map_err(unavailable)?;
-        let pause = self.next_pause(pulled.is_empty());
-        if !pause.is_zero() {
-            let pause = timeout(pause, self.released.notified());
-            self.interrupt.run_until_cancelled(pause).await;
+        let resume_at = self.poll_state().resume_at.take();
+        if let Some(resume_at) = resume_at {
+            self.pause_until(resume_at).await;
+            if self.interrupt.is_cancelled() {
+                return Ok(Vec::new());
+            }
         }
-        Ok(pulled)
+        let started_at = Instant::now();
+        let lease = self.receive(max, &[]).await.map_err(unavailable)?;
+        let owners: Vec<_> = lease.rows.iter().map(|row| row.get("owner")).collect();
+        let pause = self.next_pause(owners.is_empty());
+        if !pause.is_zero() {
+            self.pause_until(Instant::now() + pause).await;
+        } else if is_drained(&owners, max) {
+            self.poll_state().resume_at = Some(started_at + DRAINED_INTERVAL);
+        }
+        self.read(lease).await.map_err(unavailable)
+    }
+
+    fn max_batch_size(&self) -> usize {
+        if self.limits_keys.load(Relaxed) {
+            MAX_BATCH_SIZE
+        } else {
+            BATCH_SIZE
+        }
+    }
+
+    fn max_deletion_delay(&self) -> Duration {
+        MAX_DELETION_DELAY
     }
 
     fn can_skip_tenants(&self) -> bool {
@@ -252,7 +304,8 @@ impl Broker for PostgresBroker {
         max: usize,
         tenants: &[String],
     ) -> Result<Vec<Pulled>, BrokerError> {
-        self.receive(max, tenants).await.map_err(unavailable)
+        let lease = self.receive(max, tenants).await.map_err(unavailable)?;
+        self.read(lease).await.map_err(unavailable)
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {

@@ -1,5 +1,6 @@
 //! The behavior of the queue in PostgreSQL that the contract tests do not cover: leases, fairness, limits and faults.
 
+mod batches;
 pub mod bench;
 mod faults;
 mod plans;

@@ -77,7 +77,7 @@ impl Shop {
         let reported = run_cli(self.path(), "migrate", 0).await;
         assert_eq!(
             reported,
-            "shop: the schema `hookgate` was migrated from version 0 to 6\n"
+            "shop: the schema `hookgate` was migrated from version 0 to 7\n"
         );
         self.sql
             .query(guide_sql_block("CREATE TABLE wallets"))
@@ -158,7 +158,7 @@ async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
     assert_eq!(sql.query(TOTALS).await, "2|100");
     let second_output = run_cli(directory, &format!("migrate --to {}", sql.url), 0).await;
     assert!(
-        second_output.ends_with("is already at version 6\n"),
+        second_output.ends_with("is already at version 7\n"),
         "{second_output}"
     );
     let rejected = run_cli(

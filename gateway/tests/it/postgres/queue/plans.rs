@@ -3,7 +3,7 @@
 use hookgate_backends::postgres::{Postgres, Sql};
 use hookgate_postgres::testing::migrated;
 
-/// Each operation as a statement. A worker uses `read` for a message above 8 KiB.
+/// Each operation as a statement. A worker uses `read` for the contents that a receive leaves out.
 const OPERATIONS: [(&str, &str); 6] = [
     (
         "send",
@@ -20,7 +20,9 @@ const OPERATIONS: [(&str, &str); 6] = [
     ("move to the dead letters", "SELECT hookgate.queue_receive(false, 1, '', '{}', 30000, 0, 1)"),
     (
         "read",
-        "SELECT content FROM hookgate.queue_messages WHERE group_id = 'blocked' AND is_dead = false AND sequence = 1",
+        "SELECT content FROM unnest('{blocked,other}'::text[], '{1,2}'::bigint[]) input (key, number) LEFT JOIN LATERAL (
+             SELECT content FROM hookgate.queue_messages WHERE group_id = key AND is_dead = false AND sequence = number OFFSET 0
+         ) message ON true",
     ),
     ("state", "SELECT hookgate.queue_state()"),
     ("maintain", "SELECT hookgate.queue_maintain(0, 0, 0)"),
