@@ -27,7 +27,7 @@ run CHAOS_REMOTE_SEEDS="${CHAOS_REMOTE_SEEDS:-60}" CHAOS_REMOTE_FROM="${CHAOS_RE
 # Similar events (one id with different contents, one content with different ids, identical pings) must never be
 # mistaken for duplicates, whatever fails. These tests run in memory, so thousands of schedules take only minutes.
 run CHAOS_SEEDS="${CHAOS_ALIKE_SEEDS:-2000}" CHAOS_FROM="${CHAOS_FROM:-1000}" \
-    cargo test ${CARGO_FLAGS:-} --workspace --test it chaos::alike -- --nocapture
+    cargo test ${CARGO_FLAGS:-} --workspace --test it chaos::similar_events -- --nocapture
 
 # Simulate workers with seeds that no earlier run has tried.
 first=$(date +%s)00000

@@ -18,7 +18,7 @@ use hookgate_parking::any::ParkingSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_postgres::{DatabaseSettings, schema_name};
 use hookgate_process::signals::StopSignals;
-use hookgate_worker::assembly::{PARKING, StartError, Worker, WorkerOptions};
+use hookgate_worker::assembly::{DEFAULT_PARKING_DIRECTORY, StartError, Worker, WorkerOptions};
 use hookgate_worker::config::bounds;
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings;
@@ -99,7 +99,7 @@ impl Consumer {
             limits: Limits::default(),
             backoff: Backoff::default(),
             breaker: breaker::Limits::default(),
-            parking: ParkingSettings::File(PARKING.into()),
+            parking: ParkingSettings::File(DEFAULT_PARKING_DIRECTORY.into()),
             admin: None,
             payloads: None,
         }
@@ -128,7 +128,7 @@ impl Consumer {
         H: Fn(Webhook) -> F + Send + Sync + 'static,
         F: Future<Output = Result<(), Failure>> + Send,
     {
-        let call = Handler {
+        let destination_handler = Handler {
             handle: handler,
             timeout: self.timeout,
         };
@@ -137,7 +137,7 @@ impl Consumer {
             let message = "this setting requires a database to store the sequence numbers\nhint: use `run_in`";
             return Err(StartError::Setting("first_sequence", message));
         }
-        self.run_worker(call, shutdown).await
+        self.run_worker(destination_handler, shutdown).await
     }
 
     /// Calls `handler` for each event inside a PostgreSQL transaction, until the process receives SIGTERM or SIGINT.
@@ -241,7 +241,7 @@ impl Consumer {
             .map(str::to_owned);
         let location = self.payloads.as_deref().map(|text| {
             if text.contains("://") {
-                PayloadLocation::in_s3(
+                PayloadLocation::from_s3_url(
                     text,
                     AwsSettings {
                         region,
@@ -259,10 +259,12 @@ impl Consumer {
 
     fn check(&self) -> Result<(), StartError> {
         let own_checks = [
-            ("url", bounds::queue_url(&self.url)),
+            ("url", bounds::check_queue_url(&self.url)),
             (
                 "dead_letters",
-                self.dead_letters.as_deref().and_then(bounds::queue_url),
+                self.dead_letters
+                    .as_deref()
+                    .and_then(bounds::check_queue_url),
             ),
             (
                 "name",
@@ -270,8 +272,8 @@ impl Consumer {
                     "the name must not be empty or `*`\nhint: use a word, such as \"billing\"",
                 ),
             ),
-            ("timeout", bounds::timeout(self.timeout)),
-            ("attempts", bounds::not_zero(&self.backoff.attempts)),
+            ("timeout", bounds::check_timeout(self.timeout)),
+            ("attempts", bounds::check_not_zero(&self.backoff.attempts)),
         ];
         let mut all_checks = own_checks.into_iter().chain(bounds::limits(&self.limits));
         all_checks
@@ -284,7 +286,7 @@ impl Consumer {
 fn check_database(database: &mut DatabaseSettings) -> Result<(), StartError> {
     let schema = schema_name(&database.schema);
     database.schema = schema.map_err(|message| StartError::Setting("schema", message))?;
-    bounds::connections(database.max_connections).map_or(Ok(()), |message| {
+    bounds::check_connections(database.max_connections).map_or(Ok(()), |message| {
         Err(StartError::Setting("max_connections", message))
     })
 }
@@ -297,8 +299,8 @@ mod tests {
     async fn a_handler_timeout_above_12_hours_is_rejected() {
         let mut consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
         consumer.timeout = Duration::from_hours(13);
-        let rejected = consumer.run_until(|_| async { Ok(()) }, async {}).await;
-        let message = rejected.unwrap_err().to_string();
+        let run_result = consumer.run_until(|_| async { Ok(()) }, async {}).await;
+        let message = run_result.unwrap_err().to_string();
         assert!(
             message.starts_with("timeout: the value must not exceed 12 hours"),
             "{message}"

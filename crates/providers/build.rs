@@ -8,10 +8,10 @@ use std::{env, fs, io};
 
 use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN_VARIABLE, build, build_packages};
 
-const PLUGINS: &str = "../../plugins";
+const PLUGINS_DIRECTORY: &str = "../../plugins";
 
 /// The environment variable with which `make demo` names the only plugins to build. Transforms are then left out too.
-const DEMO_PLUGINS: &str = "HOOKGATE_DEMO_PLUGINS";
+const DEMO_PLUGINS_VARIABLE: &str = "HOOKGATE_DEMO_PLUGINS";
 
 fn main() {
     if let Err(error) = build_shipped_providers() {
@@ -29,8 +29,8 @@ fn main() {
 
 fn build_shipped_providers() -> Result<(), Box<dyn Error>> {
     // Resolve `..` in the path, because cargo identifies workspace packages by their canonical paths.
-    let plugins = Path::new(PLUGINS).canonicalize();
-    let plugins = plugins.map_err(|error| format!("reading {PLUGINS}: {error}"))?;
+    let plugins = Path::new(PLUGINS_DIRECTORY).canonicalize();
+    let plugins = plugins.map_err(|error| format!("reading {PLUGINS_DIRECTORY}: {error}"))?;
     rerun_if_sources_change(&plugins)?;
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("cargo did not set OUT_DIR")?);
     let shipped = out.join("shipped");
@@ -39,19 +39,25 @@ fn build_shipped_providers() -> Result<(), Box<dyn Error>> {
     }
     // `cargo check`, `build` and `test` each get a different `OUT_DIR`. A target directory outside them is shared, so
     // the plugins are compiled only once.
-    let target = out.ancestors().nth(2).unwrap_or(&out).join("plugins");
-    let demo_plugins = env::var(DEMO_PLUGINS).unwrap_or_default();
+    let target_directory = out.ancestors().nth(2).unwrap_or(&out).join("plugins");
+    let demo_plugins = env::var(DEMO_PLUGINS_VARIABLE).unwrap_or_default();
     let packages: Vec<_> = demo_plugins
         .split_whitespace()
         .map(|name| format!("hookgate-{name}"))
         .collect();
-    let built_plugins = build_packages(&plugins, &packages, &shipped, Some(&target), |_| {})?;
+    let built_plugins = build_packages(
+        &plugins,
+        &packages,
+        &shipped,
+        Some(&target_directory),
+        |_| {},
+    )?;
     println!("cargo::rustc-check-cfg=cfg(without_transforms)");
     if packages.is_empty() {
         build(
             &plugins.join("transforms"),
             &out.join("transforms"),
-            Some(&target),
+            Some(&target_directory),
             |_| {},
         )?;
     } else {
@@ -76,13 +82,16 @@ fn build_shipped_providers() -> Result<(), Box<dyn Error>> {
 /// Makes cargo rerun this script when a plugin's source changes. Build output in the plugins directory is ignored.
 fn rerun_if_sources_change(plugins: &Path) -> io::Result<()> {
     println!("cargo::rerun-if-env-changed={TOOLCHAIN_VARIABLE}");
-    println!("cargo::rerun-if-env-changed={DEMO_PLUGINS}");
+    println!("cargo::rerun-if-env-changed={DEMO_PLUGINS_VARIABLE}");
     println!("cargo::rerun-if-changed=../../wit");
     println!("cargo::rerun-if-changed=../template");
     for entry in fs::read_dir(plugins)? {
         let name = entry?.file_name();
         if name != "target" && name != "languages" {
-            println!("cargo::rerun-if-changed={PLUGINS}/{}", name.display());
+            println!(
+                "cargo::rerun-if-changed={PLUGINS_DIRECTORY}/{}",
+                name.display()
+            );
         }
     }
     Ok(())

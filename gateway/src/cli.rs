@@ -60,7 +60,7 @@ pub const EXIT_CONFIG: u8 = 78;
 
 /// An edge webhook gateway that authenticates, deduplicates and queues every event before it responds.
 #[derive(Debug, Parser)]
-#[command(name = "hookgate", version, max_term_width = 100, help_template = overview::TEMPLATE, after_help = help::HOOKGATE)]
+#[command(name = "hookgate", version, max_term_width = 100, help_template = overview::HELP_TEMPLATE, after_help = help::HOOKGATE)]
 pub struct Cli {
     /// Log format; set the level with RUST_LOG or HOOKGATE_LOG (default: info)
     #[arg(long, value_enum, default_value_t = LogFormat::Text, global = true)]

@@ -95,8 +95,9 @@ impl MockServer {
     /// Starts a server that responds with `status`, and returns a handle that changes the status.
     pub async fn with_switchable_status(status: u16) -> (Self, Arc<AtomicU16>) {
         let status = Arc::new(AtomicU16::new(status));
-        let shared = Arc::clone(&status);
-        let server = Self::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));
+        let shared_status = Arc::clone(&status);
+        let server =
+            Self::start(move |_| Some((shared_status.load(Ordering::SeqCst), String::new())));
         (server.await.expect("a free port"), status)
     }
 

@@ -9,8 +9,8 @@ pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// The shortest and longest pause between two checks of a condition. A check is often a request or a process, so the pause
 /// grows with the wait, and a test that waits long leaves the cores to the others.
-const MIN_POLL: Duration = Duration::from_millis(5);
-const MAX_POLL: Duration = Duration::from_millis(100);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Polls until `condition` returns true. Panics after [`DEADLINE`].
 pub async fn until<F: Future<Output = bool>>(description: &str, condition: impl FnMut() -> F) {
@@ -23,13 +23,13 @@ pub async fn until_within<F: Future<Output = bool>>(
     description: &str,
     mut condition: impl FnMut() -> F,
 ) {
-    let wait = async {
+    let poll_loop = async {
         let started = Instant::now();
         while !condition().await {
             pause(started).await;
         }
     };
-    let result = tokio::time::timeout(limit, wait).await;
+    let result = tokio::time::timeout(limit, poll_loop).await;
     assert!(result.is_ok(), "timed out after {limit:?}: {description}");
 }
 
@@ -43,7 +43,7 @@ pub async fn until_zero<F: Future<Output = usize>>(
     let started = Instant::now();
     let mut minimum = usize::MAX;
     while minimum > 0 {
-        let decrease = async {
+        let until_decreased = async {
             loop {
                 pause(started).await;
                 let count = remaining().await;
@@ -52,7 +52,7 @@ pub async fn until_zero<F: Future<Output = usize>>(
                 }
             }
         };
-        minimum = tokio::time::timeout(DEADLINE, decrease)
+        minimum = tokio::time::timeout(DEADLINE, until_decreased)
             .await
             .unwrap_or_else(|_| panic!("no progress in {DEADLINE:?}: {minimum} {description}"));
     }
@@ -60,5 +60,5 @@ pub async fn until_zero<F: Future<Output = usize>>(
 
 /// Sleeps between two checks of a wait that started at `started`.
 async fn pause(started: Instant) {
-    tokio::time::sleep((started.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
+    tokio::time::sleep((started.elapsed() / 8).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
 }

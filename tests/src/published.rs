@@ -93,7 +93,7 @@ pub fn load(plugins: &Path, plugin: &str, secrets: &Path) -> io::Result<Vec<Publ
     let publish = |(n, vector): (usize, &Value)| -> io::Result<Published> {
         let source = format!("{plugin}-{n}");
         let secrets = write_secrets(&manifest, vector, &source, secrets)?;
-        let is_old = is_old(vector, &vectors);
+        let is_old = is_expired(vector, &vectors);
         Ok(build_published_case(
             plugin, &source, vector, is_old, &options, &secrets,
         ))
@@ -103,7 +103,7 @@ pub fn load(plugins: &Path, plugin: &str, secrets: &Path) -> io::Result<Vec<Publ
 
 /// Returns whether a vector is invalid because of its age. Either its notes say so, or the same signature is valid at
 /// another time.
-fn is_old(vector: &Value, all: &[Value]) -> bool {
+fn is_expired(vector: &Value, all: &[Value]) -> bool {
     if text(vector, "expect") == "valid" {
         return false;
     }
@@ -166,18 +166,18 @@ fn write_secrets(
 }
 
 /// A body size, in bytes, that does not fit in a queue message together with the attributes.
-const TOO_LARGE: usize = 1 << 20;
+const OVERSIZED_BODY_BYTES: usize = 1 << 20;
 
 /// Returns the name of the manifest's first public key if `is_public` is set, and otherwise the name of its first `mac`
 /// or `token` secret.
 fn secret_name(manifest: &Value, is_public: bool) -> String {
     let secret_specs = manifest["secrets"].as_array().into_iter().flatten();
-    let mut matching =
+    let mut matching_specs =
         secret_specs.filter(|secret| (text(secret, "kind") == "public-key") == is_public);
-    let first = matching
+    let first_name = matching_specs
         .next()
         .map(|secret| text(secret, "name").to_owned());
-    first.unwrap_or_else(|| if is_public { "public_key" } else { "secret" }.into())
+    first_name.unwrap_or_else(|| if is_public { "public_key" } else { "secret" }.into())
 }
 
 fn build_published_case(
@@ -255,7 +255,7 @@ fn build_published_case(
     let is_event = text(vector, "kind") != "handshake";
     Published {
         is_event,
-        too_large: body(vector).len() >= TOO_LARGE,
+        too_large: body(vector).len() >= OVERSIZED_BODY_BYTES,
         plugin: plugin.to_owned(),
         title: format!("{scheme}/{provider}"),
         valid,

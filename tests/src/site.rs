@@ -189,8 +189,8 @@ impl Drop for Site {
         if panicking() {
             let log = self.log();
             let lines: Vec<_> = log.lines().collect();
-            let last = &lines[lines.len().saturating_sub(20)..];
-            eprintln!("the end of the log:\n{}", last.join("\n"));
+            let last_lines = &lines[lines.len().saturating_sub(20)..];
+            eprintln!("the end of the log:\n{}", last_lines.join("\n"));
         }
     }
 }

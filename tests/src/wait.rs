@@ -12,7 +12,7 @@ pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 pub const STEP_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The interval between checks of a condition.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Polls until `condition` returns true. On timeout, returns an error that mentions `description`.
 pub async fn until(
@@ -21,7 +21,7 @@ pub async fn until(
 ) -> Result<(), Failure> {
     within(STEP_TIMEOUT, description, async {
         while !condition().await? {
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     })
@@ -45,11 +45,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_check_that_hangs_times_out() {
         let hanging_check = until("a response", async || std::future::pending().await);
-        let exit = timeout(2 * STEP_TIMEOUT, hanging_check)
+        let wait_result = timeout(2 * STEP_TIMEOUT, hanging_check)
             .await
             .expect("it ends");
         assert_eq!(
-            exit.expect_err("it fails").to_string(),
+            wait_result.expect_err("it fails").to_string(),
             "timed out after 120s waiting for a response"
         );
     }

@@ -189,13 +189,13 @@ impl Destination {
         };
         let reason = state.body_check.and_then(|body_check| body_check(&body));
         state.latest = Some((headers, body));
-        let rejected = state.rejections.get(&event).map(|status| (*status, ""));
-        if let Some(rejection) = rejected.or(reason.map(|reason| (422, reason))) {
+        let rejection_by_id = state.rejections.get(&event).map(|status| (*status, ""));
+        if let Some(rejection) = rejection_by_id.or(reason.map(|reason| (422, reason))) {
             return Some(rejection);
         }
         state.calls.push((key, event));
-        let responded = state.hang_after.unwrap_or(usize::MAX);
-        (state.calls.len() <= responded).then_some((200, ""))
+        let max_responses = state.hang_after.unwrap_or(usize::MAX);
+        (state.calls.len() <= max_responses).then_some((200, ""))
     }
 
     /// Rejects the event `id`, given as `SOURCE ID`, with `status` from now on.
@@ -259,9 +259,9 @@ impl Destination {
     pub fn effects(&self) -> Vec<String> {
         let mut seen_keys = BTreeSet::new();
         let calls = self.state().calls.clone();
-        let first = calls
+        let first_calls = calls
             .into_iter()
             .filter(|(key, _)| seen_keys.insert(key.clone()));
-        first.map(|(_, event)| event).collect()
+        first_calls.map(|(_, event)| event).collect()
     }
 }

@@ -144,7 +144,7 @@ impl DynamoStore {
     }
 
     async fn delete(&self, key: &str, token: ClaimToken) -> Result<(), StoreError> {
-        let deleted = self
+        let delete_result = self
             .client
             .delete_item()
             .table_name(&self.table)
@@ -156,7 +156,7 @@ impl DynamoStore {
             .expression_attribute_values(":processing", string_attribute(record::PROCESSING))
             .send()
             .await;
-        deleted
+        delete_result
             .map(drop)
             .or_else(|error| match error.as_service_error() {
                 Some(DeleteItemError::ConditionalCheckFailedException(_)) => Ok(()),
@@ -248,7 +248,7 @@ impl ClaimStore for DynamoStore {
             update += ", queue = :queue";
         }
         update += " REMOVE accepted_at, #response";
-        let mut forget = self
+        let mut update_request = self
             .client
             .update_item()
             .table_name(&self.table)
@@ -269,10 +269,11 @@ impl ClaimStore for DynamoStore {
             .expression_attribute_values(":generation", number_attribute(generation))
             .expression_attribute_values(":next", number_attribute(generation.saturating_add(1)));
         if let Some(queue) = &request.queue {
-            forget = forget.expression_attribute_values(":queue", string_attribute(queue));
+            update_request =
+                update_request.expression_attribute_values(":queue", string_attribute(queue));
         }
-        let forgotten = forget.send().await;
-        match forgotten.map_err(|error| write_failure(&error)) {
+        let update_result = update_request.send().await;
+        match update_result.map_err(|error| write_failure(&error)) {
             Ok(_) => Ok(true),
             Err(WriteFailure::Condition(_)) => Ok(false),
             Err(WriteFailure::Failed(error)) => Err(error),

@@ -115,7 +115,7 @@ impl SqsQueue {
         std::iter::once(self).chain(&self.separate)
     }
 
-    fn recorded(&self, url: &str) -> MessageBatcher {
+    fn batcher_for_url(&self, url: &str) -> MessageBatcher {
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         let batch_sender = recorded
             .entry(url.to_owned())
@@ -155,12 +155,15 @@ async fn send(
         entry: record::to_entry(message),
         lease: lease.clone(),
     };
-    let stopped = || {
+    let sender_stopped_error = || {
         Err(QueueError::Ambiguous(
             "the batch sender task has stopped".into(),
         ))
     };
-    batcher.call(entry).await.unwrap_or_else(stopped)
+    batcher
+        .call(entry)
+        .await
+        .unwrap_or_else(sender_stopped_error)
 }
 
 impl EventQueue for SqsQueue {
@@ -182,7 +185,7 @@ impl EventQueue for SqsQueue {
                 "the claim refers to a queue that is not an SQS queue".into(),
             ));
         }
-        match send(&self.recorded(queue), message, lease).await {
+        match send(&self.batcher_for_url(queue), message, lease).await {
             // Treat a queue that denies access as gone, so that the caller falls back to the current queue. Otherwise
             // every retry would be rejected and the event would be lost.
             Err(QueueError::Refused(reason))

@@ -66,8 +66,8 @@ impl Service {
     pub fn host(self, config: &SdkConfig, region: &str) -> Result<String, NoEndpoint> {
         let is_fips = config.use_fips() == Some(true);
         let is_dual_stack = config.use_dual_stack() == Some(true);
-        let standard = sts_suffix(region, false, false)?;
-        let is_china = standard.ends_with(".amazonaws.com.cn");
+        let standard_suffix = sts_suffix(region, false, false)?;
+        let is_china = standard_suffix.ends_with(".amazonaws.com.cn");
         let fips = if is_fips { "-fips" } else { "" };
         let suffix = match self {
             Self::S3 if is_fips && is_china => {
@@ -76,13 +76,13 @@ impl Service {
                     reason: "S3 does not support FIPS in this partition".into(),
                 });
             }
-            Self::S3 if is_dual_stack => format!("{fips}.dualstack{standard}"),
-            Self::S3 => format!("{fips}{standard}"),
+            Self::S3 if is_dual_stack => format!("{fips}.dualstack{standard_suffix}"),
+            Self::S3 => format!("{fips}{standard_suffix}"),
             // In these partitions, the standard hosts of Secrets Manager are also its dual-stack hosts.
             Self::SecretsManager
-                if standard.ends_with(".amazonaws.com") || (is_china && !is_fips) =>
+                if standard_suffix.ends_with(".amazonaws.com") || (is_china && !is_fips) =>
             {
-                format!("{fips}{standard}")
+                format!("{fips}{standard_suffix}")
             }
             Self::SecretsManager | Self::Ssm => sts_suffix(region, is_fips, is_dual_stack)?,
         };
@@ -149,7 +149,7 @@ mod tests {
 
     /// The results of each service's own rules in botocore 1.43. The columns are the region and the standard, FIPS,
     /// dual-stack and FIPS dual-stack hosts. `*` stands for the region, and `-` for an error.
-    const HOSTS: &str = "\
+    const EXPECTED_HOSTS: &str = "\
         us-east-1 s3.*.amazonaws.com s3-fips.*.amazonaws.com s3.dualstack.*.amazonaws.com s3-fips.dualstack.*.amazonaws.com
         us-gov-west-1 s3.*.amazonaws.com s3-fips.*.amazonaws.com s3.dualstack.*.amazonaws.com s3-fips.dualstack.*.amazonaws.com
         cn-north-1 s3.*.amazonaws.com.cn - s3.dualstack.*.amazonaws.com.cn -
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn hosts_match_the_rules_of_each_service_in_each_partition() {
-        for line in HOSTS.lines() {
+        for line in EXPECTED_HOSTS.lines() {
             let words: Vec<_> = line.split_whitespace().collect();
             let region = words[0];
             let hosts = &words[1..];
@@ -174,8 +174,10 @@ mod tests {
                 .into_iter()
                 .find(|service| hosts[0].starts_with(service.name()))
                 .unwrap();
-            let kinds = [(false, false), (true, false), (false, true), (true, true)];
-            for ((is_fips, is_dual_stack), expected) in kinds.into_iter().zip(hosts) {
+            let fips_dual_stack_flags =
+                [(false, false), (true, false), (false, true), (true, true)];
+            for ((is_fips, is_dual_stack), expected) in fips_dual_stack_flags.into_iter().zip(hosts)
+            {
                 let config = SdkConfig::builder()
                     .use_fips(is_fips)
                     .use_dual_stack(is_dual_stack)

@@ -8,7 +8,7 @@ use aws_smithy_types::error::metadata::ProvideErrorMetadata;
 use hookgate_config::problem::{KeyPath, Problem};
 
 /// A DynamoDB condition that is always false. A write with it tests the permission without changing anything.
-pub const NEVER: &str = "attribute_exists(pk) AND attribute_not_exists(pk)";
+pub const FALSE_CONDITION: &str = "attribute_exists(pk) AND attribute_not_exists(pk)";
 
 /// The actions that have been tried on one resource.
 #[derive(Debug)]

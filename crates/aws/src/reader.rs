@@ -119,20 +119,20 @@ impl AwsReader {
         let now = self.now();
         let is_valid_for =
             |known: &Credentials, time| known.expiry().is_none_or(|end| end > now + time);
-        let valid = self
+        let valid_credentials = self
             .credentials
             .clone()
             .filter(|known| is_valid_for(known, self.wait_limit));
-        let credentials = match valid {
+        let credentials = match valid_credentials {
             Some(known) if is_valid_for(&known, RENEWAL_MARGIN) || Some(now) < self.retry_at => {
                 known
             }
-            valid => {
+            valid_credentials => {
                 // This is set first, because the caller's timeout may cancel the renewal.
                 self.retry_at = Some(now + RENEWAL_RETRY);
-                let renewed = self.new_credentials().await;
-                self.retry_at.take_if(|_| renewed.is_ok());
-                renewed.or_else(|error| valid.ok_or(error))?
+                let renewal_result = self.new_credentials().await;
+                self.retry_at.take_if(|_| renewal_result.is_ok());
+                renewal_result.or_else(|error| valid_credentials.ok_or(error))?
             }
         };
         self.credentials = Some(credentials.clone());
@@ -206,8 +206,9 @@ impl ReadSession<'_> {
     ) -> Result<T, ReadError> {
         let request = self.sign_request(service, region, request);
         let request = request.map_err(|error| ReadError::rejected(error_chain(error.as_ref())))?;
-        let exchange = async |host: &str| self.send_once(host, &request).await.map(&parse_response);
-        self.retry(&request.uri().to_string(), exchange).await
+        let send_to_host =
+            async |host: &str| self.send_once(host, &request).await.map(&parse_response);
+        self.retry(&request.uri().to_string(), send_to_host).await
     }
 
     /// Calls `exchange` with the host name of `url`, again after temporary failures. Its outer error means that no
@@ -224,7 +225,7 @@ impl ReadSession<'_> {
         if let Some(error) = self.silent.borrow().get(&host) {
             return Err(error.clone());
         }
-        let tries = async {
+        let retry_loop = async {
             for pause in MAX_RETRY_DELAYS_MS {
                 match exchange(name).await.flatten() {
                     Err(error) if error.is_transient() => {}
@@ -237,7 +238,7 @@ impl ReadSession<'_> {
         let wait_limit = self.reader.wait_limit;
         let timeout_error =
             |_| ReadError::unavailable(format!("{host} did not respond within {wait_limit:?}"));
-        let result = timeout(wait_limit, tries)
+        let result = timeout(wait_limit, retry_loop)
             .await
             .map_err(timeout_error)
             .flatten();

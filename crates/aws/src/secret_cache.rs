@@ -52,12 +52,12 @@ impl SecretCache {
                 let value = secret.value_in(text);
                 value.map_err(|reason| ReadError::Unusable(reason.into()))
             });
-            let cached = self.secrets.entry(secret.clone()).or_default();
-            cached.failure = value.as_ref().err().cloned();
+            let cache_entry = self.secrets.entry(secret.clone()).or_default();
+            cache_entry.failure = value.as_ref().err().cloned();
             if let Ok(value) = value
-                && cached.value.as_ref().map(SecretValue::expose) != Some(value.expose())
+                && cache_entry.value.as_ref().map(SecretValue::expose) != Some(value.expose())
             {
-                cached.value = Some(value);
+                cache_entry.value = Some(value);
                 self.changed.insert(secret.clone());
             }
         }

@@ -60,10 +60,10 @@ struct GetSecretValueOutput {
 }
 
 async fn read_secret(round: &ReadSession<'_>, name: &str) -> SecretText {
-    let target = "secretsmanager.GetSecretValue";
+    let amz_target = "secretsmanager.GetSecretValue";
     let body = json!({ "SecretId": name });
     let secret: GetSecretValueOutput =
-        call(round, Service::SecretsManager, name, target, &body).await?;
+        call(round, Service::SecretsManager, name, amz_target, &body).await?;
     secret.secret_string.map(Zeroizing::new).ok_or_else(|| {
         let message = "the secret is binary\nhint: store it as text with `--secret-string`; in the gateway, \
                     `key_forms` can decode hex or base64";

@@ -35,7 +35,7 @@ const TIMESTAMP_LIFETIME: Duration = Duration::from_secs(1);
 /// The number of operations that can have a template at the same time. A worker alternates between several.
 const MAX_TEMPLATES: usize = 8;
 
-const LENGTH: &str = "content-length";
+const LENGTH_HEADER: &str = "content-length";
 const DATE_HEADER: &str = "x-amz-date";
 const TOKEN_HEADER: &str = "x-amz-security-token";
 const AUTHORIZATION: &str = "authorization";
@@ -74,17 +74,22 @@ impl Sign for CachingSigner {
         config: &ConfigBag,
     ) -> Result<(), BoxError> {
         let now = components.time_source().unwrap_or_default().now();
-        let cached = self.0.load();
-        let current = || cached.iter().filter(|it| it.is_current(now, identity));
+        let cached_templates = self.0.load();
+        let current = || {
+            cached_templates
+                .iter()
+                .filter(|it| it.is_current(now, identity))
+        };
         if let Some(template) = current().find(|it| it.matches(request))
             && let Some(authorization) = template.authorization(request)
         {
             return template.add_headers(request, &authorization);
         }
-        let unsigned = (current().count() < MAX_TEMPLATES).then(|| request.headers().clone());
+        let unsigned_headers =
+            (current().count() < MAX_TEMPLATES).then(|| request.headers().clone());
         SigV4Signer.sign_http_request(request, identity, endpoint, components, config)?;
-        if let Some(unsigned) = unsigned
-            && let Some(template) = SignedTemplate::new(request, unsigned, identity, now)
+        if let Some(unsigned_headers) = unsigned_headers
+            && let Some(template) = SignedTemplate::new(request, unsigned_headers, identity, now)
         {
             // This may drop a template that another thread has just added. Its next request adds it again.
             let templates = current().cloned().chain([Arc::new(template)]);
@@ -121,9 +126,9 @@ impl SignedTemplate {
         let credentials = identity.data::<Credentials>()?;
         let headers = signed.headers();
         let authorization = headers.get(AUTHORIZATION)?;
-        let field = |name| authorization.split_once(name)?.1.split(',').next();
-        let scope = field("Credential=")?.split_once('/')?.1;
-        let names = field("SignedHeaders=")?;
+        let authorization_field = |name| authorization.split_once(name)?.1.split(',').next();
+        let scope = authorization_field("Credential=")?.split_once('/')?.1;
+        let names = authorization_field("SignedHeaders=")?;
         let mut parts = scope.split('/').skip(1);
         let region = parts.next()?;
         let service = parts.next()?;
@@ -131,7 +136,7 @@ impl SignedTemplate {
         let uri: Uri = signed.uri().parse().ok()?;
         let lines = names
             .split(';')
-            .filter(|name| *name != LENGTH)
+            .filter(|name| *name != LENGTH_HEADER)
             .map(|name| match name {
                 "host" => Some(format!("host:{}\n", uri.authority()?)),
                 name => Some(format!("{name}:{}\n", headers.get(name)?)),
@@ -158,22 +163,28 @@ impl SignedTemplate {
 
     fn matches(&self, request: &HttpRequest) -> bool {
         let [own, other] = [&self.headers, request.headers()]
-            .map(|headers| headers.iter().filter(|(name, _)| *name != LENGTH));
+            .map(|headers| headers.iter().filter(|(name, _)| *name != LENGTH_HEADER));
         request.uri() == self.uri && own.eq(other)
     }
 
     fn authorization(&self, request: &HttpRequest) -> Option<String> {
         let hex_digest = |bytes: &[u8]| HEXLOWER.encode(digest(&SHA256, bytes).as_ref());
-        let canonical = [
+        let canonical_request = [
             request.method(),
             "\n/\n\ncontent-length:",
-            request.headers().get(LENGTH)?,
+            request.headers().get(LENGTH_HEADER)?,
             &self.canonical_headers,
             &hex_digest(request.body().bytes()?),
         ]
         .concat();
-        let hashed = hex_digest(canonical.as_bytes());
-        let text = ["AWS4-HMAC-SHA256", &self.timestamp, &self.scope, &hashed].join("\n");
+        let canonical_request_hash = hex_digest(canonical_request.as_bytes());
+        let text = [
+            "AWS4-HMAC-SHA256",
+            &self.timestamp,
+            &self.scope,
+            &canonical_request_hash,
+        ]
+        .join("\n");
         let signature = HEXLOWER.encode(hmac::sign(&self.key, text.as_bytes()).as_ref());
         Some([self.authorization_start.as_str(), &signature].join("="))
     }

@@ -30,7 +30,7 @@ pub const RECORD_VERSION: u32 = 2;
 /// The longest plausible remaining lease: the maximum lease (30 s) plus twice the clock skew at which a gateway reports
 /// itself as not ready (10 s). A lease that ends further in the future was written with a wrong clock and counts as
 /// expired.
-pub const IMPOSSIBLE_LEASE: Duration = Duration::from_secs(30 + 2 * 10);
+pub const MAX_PLAUSIBLE_LEASE: Duration = Duration::from_secs(30 + 2 * 10);
 
 /// A random token that identifies the owner of a claim. Each delivery that claims an event generates a new token.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -118,8 +118,9 @@ impl Claim {
     /// Returns the time left on the owner's lease at `now_ms` (milliseconds since the Unix epoch), or `None` if the
     /// lease has expired.
     pub fn lease_left(&self, now_ms: u64) -> Option<Duration> {
-        let remaining = Duration::from_millis(self.lease_until.saturating_sub(now_ms));
-        (!remaining.is_zero() && remaining <= IMPOSSIBLE_LEASE).then_some(remaining)
+        let remaining_lease = Duration::from_millis(self.lease_until.saturating_sub(now_ms));
+        (!remaining_lease.is_zero() && remaining_lease <= MAX_PLAUSIBLE_LEASE)
+            .then_some(remaining_lease)
     }
 }
 

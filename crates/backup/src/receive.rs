@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 
-use hookgate_embedded::snapshot::{CHECKPOINT, DataFile, IDENTITY, LOG};
+use hookgate_embedded::snapshot::{CHECKPOINT, DataFile, IDENTITY, LOG_DIRECTORY};
 use hookgate_process::directory::create_private_directory;
 use redb::Database;
 
@@ -24,7 +24,7 @@ pub fn receive(
     expected: &[BackupStore],
     root: &Path,
 ) -> Result<(), BackupError> {
-    let mut received = Vec::new();
+    let mut received_stores = Vec::new();
     let mut table: Option<TableWriter> = None;
     let mut file: Option<(File, PathBuf)> = None;
     loop {
@@ -34,7 +34,7 @@ pub fn receive(
             table.take().map(TableWriter::finish).transpose()?;
             file = None;
         }
-        match (tag, received.last().copied()) {
+        match (tag, received_stores.last().copied()) {
             (stream::STORE_TAG, _) => {
                 let store = BackupStore::from_name(&text())?;
                 create_new_directory(&root.join(store.name()))?;
@@ -42,7 +42,7 @@ pub fn receive(
                     let path = root.join(store.name()).join(IDENTITY);
                     std::fs::write(&path, &fields[1]).map_err(BackupError::at(&path))?;
                 }
-                received.push(store);
+                received_stores.push(store);
             }
             (stream::TABLE_TAG, Some(store)) => {
                 table = Some(TableWriter::create(store, &text(), root)?);
@@ -54,7 +54,7 @@ pub fn receive(
                 file.write_all(&fields[0]).map_err(BackupError::at(path))?;
             }
             (stream::FAILED_TAG, _) => return Err(BackupError::Sender(text())),
-            (stream::END_TAG, _) if received == expected => break,
+            (stream::END_TAG, _) if received_stores == expected => break,
             _ => return Err(BackupError::Malformed),
         }
     }
@@ -71,7 +71,7 @@ fn create_file(name: &str, root: &Path) -> Result<(File, PathBuf), BackupError> 
             name: hookgate_message::escape::line(name),
         });
     }
-    let directory = root.join(BackupStore::Data.name()).join(LOG);
+    let directory = root.join(BackupStore::Data.name()).join(LOG_DIRECTORY);
     create_private_directory(&directory).map_err(BackupError::at(&directory))?;
     let path = directory.join(name);
     let file = File::create_new(&path).map_err(BackupError::at(&path))?;

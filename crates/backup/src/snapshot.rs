@@ -63,20 +63,20 @@ impl StoreSnapshots {
             identity,
             parking,
         } = self;
-        let sent = data
+        let send_result = data
             .map_or(Ok(()), |files| write_file_records(&files, &identity, to))
             .and_then(|()| {
                 parking.map_or(Ok(()), |rows| send_tables(BackupStore::Parking, &rows, to))
             });
-        let result = match &sent {
+        let result = match &send_result {
             Ok(()) => stream::write_record(to, stream::END_TAG, &[], &[]),
-            Err(BackupError::Interrupted(_)) => return sent,
+            Err(BackupError::Interrupted(_)) => return send_result,
             Err(error) => {
                 stream::write_record(to, stream::FAILED_TAG, error.to_string().as_bytes(), &[])
             }
         };
-        let flushed = result.and_then(|()| to.flush());
-        sent.and(flushed.map_err(BackupError::Interrupted))
+        let flush_result = result.and_then(|()| to.flush());
+        send_result.and(flush_result.map_err(BackupError::Interrupted))
     }
 }
 
@@ -93,25 +93,25 @@ fn write_file_records(
         identity,
     )
     .map_err(BackupError::Interrupted)?;
-    let mut send = |tag, field: &[u8]| {
+    let mut send_record = |tag, field: &[u8]| {
         stream::write_record(to, tag, field, &[]).map_err(BackupError::Interrupted)
     };
-    send(stream::FILE_TAG, CHECKPOINT.as_bytes())?;
-    send(stream::BYTES_TAG, &snapshot.checkpoint)?;
-    let mut piece = Vec::new();
+    send_record(stream::FILE_TAG, CHECKPOINT.as_bytes())?;
+    send_record(stream::BYTES_TAG, &snapshot.checkpoint)?;
+    let mut chunk = Vec::new();
     for (name, size) in &snapshot.files {
-        send(stream::FILE_TAG, name.name().as_bytes())?;
+        send_record(stream::FILE_TAG, name.name().as_bytes())?;
         let path = snapshot.layout.path(*name);
         let mut file = File::open(&path)
             .map_err(BackupError::at(&path))?
             .take(*size);
         loop {
-            piece.clear();
-            let read_result = (&mut file).take(CHUNK_SIZE).read_to_end(&mut piece);
+            chunk.clear();
+            let read_result = (&mut file).take(CHUNK_SIZE).read_to_end(&mut chunk);
             if read_result.map_err(BackupError::at(&path))? == 0 {
                 break;
             }
-            send(stream::BYTES_TAG, &piece)?;
+            send_record(stream::BYTES_TAG, &chunk)?;
         }
     }
     Ok(())

@@ -95,13 +95,13 @@ pub fn lock(store: BackupStore, directory: &Path) -> Result<StoreLock, BackupErr
 impl StoppedStore {
     /// Copies the store to its own directory in `root`, and releases the locks.
     pub fn copy(self, root: &Path) -> Result<(), BackupError> {
-        let copy = root.join(self.store.name());
-        create_new_directory(&copy)?;
+        let copy_directory = root.join(self.store.name());
+        create_new_directory(&copy_directory)?;
         for name in &self.files {
             let source_path = self.directory.join(name);
-            let target_path = copy.join(name);
+            let target_path = copy_directory.join(name);
             let mut file = File::open(&source_path).map_err(source_read_error(&source_path))?;
-            create_private_directory(target_path.parent().unwrap_or(&copy))
+            create_private_directory(target_path.parent().unwrap_or(&copy_directory))
                 .and_then(|()| io::copy(&mut file, &mut File::create_new(&target_path)?))
                 .map_err(BackupError::at(&target_path))?;
         }

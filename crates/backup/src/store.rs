@@ -17,11 +17,11 @@ const DATA_TABLES: &[&dyn CopiedTable] = &[
     &data::CLAIMS,
     &data::EXPIRY,
     &data::MESSAGES,
-    &data::DEAD,
-    &data::RECEIVED,
-    &data::SENT,
+    &data::DEAD_LETTERS,
+    &data::RECEIVE_STATES,
+    &data::SENT_TIMES,
     &data::SENT_ORDER,
-    &data::NUMBERS,
+    &data::COUNTERS,
 ];
 
 const PARKING_TABLES: &[&dyn CopiedTable] = &[
@@ -43,7 +43,7 @@ type CountedTable = (&'static [&'static dyn CopiedTable], &'static str);
 
 const DATA_COUNTS: &[CountedTable] = &[
     (&[&data::MESSAGES], "queued event"),
-    (&[&data::DEAD], "dead letter"),
+    (&[&data::DEAD_LETTERS], "dead letter"),
     (&[&data::CLAIMS], "claim"),
 ];
 
@@ -79,8 +79,8 @@ impl BackupStore {
 
     /// Returns the store with this name.
     pub fn from_name(name: &str) -> Result<Self, BackupError> {
-        let found = Self::ALL.into_iter().find(|store| store.name() == name);
-        found.ok_or_else(|| BackupError::Unknown {
+        let matching_store = Self::ALL.into_iter().find(|store| store.name() == name);
+        matching_store.ok_or_else(|| BackupError::Unknown {
             kind: "store",
             name: name.to_owned(),
         })
@@ -89,7 +89,7 @@ impl BackupStore {
     /// Returns the name of the redb file. The gateway's database has one only in format 1.
     pub fn file_name(self) -> &'static str {
         match self {
-            Self::Data => data::DATABASE,
+            Self::Data => data::DATABASE_FILE,
             Self::Parking => parking::FILE,
         }
     }
@@ -110,27 +110,27 @@ impl BackupStore {
     /// Checks all data of the copy in `directory`, and recovers it if its process was killed. Returns a description
     /// of its contents.
     pub fn check_copy(self, directory: &Path) -> Result<String, BackupError> {
-        let failed = |reason: String| BackupError::Check {
+        let check_error = |reason: String| BackupError::Check {
             store: self.name(),
             reason: reason.lines().next().unwrap_or_default().to_owned(),
         };
         let file = directory.join(self.file_name());
         let counted_tables = match self {
             Self::Data => {
-                let counts =
-                    data::complete_copy(directory).map_err(|error| failed(error.to_string()))?;
+                let counts = data::complete_copy(directory)
+                    .map_err(|error| check_error(error.to_string()))?;
                 if let Some(counts) = counts {
                     return Ok(describe_counts(&counts, DATA_COUNTS));
                 }
                 DATA_COUNTS
             }
             Self::Parking => {
-                check_parking(&file).map_err(|error| failed(error.to_string()))?;
+                check_parking(&file).map_err(|error| check_error(error.to_string()))?;
                 PARKING_COUNTS
             }
         };
         let counts =
-            count_rows(&file, counted_tables).map_err(|error| failed(error.to_string()))?;
+            count_rows(&file, counted_tables).map_err(|error| check_error(error.to_string()))?;
         Ok(describe_counts(&counts, counted_tables))
     }
 }
@@ -162,8 +162,8 @@ fn count_rows(file: &Path, counted: &[CountedTable]) -> Result<Vec<u64>, redb::E
 
 fn describe_counts(counts: &[u64], counted: &[CountedTable]) -> String {
     let parts = counts.iter().zip(counted).map(|(count, (_, noun))| {
-        let plural = if *count == 1 { "" } else { "s" };
-        format!("{count} {noun}{plural}")
+        let plural_suffix = if *count == 1 { "" } else { "s" };
+        format!("{count} {noun}{plural_suffix}")
     });
     parts.collect::<Vec<_>>().join(", ")
 }

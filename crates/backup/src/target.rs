@@ -62,8 +62,8 @@ impl BackupTarget {
     }
 
     fn move_out_of_staging(&self) -> io::Result<()> {
-        let stores = fs::read_dir(&self.staging)?.collect::<io::Result<Vec<_>>>()?;
-        for store in stores {
+        let store_entries = fs::read_dir(&self.staging)?.collect::<io::Result<Vec<_>>>()?;
+        for store in store_entries {
             fs::rename(store.path(), self.directory.join(store.file_name()))?;
         }
         let directory = File::open(&self.directory)?;
@@ -88,8 +88,8 @@ impl Drop for BackupTarget {
 
 /// Creates a private directory. Fails if it exists, so that two writers never share one.
 pub(super) fn create_new_directory(path: &Path) -> Result<(), BackupError> {
-    let created = DirBuilder::new().mode(0o700).create(path);
-    created.map_err(BackupError::at(path))
+    let create_result = DirBuilder::new().mode(0o700).create(path);
+    create_result.map_err(BackupError::at(path))
 }
 
 fn sync_tree(path: &Path) -> io::Result<()> {

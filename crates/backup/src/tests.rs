@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_embedded::Embedded;
-use hookgate_embedded::snapshot::{CLAIMS, NUMBERS};
+use hookgate_embedded::snapshot::{CLAIMS, COUNTERS};
 use hookgate_process::clock::SystemClock;
 use redb::{Database, ReadableDatabase as _, TableDefinition};
 
@@ -34,9 +34,9 @@ fn the_stream_of_a_new_database_becomes_an_empty_copy() {
     let stream = stream_of_a_new_database();
     let root = tempfile::tempdir().unwrap();
     receive(&mut stream.as_slice(), &[BackupStore::Data], root.path()).unwrap();
-    let contents = BackupStore::Data.check_copy(&root.path().join("data"));
+    let check_result = BackupStore::Data.check_copy(&root.path().join("data"));
     assert_eq!(
-        contents.unwrap(),
+        check_result.unwrap(),
         "0 queued events, 0 dead letters, 0 claims"
     );
 }
@@ -47,10 +47,10 @@ fn a_truncated_stream_is_an_error() {
     // The last record, which marks the end, has 9 bytes.
     for length in [0, stream.len() / 2, stream.len() - 9, stream.len() - 1] {
         let root = tempfile::tempdir().unwrap();
-        let received = receive(&mut &stream[..length], &[BackupStore::Data], root.path());
+        let receive_result = receive(&mut &stream[..length], &[BackupStore::Data], root.path());
         assert!(
-            matches!(received, Err(BackupError::Interrupted(_))),
-            "{length}: {received:?}"
+            matches!(receive_result, Err(BackupError::Interrupted(_))),
+            "{length}: {receive_result:?}"
         );
     }
 }
@@ -64,8 +64,8 @@ fn an_unknown_table_fails_the_backup() {
     drop(transaction.open_table(table).unwrap());
     transaction.commit().unwrap();
     let snapshot = database.begin_read().unwrap();
-    let sent = send_tables(BackupStore::Data, &snapshot, &mut Vec::<u8>::new());
-    assert!(matches!(sent, Err(BackupError::Unknown { name, .. }) if name == "later"));
+    let send_result = send_tables(BackupStore::Data, &snapshot, &mut Vec::<u8>::new());
+    assert!(matches!(send_result, Err(BackupError::Unknown { name, .. }) if name == "later"));
 }
 
 #[test]
@@ -73,8 +73,8 @@ fn a_snapshot_does_not_keep_a_closed_database_locked() {
     let directory = tempfile::tempdir().unwrap();
     let embedded = open(directory.path());
     let _snapshots = StoreSnapshots::take(Some(&embedded), None).unwrap();
-    let locked = lock(BackupStore::Data, directory.path()).unwrap();
-    assert!(matches!(locked, StoreLock::InUse));
+    let store_lock = lock(BackupStore::Data, directory.path()).unwrap();
+    assert!(matches!(store_lock, StoreLock::InUse));
     drop(embedded);
     drop(open(directory.path()));
 }
@@ -91,7 +91,7 @@ fn a_backup_stream_from_an_earlier_release_is_stored_in_that_releases_format() {
         .insert("k", &b"{}"[..])
         .unwrap();
     transaction
-        .open_table(NUMBERS)
+        .open_table(COUNTERS)
         .unwrap()
         .insert("next-sequence", 7)
         .unwrap();
@@ -106,12 +106,12 @@ fn a_backup_stream_from_an_earlier_release_is_stored_in_that_releases_format() {
     stream::write_record(&mut sent, stream::END_TAG, &[], &[]).unwrap();
 
     receive(&mut sent.as_slice(), &[BackupStore::Data], root.path()).unwrap();
-    let copy = root.path().join("data");
+    let copy_directory = root.path().join("data");
     assert_eq!(
-        BackupStore::Data.check_copy(&copy).unwrap(),
+        BackupStore::Data.check_copy(&copy_directory).unwrap(),
         "0 queued events, 0 dead letters, 1 claim"
     );
-    let marker = std::fs::read_to_string(copy.join("FORMAT")).unwrap();
+    let marker = std::fs::read_to_string(copy_directory.join("FORMAT")).unwrap();
     assert!(marker.ends_with("format 1\n"), "{marker}");
 }
 

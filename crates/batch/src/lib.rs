@@ -121,10 +121,10 @@ impl<T> BatchRules<T> {
     /// Lets the runtime's other ready tasks run for as long as they add calls. Callers tend to wake together, and the
     /// first of them would otherwise have a batch to itself.
     async fn wait_for_ready_callers<R>(&self, queue: &mpsc::Receiver<PendingCall<T, R>>) {
-        let mut queued = queue.len();
-        while queued + 1 < self.max_calls {
+        let mut queue_length = queue.len();
+        while queue_length + 1 < self.max_calls {
             tokio::task::yield_now().await;
-            if std::mem::replace(&mut queued, queue.len()) == queued {
+            if std::mem::replace(&mut queue_length, queue.len()) == queue_length {
                 break;
             }
         }
@@ -178,8 +178,8 @@ mod tests {
             let report = report.clone();
             async move {
                 sleep(Duration::from_secs(1)).await;
-                let second = start.elapsed().as_secs();
-                report.send((batch.len(), second)).unwrap();
+                let elapsed_seconds = start.elapsed().as_secs();
+                report.send((batch.len(), elapsed_seconds)).unwrap();
             }
         });
         for size in sizes {
@@ -190,10 +190,10 @@ mod tests {
             sleep(Duration::from_secs(60)).await;
         }
         drop(batcher);
-        let mut finished = Vec::new();
-        while reports.recv_many(&mut finished, 10).await > 0 {}
-        finished.sort_unstable();
-        finished
+        let mut batch_reports = Vec::new();
+        while reports.recv_many(&mut batch_reports, 10).await > 0 {}
+        batch_reports.sort_unstable();
+        batch_reports
     }
 
     #[tokio::test(start_paused = true)]

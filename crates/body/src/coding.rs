@@ -59,23 +59,24 @@ pub fn decoded(
         max.min((body.len().saturating_mul(MAX_COMPRESSION_RATIO)).max(RATIO_CHECK_THRESHOLD));
     let is_coding = |name: &str| coding.eq_ignore_ascii_case(name);
     let read = |coding, reader: &mut dyn Read| Some(read_within(coding, reader, limit));
-    let encoded = &**body;
+    let encoded_body = &**body;
     match coding {
         "" => None,
         _ if is_coding("identity") => None,
         _ if is_coding("gzip") || is_coding("x-gzip") => {
-            read("gzip", &mut MultiGzDecoder::new(encoded))
+            read("gzip", &mut MultiGzDecoder::new(encoded_body))
         }
-        _ if is_coding("deflate") => {
-            read("deflate", &mut ExactZlibStream(ZlibDecoder::new(encoded)))
-        }
-        _ if is_coding("br") => Some(decode_brotli(encoded, limit)),
+        _ if is_coding("deflate") => read(
+            "deflate",
+            &mut ExactZlibStream(ZlibDecoder::new(encoded_body)),
+        ),
+        _ if is_coding("br") => Some(decode_brotli(encoded_body, limit)),
         _ => Some(Err(DecodeError::Unknown)),
     }
 }
 
 /// Decompresses gzip data. Returns `None` if the data is invalid or expands to more than `limit` bytes.
-pub fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> {
+pub fn decompress_gzip(coded: &[u8], limit: usize) -> Option<Bytes> {
     read_within("gzip", &mut MultiGzDecoder::new(coded), limit).ok()
 }
 
@@ -108,14 +109,14 @@ fn read_within(
     reader: &mut dyn Read,
     limit: usize,
 ) -> Result<Bytes, DecodeError> {
-    let mut decoded = Vec::new();
-    let max = limit as u64 + 1;
-    let read = Read::take(reader, max).read_to_end(&mut decoded);
-    if decoded.len() > limit {
+    let mut decoded_body = Vec::new();
+    let read_limit = limit as u64 + 1;
+    let read = Read::take(reader, read_limit).read_to_end(&mut decoded_body);
+    if decoded_body.len() > limit {
         return Err(DecodeError::TooLarge { limit });
     }
     match read {
-        Ok(_) => Ok(decoded.into()),
+        Ok(_) => Ok(decoded_body.into()),
         Err(_) => Err(DecodeError::Malformed { coding }),
     }
 }
@@ -143,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    const TEXT: &[u8] = br#"{"id":"e1"}"#;
+    const PLAIN_BODY: &[u8] = br#"{"id":"e1"}"#;
 
     fn encoding_headers(coding: &str) -> HeaderMap {
         let coding = http::HeaderValue::from_str(coding).unwrap();
@@ -167,20 +168,20 @@ mod tests {
     }
 
     /// `{"id":"e1"}` as an uncompressed Brotli stream: header, length, data and end marker.
-    const BROTLI: &[u8] = b"\x0b\x05\x80{\"id\":\"e1\"}\x03";
+    const BROTLI_BODY: &[u8] = b"\x0b\x05\x80{\"id\":\"e1\"}\x03";
 
     #[test]
     fn every_content_encoding_is_decoded() {
         for (coding, body) in [
-            ("gzip", gzip(TEXT)),
-            ("GZIP", gzip(TEXT)),
-            ("x-gzip", gzip(TEXT)),
-            ("deflate", zlib(TEXT)),
-            ("br", Bytes::from_static(BROTLI)),
+            ("gzip", gzip(PLAIN_BODY)),
+            ("GZIP", gzip(PLAIN_BODY)),
+            ("x-gzip", gzip(PLAIN_BODY)),
+            ("deflate", zlib(PLAIN_BODY)),
+            ("br", Bytes::from_static(BROTLI_BODY)),
         ] {
             assert_eq!(
                 read(coding, &body),
-                Some(Ok(Bytes::from_static(TEXT))),
+                Some(Ok(Bytes::from_static(PLAIN_BODY))),
                 "{coding}"
             );
         }
@@ -188,7 +189,7 @@ mod tests {
 
     #[test]
     fn an_unencoded_body_is_unchanged() {
-        let body = Bytes::from_static(TEXT);
+        let body = Bytes::from_static(PLAIN_BODY);
         assert_eq!(decoded(&HeaderMap::new(), &body, 100), None);
         assert_eq!(read("identity", &body), None);
         assert_eq!(read("gzip", &Bytes::new()), None);
@@ -199,14 +200,14 @@ mod tests {
         let truncate = |body: Bytes| body.slice(..body.len() - 3);
         let add_trailing_bytes = |body: Bytes| Bytes::from([&*body, b"more"].concat());
         for (coding, body) in [
-            ("gzip", Bytes::from_static(TEXT)),
-            ("gzip", zlib(TEXT)),
-            ("gzip", truncate(gzip(TEXT))),
-            ("gzip", add_trailing_bytes(gzip(TEXT))),
-            ("deflate", gzip(TEXT)),
-            ("deflate", add_trailing_bytes(zlib(TEXT))),
-            ("br", gzip(TEXT)),
-            ("br", Bytes::from_static(&BROTLI[..8])),
+            ("gzip", Bytes::from_static(PLAIN_BODY)),
+            ("gzip", zlib(PLAIN_BODY)),
+            ("gzip", truncate(gzip(PLAIN_BODY))),
+            ("gzip", add_trailing_bytes(gzip(PLAIN_BODY))),
+            ("deflate", gzip(PLAIN_BODY)),
+            ("deflate", add_trailing_bytes(zlib(PLAIN_BODY))),
+            ("br", gzip(PLAIN_BODY)),
+            ("br", Bytes::from_static(&BROTLI_BODY[..8])),
         ] {
             let read = read(coding, &body);
             let is_malformed = matches!(read, Some(Err(DecodeError::Malformed { .. })));
@@ -214,7 +215,7 @@ mod tests {
         }
         for coding in ["zstd", "gzip, br", "gzip, identity", "gzip;q=1"] {
             assert_eq!(
-                read(coding, &gzip(TEXT)),
+                read(coding, &gzip(PLAIN_BODY)),
                 Some(Err(DecodeError::Unknown)),
                 "{coding}"
             );
@@ -222,7 +223,7 @@ mod tests {
         let mut double_encoding = encoding_headers("gzip");
         double_encoding.append(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
         assert_eq!(
-            decoded(&double_encoding, &gzip(TEXT), 100),
+            decoded(&double_encoding, &gzip(PLAIN_BODY), 100),
             Some(Err(DecodeError::Unknown))
         );
     }

@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 /// A line break with the maximum indentation, which keeps the output proportional to the input.
-const DEEPEST_LINE: &str = "\n                                ";
+const MAX_INDENTED_NEWLINE: &str = "\n                                ";
 
 /// The whitespace before a token of indented JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,9 @@ impl Whitespace {
         match self {
             Self::None => "",
             Self::Space => " ",
-            Self::Line(depth) => DEEPEST_LINE.get(..=2 * depth).unwrap_or(DEEPEST_LINE),
+            Self::Line(depth) => MAX_INDENTED_NEWLINE
+                .get(..=2 * depth)
+                .unwrap_or(MAX_INDENTED_NEWLINE),
         }
     }
 }
@@ -34,20 +36,20 @@ impl Whitespace {
 pub fn json_tokens(json: &[u8]) -> impl Iterator<Item = (Whitespace, Range<usize>)> {
     let mut end = 0;
     let mut depth = 0_usize;
-    let mut previous = 0;
+    let mut previous_byte = 0;
     std::iter::from_fn(move || {
         let rest = json[end..].trim_ascii_start();
         let start = json.len() - rest.len();
         end = start + token_length(rest)?;
-        let has_opened = matches!(previous, b'{' | b'[');
+        let has_opened = matches!(previous_byte, b'{' | b'[');
         let is_closing = matches!(rest[0], b'}' | b']');
         depth = (depth + usize::from(has_opened)).saturating_sub(usize::from(is_closing));
-        let whitespace = match previous {
-            _ if previous == b',' || has_opened != is_closing => Whitespace::Line(depth),
+        let whitespace = match previous_byte {
+            _ if previous_byte == b',' || has_opened != is_closing => Whitespace::Line(depth),
             b':' => Whitespace::Space,
             _ => Whitespace::None,
         };
-        previous = rest[0];
+        previous_byte = rest[0];
         Some((whitespace, start..end))
     })
 }
@@ -72,8 +74,8 @@ fn token_length(json: &[u8]) -> Option<usize> {
 pub fn hex_lines(bytes: &[u8]) -> impl Iterator<Item = String> {
     bytes.chunks(16).map(|line| {
         let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();
-        let printable = |&byte: &u8| if byte.is_ascii_graphic() { byte } else { b'.' };
-        let letters: String = line.iter().map(printable).map(char::from).collect();
-        format!("{digits:49}{letters}\n")
+        let printable_or_dot = |&byte: &u8| if byte.is_ascii_graphic() { byte } else { b'.' };
+        let ascii_column: String = line.iter().map(printable_or_dot).map(char::from).collect();
+        format!("{digits:49}{ascii_column}\n")
     })
 }

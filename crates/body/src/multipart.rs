@@ -32,9 +32,9 @@ pub type TypedField = (Vec<u8>, Vec<u8>, String);
 /// Like [`fields`], but also returns the content types.
 pub fn typed_fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<TypedField>> {
     let size_limit = SizeLimit::new().whole_stream(body.len() as u64);
-    let pieces = futures_util::stream::iter([Ok::<_, std::convert::Infallible>(body.clone())]);
+    let body_stream = futures_util::stream::iter([Ok::<_, std::convert::Infallible>(body.clone())]);
     let constraints = Constraints::new().size_limit(size_limit);
-    let mut form = Multipart::with_constraints(pieces, boundary(headers)?, constraints);
+    let mut form = Multipart::with_constraints(body_stream, boundary(headers)?, constraints);
     let mut fields = Vec::new();
     let mut parts = 0;
     // The whole body is in memory, so these futures are always ready.
@@ -63,7 +63,7 @@ mod tests {
         [(CONTENT_TYPE, content_type)].into_iter().collect()
     }
 
-    fn part(head: &str, value: &str) -> String {
+    fn form_part(head: &str, value: &str) -> String {
         format!("--x\r\nContent-Disposition: form-data; {head}\r\n\r\n{value}\r\n")
     }
 
@@ -84,9 +84,9 @@ mod tests {
     #[test]
     fn fields_are_read_and_files_are_skipped() {
         let body = [
-            part("name=\"a\"", "1\r\n2"),
-            part("name=\"file\"; filename=\"a.txt\"", "--not the boundary"),
-            part("name=b", ""),
+            form_part("name=\"a\"", "1\r\n2"),
+            form_part("name=\"file\"; filename=\"a.txt\"", "--not the boundary"),
+            form_part("name=b", ""),
         ];
         let expected = [("a", "1\r\n2"), ("b", "")];
         let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_malformed_form_has_no_fields_at_all() {
-        let valid_part = part("name=a", "1");
+        let valid_part = form_part("name=a", "1");
         for body in [
             String::new(),
             valid_part.clone(),
@@ -126,9 +126,10 @@ mod tests {
 
     #[test]
     fn nested_parts_are_bytes_of_the_outer_one() {
-        let nested = "Content-Type: multipart/mixed; boundary=y\r\n\r\n--y\r\n".repeat(10_000);
-        let body = part("name=a", &nested) + &part("name=b", "2") + "--x--";
-        let read = text_fields(body).unwrap();
-        assert_eq!((read.len(), read[1].1.as_str()), (2, "2"));
+        let nested_multipart =
+            "Content-Type: multipart/mixed; boundary=y\r\n\r\n--y\r\n".repeat(10_000);
+        let body = form_part("name=a", &nested_multipart) + &form_part("name=b", "2") + "--x--";
+        let parsed_fields = text_fields(body).unwrap();
+        assert_eq!((parsed_fields.len(), parsed_fields[1].1.as_str()), (2, "2"));
     }
 }

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
-use crate::problem::{KeyPath, Problem, Problems, nearest};
+use crate::problem::{KeyPath, Problem, Problems, nearest_name_hint};
 use crate::secret::Environment;
 use keys::KeyLines;
 
@@ -102,12 +102,12 @@ impl Document {
         let text_before = text.get(..error_offset)?;
         let header = |line: &str| parse_table_header(line);
         let line = lines.line(error_offset);
-        let begin = text_before.rfind('\n').map_or(0, |end| end + 1);
-        let whole_line = text.get(begin..)?.lines().next()?;
+        let line_start = text_before.rfind('\n').map_or(0, |end| end + 1);
+        let whole_line = text.get(line_start..)?.lines().next()?;
         let (path, message, hint) = if let Some(path) = header(whole_line) {
             (path, "this table", "merge the two tables")
         } else {
-            let parent_table = text_before[..begin]
+            let parent_table = text_before[..line_start]
                 .lines()
                 .rev()
                 .find_map(header)
@@ -121,7 +121,7 @@ impl Document {
             (path, "this key", "remove one of the definitions")
         };
         let message = match self
-            .first_definition_line(&path, &text_before[..begin])
+            .first_definition_line(&path, &text_before[..line_start])
             .filter(|first| *first < line)
         {
             Some(first) => format!("{message} is defined twice, first at line {first}"),
@@ -222,8 +222,8 @@ fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
         return problem;
     };
     let problem = problem.at_line(lines.line(span.start));
-    let rest = text.get(span.start..).unwrap_or_default().chars();
-    match rest
+    let remaining_chars = text.get(span.start..).unwrap_or_default().chars();
+    match remaining_chars
         .take(CAUSE_SEARCH_CHARS)
         .take_while(|c| *c != '\n')
         .find_map(pasted_character_hint)
@@ -274,7 +274,7 @@ fn deserialize_config<T: Shape>(
             .span()
             .and_then(|span| remove_entry_at(root.get_mut(), &span));
         let is_path_known = path.is_some();
-        let mut problem = described(path.unwrap_or_default(), error.message());
+        let mut problem = describe_serde_error(path.unwrap_or_default(), error.message());
         problem.line = error.span().map(|span| lines.line(span.start));
         problems.add(problem);
         if !is_path_known {
@@ -316,11 +316,11 @@ fn reject_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &m
 
 /// Removes the entry whose key or value is at `span`, and returns the entry's path.
 fn remove_entry_at(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
-    let mut found = None;
+    let mut entry_to_remove = None;
     for (key, value) in table.iter_mut() {
         let name = key.get_ref().to_string();
         if key.span() == *span || value.span() == *span || is_element(value.get_ref(), span) {
-            found = Some((key.clone(), KeyPath::new(&[&name])));
+            entry_to_remove = Some((key.clone(), KeyPath::new(&[&name])));
             break;
         }
         if let Some(path) = remove_nested_entry_at(value.get_mut(), span) {
@@ -328,7 +328,7 @@ fn remove_entry_at(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Op
             return Some(std::iter::once(name).chain(keys).collect());
         }
     }
-    let (key, path) = found?;
+    let (key, path) = entry_to_remove?;
     table.remove(&key);
     Some(path)
 }
@@ -361,12 +361,20 @@ fn is_element(value: &DeValue<'_>, span: &std::ops::Range<usize>) -> bool {
 }
 
 /// Converts an error message from serde into a problem that an operator can understand.
-pub fn described(path: KeyPath, message: &str) -> Problem {
+pub fn describe_serde_error(path: KeyPath, message: &str) -> Problem {
     if let Some((name, known)) = parse_unknown_name_error(message, "unknown field ") {
-        return Problem::error(path, "unknown key").hint(nearest(name, "valid keys", known));
+        return Problem::error(path, "unknown key").hint(nearest_name_hint(
+            name,
+            "valid keys",
+            known,
+        ));
     }
     if let Some((name, known)) = parse_unknown_name_error(message, "unknown variant ") {
-        return Problem::error(path, "unknown value").hint(nearest(name, "valid values", known));
+        return Problem::error(path, "unknown value").hint(nearest_name_hint(
+            name,
+            "valid values",
+            known,
+        ));
     }
     Problem::error(path, without_value(message))
 }
@@ -385,7 +393,7 @@ fn parse_unknown_name_error<'a>(
 
 /// Rewrites a type error such as "invalid type: string \"…\", expected a map" so that it omits the value.
 fn without_value(message: &str) -> String {
-    let mistake = |kind: &str| {
+    let parse_found_and_expected = |kind: &str| {
         let (found, expected) = message.strip_prefix(kind)?.split_once(", expected ")?;
         // The value itself may contain ", expected ", so use the text after the last occurrence.
         let expected = expected
@@ -394,10 +402,10 @@ fn without_value(message: &str) -> String {
         let found = found.split([' ', '`', '"']).next().unwrap_or(found);
         Some((toml_type_name(found), toml_type_name(expected)))
     };
-    if let Some((found, expected)) = mistake("invalid type: ") {
+    if let Some((found, expected)) = parse_found_and_expected("invalid type: ") {
         return format!("the value is {found}, but must be {expected}");
     }
-    match mistake("invalid value: ") {
+    match parse_found_and_expected("invalid value: ") {
         Some((_, expected)) => format!("the value must be {expected}"),
         None => message.to_owned(),
     }

@@ -80,14 +80,14 @@ impl fmt::Display for KeyPath {
                     .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
         };
         for (position, key) in self.0.iter().enumerate() {
-            let dot = if position > 0 { "." } else { "" };
+            let separator = if position > 0 { "." } else { "" };
             let index = key.strip_prefix('[').and_then(|key| key.strip_suffix(']'));
             if index.is_some_and(|index| index.parse::<usize>().is_ok()) {
                 f.write_str(key)?;
             } else if is_bare_key(key) {
-                write!(f, "{dot}{key}")?;
+                write!(f, "{separator}{key}")?;
             } else {
-                write!(f, "{dot}{key:?}")?;
+                write!(f, "{separator}{key:?}")?;
             }
         }
         Ok(())
@@ -256,8 +256,8 @@ impl Problems {
 
     /// Returns the report as JSON, for scripts.
     pub fn to_json(&self) -> Value {
-        let mut sorted: Vec<_> = self.list.iter().collect();
-        sorted.sort_by_key(|problem| (problem.severity, problem.line));
+        let mut sorted_problems: Vec<_> = self.list.iter().collect();
+        sorted_problems.sort_by_key(|problem| (problem.severity, problem.line));
         let problem = |problem: &&Problem| {
             json!({
                 "severity": problem.severity.to_string(),
@@ -267,7 +267,7 @@ impl Problems {
                 "hint": problem.hint,
             })
         };
-        let problems: Vec<_> = sorted.iter().map(problem).collect();
+        let problems: Vec<_> = sorted_problems.iter().map(problem).collect();
         json!({ "file": self.file, "ok": !self.has_errors(), "problems": problems })
     }
 
@@ -340,14 +340,14 @@ pub fn file_hint(error: &io::Error) -> &'static str {
 pub fn io_reason(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
-    let mut letters = text.chars();
-    letters
+    let mut chars = text.chars();
+    chars
         .next()
-        .map(|first| first.to_lowercase().chain(letters).collect())
+        .map(|first| first.to_lowercase().chain(chars).collect())
         .unwrap_or_default()
 }
 
-/// Like [`nearest`], for a mistake that a file can contain many times. With many known names it suggests none, because
+/// Like [`nearest_name_hint`], for a mistake that a file can contain many times. With many known names it suggests none, because
 /// comparing them with each mistake would take quadratic time.
 pub fn nearest_of_few<'a>(
     name: &str,
@@ -359,7 +359,7 @@ pub fn nearest_of_few<'a>(
     if known_names.len() > MAX_CANDIDATES {
         format!("compare the name with those of the {noun}")
     } else {
-        nearest(name, noun, known_names)
+        nearest_name_hint(name, noun, known_names)
     }
 }
 
@@ -367,7 +367,11 @@ pub fn nearest_of_few<'a>(
 const MAX_LISTED_NAMES: usize = 500;
 
 /// Returns a hint that suggests the known name most similar to `name`, or lists all known names if none is similar.
-pub fn nearest<'a>(name: &str, noun: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+pub fn nearest_name_hint<'a>(
+    name: &str,
+    noun: &str,
+    known: impl IntoIterator<Item = &'a str>,
+) -> String {
     let known: Vec<_> = known.into_iter().collect();
     // Ignore letter case and surrounding whitespace.
     let name = name.trim().to_lowercase();

@@ -29,22 +29,22 @@ pub struct Key {
 
 /// Returns the structs in `source` by name.
 pub fn sections(source: &str) -> BTreeMap<String, Section> {
-    let mut all = BTreeMap::new();
-    let mut current: Option<(String, Section)> = None;
-    let mut comment = Vec::new();
-    let mut renamed = None;
+    let mut sections_by_name = BTreeMap::new();
+    let mut current_section: Option<(String, Section)> = None;
+    let mut doc_lines = Vec::new();
+    let mut serde_rename = None;
     for line in source.lines().map(str::trim) {
         if let Some(text) = line.strip_prefix("/// ") {
-            comment.push(text);
+            doc_lines.push(text);
             continue;
         }
         if line.starts_with("#[") {
             let rename = line.split_once("rename = \"");
-            renamed = renamed.or(rename.and_then(|(_, rest)| rest.split('"').next()));
+            serde_rename = serde_rename.or(rename.and_then(|(_, rest)| rest.split('"').next()));
             continue;
         }
-        let documentation = std::mem::take(&mut comment).join(" ");
-        let renamed = renamed.take();
+        let documentation = std::mem::take(&mut doc_lines).join(" ");
+        let serde_rename = serde_rename.take();
         let field = line
             .strip_prefix("pub ")
             .and_then(|field| field.strip_suffix(',')?.split_once(": "));
@@ -52,28 +52,29 @@ pub fn sections(source: &str) -> BTreeMap<String, Section> {
             .strip_suffix(" {")
             .and_then(|head| head.split_once("struct "))
         {
-            current = Some((
+            current_section = Some((
                 name.into(),
                 Section {
                     documentation,
                     keys: Vec::new(),
                 },
             ));
-        } else if let (Some((_, section)), Some((name, rust_type))) = (&mut current, field) {
+        } else if let (Some((_, section)), Some((name, rust_type))) = (&mut current_section, field)
+        {
             let rust_type = rust_type.split(" = ").next().unwrap_or_default();
-            let inner = rust_type
+            let option_inner_type = rust_type
                 .strip_prefix("Option<")
-                .and_then(|inner| inner.strip_suffix('>'));
+                .and_then(|rest| rest.strip_suffix('>'));
             section.keys.push(Key {
-                name: renamed.unwrap_or(name.trim_start_matches("r#")).into(),
-                rust_type: inner.unwrap_or(rust_type).into(),
+                name: serde_rename.unwrap_or(name.trim_start_matches("r#")).into(),
+                rust_type: option_inner_type.unwrap_or(rust_type).into(),
                 documentation,
             });
         } else if line == "}" {
-            all.extend(current.take());
+            sections_by_name.extend(current_section.take());
         }
     }
-    all
+    sections_by_name
 }
 
 /// Appends a section's heading and its table of keys. `enums` names the program's types that are written as strings.
@@ -139,9 +140,9 @@ pub fn assert_current(path: &Path, page: &str) {
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(path, page).expect("the page can be written");
     }
-    let stored = std::fs::read_to_string(path).unwrap_or_default();
+    let stored_page = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
-        stored == page,
+        stored_page == page,
         "{} is out of date: run this test with UPDATE=1",
         path.display()
     );

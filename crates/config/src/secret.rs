@@ -20,7 +20,7 @@ pub use aws::{AwsSecret, SecretService};
 
 /// The end of the error message for text that is not a secret reference. The message does not quote the text, which may
 /// be the secret itself.
-const NO_REFERENCE: &str = "neither `env:NAME` nor `file:PATH`\n\
+const NOT_A_REFERENCE_MESSAGE: &str = "neither `env:NAME` nor `file:PATH`\n\
     hint: give a reference to the secret, never the secret itself\n\
     for AWS, write `secretsmanager:NAME`, `secretsmanager:NAME#key` or `ssm:NAME`";
 
@@ -192,19 +192,19 @@ impl SecretRef {
                 format!("the environment variable {name} is not set\nhint: set the variable before starting the program")
             }),
             Self::File(path) => {
-                let read = from.file(path).map_err(|error| {
+                let contents = from.file(path).map_err(|error| {
                     let path = path.display();
                     let reason = io_reason(&error);
                     format!("cannot read the file {path}: {reason}
 hint: {}", file_hint(&error))
                 })?;
-                Ok(SecretValue::new(without_newline(read)))
+                Ok(SecretValue::new(without_newline(contents)))
             }
             Self::Aws(secret) => {
                 let value = from.aws_secret(secret);
                 value.map_err(|cause| format!("cannot read {secret}: {cause}"))
             }
-            Self::Stored(index) => from.stored_secret(*index).map(SecretValue::of_variable).ok_or_else(|| format!("the value is {NO_REFERENCE}")),
+            Self::Stored(index) => from.stored_secret(*index).map(SecretValue::of_variable).ok_or_else(|| format!("the value is {NOT_A_REFERENCE_MESSAGE}")),
         }
     }
 }
@@ -235,7 +235,8 @@ fn length_without_newline(value: &[u8]) -> usize {
 impl<'de> Deserialize<'de> for SecretRef {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
-        Self::parse(&text).ok_or_else(|| D::Error::custom(format!("the value is {NO_REFERENCE}")))
+        Self::parse(&text)
+            .ok_or_else(|| D::Error::custom(format!("the value is {NOT_A_REFERENCE_MESSAGE}")))
     }
 }
 
@@ -261,8 +262,11 @@ impl<'de> Visitor<'de> for SecretRefsVisitor {
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<SecretRefs, A::Error> {
         let mut refs = Vec::new();
         while let Some(text) = list.next_element::<String>()? {
-            let invalid_element =
-                || A::Error::custom(format!("an element of the list is {NO_REFERENCE}"));
+            let invalid_element = || {
+                A::Error::custom(format!(
+                    "an element of the list is {NOT_A_REFERENCE_MESSAGE}"
+                ))
+            };
             refs.push(SecretRef::parse(&text).ok_or_else(invalid_element)?);
         }
         if refs.is_empty() {

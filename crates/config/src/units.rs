@@ -65,20 +65,25 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
         b"M" => word.to_vec(),
         _ => word.to_ascii_lowercase(),
     };
-    let text = String::from_utf8(words(text.trim()).flat_map(lowercase_unit).collect()).ok()?;
+    let text = String::from_utf8(
+        split_letter_runs(text.trim())
+            .flat_map(lowercase_unit)
+            .collect(),
+    )
+    .ok()?;
     // humantime panics if a sum of several parts is exactly 2^64 seconds.
     std::panic::catch_unwind(|| humantime::parse_duration(&text).ok()).ok()?
 }
 
 /// Splits text wherever a run of letters starts or ends.
-fn words(text: &str) -> impl Iterator<Item = &[u8]> {
+fn split_letter_runs(text: &str) -> impl Iterator<Item = &[u8]> {
     text.as_bytes()
         .chunk_by(|a, b| a.is_ascii_alphabetic() == b.is_ascii_alphabetic())
 }
 
 /// Returns a warning, with a hint on its second line, if a valid duration, age or rate has the ambiguous unit `M`.
 pub fn unit_warning(text: &str) -> Option<&'static str> {
-    words(text).find(|word| word == b"M")?;
+    split_letter_runs(text).find(|word| word == b"M")?;
     Some(if EventRate::parse(text).is_some() {
         "`M` means minutes in a rate, but months in a duration\nhint: write `m` for minutes, or `month` for months"
     } else {

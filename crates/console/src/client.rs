@@ -151,13 +151,13 @@ impl ApiClient {
             .headers
             .get(header::ETAG)
             .and_then(|etag| etag.to_str().ok());
-        let parsed = if head.status.is_success() {
+        let parse_result = if head.status.is_success() {
             serde_json::from_slice(json)
                 .map(|value| Ok((value, etag.unwrap_or_default().to_owned())))
         } else {
             serde_json::from_slice(json).map(Err)
         };
-        parsed.unwrap_or_else(|_| {
+        parse_result.unwrap_or_else(|_| {
             Err(Problem::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
                 "the console cannot read the API's response",

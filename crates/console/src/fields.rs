@@ -12,10 +12,10 @@ use crate::client::{Problem, Result};
 use crate::session::check_origin;
 
 /// The maximum size of a form without its file, in bytes.
-const MAX_FORM: usize = 64 << 10;
+const MAX_FORM_BYTES: usize = 64 << 10;
 
 /// The maximum size of an uploaded file, which is that of a plugin.
-const MAX_FILE: u64 = 64 << 20;
+const MAX_FILE_BYTES: u64 = 64 << 20;
 
 const FORM_TIMEOUT: Duration = Duration::from_secs(10);
 const UPLOAD_TIMEOUT: Duration = Duration::from_mins(2);
@@ -44,7 +44,7 @@ impl Fields {
             ));
         }
         check_origin(request)?;
-        let text = timeout(FORM_TIMEOUT, to_bytes(body, MAX_FORM))
+        let text = timeout(FORM_TIMEOUT, to_bytes(body, MAX_FORM_BYTES))
             .await
             .map_err(|_| incomplete_form_problem())?;
         let too_large = |_| {
@@ -66,9 +66,9 @@ impl Fields {
         };
         check_origin(request)?;
         let limit = SizeLimit::new()
-            .whole_stream(MAX_FILE + MAX_FORM as u64)
-            .per_field(MAX_FORM as u64)
-            .for_field("file", MAX_FILE);
+            .whole_stream(MAX_FILE_BYTES + MAX_FORM_BYTES as u64)
+            .per_field(MAX_FORM_BYTES as u64)
+            .for_field("file", MAX_FILE_BYTES);
         let parts = Multipart::with_constraints(
             body.into_data_stream(),
             boundary,
@@ -123,8 +123,8 @@ impl Fields {
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
-        let found = self.pairs.iter().rfind(|(key, _)| key == name);
-        found.map(|(_, value)| value.as_str())
+        let last_pair = self.pairs.iter().rfind(|(key, _)| key == name);
+        last_pair.map(|(_, value)| value.as_str())
     }
 
     /// Returns those of the named fields that are set.
@@ -144,9 +144,9 @@ mod tests {
 
     /// Returns the size of the file that was read, or the status of the error.
     async fn upload(size: usize) -> std::result::Result<usize, StatusCode> {
-        let head =
+        let part_head =
             b"--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.wasm\"\r\n\r\n";
-        let body = [head, &vec![0; size][..], b"\r\n--b--\r\n"].concat();
+        let body = [part_head, &vec![0; size][..], b"\r\n--b--\r\n"].concat();
         let request = Request::post("/")
             .header("sec-fetch-site", "same-origin")
             .header("content-type", "multipart/form-data; boundary=b");

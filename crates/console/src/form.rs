@@ -237,14 +237,14 @@ impl Input {
     }
 
     fn secret(&self, is_list: bool, stored: &Value, fields: &Fields) -> Value {
-        let new = fields.get(&self.name()).map(Value::from);
-        let keep_count = match (fields.get(&self.stored_name()), &new) {
+        let new_secret = fields.get(&self.name()).map(Value::from);
+        let keep_count = match (fields.get(&self.stored_name()), &new_secret) {
             (Some("all"), _) | (None, None) => usize::MAX,
             (Some("newest"), _) => 1,
             _ => 0,
         };
         if !is_list {
-            return new
+            return new_secret
                 .or_else(|| (keep_count > 0).then(|| stored.clone()))
                 .unwrap_or_default();
         }
@@ -254,7 +254,7 @@ impl Input {
             .flatten()
             .take(keep_count)
             .cloned();
-        let secret_values: Vec<_> = new.into_iter().chain(kept_values).collect();
+        let secret_values: Vec<_> = new_secret.into_iter().chain(kept_values).collect();
         if secret_values.is_empty() {
             Value::Null
         } else {
@@ -265,7 +265,7 @@ impl Input {
     /// Returns the setting's new value, or `null` to remove it.
     fn parse(&self, settings: &Value, fields: &Fields) -> Result<Value> {
         let name = self.name();
-        let current = self.value(settings);
+        let current_value = self.value(settings);
         let text = fields.get(&name).unwrap_or_default();
         let items = text
             .split(',')
@@ -283,9 +283,9 @@ impl Input {
             .replace("\r\n", "\n")
             .replace('\r', "\n");
         Ok(match self.kind {
-            InputKind::Secret(secret) => self.secret(secret.is_list, current, fields),
+            InputKind::Secret(secret) => self.secret(secret.is_list, current_value, fields),
             InputKind::Choices(_) => fields.get_all(&name).collect(),
-            _ if displayed_text.trim() == text => current.clone(),
+            _ if displayed_text.trim() == text => current_value.clone(),
             _ if text.is_empty() => Value::Null,
             InputKind::Exact => serde_json::from_str::<String>(text)
                 .unwrap_or_else(|_| text.into())
@@ -316,7 +316,7 @@ impl Input {
                 .collect(),
             InputKind::Headers => headers()?.into(),
             InputKind::SecretHeaders => {
-                let mut merged_entries = current.as_object().cloned().unwrap_or_default();
+                let mut merged_entries = current_value.as_object().cloned().unwrap_or_default();
                 let new = headers()?;
                 merged_entries
                     .retain(|name, _| !new.keys().any(|other| other.eq_ignore_ascii_case(name)));

@@ -69,10 +69,10 @@ impl Console {
         if !matches!(request.uri().path().split('/').nth(1), Some("" | "console")) {
             return self.api.respond(request, peer).await;
         }
-        let target = request.uri().path_and_query().map(ToString::to_string);
+        let path_and_query = request.uri().path_and_query().map(ToString::to_string);
         request
             .extensions_mut()
-            .insert(routes::FullTarget(target.unwrap_or_default()));
+            .insert(routes::FullTarget(path_and_query.unwrap_or_default()));
         request.extensions_mut().insert(peer);
         request
             .extensions_mut()

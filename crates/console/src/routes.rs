@@ -132,12 +132,12 @@ fn tenant_pages() -> Routes {
 }
 
 pub(crate) fn build_router(api: &Arc<Api>, clock: SharedClock) -> Router {
-    let home = get(async || Redirect::to("/console"));
+    let redirect_to_console = get(async || Redirect::to("/console"));
     Router::new()
         .nest("/console/tenants/{tenant}", tenant_pages())
         .nest("/console", shared_pages())
-        .route("/", home.clone())
-        .route("/console/", home)
+        .route("/", redirect_to_console.clone())
+        .route("/console/", redirect_to_console)
         .route("/console/tenants", get_route(tenants::list))
         .route(
             "/console/new-tenant",
@@ -161,7 +161,7 @@ pub(crate) fn build_router(api: &Arc<Api>, clock: SharedClock) -> Router {
             "/console/tenants/{tenant}/portal",
             get(sign_in::show_link).post(sign_in::open_link),
         )
-        .route(layout::LOGO, get(logo))
+        .route(layout::LOGO_URL, get(logo))
         .fallback(unknown_page)
         .with_state(Arc::clone(api))
         .route(
@@ -262,8 +262,8 @@ fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Pa
                 }
             };
             // A nested router sees only the rest of the path.
-            let rest = parts.uri.path().trim_start_matches("/console");
-            let section = rest.split('/').nth(1).unwrap_or_default();
+            let path_in_console = parts.uri.path().trim_start_matches("/console");
+            let section = path_in_console.split('/').nth(1).unwrap_or_default();
             if let (None, Some(actor_tenant), "") = (&visit.tenant, &visit.actor().tenant, section)
             {
                 return Redirect::to(&link(Some(actor_tenant), "")).into_response();

@@ -9,7 +9,7 @@ use hookgate_control::{Actor, Api, Session};
 
 use crate::client::{Problem, Result};
 
-const COOKIE: &str = "hookgate_session";
+const COOKIE_NAME: &str = "hookgate_session";
 const COOKIE_ATTRIBUTES: &str = "Path=/console; HttpOnly; SameSite=Lax";
 
 fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -22,12 +22,12 @@ pub(crate) fn cookie(Session { value, seconds }: &Session, headers: &HeaderMap) 
     let is_secure =
         header_text(headers, "origin").is_some_and(|origin| origin.starts_with("https:"));
     let secure = if is_secure { "; Secure" } else { "" };
-    format!("{COOKIE}={value}; {COOKIE_ATTRIBUTES}; Max-Age={seconds}{secure}")
+    format!("{COOKIE_NAME}={value}; {COOKIE_ATTRIBUTES}; Max-Age={seconds}{secure}")
 }
 
 /// Returns the `Set-Cookie` header that removes the cookie.
 pub(crate) fn expired_cookie() -> String {
-    format!("{COOKIE}=; {COOKIE_ATTRIBUTES}; Max-Age=0")
+    format!("{COOKIE_NAME}=; {COOKIE_ATTRIBUTES}; Max-Age=0")
 }
 
 /// Returns the value of the session cookie. Other cookies need not be valid text.
@@ -38,7 +38,7 @@ pub(crate) fn session_cookie_value(headers: &HeaderMap) -> Option<&str> {
         str::from_utf8(pair)
             .ok()?
             .trim()
-            .strip_prefix(COOKIE)?
+            .strip_prefix(COOKIE_NAME)?
             .strip_prefix('=')
     })
 }
@@ -97,11 +97,11 @@ pub(crate) fn check_origin(request: &Parts) -> Result<()> {
     } else {
         let authority = origin.split_once("://").map(|(_, authority)| authority);
         // A proxy may remove the port from `Host`, or replace the header.
-        let configured = request.extensions.get::<ConsoleUrl>();
+        let console_url = request.extensions.get::<ConsoleUrl>();
         authority
             .zip(host)
             .is_some_and(|(authority, host)| authority.eq_ignore_ascii_case(host))
-            || configured.is_some_and(|url| url.is_origin(origin))
+            || console_url.is_some_and(|url| url.is_origin(origin))
     };
     let rejection = || {
         Problem::new(

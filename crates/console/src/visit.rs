@@ -24,8 +24,8 @@ pub(crate) struct Visit {
 
 /// Encodes one segment of a path.
 pub(crate) fn encode_path_segment(text: &str) -> impl std::fmt::Display {
-    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
-    utf8_percent_encode(text, RESERVED)
+    const ESCAPED_CHARS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+    utf8_percent_encode(text, ESCAPED_CHARS)
 }
 
 /// Appends a query to a path.

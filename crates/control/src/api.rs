@@ -65,7 +65,7 @@ pub type ApiBody = Body;
 pub const WARNINGS_HEADER: &str = "hookgate-warnings";
 
 /// The start of every path.
-const PREFIX: &str = "/api/v1";
+const PATH_PREFIX: &str = "/api/v1";
 
 /// The management API.
 pub struct Api {
@@ -96,7 +96,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(usage::routes())
         .merge(plugins::routes())
         .merge(platform::routes());
-    OpenApiRouter::with_openapi(schema::base_document()).nest(PREFIX, all_routes)
+    OpenApiRouter::with_openapi(schema::base_document()).nest(PATH_PREFIX, all_routes)
 }
 
 /// Returns the OpenAPI document.
@@ -113,18 +113,18 @@ impl Api {
         metrics: ControlMetrics,
     ) -> Self {
         let state = Arc::new(ApiState::new(host, follower, clock));
-        let unknown =
-            format!("there is no such route\nhint: {PREFIX}/openapi.json describes the API");
+        let unknown_route_message =
+            format!("there is no such route\nhint: {PATH_PREFIX}/openapi.json describes the API");
         let router = Router::from(routes())
             .route_layer(middleware::from_fn_with_state(
                 Arc::clone(&state),
                 guard::guard,
             ))
             .route(
-                &format!("{PREFIX}/openapi.json"),
+                &format!("{PATH_PREFIX}/openapi.json"),
                 get(async || reply::json(StatusCode::OK, &*schema::DOCUMENT)),
             )
-            .fallback(async move || ApiError::new(StatusCode::NOT_FOUND, unknown))
+            .fallback(async move || ApiError::new(StatusCode::NOT_FOUND, unknown_route_message))
             .method_not_allowed_fallback(async || {
                 ApiError::new(
                     StatusCode::METHOD_NOT_ALLOWED,

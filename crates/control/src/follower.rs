@@ -108,8 +108,10 @@ impl Follower {
         replica.save();
         let (requests, received) = mpsc::channel();
         let thread = std::thread::Builder::new().name("control".into());
-        let mut waiting = Vec::new();
-        thread.spawn(move || while wait_and_check(&mut replica, &received, &mut waiting) {})?;
+        let mut waiting_requests = Vec::new();
+        thread.spawn(
+            move || while wait_and_check(&mut replica, &received, &mut waiting_requests) {},
+        )?;
         Ok(Self {
             requests,
             status,
@@ -201,14 +203,15 @@ fn wait_and_check(
         } else {
             MIN_INTERVAL
         };
-        let wait = (replica.checked_at + interval).saturating_duration_since(Instant::now());
-        let first = match requests.recv_timeout(wait) {
+        let time_until_check =
+            (replica.checked_at + interval).saturating_duration_since(Instant::now());
+        let first_request = match requests.recv_timeout(time_until_check) {
             Ok(request) => request,
             Err(RecvTimeoutError::Timeout) => break,
             Err(RecvTimeoutError::Disconnected) => return false,
         };
         // The limit keeps a flood of requests from postponing the check.
-        for request in std::iter::once(first).chain(requests.try_iter().take(100_000)) {
+        for request in std::iter::once(first_request).chain(requests.try_iter().take(100_000)) {
             match request {
                 FollowerRequest::Check(waiter) => waiting.push(waiter),
                 FollowerRequest::Rebuild => replica.invalidate_all(),
@@ -218,7 +221,7 @@ fn wait_and_check(
                 }
             }
         }
-        if wait.is_zero() {
+        if time_until_check.is_zero() {
             break;
         }
     }

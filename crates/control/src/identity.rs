@@ -91,9 +91,9 @@ impl ExpectedStore {
             fields: Vec::new(),
             keeps_since: 0,
         };
-        let lost: Vec<_> = self.assigned_ids().map(|id| id.0.as_str()).collect();
+        let lost_ids: Vec<_> = self.assigned_ids().map(|id| id.0.as_str()).collect();
         let store = ControlStore::open(location)?;
-        store.replace_lost(&lost, &audit)?;
+        store.replace_lost(&lost_ids, &audit)?;
         Ok(Some(ReplacementStore {
             tenants: store.tenant_names()?.len(),
             damaged_file,

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use crate::error::{ControlError, Result};
 
 /// The minimum length of the secret from which a key is derived.
-const MIN_LENGTH: usize = 32;
+const MIN_SECRET_LENGTH: usize = 32;
 
 /// One of `api.encryption_keys`.
 pub struct EncryptionKey {
@@ -31,21 +31,21 @@ impl EncryptionKey {
             .strip_prefix("\u{feff}".as_bytes())
             .unwrap_or(secret)
             .trim_ascii();
-        if secret.len() < MIN_LENGTH {
+        if secret.len() < MIN_SECRET_LENGTH {
             return Err(format!(
-                "the key has {} characters, and needs at least {MIN_LENGTH}\nhint: create one with `openssl rand -hex 32`",
+                "the key has {} characters, and needs at least {MIN_SECRET_LENGTH}\nhint: create one with `openssl rand -hex 32`",
                 secret.len()
             ));
         }
-        let derive = |purpose: &str| {
+        let derive_key = |purpose: &str| {
             hmac::sign(
                 &hmac::Key::new(hmac::HMAC_SHA256, secret),
                 purpose.as_bytes(),
             )
         };
-        let key = UnboundKey::new(&AES_256_GCM, derive("hookgate control key").as_ref());
+        let key = UnboundKey::new(&AES_256_GCM, derive_key("hookgate control key").as_ref());
         Ok(Self {
-            id: HEXLOWER.encode(&derive("hookgate control key id").as_ref()[..8]),
+            id: HEXLOWER.encode(&derive_key("hookgate control key id").as_ref()[..8]),
             key: LessSafeKey::new(key.map_err(|_| "no key can be derived from the value")?),
         })
     }
@@ -71,15 +71,15 @@ impl Keyring {
 
     pub(crate) fn encrypt(&self, tenant: &str, plain: &[u8]) -> Result<Vec<u8>> {
         let nonce = random::<NONCE_LEN>()?;
-        let mut sealed = Vec::with_capacity(NONCE_LEN + plain.len() + AES_256_GCM.tag_len());
-        sealed.extend(nonce.iter().chain(plain));
+        let mut ciphertext = Vec::with_capacity(NONCE_LEN + plain.len() + AES_256_GCM.tag_len());
+        ciphertext.extend(nonce.iter().chain(plain));
         let tag = self.0[0].key.seal_in_place_separate_tag(
             Nonce::assume_unique_for_key(nonce),
             Aad::from(tenant),
-            &mut sealed[NONCE_LEN..],
+            &mut ciphertext[NONCE_LEN..],
         );
-        sealed.extend(tag.map_err(|_| ControlError::Damaged)?.as_ref());
-        Ok(sealed)
+        ciphertext.extend(tag.map_err(|_| ControlError::Damaged)?.as_ref());
+        Ok(ciphertext)
     }
 
     pub(crate) fn decrypt(
@@ -92,12 +92,12 @@ impl Keyring {
         let key = key.ok_or_else(|| ControlError::UnknownKey(key_id.to_owned()))?;
         let (nonce, rest) = sealed.split_first_chunk().ok_or(ControlError::Damaged)?;
         let mut buffer = Zeroizing::new(rest.to_vec());
-        let decrypted = key.key.open_in_place(
+        let decrypt_result = key.key.open_in_place(
             Nonce::assume_unique_for_key(*nonce),
             Aad::from(tenant),
             &mut buffer,
         );
-        let length = decrypted.map_err(|_| ControlError::Damaged)?.len();
+        let length = decrypt_result.map_err(|_| ControlError::Damaged)?.len();
         buffer.truncate(length);
         Ok(buffer)
     }

@@ -107,11 +107,11 @@ impl Control {
         let idle = lock(&self.idle)
             .pop()
             .filter(|(opened_with, _)| Arc::ptr_eq(opened_with, &settings));
-        let run = |store: ControlStore| work(&store).map(|result| (result, store));
+        let run_on_store = |store: ControlStore| work(&store).map(|result| (result, store));
         let idle = idle.filter(|(_, store)| self.guard.verify(store).is_ok());
-        let idle_store_result = idle.and_then(|(_, store)| run(store).ok());
-        let (result, store) =
-            idle_store_result.map_or_else(|| run(self.guard.open(&settings.location)?), Ok)?;
+        let idle_store_result = idle.and_then(|(_, store)| run_on_store(store).ok());
+        let (result, store) = idle_store_result
+            .map_or_else(|| run_on_store(self.guard.open(&settings.location)?), Ok)?;
         lock(&self.idle).push((settings, store));
         Ok(result)
     }

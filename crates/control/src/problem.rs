@@ -111,7 +111,7 @@ impl ApiError {
 
     pub fn into_details(self) -> ProblemDetails {
         let status = self.status();
-        let unavailable = |store: &str| {
+        let unavailable_details = |store: &str| {
             let hint = "try again later; the gateway's log has the cause";
             (
                 format!("{store} cannot be used now"),
@@ -132,8 +132,8 @@ impl ApiError {
             Self::Store(ControlError::Lost(loss)) => {
                 (loss.to_string(), Some(loss.hint().into()), Vec::new())
             }
-            Self::Store(_) => unavailable("the control store"),
-            Self::Unavailable(store, _) => unavailable(store),
+            Self::Store(_) => unavailable_details("the control store"),
+            Self::Unavailable(store, _) => unavailable_details(store),
         };
         errors.retain(|finding| !finding.field.is_empty());
         ProblemDetails {

@@ -9,7 +9,7 @@ use crate::host::SingleSignOn;
 use crate::problem::{ApiError, ApiResult};
 
 /// The maximum length of a user's name in bytes, which is that of an email address.
-const MAX_NAME: usize = 254;
+const MAX_NAME_BYTES: usize = 254;
 
 fn is_listed(entries: &[String], user: &str) -> bool {
     let domain = user.find('@').map(|start| &user[start..]);
@@ -36,7 +36,7 @@ impl SingleSignOn {
         };
         // A second value, or a comma, means that the proxy has added its user to one that the client sent.
         let is_one_name = |user: &&str| {
-            user.len() <= MAX_NAME && !user.contains(|c: char| c == ',' || c.is_control())
+            user.len() <= MAX_NAME_BYTES && !user.contains(|c: char| c == ',' || c.is_control())
         };
         let user = str::from_utf8(value.as_bytes()).ok().filter(is_one_name);
         let Some(user) = user.filter(|_| values.next().is_none()) else {
@@ -44,13 +44,13 @@ impl SingleSignOn {
             return Err(ApiError::forbidden(
                 "",
                 format!(
-                    "the header {} must have one name of at most {MAX_NAME} bytes\nhint: {hint}",
+                    "the header {} must have one name of at most {MAX_NAME_BYTES} bytes\nhint: {hint}",
                     self.header
                 ),
             ));
         };
-        let lists = [(Role::Admin, &self.admins), (Role::Viewer, &self.viewers)];
-        let Some((role, _)) = lists
+        let users_by_role = [(Role::Admin, &self.admins), (Role::Viewer, &self.viewers)];
+        let Some((role, _)) = users_by_role
             .into_iter()
             .find(|(_, entries)| is_listed(entries, user))
         else {

@@ -31,10 +31,10 @@ const MIGRATIONS: [&str; 5] = [
 ];
 
 /// The schema version of this release.
-const VERSION: i64 = 5;
+const SCHEMA_VERSION: i64 = 5;
 
 /// The name of an embedded store's file.
-const FILE: &str = "control.sqlite";
+const FILE_NAME: &str = "control.sqlite";
 
 /// A connection to the control store. Its methods block. After an error, open the store again.
 pub struct ControlStore {
@@ -47,21 +47,21 @@ impl ControlStore {
     /// Opens a store whatever its identity is, and creates or upgrades it if necessary.
     pub(crate) fn open(location: &Location) -> Result<Self> {
         match location {
-            Location::Directory(directory) => Self::open_file(&directory.join(FILE)),
+            Location::Directory(directory) => Self::open_file(&directory.join(FILE_NAME)),
             Location::Postgres { schema, connect } => {
-                Self::prepare(Database::connect(connect, schema)?)
+                Self::migrate_schema(Database::connect(connect, schema)?)
             }
         }
     }
 
     pub(crate) fn open_file(path: &Path) -> Result<Self> {
-        Self::prepare(Database::create_file(path)?)
+        Self::migrate_schema(Database::create_file(path)?)
     }
 
     /// Opens a store without changing it. Returns `None` if it does not exist yet, and fails if it could not be created.
     pub fn open_existing(location: &Location) -> Result<Option<Self>> {
         match location {
-            Location::Directory(directory) => Self::open_existing_file(&directory.join(FILE)),
+            Location::Directory(directory) => Self::open_existing_file(&directory.join(FILE_NAME)),
             Location::Postgres { schema, connect } => {
                 Self::from_existing_database(Database::connect(connect, schema)?)
             }
@@ -90,7 +90,7 @@ impl ControlStore {
     /// Prepares a store from [`Self::open_existing`] for writing.
     pub(crate) fn upgrade(self) -> Result<Self> {
         self.database.apply_settings()?;
-        Self::prepare(self.database)
+        Self::migrate_schema(self.database)
     }
 
     /// Fails if the file has been removed or replaced, which SQLite does not notice.
@@ -116,20 +116,21 @@ impl ControlStore {
         Ok(())
     }
 
-    fn prepare(database: Database) -> Result<Self> {
-        if read_version(&database)? < VERSION {
+    fn migrate_schema(database: Database) -> Result<Self> {
+        if read_version(&database)? < SCHEMA_VERSION {
             database.write(|| {
                 let version = read_version(&database)?;
                 if version == 0 {
                     database.create_schema()?;
                 }
-                let mut missing = (1..).zip(MIGRATIONS).filter(|(next, _)| *next > version);
-                missing.try_for_each(|(_, migration)| database.batch(migration))
+                let mut pending_migrations =
+                    (1..).zip(MIGRATIONS).filter(|(next, _)| *next > version);
+                pending_migrations.try_for_each(|(_, migration)| database.batch(migration))
             })?;
         }
         Ok(Self {
             database,
-            version: VERSION,
+            version: SCHEMA_VERSION,
         })
     }
 
@@ -143,7 +144,7 @@ impl ControlStore {
 pub(crate) fn move_aside(directory: &Path, now: u64) -> Result<PathBuf> {
     let name = format!("damaged-{now}.sqlite");
     for suffix in ["-shm", "-wal", ""] {
-        let path = directory.join(format!("{FILE}{suffix}"));
+        let path = directory.join(format!("{FILE_NAME}{suffix}"));
         if let Err(error) = std::fs::rename(&path, directory.join(format!("{name}{suffix}")))
             && error.kind() != ErrorKind::NotFound
         {
@@ -166,7 +167,7 @@ fn read_version(database: &Database) -> Result<i64> {
         .ok_or(ControlError::Damaged)?;
     match row.int(1)? {
         0 => Err(ControlLoss::Restoring.into()),
-        needed if needed > VERSION => Err(ControlError::Version(needed)),
+        needed if needed > SCHEMA_VERSION => Err(ControlError::Version(needed)),
         _ => Ok(row.int(0)?),
     }
 }
@@ -178,7 +179,7 @@ pub fn back_up(directory: &Path, target: &Path) -> Result<Option<u64>> {
     else {
         return Ok(None);
     };
-    let path = Path::new(".").join(target).join(FILE);
+    let path = Path::new(".").join(target).join(FILE_NAME);
     create_private_directory(target).map_err(ControlError::at(target))?;
     sqlite::create_private_file(&path).map_err(ControlError::at(&path))?;
     let name = path.as_os_str().as_encoded_bytes().to_vec();

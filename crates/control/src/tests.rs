@@ -36,7 +36,7 @@ use crate::follower::Awaited;
 use crate::*;
 use host::{Applied, TestHost};
 
-const ADMIN: &str = "the-admin-token-of-the-tests";
+const ADMIN_TOKEN: &str = "the-admin-token-of-the-tests";
 const KEY: &str = "the first encryption key of the tests";
 const NEW_KEY: &str = "the second encryption key of the tests";
 const HOUR: Duration = Duration::from_hours(1);
@@ -94,9 +94,11 @@ impl Site {
             let url = url.clone();
             let is_down = is_down.load(SeqCst);
             Box::pin(async move {
-                let connected = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
-                let (client, socket) =
-                    connected.ok().filter(|_| !is_down).ok_or("no connection")?;
+                let connect_result = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
+                let (client, socket) = connect_result
+                    .ok()
+                    .filter(|_| !is_down)
+                    .ok_or("no connection")?;
                 tokio::spawn(socket);
                 Ok(client)
             })
@@ -119,7 +121,7 @@ impl Site {
         Arc::new(ControlSettings {
             location: self.location.clone(),
             keys: Keyring::new(keys.collect()).unwrap(),
-            admin_token: Some(TokenDigest::new(ADMIN.as_bytes())),
+            admin_token: Some(TokenDigest::new(ADMIN_TOKEN.as_bytes())),
             file_tenants: [("in-file".into(), tenant)].into(),
             global_destinations: ["archive".into(), "acme/global".into()].into(),
             allows_destinations: true,
@@ -261,7 +263,7 @@ impl Process {
 
     #[track_caller]
     fn request_as_admin(&self, line: &str, body: &Value, status: u16) -> Value {
-        self.expect(ADMIN, line, body, status)
+        self.expect(ADMIN_TOKEN, line, body, status)
     }
 
     #[track_caller]
@@ -303,7 +305,7 @@ fn source(secret: &str) -> Value {
 }
 
 /// Returns one field of each item of a list.
-fn column<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+fn field_values<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
     list["items"]
         .as_array()
         .unwrap()
@@ -356,7 +358,7 @@ contract! {
         // The first snapshot has an id, which that of an earlier release would not.
         let process = site.start_with("upgraded", &[KEY]);
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
-        assert_eq!(process.send(ADMIN, "PUT plugins/x", &[], "1").status, 201);
+        assert_eq!(process.send(ADMIN_TOKEN, "PUT plugins/x", &[], "1").status, 201);
         assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 5);
     }
 
@@ -382,13 +384,13 @@ fn a_transaction_pooler_works() {
 #[test]
 fn a_backup_of_a_store_in_use_has_its_tenants_and_tokens() {
     let site = Site::sqlite();
-    let restored = Site::sqlite();
-    let [from, to] = [&site, &restored].map(|site| site.location.directory().unwrap());
+    let restored_site = Site::sqlite();
+    let [from, to] = [&site, &restored_site].map(|site| site.location.directory().unwrap());
     assert_eq!(back_up(from, to).unwrap(), None);
     let process = site.start();
     let token = process.create_tenant("acme");
     assert_eq!(back_up(from, to).unwrap(), Some(1));
-    restored
+    restored_site
         .start()
         .expect(&token, "GET tenants/acme", &json!({}), 200);
 }

@@ -79,13 +79,13 @@ pub(crate) fn time_after_duration(
     text: &str,
     max_days: u64,
 ) -> Result<Timestamp, String> {
-    let note = unit_warning(text)
+    let warning_suffix = unit_warning(text)
         .map(|warning| format!("; {warning}"))
         .unwrap_or_default();
     match parse_duration(text) {
         Some(duration) if duration <= Duration::from_hours(24 * max_days) => Ok(Timestamp(now + millis(duration))),
-        Some(_) if max_days == 1 => Err(format!("the value must be at most 24 hours{note}")),
-        Some(_) => Err(format!("the value must be at most {max_days} days{note}")),
+        Some(_) if max_days == 1 => Err(format!("the value must be at most 24 hours{warning_suffix}")),
+        Some(_) => Err(format!("the value must be at most {max_days} days{warning_suffix}")),
         None => Err("the value is not a duration\nhint: write a number with a unit, such as \"12h\" or \"7days\"".into()),
     }
 }

@@ -34,7 +34,7 @@ impl Default for Backoff {
 
 /// The retry policy for transaction conflicts. These retries do not count as attempts, and the delays are short because
 /// the other transaction usually finishes within milliseconds.
-pub const CONFLICTS: Backoff = Backoff {
+pub const CONFLICT_BACKOFF: Backoff = Backoff {
     attempts: 32,
     first: Duration::from_millis(2),
     most: Duration::from_millis(100),
@@ -46,14 +46,14 @@ impl Backoff {
     pub fn wait(&self, attempts: u32, retry_after: Option<Duration>) -> Duration {
         let first = u64::try_from(self.first.as_millis()).unwrap_or(u64::MAX);
         let exponential = ExponentialBackoff::from_millis(2).factor(first);
-        let mut bounds = std::iter::once(self.first).chain(exponential);
-        let bound = bounds.nth(attempts.saturating_sub(1).min(u64::BITS) as usize);
-        let jittered = bound
+        let mut delay_bounds = std::iter::once(self.first).chain(exponential);
+        let bound = delay_bounds.nth(attempts.saturating_sub(1).min(u64::BITS) as usize);
+        let jittered_delay = bound
             .unwrap_or(self.most)
             .min(self.most)
             .mul_f64(fastrand::f64());
-        retry_after.map_or(jittered, |retry_after| {
-            retry_after.min(MOST_ASKED) + jittered.min(Duration::from_secs(1))
+        retry_after.map_or(jittered_delay, |retry_after| {
+            retry_after.min(MOST_ASKED) + jittered_delay.min(Duration::from_secs(1))
         })
     }
 }

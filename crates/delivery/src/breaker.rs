@@ -136,9 +136,9 @@ impl Breaker {
     /// Returns the total time for which the destination has been paused.
     #[doc(hidden)]
     pub fn time_paused(&self) -> Duration {
-        let times = self.interruptions();
-        times.ended_pauses
-            + times
+        let interruptions = self.interruptions();
+        interruptions.ended_pauses
+            + interruptions
                 .paused_at
                 .map(|since| since.elapsed())
                 .unwrap_or_default()
@@ -372,11 +372,11 @@ mod tests {
         breaker.acquire().await.failed();
         assert!(breaker.is_open());
         let started_at = Instant::now();
-        let probe = breaker.acquire().await;
+        let probe_permit = breaker.acquire().await;
         assert_eq!(started_at.elapsed().as_secs(), 30);
-        let second = tokio::time::timeout(Duration::from_hours(1), breaker.acquire());
-        assert!(second.await.is_err(), "one probe at a time");
-        probe.failed();
+        let second_probe = tokio::time::timeout(Duration::from_hours(1), breaker.acquire());
+        assert!(second_probe.await.is_err(), "one probe at a time");
+        probe_permit.failed();
         breaker.acquire().await.succeeded();
         assert_eq!(
             (started_at + Duration::from_secs(3_660))
@@ -393,8 +393,8 @@ mod tests {
         breaker.acquire().await.failed();
         breaker.acquire().await.failed();
         drop(breaker.acquire().await);
-        let next = tokio::time::timeout(Duration::from_secs(1), breaker.acquire());
-        next.await.expect("another probe").succeeded();
+        let next_probe = tokio::time::timeout(Duration::from_secs(1), breaker.acquire());
+        next_probe.await.expect("another probe").succeeded();
         assert!(!breaker.is_open());
     }
 

@@ -57,8 +57,8 @@ impl Event {
     /// Replaces the leading digits of a new event's position, because the sequence numbers of two queues are not comparable.
     #[doc(hidden)]
     pub fn set_epoch(&mut self, epoch: u64) {
-        let rest = self.sequence.get(15..).unwrap_or_default();
-        self.sequence = format!("{epoch:015}{rest}");
+        let sequence_suffix = self.sequence.get(15..).unwrap_or_default();
+        self.sequence = format!("{epoch:015}{sequence_suffix}");
     }
 
     /// Returns the message group id, which is the key within which events are ordered.

@@ -27,7 +27,7 @@ fn stores_details(event: &Received<'_>) -> bool {
 }
 
 /// Returns the part of an error that may be logged. Unless the event's details are stored, that is at most an HTTP status.
-pub fn loggable<'a>(error: &'a str, event: &Received<'_>) -> &'a str {
+pub fn loggable_part<'a>(error: &'a str, event: &Received<'_>) -> &'a str {
     if stores_details(event) {
         return error;
     }

@@ -10,11 +10,11 @@ use crate::outcome::FailedAttempt;
 pub(crate) const SEPARATOR: char = ':';
 
 /// The start of an error that lists the destinations that are owed an event.
-pub(crate) const STILL_OWED: &str = "this event has yet to reach";
+pub(crate) const STILL_OWED_PREFIX: &str = "this event has yet to reach";
 
 /// The beginnings of the worker's errors that quote the error of the last attempt after their first colon.
 const QUOTING_ERRORS: [&str; 4] = [
-    STILL_OWED,
+    STILL_OWED_PREFIX,
     "still failing after ",
     "not delivered before ",
     "the destination `",

@@ -48,10 +48,10 @@ pub const FINISHED: &str = "*";
 pub const COLLISION_SUFFIX: char = '+';
 
 /// The number of events per page when reading a key. Each event can be up to 1 MiB.
-pub const EVENTS_PAGE: usize = 50;
+pub const EVENTS_PAGE_SIZE: usize = 50;
 
 /// The number of keys per page when scanning the store.
-pub const KEYS_PAGE: usize = 1_000;
+pub const KEYS_PAGE_SIZE: usize = 1_000;
 
 /// Splits a stored event into its JSON and its body, which follows the first newline.
 pub fn split_body(stored: &[u8]) -> Result<(&[u8], &str), ParkingError> {
@@ -334,9 +334,9 @@ mod tests {
 
     #[test]
     fn an_error_of_an_earlier_release_is_masked_when_it_is_read() {
-        let stored = r#"{"error":"item 2 of 3: 400 from https://me:hush@app.test/?token=hush",
+        let stored_json = r#"{"error":"item 2 of 3: 400 from https://me:hush@app.test/?token=hush",
             "destination":"app","attempts":1,"first_at":1,"last_at":1}"#;
-        let record: FailureRecord = serde_json::from_str(stored).unwrap();
+        let record: FailureRecord = serde_json::from_str(stored_json).unwrap();
         assert_eq!(
             record.error,
             "item 2 of 3: 400 from https://me:***@app.test/?token=***"

@@ -76,7 +76,7 @@ pub fn describe(error: &Error) -> String {
 }
 
 const PASSWORD_HINT: &str = "check the URL's user, and `password` or PGPASSWORD";
-const READ_ONLY: &str =
+const READ_ONLY_HINT: &str =
     "use the primary's host in the URL, or list all hosts that can become the primary";
 
 /// Hints for errors that have no SQLSTATE, each paired with a substring of the driver's message.
@@ -91,7 +91,7 @@ const CONNECTION_HINTS: [(&str, &str); 5] = [
          `sslrootcert=FILE`",
     ),
     ("password missing", PASSWORD_HINT),
-    ("does not allow writes", READ_ONLY),
+    ("does not allow writes", READ_ONLY_HINT),
     (
         "error connecting",
         "check the URL's host and port, and that PostgreSQL is running",
@@ -100,7 +100,7 @@ const CONNECTION_HINTS: [(&str, &str); 5] = [
 
 fn sqlstate_hint(code: &str) -> Option<&'static str> {
     Some(match code {
-        "25006" => READ_ONLY,
+        "25006" => READ_ONLY_HINT,
         "26000" => {
             "behind a transaction pooler, use `query_typed` and `execute_typed`, which prepare no statements"
         }

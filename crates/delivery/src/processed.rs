@@ -94,12 +94,12 @@ impl Horizon {
 /// Formats a duration with days as the largest unit, so that readers can check the sum.
 fn format_in_days(time: Duration) -> String {
     let days = time.as_secs() / 86_400;
-    let rest = Duration::from_secs(time.as_secs() % 86_400);
+    let remainder = Duration::from_secs(time.as_secs() % 86_400);
     let days = format!("{days}day{}", if days == 1 { "" } else { "s" });
-    match (time == rest, rest.is_zero()) {
-        (true, _) => format_duration(rest),
+    match (time == remainder, remainder.is_zero()) {
+        (true, _) => format_duration(remainder),
         (false, true) => days,
-        (false, false) => days + &format_duration(rest),
+        (false, false) => days + &format_duration(remainder),
     }
 }
 

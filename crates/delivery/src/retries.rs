@@ -189,11 +189,11 @@ impl Retries {
             backoff.wait(1, retry_after)
         } else {
             // Grow the delay as slowly as the interval between probes, so that delivery resumes soon after an outage.
-            let max = backoff
+            let max_delay = backoff
                 .most
                 .min(grown_interval(FIRST_COOLDOWN.max(backoff.first), age));
             Backoff {
-                most: max,
+                most: max_delay,
                 ..*backoff
             }
             .wait(self.failures, retry_after)
@@ -205,12 +205,12 @@ impl Retries {
     pub async fn expired(&self, destination: &Destination<impl Deliver>) {
         let breaker = &destination.breaker;
         while let Some(max_age) = destination.call.max_age().filter(|_| !self.is_new()) {
-            let remaining = max_age.saturating_sub(self.age(breaker).unwrap_or_default());
-            if remaining.is_zero() {
+            let time_until_expiry = max_age.saturating_sub(self.age(breaker).unwrap_or_default());
+            if time_until_expiry.is_zero() {
                 return;
             }
             // The clock stands still during a pause, so a short remainder would make this loop spin.
-            sleep(remaining.max(if breaker.is_paused() {
+            sleep(time_until_expiry.max(if breaker.is_paused() {
                 FIRST_COOLDOWN
             } else {
                 Duration::ZERO

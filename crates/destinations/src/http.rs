@@ -30,7 +30,7 @@ use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause,
 use hookgate_mask::{Masker, is_credential_name};
 use hookgate_message::{Received, header};
 use hookgate_net::forward::headers::is_same_name;
-use hookgate_net::forward::{AGENT, Forwarding, RequestMode, append_target};
+use hookgate_net::forward::{Forwarding, RequestMode, USER_AGENT_VALUE, append_target};
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
@@ -245,7 +245,7 @@ impl Http {
                     .body(Full::default())?;
             let headers = request.headers_mut();
             headers.extend([
-                (USER_AGENT, AGENT),
+                (USER_AGENT, USER_AGENT_VALUE),
                 (
                     ACCEPT,
                     HeaderValue::from_static("application/json, */*;q=0.5"),
@@ -405,14 +405,14 @@ fn replace_headers(
     let is_own_header = |name: &str| {
         own_headers
             .keys()
-            .any(|own_headers| is_same_name(own_headers.as_str(), name))
+            .any(|own_name| is_same_name(own_name.as_str(), name))
     };
-    let imitations: Vec<_> = headers
+    let spoofed_headers: Vec<_> = headers
         .keys()
         .filter(|name| is_own_header(name.as_str()))
         .cloned()
         .collect();
-    for name in imitations {
+    for name in spoofed_headers {
         headers.remove(name);
     }
     own_headers

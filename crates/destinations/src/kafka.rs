@@ -49,7 +49,12 @@ impl Deliver for Kafka {
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
-        match Box::pin(self.producer.send(record(event, self.wrap_cloudevents))).await {
+        match Box::pin(
+            self.producer
+                .send(to_kafka_record(event, self.wrap_cloudevents)),
+        )
+        .await
+        {
             Ok(()) => Ok(()),
             Err(ProduceError::Rejected(reason)) => Err(Failure::Permanent(reason).into()),
             // One partition can be down while deliveries to the others keep the circuit closed.
@@ -64,7 +69,7 @@ impl Deliver for Kafka {
     }
 }
 
-fn record(event: &Received<'_>, wrap_cloudevents: bool) -> Record {
+fn to_kafka_record(event: &Received<'_>, wrap_cloudevents: bool) -> Record {
     let context = &event.context;
     let source = format!("/{}/{}", event.tenant, event.source);
     let idempotency_key = event.idempotency_key();
@@ -114,13 +119,13 @@ mod tests {
 
     #[test]
     fn an_event_with_an_account_has_its_tenant_and_account_in_headers() {
-        let queued = sample("g", "e1", 1);
-        let mut event = Received::read(&queued.message).unwrap();
+        let queued_event = sample("g", "e1", 1);
+        let mut event = Received::read(&queued_event.message).unwrap();
         event
             .context
             .headers
             .push(("ce-hookgateaccount".into(), "a b".into()));
-        let headers = record(&event, false).headers;
+        let headers = to_kafka_record(&event, false).headers;
         for (name, value) in [
             ("ce_hookgatetenant", event.tenant),
             ("ce_hookgateaccount", "a b"),
@@ -153,7 +158,7 @@ mod tests {
             ("text/plain", true, [Some("text/plain"), None]),
         ] {
             event.content_type = Some(content_type);
-            let headers = record(&event, wraps).headers;
+            let headers = to_kafka_record(&event, wraps).headers;
             let header_values = ["content-type", "ce_hookgatecontenttype"].map(|wanted| {
                 let header = headers.iter().find(|(name, _)| *name == wanted);
                 header.map(|(_, value)| std::str::from_utf8(value).unwrap())

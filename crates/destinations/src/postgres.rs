@@ -17,7 +17,9 @@ use hookgate_delivery::guard;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
 use hookgate_delivery::processed::Processed;
 use hookgate_message::{Context, Received};
-use hookgate_postgres::{Database, DatabaseSettings, RequiredVersion, STATEMENT, with_timeout};
+use hookgate_postgres::{
+    Database, DatabaseSettings, RequiredVersion, STATEMENT_TIMEOUT, with_timeout,
+};
 use inbox::BatchedInbox;
 use tokio_postgres::types::{ToSql, Type};
 
@@ -68,15 +70,16 @@ impl Postgres {
         let guard = settings.first_sequence.map_or(String::new(), |first| {
             format!("WHERE {{schema}}.take_sequence($1, event.key, $14, {first})")
         });
-        let call = settings.function.as_ref();
-        let call = call.map_or(String::new(), |function| format!("{function}(event)"));
+        let function_name = settings.function.as_ref();
+        let function_call =
+            function_name.map_or(String::new(), |function| format!("{function}(event)"));
         let statement = database.sql(&format!(
-            "SELECT {call} FROM {{schema}}.take_event({}, $1, $2, $3, $4, $5, $6, $7, $8::timestamptz, $9, $10, $11, \
+            "SELECT {function_call} FROM {{schema}}.take_event({}, $1, $2, $3, $4, $5, $6, $7, $8::timestamptz, $9, $10, $11, \
              $12::jsonb, $13) event {guard}",
             settings.inbox
         ));
         let processed = database.processed(settings.name);
-        let only_inserts = settings.inbox && call.is_empty() && guard.is_empty();
+        let only_inserts = settings.inbox && function_call.is_empty() && guard.is_empty();
         Self {
             batched: only_inserts.then(|| {
                 Box::new(BatchedInbox::new(
@@ -124,7 +127,7 @@ impl Postgres {
         let privilege_query = "SELECT has_function_privilege(to_regprocedure($1), 'EXECUTE')";
         let parameters = [(&signature as _, Type::TEXT)];
         let row = with_timeout(
-            STATEMENT,
+            STATEMENT_TIMEOUT,
             connection.query_typed_one(privilege_query, &parameters),
         )
         .await;
@@ -210,7 +213,7 @@ impl Deliver for Postgres {
 /// Creates a destination's connection pool. Schema version 2 is required only if `first_sequence` is set.
 pub(crate) fn connection_pool(settings: DatabaseSettings, first_sequence: Option<u32>) -> Database {
     match first_sequence {
-        Some(_) => Database::needing(settings, RequiredVersion::Outbox),
+        Some(_) => Database::with_required_version(settings, RequiredVersion::Outbox),
         None => Database::new(settings),
     }
 }

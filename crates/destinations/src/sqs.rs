@@ -31,7 +31,7 @@ use tokio::time::Instant;
 const PERMANENT_ERRORS: [&str; 2] = ["InvalidMessageContents", "InvalidParameterValue"];
 
 /// The age at which a client and its connections are replaced, so that a change of DNS takes effect.
-const MAX_AGE: Duration = Duration::from_mins(1);
+const MAX_CLIENT_AGE: Duration = Duration::from_mins(1);
 
 /// A destination that sends events to an SQS FIFO queue.
 pub struct Queue {
@@ -112,7 +112,7 @@ impl Queue {
     async fn client(&self) -> Client {
         let config = self.config().await;
         if let Some((client, created)) = self.client.load().as_deref()
-            && created.elapsed() < MAX_AGE
+            && created.elapsed() < MAX_CLIENT_AGE
         {
             return client.clone();
         }
@@ -124,7 +124,7 @@ impl Queue {
     }
 
     async fn config(&self) -> &Config {
-        let calls = ClientSettings {
+        let client_settings = ClientSettings {
             region: self.settings.region.as_deref(),
             endpoint: self.settings.endpoint.as_deref(),
             key: None,
@@ -133,7 +133,8 @@ impl Queue {
         };
         self.config
             .get_or_init(|| async {
-                let sdk_config = Box::pin(calls.config_with_proxy(self.proxy.clone())).await;
+                let sdk_config =
+                    Box::pin(client_settings.config_with_proxy(self.proxy.clone())).await;
                 self.settings.client_config(&sdk_config)
             })
             .await
@@ -181,7 +182,7 @@ impl Deliver for Queue {
                 .string_value(value);
             Some((name.into_owned(), value.build().ok()?))
         });
-        let send = self
+        let send_request = self
             .client()
             .await
             .send_message()
@@ -190,24 +191,27 @@ impl Deliver for Queue {
             .message_deduplication_id(message.deduplication_id)
             .set_message_attributes(Some(attributes.collect()))
             .message_body(String::from_utf8_lossy(&message.body));
-        Box::pin(send.send()).await.map(drop).map_err(|error| {
-            let reason = failed(&error).to_string();
-            if error.code().is_some_and(|code| {
-                PERMANENT_ERRORS
-                    .iter()
-                    .any(|prefix| code.starts_with(prefix))
-            }) {
-                Failure::Permanent(reason).into()
-            } else {
-                match self.role {
-                    QueueRole::Relay => Failure::unavailable(reason).into(),
-                    // SQS can throttle some messages while others keep the circuit closed.
-                    QueueRole::Worker { .. } => {
-                        FailedAttempt::unreachable(Failure::unavailable(reason))
+        Box::pin(send_request.send())
+            .await
+            .map(drop)
+            .map_err(|error| {
+                let reason = failed(&error).to_string();
+                if error.code().is_some_and(|code| {
+                    PERMANENT_ERRORS
+                        .iter()
+                        .any(|prefix| code.starts_with(prefix))
+                }) {
+                    Failure::Permanent(reason).into()
+                } else {
+                    match self.role {
+                        QueueRole::Relay => Failure::unavailable(reason).into(),
+                        // SQS can throttle some messages while others keep the circuit closed.
+                        QueueRole::Worker { .. } => {
+                            FailedAttempt::unreachable(Failure::unavailable(reason))
+                        }
                     }
                 }
-            }
-        })
+            })
     }
 
     fn reconnect(&self) {
@@ -291,22 +295,22 @@ mod tests {
     fn only_attempts_at_the_same_delivery_share_a_deduplication_id() {
         let message = sample("a", "e1", 1).whole();
         let mut event = Event::read(&message).unwrap();
-        let first = worker_role("a").deduplication_id(&event);
-        assert_eq!(worker_role("a").deduplication_id(&event), first);
-        assert_ne!(worker_role("b").deduplication_id(&event), first);
+        let first_id = worker_role("a").deduplication_id(&event);
+        assert_eq!(worker_role("a").deduplication_id(&event), first_id);
+        assert_ne!(worker_role("b").deduplication_id(&event), first_id);
         let changed_event = Received {
             body: b"other".into(),
             ..event.clone()
         };
-        assert_ne!(worker_role("a").deduplication_id(&changed_event), first);
+        assert_ne!(worker_role("a").deduplication_id(&changed_event), first_id);
         assert_eq!(
             QueueRole::Relay.deduplication_id(&event),
             valid_sqs_id("effect of e1")
         );
         event.context.flags.push(REPLAYED.into());
-        let replay = worker_role("a").deduplication_id(&event);
-        assert_ne!(replay, first);
-        assert_ne!(replay, worker_role("a").deduplication_id(&event));
+        let replay_id = worker_role("a").deduplication_id(&event);
+        assert_ne!(replay_id, first_id);
+        assert_ne!(replay_id, worker_role("a").deduplication_id(&event));
     }
 
     #[test]
@@ -318,9 +322,12 @@ mod tests {
             event.context.v = hookgate_message::POINTER_VERSION;
             event.context.flags.push(REPLAYED.into());
             let sent_message = build_message(&event, &worker_role("a")).unwrap();
-            let received = Event::read(&sent_message).unwrap();
-            assert_eq!((&*received.body, received.effect()), (body, event.effect()));
-            assert!(received.context.flags.is_empty());
+            let received_event = Event::read(&sent_message).unwrap();
+            assert_eq!(
+                (&*received_event.body, received_event.effect()),
+                (body, event.effect())
+            );
+            assert!(received_event.context.flags.is_empty());
         }
     }
 
@@ -338,7 +345,7 @@ mod tests {
                 ..Limits::default()
             }),
         };
-        let large = Event {
+        let large_message = Event {
             body: "x".repeat(MAX_MESSAGE),
             ..sample("a", "e1", 1)
         }
@@ -347,14 +354,14 @@ mod tests {
         let turn = destination
             .turn(Retries::new(&destination.breaker, false).probe_order("acme", "a"))
             .await;
-        let rejected = destination
+        let attempt_result = destination
             .attempt(
-                &Event::read(&large).unwrap(),
+                &Event::read(&large_message).unwrap(),
                 turn,
                 &mut hookgate_delivery::outcome::ResponseCapture::default(),
             )
             .await;
-        assert!(!rejected.unwrap_err().failure.may_pass());
+        assert!(!attempt_result.unwrap_err().failure.may_pass());
         destination.breaker.acquire().await.failed();
         assert!(destination.breaker.is_open());
     }
@@ -363,7 +370,7 @@ mod tests {
     async fn the_client_is_replaced_at_its_maximum_age_and_for_a_probe() {
         let queue = Queue::new(
             "http://127.0.0.1:1/0/a.fifo",
-            MAX_AGE,
+            MAX_CLIENT_AGE,
             Pace::new(1, 0),
             None,
         );
@@ -373,10 +380,10 @@ mod tests {
             async |client: &Client| std::ptr::eq(client.config(), queue.client().await.config());
         let first = queue.client().await;
         assert!(is_current(&first).await);
-        tokio::time::sleep(MAX_AGE).await;
+        tokio::time::sleep(MAX_CLIENT_AGE).await;
         assert!(!is_current(&first).await);
-        let second = queue.client().await;
+        let second_client = queue.client().await;
         queue.reconnect();
-        assert!(!is_current(&second).await);
+        assert!(!is_current(&second_client).await);
     }
 }

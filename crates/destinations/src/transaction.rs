@@ -59,10 +59,11 @@ where
             "SELECT {{schema}}.is_first($1, $2), set_config('idle_in_transaction_session_timeout', '{}', true)",
             time_limit.as_millis().max(1)
         );
-        let last = "SELECT FROM {schema}.processed_events WHERE effect = $1 AND destination = $2";
+        let select_processed_sql =
+            "SELECT FROM {schema}.processed_events WHERE effect = $1 AND destination = $2";
         Self {
             first: database.sql(&first),
-            last: database.sql(last),
+            last: database.sql(select_processed_sql),
             guard: first_sequence.map(|first| {
                 database.sql(&format!(
                     "SELECT {{schema}}.take_sequence($1, $2, $3, {first})"

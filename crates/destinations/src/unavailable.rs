@@ -8,7 +8,7 @@ use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure};
 use hookgate_message::Received;
 
 /// The error that a tenant sees.
-pub const UNUSABLE: &str = "the destination's settings or secrets cannot be used";
+pub const UNUSABLE_ERROR: &str = "the destination's settings or secrets cannot be used";
 
 /// A destination that fails every attempt without using up the event's attempts.
 pub struct Unavailable {
@@ -25,7 +25,7 @@ pub struct Unavailable {
 impl Deliver for Unavailable {
     async fn deliver(&self, _: &Received<'_>) -> Result<(), Failure> {
         Err(Failure::unavailable(if self.is_owned {
-            UNUSABLE
+            UNUSABLE_ERROR
         } else {
             &self.reason
         }))

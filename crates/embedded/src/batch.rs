@@ -73,10 +73,10 @@ impl<'request> WriteBatch<'_, 'request> {
     }
 
     fn accept(&mut self, acceptance: &'request AcceptRequest) -> Result<WriteResult, RecordError> {
-        let slot = self.find_claim(&acceptance.key)?;
+        let claim_slot = self.find_claim(&acceptance.key)?;
         match self
             .processing
-            .find(&acceptance.key, slot.claim.clone(), self.now)
+            .find(&acceptance.key, claim_slot.claim.clone(), self.now)
         {
             Some(found) if found.state == ClaimState::Accepted => {
                 return Ok(WriteResult::Accepted(AcceptResult::Duplicate(Box::new(
@@ -91,23 +91,23 @@ impl<'request> WriteBatch<'_, 'request> {
         }
         let id = &acceptance.message.deduplication_id;
         let is_first = *id == acceptance.key;
-        if !self.was_recently_sent(id, slot.claim.as_ref().filter(|_| is_first))? {
+        if !self.was_recently_sent(id, claim_slot.claim.as_ref().filter(|_| is_first))? {
             if !is_first {
                 self.record_sent_id(id, self.now);
             }
             self.enqueue(QueueId::Events, &acceptance.message, self.now);
         }
-        self.record(&acceptance.key, slot, &acceptance.claim);
+        self.store_claim(&acceptance.key, claim_slot, &acceptance.claim);
         Ok(WriteResult::Accepted(AcceptResult::New))
     }
 
     fn settle(&mut self, settlement: &'request Settlement) -> Result<(), RecordError> {
         let mut slot = self.find_claim(&settlement.key)?;
-        let found = self
+        let current_claim = self
             .processing
             .find(&settlement.key, slot.claim.take(), self.now);
-        if rules::can_settle(found.as_ref(), &settlement.claim, self.now) {
-            self.record(&settlement.key, slot, &settlement.claim);
+        if rules::can_settle(current_claim.as_ref(), &settlement.claim, self.now) {
+            self.store_claim(&settlement.key, slot, &settlement.claim);
         }
         Ok(())
     }
@@ -122,7 +122,7 @@ impl<'request> WriteBatch<'_, 'request> {
         if let Some(sent_at) = sent_at.filter(|_| request.generation == 0) {
             self.record_sent_id(key, sent_at);
         }
-        self.record(key, slot, &next);
+        self.store_claim(key, slot, &next);
         Ok(true)
     }
 
@@ -173,7 +173,7 @@ impl<'request> WriteBatch<'_, 'request> {
         })
     }
 
-    fn record(&mut self, key: &'request str, slot: ClaimSlot, claim: &Claim) {
+    fn store_claim(&mut self, key: &'request str, slot: ClaimSlot, claim: &Claim) {
         let mut value = encode_claim(claim);
         value.keep_until = value.keep_until.max(slot.keep_until);
         self.log.put(slot.key, value);

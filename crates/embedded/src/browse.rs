@@ -82,11 +82,11 @@ impl Embedded {
 impl Browse for Embedded {
     fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError> {
         let database = self.open_database()?;
-        let committed = after.saturating_add(1)..database.end().counters.next;
+        let committed_range = after.saturating_add(1)..database.end().counters.next;
         let page: Vec<_> = self
             .queues
             .index()
-            .range(QueueId::Events, committed)
+            .range(QueueId::Events, committed_range)
             .take(limit)
             .collect();
         let page = page.iter().filter_map(|(sequence, state)| {
@@ -96,9 +96,10 @@ impl Browse for Embedded {
     }
 
     fn count(&self) -> Result<u64, QueueError> {
-        let uncommitted = self.open_database()?.end().counters.next..u64::MAX;
+        let uncommitted_range = self.open_database()?.end().counters.next..u64::MAX;
         let index = self.queues.index();
-        Ok(index.count(QueueId::Events) - index.range(QueueId::Events, uncommitted).count() as u64)
+        Ok(index.count(QueueId::Events)
+            - index.range(QueueId::Events, uncommitted_range).count() as u64)
     }
 
     fn summary(&self) -> Option<QueueSummary> {

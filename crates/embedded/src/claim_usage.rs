@@ -43,16 +43,16 @@ fn estimate(file: &RecordFile) -> Option<&HashMap<Option<String>, u64>> {
         return Some(known);
     }
     let mut tenants = HashMap::<Option<String>, u64>::new();
-    let mut sampled = 0_u64;
+    let mut sampled_bytes = 0_u64;
     for (key, value) in file.sample(SAMPLE_BLOCKS).ok()? {
         let size = (key.name.len() + value.bytes.len()) as u64;
-        sampled += size;
+        sampled_bytes += size;
         if !matches!(key.kind, RecordKind::Receipt) {
             *tenants.entry(tenant_of(&key, &value)).or_default() += size;
         }
     }
     for bytes in tenants.values_mut() {
-        *bytes = bytes.saturating_mul(file.size()) / sampled.max(1);
+        *bytes = bytes.saturating_mul(file.size()) / sampled_bytes.max(1);
     }
     Some(file.tenant_bytes.get_or_init(|| tenants))
 }

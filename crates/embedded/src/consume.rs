@@ -175,29 +175,29 @@ impl WriteBatch<'_, '_> {
                 Ok(ConsumeResult::Each(results.collect()))
             }
             ConsumeOperation::Purge(queue, before) => {
-                let purged = self.index.purge(*queue, *before, MAX_PER_TRANSACTION);
-                for (sequence, state) in &purged {
+                let purged_messages = self.index.purge(*queue, *before, MAX_PER_TRANSACTION);
+                for (sequence, state) in &purged_messages {
                     self.remove_with_receipt(*sequence, state);
                 }
-                Ok(ConsumeResult::Removed(purged.len()))
+                Ok(ConsumeResult::Removed(purged_messages.len()))
             }
             ConsumeOperation::Redrive(before, limit) => {
                 let limit = (*limit).min(MAX_PER_TRANSACTION);
                 let messages_to_move =
                     self.index
                         .take_for_move(QueueId::Dead, *before, limit, self.now);
-                let moved = messages_to_move.len();
+                let moved_count = messages_to_move.len();
                 for (sequence, entry) in messages_to_move {
                     self.move_to(QueueId::Events, sequence, entry)?;
                 }
-                Ok(ConsumeResult::Removed(moved))
+                Ok(ConsumeResult::Removed(moved_count))
             }
             ConsumeOperation::Expire => {
-                let mut expired = 0;
+                let mut expired_count = 0;
                 for queue in QueueId::ALL {
-                    expired += self.expire(queue);
+                    expired_count += self.expire(queue);
                 }
-                Ok(ConsumeResult::Removed(expired))
+                Ok(ConsumeResult::Removed(expired_count))
             }
         }
     }
@@ -328,8 +328,8 @@ impl WriteBatch<'_, '_> {
             (receive.receives, receive.first_received) = (0, 0);
         }
         (receive.moved_at, receive.hidden_until) = (self.now, 0);
-        let stored = decode_message(&self.log.read(entry.location)?)?;
-        let sequence = self.enqueue(to, &stored.message, stored.sent_at);
+        let stored_message = decode_message(&self.log.read(entry.location)?)?;
+        let sequence = self.enqueue(to, &stored_message.message, stored_message.sent_at);
         self.log.append(LogEntry::Received(sequence, receive));
         self.log.append(LogEntry::Removed(from));
         self.index.set_receive_state(sequence, receive, self.now);
@@ -379,7 +379,7 @@ impl Embedded {
         selected: Vec<SelectedMessage>,
     ) -> Result<Vec<ReceivedMessage>, QueueError> {
         let database = self.database().await.map_err(to_queue_error)?;
-        let mut received = Vec::with_capacity(selected.len());
+        let mut received_messages = Vec::with_capacity(selected.len());
         for SelectedMessage {
             sequence,
             state,
@@ -396,7 +396,7 @@ impl Embedded {
                 }),
                 None => self.read_message(&database, sequence, &state)?,
             };
-            received.extend(stored.map(|stored| ReceivedMessage {
+            received_messages.extend(stored.map(|stored| ReceivedMessage {
                 handle: ReceiptHandle {
                     queue,
                     sequence,
@@ -407,7 +407,7 @@ impl Embedded {
                 first_received: state.receive.first_received,
             }));
         }
-        Ok(received)
+        Ok(received_messages)
     }
 
     /// Like [`Consume::delete`], for a caller in this process. It cannot miss the result of a commit, so no receipt is stored

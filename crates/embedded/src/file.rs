@@ -15,7 +15,7 @@ use hookgate_backend::failpoint;
 use hookgate_process::directory::create_private_directory;
 
 use super::error::{DatabaseOpenError, MARKER_PREFIX};
-use super::format1::{self, DATABASE};
+use super::format1::{self, DATABASE_FILE};
 use super::index::StoredQueues;
 use super::lock::DirectoryLock;
 use super::migration;
@@ -29,11 +29,11 @@ use super::storage::log::Log;
 
 const LOG_TARGET: &str = "hookgate::embedded::file";
 
-pub(crate) const MARKER: &str = "FORMAT";
+pub(crate) const MARKER_FILE: &str = "FORMAT";
 /// The name of the file that identifies the queue.
 pub const IDENTITY: &str = "IDENTITY";
 /// The directory of format 2. Nothing in it is named "log", which would invite its deletion when the disk is full.
-pub const LOG: &str = "segments";
+pub const LOG_DIRECTORY: &str = "segments";
 pub(super) const MIGRATION_MARKER: &str = "MIGRATING";
 
 /// A version of the embedded format.
@@ -51,15 +51,15 @@ impl Format {
     /// Returns the file that every database of this format has.
     fn main_file(self, directory: &Path) -> PathBuf {
         match self {
-            Self::Redb => directory.join(DATABASE),
-            Self::Log => directory.join(LOG).join(CHECKPOINT),
+            Self::Redb => directory.join(DATABASE_FILE),
+            Self::Log => directory.join(LOG_DIRECTORY).join(CHECKPOINT),
         }
     }
 
     /// Returns the format of the database in `directory`, or `None` if it has never held one. Changes nothing.
     pub fn detect(directory: &Path) -> Result<Option<Self>, DatabaseOpenError> {
-        let marker = directory.join(MARKER);
-        let log = directory.join(LOG);
+        let marker = directory.join(MARKER_FILE);
+        let log = directory.join(LOG_DIRECTORY);
         let has_redb = has_contents(&Self::Redb.main_file(directory))?;
         let has_log = has_contents(&Self::Log.main_file(directory))?
             || (log.is_dir()
@@ -132,7 +132,7 @@ impl DataDirectory {
             Some(Format::Redb) => self.resume(self.migrate(window)?)?,
             Some(Format::Log) => self.reopen()?,
             None => {
-                recovery::create(&self.path.join(LOG))?;
+                recovery::create(&self.path.join(LOG_DIRECTORY))?;
                 // The directory and its parents may be new. One that cannot be opened was not created by the gateway.
                 let absolute = std::path::absolute(&self.path).unwrap_or_default();
                 absolute
@@ -142,7 +142,7 @@ impl DataDirectory {
                 self.reopen()?
             }
         };
-        if !self.path.join(MARKER).exists() {
+        if !self.path.join(MARKER_FILE).exists() {
             self.write_marker(Format::Log)?;
         }
         if self.path.join(MIGRATION_MARKER).exists() {
@@ -153,7 +153,7 @@ impl DataDirectory {
 
     /// Opens an existing database of the current format.
     pub(super) fn reopen(&self) -> Result<OpenDatabase, DatabaseOpenError> {
-        match RecoveredDatabase::read(&self.path.join(LOG)) {
+        match RecoveredDatabase::read(&self.path.join(LOG_DIRECTORY)) {
             Err(FileError { path, reason }) if reason.kind() == io::ErrorKind::NotFound => {
                 Err(DatabaseOpenError::Missing {
                     path,
@@ -165,7 +165,11 @@ impl DataDirectory {
     }
 
     fn resume(&self, recovered: RecoveredDatabase) -> Result<OpenDatabase, DatabaseOpenError> {
-        let mark = SequenceFile::open(&self.path, &self.path.join(LOG), recovered.end.counters)?;
+        let mark = SequenceFile::open(
+            &self.path,
+            &self.path.join(LOG_DIRECTORY),
+            recovered.end.counters,
+        )?;
         let (log, queues) = recovered.resume()?;
         // If this fails, the writer logs the same error after its first commit.
         let _ = mark
@@ -175,26 +179,27 @@ impl DataDirectory {
     }
 
     fn migrate(&self, window: u64) -> Result<RecoveredDatabase, DatabaseOpenError> {
-        let old_path = self.path.join(DATABASE);
-        let new_path = self.path.join(LOG);
-        let flag = self.path.join(MIGRATION_MARKER);
+        let old_path = self.path.join(DATABASE_FILE);
+        let new_path = self.path.join(LOG_DIRECTORY);
+        let marker_path = self.path.join(MIGRATION_MARKER);
         tracing::info!(target: LOG_TARGET, path = %old_path.display(), "checking the database before its migration to format 2");
         // An interrupted copy may have filled the disk, and opening the old database can need space.
         self.remove_copy()?;
         // This also locks out earlier releases, which do not know the file `LOCK`.
-        let old = format1::open(&self.path)?;
-        File::create(&flag).map_err(FileError::at(&flag))?;
+        let old_database = format1::open(&self.path)?;
+        File::create(&marker_path).map_err(FileError::at(&marker_path))?;
         sync_directory(&self.path)?;
-        let copy = migration::copy(&old, &old_path, &new_path, window).or_else(|error| {
-            self.remove_copy()?;
-            let _ = sync_directory(&new_path).and_then(|()| remove_file(&flag));
-            match error {
-                DatabaseOpenError::Io { reason, .. } if is_out_of_space(&reason) => {
-                    Err(DatabaseOpenError::NoSpaceToMigrate(old_path))
+        let copy =
+            migration::copy(&old_database, &old_path, &new_path, window).or_else(|error| {
+                self.remove_copy()?;
+                let _ = sync_directory(&new_path).and_then(|()| remove_file(&marker_path));
+                match error {
+                    DatabaseOpenError::Io { reason, .. } if is_out_of_space(&reason) => {
+                        Err(DatabaseOpenError::NoSpaceToMigrate(old_path))
+                    }
+                    error => Err(error),
                 }
-                error => Err(error),
-            }
-        })?;
+            })?;
         failpoint::here(failpoint::INSIDE_MIGRATION);
         self.write_marker(Format::Log)?;
         failpoint::here(failpoint::INSIDE_MIGRATION);
@@ -211,7 +216,7 @@ impl DataDirectory {
 
     /// Removes the files of an incomplete migration.
     fn remove_copy(&self) -> Result<(), FileError> {
-        let log = self.path.join(LOG);
+        let log = self.path.join(LOG_DIRECTORY);
         if log.exists() {
             for file in DataFile::list(&log)? {
                 remove_file(&log.join(file.name()))?;
@@ -223,7 +228,7 @@ impl DataDirectory {
     fn finish_migration(&self) -> Result<(), FileError> {
         // A killed process may have replaced the marker without making that durable.
         sync_directory(&self.path)?;
-        for name in [DATABASE, MIGRATION_MARKER] {
+        for name in [DATABASE_FILE, MIGRATION_MARKER] {
             remove_file(&self.path.join(name))?;
             sync_directory(&self.path)?;
             failpoint::here(failpoint::INSIDE_MIGRATION);
@@ -235,7 +240,7 @@ impl DataDirectory {
     /// the database.
     pub(super) fn write_marker(&self, format: Format) -> Result<(), FileError> {
         sync_directory(&self.path)?;
-        replace_file(&self.path.join(MARKER), format.marker().as_bytes())?;
+        replace_file(&self.path.join(MARKER_FILE), format.marker().as_bytes())?;
         sync_directory(&self.path)
     }
 }
@@ -249,31 +254,33 @@ pub fn needs_migration(directory: &Path) -> bool {
 /// be using it or it may not exist yet. Damage inside the files and a lock held by another process are detected only by
 /// actually opening the database.
 pub fn probe_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
-    let unusable = |path: &Path, reason: io::Error| DatabaseOpenError::Io {
+    let io_error_at = |path: &Path, reason: io::Error| DatabaseOpenError::Io {
         path: path.to_owned(),
         reason,
     };
-    let writable = |path: &Path| {
+    let check_writable = |path: &Path| {
         let access = rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK;
-        rustix::fs::access(path, access).map_err(|error| unusable(path, error.into()))
+        rustix::fs::access(path, access).map_err(|error| io_error_at(path, error.into()))
     };
     // If the directory does not exist yet, check its nearest existing ancestor, in which it would be created.
-    let mut existing = directory;
+    let mut existing_ancestor = directory;
     let is_directory = loop {
-        match fs::metadata(existing) {
+        match fs::metadata(existing_ancestor) {
             Ok(found) => break found.is_dir(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => match existing.parent() {
-                Some(above) if above.as_os_str().is_empty() => existing = Path::new("."),
-                Some(above) => existing = above,
-                None => return Err(unusable(directory, error)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => match existing_ancestor
+                .parent()
+            {
+                Some(above) if above.as_os_str().is_empty() => existing_ancestor = Path::new("."),
+                Some(above) => existing_ancestor = above,
+                None => return Err(io_error_at(directory, error)),
             },
-            Err(error) => return Err(unusable(directory, error)),
+            Err(error) => return Err(io_error_at(directory, error)),
         }
     };
     if !is_directory {
-        return Err(unusable(directory, io::ErrorKind::NotADirectory.into()));
+        return Err(io_error_at(directory, io::ErrorKind::NotADirectory.into()));
     }
-    writable(existing)?;
+    check_writable(existing_ancestor)?;
     let Some(format) = Format::detect(directory)? else {
         return Ok(());
     };
@@ -281,7 +288,7 @@ pub fn probe_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
     let open_result = File::options().read(true).write(true).open(&path);
     open_result
         .map(drop)
-        .map_err(|error| unusable(&path, error))
+        .map_err(|error| io_error_at(&path, error))
 }
 
 #[cfg(test)]

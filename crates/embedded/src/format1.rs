@@ -14,10 +14,10 @@ use super::storage::entry::Counters;
 use super::storage::error::{FileError, damage_error};
 
 /// The name of the database file.
-pub const DATABASE: &str = "hookgate.redb";
+pub const DATABASE_FILE: &str = "hookgate.redb";
 
 /// The size of the page cache, in bytes.
-const CACHE: usize = 32 << 20;
+const CACHE_BYTES: usize = 32 << 20;
 
 /// Claims as JSON, by claim key.
 pub const CLAIMS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("claims");
@@ -25,28 +25,28 @@ pub const CLAIMS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("claim
 pub const EXPIRY: TableDefinition<'_, (u64, u64), &str> = TableDefinition::new("expiry");
 /// Messages by sequence number: the length of the JSON header in 4 bytes, the header, and the body.
 pub const MESSAGES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("messages");
-/// The dead letters, in the same format as [`MESSAGES`]. Release 0.1.0 did not have this table or [`RECEIVED`].
-pub const DEAD: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
+/// The dead letters, in the same format as [`MESSAGES`]. Release 0.1.0 did not have this table or [`RECEIVE_STATES`].
+pub const DEAD_LETTERS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
 /// The fields of a `ReceiveState`, in their order, by sequence number. The row of a deleted message is its receipt.
-pub const RECEIVED: TableDefinition<'_, u64, (u64, u32, u64, u64, u64, u64)> =
+pub const RECEIVE_STATES: TableDefinition<'_, u64, (u64, u32, u64, u64, u64, u64)> =
     TableDefinition::new("received");
 /// When each deduplication id was sent, in milliseconds since the Unix epoch.
-pub const SENT: TableDefinition<'_, &str, u64> = TableDefinition::new("sent");
-/// An index of [`SENT`] by time.
+pub const SENT_TIMES: TableDefinition<'_, &str, u64> = TableDefinition::new("sent");
+/// An index of [`SENT_TIMES`] by time.
 pub const SENT_ORDER: TableDefinition<'_, (u64, u64), &str> = TableDefinition::new("sent-order");
 /// Database-wide counters, by name.
-pub const NUMBERS: TableDefinition<'_, &str, u64> = TableDefinition::new("numbers");
+pub const COUNTERS: TableDefinition<'_, &str, u64> = TableDefinition::new("numbers");
 
 /// Opens and locks the database in `directory`, and checks every page.
 pub(super) fn open(directory: &Path) -> Result<(Database, Counters), DatabaseOpenError> {
-    let path = directory.join(DATABASE);
+    let path = directory.join(DATABASE_FILE);
     let open_database = || -> Result<_, redb::Error> {
         // Without the integrity check, damage inside a cleanly closed file would cause wrong results instead of an error.
         let database = Builder::new()
             .set_check_integrity_on_open(true)
-            .set_cache_size(CACHE)
+            .set_cache_size(CACHE_BYTES)
             .open(&path)?;
-        let numbers = match database.begin_read()?.open_table(NUMBERS) {
+        let numbers = match database.begin_read()?.open_table(COUNTERS) {
             // The gateway that created the file was killed before its first commit.
             Err(redb::TableError::TableDoesNotExist(_)) => {
                 return Ok((database, Counters::default()));
@@ -84,7 +84,7 @@ pub(super) fn open_error(path: &Path, error: redb::Error) -> DatabaseOpenError {
     }
 }
 
-/// A row of [`MESSAGES`] or [`DEAD`].
+/// A row of [`MESSAGES`] or [`DEAD_LETTERS`].
 #[derive(serde::Deserialize)]
 pub(super) struct MessageRow {
     pub(super) sent_at: u64,

@@ -12,7 +12,7 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::error::DatabaseOpenError;
-use super::file::{Format, IDENTITY, LOG, MARKER};
+use super::file::{Format, IDENTITY, LOG_DIRECTORY, MARKER_FILE};
 use super::storage::checkpoint::Checkpoint;
 use super::storage::frame::Seed;
 use super::storage::layout::{replace_file, sync_directory};
@@ -53,7 +53,7 @@ impl QueueIdentity {
             return None;
         }
         Self::read_file_only(directory).or_else(|| {
-            let salt = Checkpoint::read(&directory.join(LOG)).ok()?.salt;
+            let salt = Checkpoint::read(&directory.join(LOG_DIRECTORY)).ok()?.salt;
             // The salt itself stays secret, so that no payload can imitate a frame.
             let hash = digest(&SHA256, &salt.to_be_bytes());
             Some(Self {
@@ -81,7 +81,7 @@ impl QueueIdentity {
         change: impl FnOnce(&mut Self),
     ) -> Result<(), DatabaseOpenError> {
         // The lock is on the marker, because that file is not replaced.
-        let marker = File::open(directory.join(MARKER));
+        let marker = File::open(directory.join(MARKER_FILE));
         let _ = marker.as_ref().map(File::lock);
         let Some(mut identity) = Self::read(directory) else {
             return Ok(());

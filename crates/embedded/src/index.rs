@@ -187,12 +187,12 @@ impl MessageIndex {
     ) -> (bool, Option<u64>) {
         let line = self.queue_index_mut(queue);
         line.wake(now);
-        let next = line.deadlines.first().map(|(until, _)| *until);
+        let next_deadline = line.deadlines.first().map(|(until, _)| *until);
         let is_repeated =
             attempt.is_some_and(|attempt| line.repeat_attempt(attempt, now).is_some());
         (
             is_repeated || line.ready.first_except(skipped).is_some(),
-            next,
+            next_deadline,
         )
     }
 
@@ -214,10 +214,11 @@ impl MessageIndex {
         let line = self.queue_index_mut(queue);
         line.wake(now);
         // Hide the messages for at least 1 ms, because otherwise they would never count as in flight.
-        let until = now.saturating_add(hide_ms.max(1));
+        let hidden_until = now.saturating_add(hide_ms.max(1));
         if let Some(repeated) = attempt.and_then(|attempt| line.repeat_attempt(attempt, now)) {
             let selected = repeated.into_iter().filter_map(|sequence| {
-                let entry = line.update(sequence, now, |entry| entry.hidden_until = until)?;
+                let entry =
+                    line.update(sequence, now, |entry| entry.hidden_until = hidden_until)?;
                 Some((sequence, entry))
             });
             let selected = selected.collect();
@@ -226,23 +227,23 @@ impl MessageIndex {
                 dead: Vec::new(),
             };
         }
-        let share = capacity.map_or(max, |capacity| {
+        let max_per_group = capacity.map_or(max, |capacity| {
             (capacity / line.group_count.max(1)).clamp(1, MAX_MESSAGES_PER_GROUP)
         });
         let mut selection = ReceiveSelection::default();
-        let mut moved = 0;
+        let mut moved_bytes = 0;
         let mut selected_bytes = 0;
         while let available @ 1.. = max - selection.messages.len()
-            && moved < MAX_MOVED_BYTES
+            && moved_bytes < MAX_MOVED_BYTES
             && (selected_bytes < MAX_SELECTED_BYTES
                 || selection.messages.len() < MAX_MESSAGES_PER_GROUP)
-            && let Some(free) = line.next_group(available.min(share), skipped)
+            && let Some(free) = line.next_group(available.min(max_per_group), skipped)
         {
             let is_dead = |sequence: &&u64| line.receive_state(**sequence).receives >= max_receives;
             if let Some(&sequence) = free.iter().find(is_dead)
                 && let Some(state) = line.remove(sequence)
             {
-                moved += u64::from(state.entry.location.length);
+                moved_bytes += u64::from(state.entry.location.length);
                 selection.dead.push((sequence, state));
                 continue;
             }
@@ -251,7 +252,7 @@ impl MessageIndex {
                     entry.receives += 1;
                     entry.received = now;
                     entry.nonce = fastrand::u64(..);
-                    entry.hidden_until = until;
+                    entry.hidden_until = hidden_until;
                     if entry.first_received == 0 {
                         entry.first_received = now;
                     }
@@ -320,8 +321,8 @@ impl MessageIndex {
     /// Returns whether [`Self::expire`] would remove a message.
     pub(super) fn has_expired(&self, now: u64) -> bool {
         QueueId::ALL.into_iter().any(|queue| {
-            let first = self.lines[queue as usize].starting_at(0).next();
-            first.is_some_and(|(_, state)| {
+            let oldest_message = self.lines[queue as usize].starting_at(0).next();
+            oldest_message.is_some_and(|(_, state)| {
                 state.receive.hidden_until <= now && self.is_expired(queue, &state, now)
             })
         })
@@ -344,11 +345,11 @@ impl MessageIndex {
         before: u64,
         limit: usize,
     ) -> Vec<(u64, MessageState)> {
-        let found: Vec<_> = self.range(queue, 0..before).take(limit).collect();
-        for (sequence, _) in &found {
+        let purged_messages: Vec<_> = self.range(queue, 0..before).take(limit).collect();
+        for (sequence, _) in &purged_messages {
             self.queue_index_mut(queue).remove(*sequence);
         }
-        found
+        purged_messages
     }
 
     /// Returns whether a queue may be purged now, which is allowed once per minute. If so, records the time of the
@@ -374,14 +375,14 @@ impl MessageIndex {
         now: u64,
     ) -> Vec<(u64, MessageState)> {
         self.queue_index_mut(queue).wake(now);
-        let waiting = self
+        let visible_messages = self
             .range(queue, 0..before)
             .filter(|(_, state)| !state.is_hidden());
-        let waiting: Vec<_> = waiting.take(limit).collect();
-        for (sequence, _) in &waiting {
+        let visible_messages: Vec<_> = visible_messages.take(limit).collect();
+        for (sequence, _) in &visible_messages {
             self.queue_index_mut(queue).remove(*sequence);
         }
-        waiting
+        visible_messages
     }
 
     pub(super) fn count(&self, queue: QueueId) -> u64 {

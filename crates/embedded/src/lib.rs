@@ -131,10 +131,10 @@ impl WriteOperation {
     /// Returns about how much disk space this operation's new message needs, or 0 if it adds no message.
     fn disk_space(&self) -> u64 {
         /// A generous allowance for the attributes and the claim.
-        const OVERHEAD: u64 = 4 << 10;
+        const OVERHEAD_BYTES: u64 = 4 << 10;
         match self {
-            Self::Accept(accept) => accept.message.body.len() as u64 + OVERHEAD,
-            Self::Send(message, _) => message.body.len() as u64 + OVERHEAD,
+            Self::Accept(accept) => accept.message.body.len() as u64 + OVERHEAD_BYTES,
+            Self::Send(message, _) => message.body.len() as u64 + OVERHEAD_BYTES,
             Self::Settle(_)
             | Self::Forget(..)
             | Self::ContinueAfter(_)
@@ -178,15 +178,15 @@ impl Embedded {
         window: Duration,
         policy: QueuePolicy,
     ) -> Result<Self, DatabaseOpenError> {
-        let locked = DataDirectory::lock(directory)?;
+        let data_directory = DataDirectory::lock(directory)?;
         let window = millis(window);
         let needs_space = |error: &DatabaseOpenError| match error {
             DatabaseOpenError::Io { reason, .. } => is_out_of_space(reason),
             other => matches!(other, DatabaseOpenError::NoSpaceToMigrate(_)),
         };
-        let open_database = match locked.open(window) {
+        let open_database = match data_directory.open(window) {
             Err(error) if needs_space(&error) && DiskReserve::remove(directory) => {
-                locked.open(window)?
+                data_directory.open(window)?
             }
             opened => opened?,
         };
@@ -206,7 +206,7 @@ impl Embedded {
             clock: Arc::clone(&clock),
             window,
             reserve,
-            directory: locked,
+            directory: data_directory,
         };
         Ok(Self {
             database: Arc::clone(&context.database),
@@ -230,8 +230,10 @@ impl Embedded {
 
     /// Starts to rewrite all current segments, so that no file has a message that has been deleted by now.
     pub async fn erase_deleted(&self) -> Result<(), StoreError> {
-        let current = self.database().await?.end().segment;
-        self.queues.erase_before.fetch_max(current + 1, Relaxed);
+        let current_segment = self.database().await?.end().segment;
+        self.queues
+            .erase_before
+            .fetch_max(current_segment + 1, Relaxed);
         self.request_maintenance();
         Ok(())
     }
@@ -292,11 +294,11 @@ impl From<RecordError> for StoreError {
 }
 
 fn read_claim(database: &Database, key: &str) -> Result<Option<Claim>, StoreError> {
-    let found = database
+    let stored_value = database
         .records
         .get(&claim_key(key))
         .map_err(RecordError::from)?;
-    Ok(found
+    Ok(stored_value
         .as_ref()
         .map(decode_claim)
         .transpose()

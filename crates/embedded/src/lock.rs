@@ -19,7 +19,7 @@ impl DirectoryLock {
     /// Locks an existing directory. A shared lock excludes only writers, and creates no file.
     pub fn acquire(directory: &Path, is_shared: bool) -> Result<Self, DatabaseOpenError> {
         let path = directory.join(LOCK);
-        let mut locked = Self(Vec::new());
+        let mut directory_lock = Self(Vec::new());
         let file = match File::options()
             .read(true)
             .append(!is_shared)
@@ -36,7 +36,7 @@ impl DirectoryLock {
             } else {
                 file.try_lock()
             } {
-                Ok(()) => locked.0.push(file),
+                Ok(()) => directory_lock.0.push(file),
                 Err(TryLockError::WouldBlock) => {
                     return Err(DatabaseOpenError::InUse {
                         path: directory.to_owned(),
@@ -48,7 +48,7 @@ impl DirectoryLock {
                 Err(TryLockError::Error(_)) => {}
             }
         }
-        Ok(locked)
+        Ok(directory_lock)
     }
 }
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use hookgate_process::directory::create_private_directory;
 
 use super::error::DatabaseOpenError;
-use super::file::{DataDirectory, Format, IDENTITY, LOG, MARKER};
-use super::format1::DATABASE;
+use super::file::{DataDirectory, Format, IDENTITY, LOG_DIRECTORY, MARKER_FILE};
+use super::format1::DATABASE_FILE;
 use super::identity::QueueIdentity;
 use super::sequence::SEQUENCE_FILE;
 use super::storage::error::FileError;
@@ -23,25 +23,31 @@ pub fn recreate_if_lost(
     directory: &Path,
     window: u64,
 ) -> Result<Option<PathBuf>, DatabaseOpenError> {
-    let locked = DataDirectory::lock(directory)?;
-    match locked.open(window) {
+    let data_directory = DataDirectory::lock(directory)?;
+    match data_directory.open(window) {
         Err(DatabaseOpenError::Missing { .. }) => {}
         opened => return opened.map(|_| None),
     }
-    let recorded = QueueIdentity::read_file_only(directory);
+    let recorded_identity = QueueIdentity::read_file_only(directory);
     let lost_directory = directory.join(format!("lost-{:08x}", fastrand::u32(..)));
     create_private_directory(&lost_directory).map_err(FileError::at(&lost_directory))?;
     // The marker moves last, so that the database still counts as lost after an interruption.
-    for name in [LOG, DATABASE, SEQUENCE_FILE, IDENTITY, MARKER] {
+    for name in [
+        LOG_DIRECTORY,
+        DATABASE_FILE,
+        SEQUENCE_FILE,
+        IDENTITY,
+        MARKER_FILE,
+    ] {
         let path = directory.join(name);
         if path.exists() {
             fs::rename(&path, lost_directory.join(name)).map_err(FileError::at(&path))?;
         }
     }
-    locked.open(window)?;
+    data_directory.open(window)?;
     // The loss of another store must still be noticed.
-    if let Some(recorded) = recorded {
-        QueueIdentity::update(directory, |identity| *identity = recorded)?;
+    if let Some(recorded_identity) = recorded_identity {
+        QueueIdentity::update(directory, |identity| *identity = recorded_identity)?;
     }
     Ok(Some(lost_directory))
 }

@@ -28,7 +28,7 @@ use super::storage::records::record::Record;
 const COMMIT_SIZE: usize = 1 << 20;
 
 /// The memory for records that are not in a file yet, in bytes.
-pub(super) const RECORD_MEMORY: usize = 16 << 20;
+pub(super) const RECORD_MEMORY_BYTES: usize = 16 << 20;
 
 enum CopyError {
     Read(redb::Error),
@@ -56,20 +56,20 @@ pub(super) fn copy(
     recovery::create(to)?;
     let (mut log, _) = RecoveredDatabase::read(to)?.resume()?;
     log.counters = *counters;
-    let copied = old.begin_read().map_err(read_error).and_then(|old| {
+    let copy_result = old.begin_read().map_err(read_error).and_then(|old| {
         copy_records(&old, &mut log, window)?;
         copy_messages(&old, &mut log)
     });
-    let expected = copied.map_err(|error| match error {
+    let expected = copy_result.map_err(|error| match error {
         CopyError::Read(error) => format1::open_error(from, error),
         CopyError::Write(error) => error.into(),
     })?;
     drop(log);
-    let copy = RecoveredDatabase::read(to)?;
-    if copy.queues.counts() != expected || copy.end.counters.next != counters.next {
+    let new_database = RecoveredDatabase::read(to)?;
+    if new_database.queues.counts() != expected || new_database.end.counters.next != counters.next {
         return Err(FileError::damaged(to, "the copy does not have all messages").into());
     }
-    Ok(copy)
+    Ok(new_database)
 }
 
 /// Calls `visit` with each row of a table, if it exists, and returns their number.
@@ -98,7 +98,7 @@ fn for_each_row<K: Key + 'static, V: Value + 'static>(
 fn copy_records(old: &ReadTransaction, log: &mut Log, window: u64) -> Result<(), CopyError> {
     let mut insert = |record: Record| {
         log.database.records.insert([record]);
-        if log.database.records.recent_bytes() >= RECORD_MEMORY {
+        if log.database.records.recent_bytes() >= RECORD_MEMORY_BYTES {
             save_records(log)?;
         }
         Ok(())
@@ -110,7 +110,7 @@ fn copy_records(old: &ReadTransaction, log: &mut Log, window: u64) -> Result<(),
     })?;
     for_each_row(
         old,
-        format1::SENT,
+        format1::SENT_TIMES,
         "migrating the deduplication ids",
         |id, sent_at| insert(sent_record(id, sent_at, window)),
     )?;
@@ -118,12 +118,12 @@ fn copy_records(old: &ReadTransaction, log: &mut Log, window: u64) -> Result<(),
 }
 
 pub(super) fn save_records(log: &mut Log) -> Result<(), FileError> {
-    let pending = log.prepare_checkpoint(QueuedMessages::default(), |_| false);
+    let pending_checkpoint = log.prepare_checkpoint(QueuedMessages::default(), |_| false);
     let database = &log.database;
-    database.checkpoint(pending)?;
+    database.checkpoint(pending_checkpoint)?;
     // Merging bounds the number of open files. At time 0, it discards nothing.
-    let available = DiskSpace::for_path(&database.layout.directory).free / 2;
-    let merge_range = merge::choose_files_to_merge(&database.records.files(), 0, available);
+    let available_bytes = DiskSpace::for_path(&database.layout.directory).free / 2;
+    let merge_range = merge::choose_files_to_merge(&database.records.files(), 0, available_bytes);
     merge_range.map_or(Ok(()), |range| {
         database.merge(range, 0, &AtomicBool::new(false))
     })
@@ -134,7 +134,7 @@ fn copy_messages(old: &ReadTransaction, log: &mut Log) -> Result<[u64; 2], CopyE
     let mut states = BTreeMap::new();
     for_each_row(
         old,
-        format1::RECEIVED,
+        format1::RECEIVE_STATES,
         "migrating the receipts",
         |sequence, row| {
             let (moved_at, receives, first_received, received, nonce, hidden_until) = row;
@@ -177,7 +177,7 @@ fn copy_messages(old: &ReadTransaction, log: &mut Log) -> Result<[u64; 2], CopyE
     };
     let counts = [
         copy_queue(format1::MESSAGES, "migrating the messages", false)?,
-        copy_queue(format1::DEAD, "migrating the dead letters", true)?,
+        copy_queue(format1::DEAD_LETTERS, "migrating the dead letters", true)?,
     ];
     for (sequence, state) in states {
         log.put(

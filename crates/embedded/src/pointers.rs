@@ -11,7 +11,7 @@ use super::index::MessageState;
 use super::storage::database::Database;
 
 /// The number of messages that are taken from the index under one lock.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 /// The state of a scan that continues with each update.
 #[derive(Default)]
@@ -38,17 +38,19 @@ impl PointerScan {
             .retain(|sequence, _| queue.queues.index().location(*sequence).is_some());
         let first_new = database.end().counters.next;
         loop {
-            let committed = database.end().counters.next;
+            let committed_end = database.end().counters.next;
             let page = self.next_page(queue, first_new);
             if page.is_empty() {
                 return Ok(Some(self.digests.values().cloned().collect()));
             }
             for (sequence, state) in page {
-                if sequence >= committed {
+                if sequence >= committed_end {
                     return Ok(None);
                 }
-                let stored = queue.read_message(&database, sequence, &state)?;
-                if let Some(object) = stored.and_then(|stored| stored.message.object()) {
+                let stored_message = queue.read_message(&database, sequence, &state)?;
+                if let Some(object) =
+                    stored_message.and_then(|stored_message| stored_message.message.object())
+                {
                     self.digests.insert(sequence, object.sha256);
                 }
                 self.next = sequence + 1;
@@ -70,21 +72,21 @@ impl PointerScan {
         {
             first_new
         } else {
-            let moved = unread_messages(u64::MAX)
+            let moved_messages = unread_messages(u64::MAX)
                 .into_iter()
                 .flatten()
                 .filter(|(_, state)| state.receive.moved_at != 0);
-            moved
+            moved_messages
                 .map(|(sequence, _)| sequence + 1)
                 .max()
                 .unwrap_or(self.next)
         };
         let mut page: Vec<_> = unread_messages(end)
             .into_iter()
-            .flat_map(|messages| messages.take(PAGE))
+            .flat_map(|messages| messages.take(PAGE_SIZE))
             .collect();
         page.sort_unstable_by_key(|(sequence, _)| *sequence);
-        page.truncate(PAGE);
+        page.truncate(PAGE_SIZE);
         page
     }
 }

@@ -59,8 +59,8 @@ impl InFlightClaims {
         durable: impl FnOnce() -> Result<Option<Claim>, E>,
     ) -> Result<ClaimResult, E> {
         let mut table = self.table();
-        let found = current_claim(durable()?, table.claims.get(&request.key), now);
-        let (claimed, write) = rules::claim(found, request, now);
+        let existing_claim = current_claim(durable()?, table.claims.get(&request.key), now);
+        let (claimed, write) = rules::claim(existing_claim, request, now);
         if let Some(record) = write {
             table.sweep(now);
             table.claims.insert(request.key.clone(), record);
@@ -146,7 +146,7 @@ mod tests {
 
     use super::*;
     use crate::tests::NOON;
-    const WINDOW: u64 = 300_000;
+    const DEDUPLICATION_WINDOW_MS: u64 = 300_000;
 
     fn claim(processing: &InFlightClaims, n: usize, now: u64) {
         let request = ClaimRequest {
@@ -160,23 +160,23 @@ mod tests {
             ttl: Duration::from_secs(15 * 86_400),
             take_over: None,
         };
-        let durable = || Ok::<_, Infallible>(None);
-        let Ok(claimed) = processing.claim(&request, now, durable);
+        let no_durable_claim = || Ok::<_, Infallible>(None);
+        let Ok(claimed) = processing.claim(&request, now, no_durable_claim);
         assert!(matches!(claimed, ClaimResult::Owner(_)));
     }
 
     #[test]
     fn expired_claims_outside_the_deduplication_window_do_not_accumulate() {
-        let processing = InFlightClaims::new(WINDOW);
+        let in_flight_claims = InFlightClaims::new(DEDUPLICATION_WINDOW_MS);
         for n in 0..10 * LEASE_SWEEP_SIZE {
             // Simulate 100 abandoned claims per second, with a deduplication window of five minutes.
-            claim(&processing, n, NOON + 10 * n as u64);
+            claim(&in_flight_claims, n, NOON + 10 * n as u64);
         }
-        let claim_count = processing.table().claims.len();
+        let claim_count = in_flight_claims.table().claims.len();
         assert!(claim_count <= 4 * LEASE_SWEEP_SIZE, "{claim_count}");
         let now = NOON + 100 * LEASE_SWEEP_SIZE as u64;
         let newest_claim =
-            processing.find(&format!("t.s.e{}", 10 * LEASE_SWEEP_SIZE - 1), None, now);
+            in_flight_claims.find(&format!("t.s.e{}", 10 * LEASE_SWEEP_SIZE - 1), None, now);
         assert!(newest_claim.is_some(), "what the queue may know is kept");
     }
 }

@@ -9,7 +9,7 @@ use hookgate_backend::failpoint;
 /// The released log target of messages about opening the database.
 pub(super) const LOG_TARGET: &str = "hookgate::embedded::file";
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Progress {
     task: &'static str,
@@ -32,7 +32,7 @@ impl Progress {
 
     pub(super) fn advance(&mut self, amount: u64) {
         self.done += amount;
-        if self.logged_at.elapsed() >= INTERVAL {
+        if self.logged_at.elapsed() >= REPORT_INTERVAL {
             self.logged_at = Instant::now();
             let percent = (self.done * 100 / self.total.max(1)).min(100);
             tracing::info!(target: LOG_TARGET, percent, "{}", self.task);
@@ -47,7 +47,7 @@ pub(super) fn log_while<T>(task: &str, work: impl FnOnce() -> T) -> T {
         let elapsed_seconds = started.elapsed().as_secs();
         tracing::info!(target: LOG_TARGET, elapsed_seconds, "{task}");
     };
-    report_while(INTERVAL, log, || {
+    report_while(REPORT_INTERVAL, log, || {
         failpoint::here(failpoint::INSIDE_LONG_TASK);
         work()
     })

@@ -16,7 +16,7 @@ use super::storage::checkpoint::{CHECKPOINT, Checkpoint, LogEnd, LogState};
 use super::storage::database::Database;
 use super::storage::entry::{Location, LogEntry, MessageHeader, ReceiveState};
 use super::storage::error::{FileError, damage_error};
-use super::storage::frame::{HEADER, Seed, decode, invalid_frame_error};
+use super::storage::frame::{HEADER_SIZE, Seed, decode, invalid_frame_error};
 use super::storage::layout::{DataFile, Layout, remove_file, replace_file, sync_directory};
 use super::storage::log::Log;
 use super::storage::records::Records;
@@ -40,8 +40,10 @@ pub(super) fn create_with_salt(directory: &Path, salt: u64) -> Result<(), FileEr
         directory: directory.to_owned(),
         salt,
     };
-    let first = DataFile::Segment(0);
-    layout.create(first).map_err(layout.error(first))?;
+    let first_segment = DataFile::Segment(0);
+    layout
+        .create(first_segment)
+        .map_err(layout.error(first_segment))?;
     sync_directory(directory)?;
     replace_file(
         &directory.join(CHECKPOINT),
@@ -92,7 +94,7 @@ impl RecoveredDatabase {
             files.push(Arc::new(RecordFile::open(&layout, *number, *size)?));
             progress.advance(*size);
         }
-        let mut recovered = Self {
+        let mut database = Self {
             end: checkpoint.log.end,
             last_commit: checkpoint.log.end.offset,
             queues: read_queues(&layout, &checkpoint.log, &mut progress)?,
@@ -107,19 +109,19 @@ impl RecoveredDatabase {
                 DataFile::Segment(number) => Some(number),
                 DataFile::Records(_) => None,
             });
-        let last = segments.max().unwrap_or(0);
+        let last_segment = segments.max().unwrap_or(0);
         loop {
-            let segment = recovered.end.segment;
-            let replayed = recovered.replay_segment(segment >= last);
-            replayed.map_err(recovered.layout.error(DataFile::Segment(segment)))?;
-            if segment >= last {
-                return Ok(recovered);
+            let segment = database.end.segment;
+            let replay_result = database.replay_segment(segment >= last_segment);
+            replay_result.map_err(database.layout.error(DataFile::Segment(segment)))?;
+            if segment >= last_segment {
+                return Ok(database);
             }
-            recovered.sealed.insert(segment, recovered.end.offset);
+            database.sealed.insert(segment, database.end.offset);
             (
-                recovered.end.segment,
-                recovered.end.offset,
-                recovered.last_commit,
+                database.end.segment,
+                database.end.offset,
+                database.last_commit,
             ) = (segment + 1, 0, 0);
         }
     }
@@ -130,7 +132,7 @@ impl RecoveredDatabase {
         let mut frames = self.layout.frames(name, self.end.offset)?;
         let mut changes = Vec::new();
         while let (offset, Some(payload)) = (frames.offset(), frames.try_read()?) {
-            let location = Location::new(self.end.segment, offset, HEADER + payload.len());
+            let location = Location::new(self.end.segment, offset, HEADER_SIZE + payload.len());
             let (entry, mut rest) = decode(payload)?;
             match entry {
                 LogEntry::Message(header) => {
@@ -285,7 +287,7 @@ fn read_messages(
             && let (number, bit) = split(header.sequence)
             && listed.get(&number).is_some_and(|bits| bits & bit != 0)
         {
-            let location = Location::new(segment, offset, HEADER + payload.len());
+            let location = Location::new(segment, offset, HEADER_SIZE + payload.len());
             found.push((
                 header,
                 IndexEntry::new(header, &decode(content)?.0, location),

@@ -66,7 +66,7 @@ impl MoveTasks {
             .any(|task| task.handle == handle && task.state == MoveStatus::Running)
     }
 
-    fn count(&self, handle: &str, moved: u64) {
+    fn add_moved(&self, handle: &str, moved: u64) {
         if let Some(task) = self
             .lock_tasks()
             .iter_mut()
@@ -141,10 +141,10 @@ impl RunningMove {
             if limit == 0 {
                 continue;
             }
-            let Some(moved) = self.step(before, limit as usize).await else {
+            let Some(moved) = self.move_batch(before, limit as usize).await else {
                 return self.moves.end(&self.handle, MoveStatus::Failed);
             };
-            self.moves.count(&self.handle, moved as u64);
+            self.moves.add_moved(&self.handle, moved as u64);
             if moved < limit as usize {
                 return self.moves.end(&self.handle, MoveStatus::Completed);
             }
@@ -153,7 +153,7 @@ impl RunningMove {
 
     /// Moves up to `limit` messages and returns how many were moved, or `None` if the operation failed or the queue is
     /// closed.
-    async fn step(&self, before: u64, limit: usize) -> Option<usize> {
+    async fn move_batch(&self, before: u64, limit: usize) -> Option<usize> {
         let writer = self.writer.upgrade()?;
         let (result, receiver) = oneshot::channel();
         let operation = WriteOperation::Consume(ConsumeOperation::Redrive(before, limit));

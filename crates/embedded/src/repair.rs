@@ -10,15 +10,15 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use super::error::DatabaseOpenError;
-use super::file::{Format, IDENTITY, LOG, MARKER, MIGRATION_MARKER};
-use super::format1::DATABASE;
-use super::migration::{RECORD_MEMORY, commit_if_due, save_records};
+use super::file::{Format, IDENTITY, LOG_DIRECTORY, MARKER_FILE, MIGRATION_MARKER};
+use super::format1::DATABASE_FILE;
+use super::migration::{RECORD_MEMORY_BYTES, commit_if_due, save_records};
 use super::recovery::{self, RecoveredDatabase};
 use super::sequence::{SEQUENCE_FILE, SequenceMark};
 use super::storage::checkpoint::{CHECKPOINT, Checkpoint};
 use super::storage::entry::{Counters, LogEntry};
 use super::storage::error::FileError;
-use super::storage::frame::{HEADER, decode};
+use super::storage::frame::{HEADER_SIZE, decode};
 use super::storage::layout::{DataFile, Layout};
 use super::storage::log::Log;
 use super::storage::records::file::visit_block;
@@ -29,11 +29,11 @@ use survey::LogSurvey;
 pub use scan::read_or_zero;
 
 /// The names in a data directory that belong to the database. Other stores may be beside them.
-pub const NAMES: [&str; 6] = [
-    LOG,
-    MARKER,
+pub const DATABASE_FILE_NAMES: [&str; 6] = [
+    LOG_DIRECTORY,
+    MARKER_FILE,
     SEQUENCE_FILE,
-    DATABASE,
+    DATABASE_FILE,
     MIGRATION_MARKER,
     IDENTITY,
 ];
@@ -45,7 +45,7 @@ pub fn verify(directory: &Path) -> Result<(), DatabaseOpenError> {
     }
     // The mark is read first, because a running gateway advances it.
     let mark = SequenceMark::read(directory)?;
-    let log = directory.join(LOG);
+    let log = directory.join(LOG_DIRECTORY);
     match RecoveredDatabase::read(&log) {
         Err(FileError { path, reason }) if reason.kind() == ErrorKind::NotFound => {
             let directory = directory.to_owned();
@@ -58,7 +58,7 @@ pub fn verify(directory: &Path) -> Result<(), DatabaseOpenError> {
 /// Writes the log of a new data directory `to`, and adds a line to `report` for each loss. Returns false if the database in
 /// `from` has nothing that can be read.
 pub fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Result<bool, FileError> {
-    let directory = from.join(LOG);
+    let directory = from.join(LOG_DIRECTORY);
     if !directory.exists() {
         return Ok(false);
     }
@@ -109,9 +109,9 @@ pub fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Result<bool,
     }
     let lost_claims = losses.into_claims(&damaged, report)?;
 
-    let copy = to.join(LOG);
-    recovery::create_with_salt(&copy, salt)?;
-    let (mut log, _) = RecoveredDatabase::read(&copy)?.resume()?;
+    let new_log_path = to.join(LOG_DIRECTORY);
+    recovery::create_with_salt(&new_log_path, salt)?;
+    let (mut log, _) = RecoveredDatabase::read(&new_log_path)?.resume()?;
     log.counters = Counters {
         commit: 0,
         ..damaged.survey.counters
@@ -124,8 +124,9 @@ pub fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Result<bool,
 /// Finds the salt of a database without a valid checkpoint: the copy in `SEQUENCE`, or what is left of the original.
 fn find_salt(directory: &Path, files: &[DataFile], mark: &SequenceMark) -> Option<u64> {
     let checkpoint_bytes = fs::read(directory.join(CHECKPOINT)).unwrap_or_default();
-    let original = decode::<u64>(checkpoint_bytes.get(HEADER..).unwrap_or_default()).ok();
-    let matches = |salt: &u64| {
+    let checkpoint_salt =
+        decode::<u64>(checkpoint_bytes.get(HEADER_SIZE..).unwrap_or_default()).ok();
+    let is_valid_salt = |salt: &u64| {
         let layout = Layout {
             directory: directory.to_owned(),
             salt: *salt,
@@ -138,8 +139,8 @@ fn find_salt(directory: &Path, files: &[DataFile], mark: &SequenceMark) -> Optio
     };
     [mark.salt]
         .into_iter()
-        .chain(original.map(|(salt, _)| salt))
-        .find(matches)
+        .chain(checkpoint_salt.map(|(salt, _)| salt))
+        .find(is_valid_salt)
         // A database that has never had a commit has no frame to compare with.
         .or((mark.commit == 0 && mark.salt != 0).then_some(mark.salt))
 }
@@ -158,15 +159,15 @@ impl DamagedDatabase {
         let earlier_lines = report.len();
         for &segment in &self.segments {
             let file = DataFile::Segment(segment);
-            let mut damage = None;
+            let mut damage_start = None;
             scan(&self.layout, file, |offset, part| {
-                if let Some(start) = damage.take() {
+                if let Some(start) = damage_start.take() {
                     report.push(format!(
                         "skipped bytes {start} to {offset} of {}; if they held a claim or a deletion, that event may be repeated",
                         file.name()
                     ));
                 }
-                damage = matches!(part, FilePart::Invalid(_)).then_some(offset);
+                damage_start = matches!(part, FilePart::Invalid(_)).then_some(offset);
                 self.survey
                     .add(segment, offset, part)
                     .map_err(self.layout.error(file))
@@ -186,7 +187,7 @@ impl DamagedDatabase {
             if !omitted.contains(&record.0.name) {
                 log.database.records.insert([record]);
             }
-            if log.database.records.recent_bytes() >= RECORD_MEMORY {
+            if log.database.records.recent_bytes() >= RECORD_MEMORY_BYTES {
                 save_records(log)?;
             }
             Ok(())
@@ -204,20 +205,20 @@ impl DamagedDatabase {
         self.logged_records(false, &mut visit)?;
         for &(number, size) in &self.record_files {
             let file = DataFile::Records(number);
-            let mut intact = 0;
+            let mut intact_bytes = 0;
             scan(&self.layout, file, |_, part| {
                 let mut records = Vec::new();
                 if let FilePart::Frame(payload) = part {
-                    intact += (HEADER + payload.len()) as u64;
+                    intact_bytes += (HEADER_SIZE + payload.len()) as u64;
                     visit_block(payload, |record| records.push(record.to_record()))
                         .map_err(self.layout.error(file))?;
                 }
                 records.into_iter().try_for_each(&mut visit)
             })?;
-            if intact < size {
+            if intact_bytes < size {
                 report.push(format!(
                     "lost {} of {size} bytes of claims in {}, so retries of their events may count as new",
-                    size - intact,
+                    size - intact_bytes,
                     file.name()
                 ));
             }
@@ -266,7 +267,8 @@ impl DamagedDatabase {
                         .read(&file, at.offset.into(), at.length)
                 })
                 .map_err(self.layout.error(name))?;
-            let (entry, content) = decode(&frame[HEADER..]).map_err(self.layout.error(name))?;
+            let (entry, content) =
+                decode(&frame[HEADER_SIZE..]).map_err(self.layout.error(name))?;
             log.append_with(entry, |payload| payload.extend_from_slice(content));
             if let Some(state) = self.survey.received.get(sequence) {
                 log.append(LogEntry::Received(*sequence, *state));

@@ -16,14 +16,14 @@ use rustix::process::{Resource, getrlimit};
 
 const LOG_TARGET: &str = "hookgate::embedded::reserve";
 
-const FILE: &str = "RESERVE";
+const RESERVE_FILE: &str = "RESERVE";
 
 /// The minimum size of the reserve, in bytes, which holds a copy of one segment and a checkpoint. On a small disk the reserve
 /// is limited to one eighth of the disk.
-const SIZE: u64 = 16 << 20;
+const MIN_RESERVE_BYTES: u64 = 16 << 20;
 
 /// An upper bound on the bytes that a checkpoint has for each received message or dead letter.
-const RECEIVED_SIZE: u64 = 64;
+const CHECKPOINT_BYTES_PER_MESSAGE: u64 = 64;
 
 /// How long the disk counts as full after a write failed for lack of space. This is needed because the reported free
 /// space does not reflect quotas.
@@ -42,13 +42,14 @@ pub(super) struct DiskReserve {
 impl DiskReserve {
     /// Creates the reserve file, and allocates as much of the reserve as the free space allows.
     pub(super) fn open(directory: &Path) -> io::Result<Self> {
-        let file = File::create(directory.join(FILE))?;
-        let disk = fstatvfs(&file)?;
+        let file = File::create(directory.join(RESERVE_FILE))?;
+        let filesystem = fstatvfs(&file)?;
         let largest_file = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
-        let max_size = (disk.f_blocks.saturating_mul(disk.f_frsize) / 8).min(largest_file);
+        let max_size =
+            (filesystem.f_blocks.saturating_mul(filesystem.f_frsize) / 8).min(largest_file);
         let mut reserve = Self {
             file,
-            size: SIZE.min(max_size),
+            size: MIN_RESERVE_BYTES.min(max_size),
             max_size,
             reserved_bytes: 0,
             is_full: false,
@@ -60,12 +61,13 @@ impl DiskReserve {
 
     /// Makes the reserve large enough for a checkpoint with this many received messages and dead letters.
     pub(super) fn grow_for_checkpoint(&mut self, received: usize) {
-        self.size = (SIZE + received as u64 * RECEIVED_SIZE).clamp(self.size, self.max_size);
+        self.size = (MIN_RESERVE_BYTES + received as u64 * CHECKPOINT_BYTES_PER_MESSAGE)
+            .clamp(self.size, self.max_size);
     }
 
     /// Deletes the reserve file that an earlier process left behind. Returns whether there was one.
     pub(super) fn remove(directory: &Path) -> bool {
-        std::fs::remove_file(directory.join(FILE)).is_ok()
+        std::fs::remove_file(directory.join(RESERVE_FILE)).is_ok()
     }
 
     /// Returns the free space as `df` reports it, plus the space held by the reserve, in bytes. A file system that
@@ -81,13 +83,13 @@ impl DiskReserve {
     pub(super) fn release_if_disk_full(&mut self, bytes: u64) -> bool {
         // Leaving the full state requires a larger margin than entering it. Otherwise the state could flip with every
         // transaction.
-        let margin = if self.is_full {
+        let margin_bytes = if self.is_full {
             self.size
         } else {
             self.size / 2
         };
         let is_full = self.refused.as_ref().is_some_and(Deadline::is_running)
-            || self.available_space() < self.size + margin + bytes;
+            || self.available_space() < self.size + margin_bytes + bytes;
         match (self.is_full, is_full) {
             (false, true) => tracing::error!(
                 target: LOG_TARGET,

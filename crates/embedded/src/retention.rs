@@ -13,7 +13,7 @@ use hookgate_process::clock::millis;
 
 /// The running time after which the reading is saved again while messages are waiting. An idle gateway syncs the
 /// database for this purpose alone, so a shorter interval costs more disk writes.
-const SAVE_AFTER: Duration = Duration::from_secs(10);
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time for which gateways have run with the limits in effect, summed across restarts.
 #[derive(Debug, Default)]
@@ -53,8 +53,8 @@ impl RetentionClock {
     /// Returns the reading if it must be saved now, and then treats it as saved. If `is_urgent` is false, small advances
     /// are left for later. After a failed write, the clock is loaded from the database again.
     pub(super) fn take_unsaved(&mut self, is_urgent: bool) -> Option<u64> {
-        let unsaved = self.reading - self.saved;
-        if unsaved == 0 || (!is_urgent && unsaved < millis(SAVE_AFTER)) {
+        let unsaved_ms = self.reading - self.saved;
+        if unsaved_ms == 0 || (!is_urgent && unsaved_ms < millis(SAVE_INTERVAL)) {
             return None;
         }
         self.saved = self.reading;

@@ -100,8 +100,8 @@ impl SequenceFile {
 
 /// Returns the sequence number of the last message, or `None` if there has been none. Does not open the database.
 pub fn last_sequence(directory: &Path) -> Option<u64> {
-    let next = fs::read(directory.join(SEQUENCE_FILE)).ok()?;
-    u64::from_be_bytes(*next.first_chunk()?)
+    let file_bytes = fs::read(directory.join(SEQUENCE_FILE)).ok()?;
+    u64::from_be_bytes(*file_bytes.first_chunk()?)
         .checked_sub(1)
         .filter(|last| *last > 0)
 }

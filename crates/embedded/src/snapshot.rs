@@ -8,13 +8,14 @@ use hookgate_backend::queue::QueueError;
 
 use super::Embedded;
 use super::error::DatabaseOpenError;
-use super::file::{DataDirectory, Format, MARKER};
+use super::file::{DataDirectory, Format, MARKER_FILE};
 use super::sequence::SEQUENCE_FILE;
 use super::storage::records::record::RecordKind;
 
-pub use super::file::{IDENTITY, LOG};
+pub use super::file::{IDENTITY, LOG_DIRECTORY};
 pub use super::format1::{
-    CLAIMS, DATABASE, DEAD, EXPIRY, MESSAGES, NUMBERS, RECEIVED, SENT, SENT_ORDER,
+    CLAIMS, COUNTERS, DATABASE_FILE, DEAD_LETTERS, EXPIRY, MESSAGES, RECEIVE_STATES, SENT_ORDER,
+    SENT_TIMES,
 };
 pub use super::lock::DirectoryLock;
 pub use super::storage::checkpoint::CHECKPOINT;
@@ -33,16 +34,18 @@ impl Embedded {
 pub fn stored_files(directory: &Path) -> Result<Vec<PathBuf>, DatabaseOpenError> {
     let mut files: Vec<PathBuf> = match Format::detect(directory)? {
         None => return Ok(Vec::new()),
-        Some(Format::Redb) => vec![DATABASE.into()],
+        Some(Format::Redb) => vec![DATABASE_FILE.into()],
         Some(Format::Log) => {
-            let names = DataFile::list(&directory.join(LOG))?
+            let names = DataFile::list(&directory.join(LOG_DIRECTORY))?
                 .into_iter()
                 .map(DataFile::name);
             let names = names.chain([CHECKPOINT.to_owned()]);
-            names.map(|name| Path::new(LOG).join(name)).collect()
+            names
+                .map(|name| Path::new(LOG_DIRECTORY).join(name))
+                .collect()
         }
     };
-    let metadata_files = [MARKER, SEQUENCE_FILE, IDENTITY]
+    let metadata_files = [MARKER_FILE, SEQUENCE_FILE, IDENTITY]
         .map(PathBuf::from)
         .into_iter();
     files.extend(metadata_files.filter(|name| directory.join(name).exists()));
@@ -54,14 +57,14 @@ pub fn stored_files(directory: &Path) -> Result<Vec<PathBuf>, DatabaseOpenError>
 /// Returns the numbers of queued events, dead letters and claims, or `None` for a copy in format 1. Such a copy is not
 /// migrated, so that the release which wrote it can restore it.
 pub fn complete_copy(directory: &Path) -> Result<Option<[u64; 3]>, DatabaseOpenError> {
-    let locked = DataDirectory::lock(directory)?;
+    let data_directory = DataDirectory::lock(directory)?;
     if Format::detect(directory)? == Some(Format::Redb) {
         super::format1::open(directory)?;
-        locked.write_marker(Format::Redb)?;
+        data_directory.write_marker(Format::Redb)?;
         return Ok(None);
     }
-    let open_database = locked.reopen()?;
-    locked.write_marker(Format::Log)?;
+    let open_database = data_directory.reopen()?;
+    data_directory.write_marker(Format::Log)?;
     let mut records = open_database.log.database.records.scan();
     let mut claims = 0;
     while let Some((key, _)) = records.read()? {

@@ -15,7 +15,7 @@ use super::*;
 /// A fixed time in November 2023, in milliseconds since the Unix epoch.
 pub(super) const NOON: u64 = 1_700_000_000_000;
 
-const WINDOW: Duration = Duration::from_secs(300);
+const DEDUPLICATION_WINDOW: Duration = Duration::from_secs(300);
 const TTL_MS: u64 = 1_000_000;
 
 pub(super) fn open(
@@ -23,7 +23,7 @@ pub(super) fn open(
     clock: &Arc<ManualClock>,
 ) -> Result<Embedded, DatabaseOpenError> {
     let clock: SharedClock = Arc::<ManualClock>::clone(clock);
-    Embedded::open(directory, clock, WINDOW)
+    Embedded::open(directory, clock, DEDUPLICATION_WINDOW)
 }
 
 pub(super) fn accept_request(key: &str, body: &str, now: u64) -> AcceptRequest {
@@ -72,10 +72,10 @@ async fn accepted_messages_survive_reopening_in_order() {
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     for n in 0..10 {
-        let accepted = embedded
+        let accept_result = embedded
             .accept(accept_request(&format!("k{n}"), &format!("b{n}"), NOON))
             .await;
-        assert_eq!(accepted.unwrap(), AcceptResult::New);
+        assert_eq!(accept_result.unwrap(), AcceptResult::New);
     }
     drop(embedded);
     let embedded = open(directory.path(), &clock).unwrap();
@@ -83,19 +83,19 @@ async fn accepted_messages_survive_reopening_in_order() {
         bodies(&embedded),
         (0..10).map(|n| format!("b{n}")).collect::<Vec<_>>()
     );
-    let repeated = embedded
+    let duplicate_result = embedded
         .accept(accept_request("k3", "other", NOON))
         .await
         .unwrap();
-    let AcceptResult::Duplicate(claim) = repeated else {
-        panic!("{repeated:?}")
+    let AcceptResult::Duplicate(claim) = duplicate_result else {
+        panic!("{duplicate_result:?}")
     };
     assert_eq!(claim.response.unwrap().body, "k3");
-    let next = embedded
+    let next_result = embedded
         .accept(accept_request("k10", "b10", NOON))
         .await
         .unwrap();
-    assert_eq!(next, AcceptResult::New);
+    assert_eq!(next_result, AcceptResult::New);
     let stored = embedded.list(10, 5).unwrap();
     assert_eq!((stored.len(), stored[0].sequence), (1, 11));
 }
@@ -105,7 +105,7 @@ async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = Arc::new(open(directory.path(), &clock).unwrap());
-    let copies = (0..32).map(|n| {
+    let accept_tasks = (0..32).map(|n| {
         let embedded = Arc::clone(&embedded);
         tokio::spawn(async move {
             embedded
@@ -113,11 +113,11 @@ async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
                 .await
         })
     });
-    let mut new = 0;
-    for copy in copies.collect::<Vec<_>>() {
-        new += usize::from(copy.await.unwrap().unwrap() == AcceptResult::New);
+    let mut new_count = 0;
+    for copy in accept_tasks.collect::<Vec<_>>() {
+        new_count += usize::from(copy.await.unwrap().unwrap() == AcceptResult::New);
     }
-    assert_eq!((new, bodies(&embedded).len()), (1, 1));
+    assert_eq!((new_count, bodies(&embedded).len()), (1, 1));
 }
 
 #[tokio::test]
@@ -163,11 +163,11 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
     let token = open_record.claim.token;
     embedded.accept(open_record.clone()).await.unwrap();
 
-    let found = embedded
+    let accept_result = embedded
         .accept(accept_request("k", "b", NOON))
         .await
         .unwrap();
-    assert!(matches!(found, AcceptResult::Open(claim) if claim.token == token));
+    assert!(matches!(accept_result, AcceptResult::Open(claim) if claim.token == token));
     let mut closing_request = accept_request("k", "b", NOON);
     closing_request.closes = Some(token);
     closing_request.claim.generation = 1;
@@ -184,7 +184,7 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
     repeated.closes = None;
     embedded.accept(repeated.clone()).await.unwrap();
     assert_eq!(bodies(&embedded).len(), 2, "inside the window");
-    clock.advance(WINDOW);
+    clock.advance(DEDUPLICATION_WINDOW);
     repeated.key = "k3".into();
     embedded.accept(repeated).await.unwrap();
     assert_eq!(bodies(&embedded).len(), 3, "behind the window");
@@ -194,7 +194,7 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
 async fn opening_a_database_that_is_already_open_fails() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    let first = open(directory.path(), &clock).unwrap();
+    let first_instance = open(directory.path(), &clock).unwrap();
     let open_error = open(directory.path(), &clock).err().unwrap();
     assert!(
         matches!(open_error, DatabaseOpenError::InUse { .. }),
@@ -211,7 +211,7 @@ async fn opening_a_database_that_is_already_open_fails() {
         matches!(open_error, Some(DatabaseOpenError::InUse { .. })),
         "{open_error:?}"
     );
-    drop(first);
+    drop(first_instance);
     assert!(open(directory.path(), &clock).is_ok());
 }
 
@@ -260,18 +260,18 @@ async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
         .step_by(211)
         .chain([intact_bytes.len() - 1]);
     for (at, is_truncated) in offsets.flat_map(|at| [(at, false), (at, true)]) {
-        let mut damaged = intact_bytes.clone();
+        let mut damaged_bytes = intact_bytes.clone();
         if is_truncated {
-            damaged.truncate(at);
+            damaged_bytes.truncate(at);
         } else {
-            damaged[at] ^= 0x10;
+            damaged_bytes[at] ^= 0x10;
         }
-        fs::write(&path, &damaged).unwrap();
+        fs::write(&path, &damaged_bytes).unwrap();
         match open(directory.path(), &clock).err() {
             Some(DatabaseOpenError::Damaged { .. } | DatabaseOpenError::Behind { .. }) => {}
             other => panic!("byte {at}: {other:?}"),
         }
-        assert!(fs::read(&path).unwrap() == damaged, "byte {at}");
+        assert!(fs::read(&path).unwrap() == damaged_bytes, "byte {at}");
     }
     fs::write(&path, intact_bytes).unwrap();
     assert_eq!(bodies(&open(directory.path(), &clock).unwrap()).len(), 100);
@@ -282,8 +282,11 @@ async fn a_directory_of_another_format_or_that_is_a_file_is_rejected() {
     let (directory, _) = database_with_messages().await;
     let clock = ManualClock::at(NOON);
     fs::write(directory.path().join("FORMAT"), "something else").unwrap();
-    let other = open(directory.path(), &clock).err().unwrap();
-    assert!(other.to_string().contains("does not read"), "{other}");
+    let format_error = open(directory.path(), &clock).err().unwrap();
+    assert!(
+        format_error.to_string().contains("does not read"),
+        "{format_error}"
+    );
     let file = directory.path().join("FORMAT");
     let error_message = open(&file, &clock).err().unwrap().to_string();
     assert!(
@@ -357,8 +360,8 @@ async fn a_restart_drops_in_flight_claims_but_keeps_settled_claims_and_sent_ids(
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     for key in ["settled", "sent", "claimed"] {
-        let claimed = embedded.claim(&request(key)).await.unwrap();
-        assert!(matches!(claimed, ClaimResult::Owner(_)));
+        let claim_result = embedded.claim(&request(key)).await.unwrap();
+        assert!(matches!(claim_result, ClaimResult::Owner(_)));
     }
     send(&embedded, "settled").await;
     send(&embedded, "sent").await;
@@ -371,8 +374,11 @@ async fn a_restart_drops_in_flight_claims_but_keeps_settled_claims_and_sent_ids(
     let settled = embedded.claim(&request("settled")).await.unwrap();
     assert!(matches!(settled, ClaimResult::Duplicate(_)), "{settled:?}");
     for key in ["sent", "claimed"] {
-        let claimed = embedded.claim(&request(key)).await.unwrap();
-        assert!(matches!(claimed, ClaimResult::Owner(_)), "{claimed:?}");
+        let claim_result = embedded.claim(&request(key)).await.unwrap();
+        assert!(
+            matches!(claim_result, ClaimResult::Owner(_)),
+            "{claim_result:?}"
+        );
     }
     assert_eq!(send(&embedded, "sent").await, SendResult::Deduplicated);
     assert_eq!(send(&embedded, "claimed").await, SendResult::New);

@@ -122,7 +122,7 @@ impl Writer {
 
     fn run(&mut self, requests: &mut mpsc::Receiver<WriteRequest>) {
         loop {
-            let mut next = match requests.try_recv() {
+            let mut next_request = match requests.try_recv() {
                 Ok(request) => Some(request),
                 Err(TryRecvError::Empty) if self.maintenance.has_work() => None,
                 Err(_) => match requests.blocking_recv() {
@@ -133,14 +133,14 @@ impl Writer {
             let mut batch = Vec::with_capacity(MAX_BATCH_SIZE.min(requests.len() + 1));
             let mut bytes = 0;
             let mut is_cleanup_due = self.cleaned_up_at.elapsed() >= CLEAN_UP_AFTER;
-            while let Some(request) = next.take() {
+            while let Some(request) = next_request.take() {
                 bytes += request.operation.disk_space();
                 match request.operation {
                     WriteOperation::Maintain => is_cleanup_due = true,
                     _ => batch.push(request),
                 }
                 if batch.len() < MAX_BATCH_SIZE && bytes < BATCH_BYTES {
-                    next = requests.try_recv().ok();
+                    next_request = requests.try_recv().ok();
                 }
             }
             self.run_iteration(batch, bytes, is_cleanup_due);

@@ -31,7 +31,7 @@ use crate::reshape::input::InputCache;
 use crate::routing::Routing;
 use crate::routing::changes::without;
 use crate::routing::health::MAX_FAILURE_GAP;
-use crate::routing::route::SYSTEM;
+use crate::routing::route::SYSTEM_NAME;
 use crate::routing::tenant::TenantMode;
 
 /// The default of `notify_after`.
@@ -76,7 +76,7 @@ async fn limit_due_time(mut incident: Incident<'_>) -> Result<(), ParkingError> 
     };
     let now = wall_ms();
     let is_recovery = notification.kind == NotificationKind::Recovered;
-    let latest = match stage {
+    let latest_due_at = match stage {
         IncidentStage::Pending => now + LEASE_MS,
         IncidentStage::Open => now,
         // The due time no longer shows whether a source's incident has ended. Assuming so can only repeat a notification.
@@ -85,8 +85,8 @@ async fn limit_due_time(mut incident: Incident<'_>) -> Result<(), ParkingError> 
         }
         IncidentStage::Reported => now + DAY,
     };
-    if incident.due_at() > latest + MAX_CLOCK_SKEW_MS {
-        incident.write(stage, &notification, latest).await?;
+    if incident.due_at() > latest_due_at + MAX_CLOCK_SKEW_MS {
+        incident.write(stage, &notification, latest_due_at).await?;
     }
     Ok(())
 }
@@ -168,7 +168,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             let tenant = owning_tenant(routing, name);
             let is_wanted = |kind: NotificationKind| {
                 routing
-                    .route_of(tenant.unwrap_or(SYSTEM), SYSTEM, kind.name())
+                    .route_of(tenant.unwrap_or(SYSTEM_NAME), SYSTEM_NAME, kind.name())
                     .is_some()
             };
             if self.open.contains_key(&key)
@@ -191,7 +191,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             if let Some(streak) = failures() {
                 let notification = Notification {
                     kind: NotificationKind::Failing,
-                    owner: tenant.unwrap_or(SYSTEM).to_owned(),
+                    owner: tenant.unwrap_or(SYSTEM_NAME).to_owned(),
                     since: streak.first_at,
                     at: streak.last_at,
                     tenant: tenant.unwrap_or_default().to_owned(),
@@ -210,19 +210,23 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
     async fn advance_incidents(&mut self, routing: &Routing<D>) -> Result<(), ParkingError> {
         let store = &*self.worker.runtime.backlog.store;
         let now = wall_ms();
-        let mut open = HashMap::new();
+        let mut open_incidents = HashMap::new();
         for (due, key) in due_incidents(store).await? {
             if due > now {
                 break;
             }
-            let active = ReservedKey::incident_destination(&key).and_then(|name| routing.get(name));
-            let may_recover = active.filter(|active| {
-                due + MIN_RECOVERY_DELAY_MS < now && !active.destination.breaker.is_paused()
+            let active_destination =
+                ReservedKey::incident_destination(&key).and_then(|name| routing.get(name));
+            let may_recover = active_destination.filter(|active_destination| {
+                due + MIN_RECOVERY_DELAY_MS < now
+                    && !active_destination.destination.breaker.is_paused()
             });
-            let delivered_at = may_recover.map_or(0, |active| active.health.delivered_at());
-            let is_abandoned = active.is_none() && due + DAY < now;
+            let delivered_at = may_recover.map_or(0, |active_destination| {
+                active_destination.health.delivered_at()
+            });
+            let is_abandoned = active_destination.is_none() && due + DAY < now;
             if self.open.get(&key) == Some(&due) && delivered_at <= due && !is_abandoned {
-                open.insert(key, due);
+                open_incidents.insert(key, due);
                 continue;
             }
             let mut incident = Incident::read(store, &key).await?;
@@ -231,26 +235,29 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                     if silence::is_start_unsent(store, &end).await? => {}
                 // A gateway reports a source even if nobody subscribes yet.
                 Some((IncidentStage::Pending, notification))
-                    if notification.at + DAY > now || active.is_some() =>
+                    if notification.at + DAY > now || active_destination.is_some() =>
                 {
                     self.publish(routing, incident, &notification).await?;
                 }
                 Some((IncidentStage::Open, failure)) if delivered_at > due => {
-                    let recovery = Notification {
+                    let recovery_notification = Notification {
                         kind: NotificationKind::Recovered,
                         // This is also the position in a backlog, which must follow that of the failure.
                         at: delivered_at.max(failure.at + 1),
                         error: String::new(),
                         ..failure
                     };
-                    self.publish(routing, incident, &recovery).await?;
+                    self.publish(routing, incident, &recovery_notification)
+                        .await?;
                 }
-                Some((IncidentStage::Open, _)) if !is_abandoned => _ = open.insert(key, due),
+                Some((IncidentStage::Open, _)) if !is_abandoned => {
+                    _ = open_incidents.insert(key, due);
+                }
                 Some(_) => _ = incident.replace(None).await?,
                 None => {}
             }
         }
-        self.open = open;
+        self.open = open_incidents;
         Ok(())
     }
 
@@ -284,15 +291,16 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
 
     /// Only one worker parks a key, so these notifications need no incident in the store.
     async fn report_parked_keys(&self, routing: &Routing<D>) -> Result<(), ParkingError> {
-        let feed = &self.worker.work.telemetry.notifications;
+        let notification_feed = &self.worker.work.telemetry.notifications;
         for _ in 0..MAX_PARKED_KEYS {
-            let Some(parked) = feed.with_parked(|waiting| waiting.front().cloned()) else {
+            let Some(parked) = notification_feed.with_parked(|waiting| waiting.front().cloned())
+            else {
                 break;
             };
             let notification = Notification {
                 kind: NotificationKind::Parked,
                 owner: owning_tenant(routing, &parked.destination)
-                    .unwrap_or(SYSTEM)
+                    .unwrap_or(SYSTEM_NAME)
                     .to_owned(),
                 since: parked.at,
                 at: parked.at,
@@ -304,18 +312,19 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 error: parked.error.unwrap_or_default(),
                 ..Notification::default()
             };
-            let notified = self.emit(routing, &notification, &[]).await?;
+            let notified_destinations = self.emit(routing, &notification, &[]).await?;
             // Either the operator or the tenant may have to add the route.
             if parked.is_unrouted {
-                let copy = Notification {
+                let tenant_copy = Notification {
                     owner: notification.tenant.clone(),
                     // The history identifies a notification by its id and its time.
                     at: notification.at + 1,
                     ..notification
                 };
-                self.emit(routing, &copy, &notified).await?;
+                self.emit(routing, &tenant_copy, &notified_destinations)
+                    .await?;
             }
-            feed.with_parked(VecDeque::pop_front);
+            notification_feed.with_parked(VecDeque::pop_front);
         }
         Ok(())
     }

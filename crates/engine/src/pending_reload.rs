@@ -32,7 +32,7 @@ impl PendingReload {
     /// Returns whether the saved file has been applied or rejected.
     pub async fn wait(&self) -> bool {
         let mut polled_receiver = self.polled.subscribe();
-        let finished = polled_receiver.wait_for(|polled| {
+        let poll_finished = polled_receiver.wait_for(|polled| {
             let now = FileStamp::read(&self.path);
             let is_pending = now.is_some() && now != *polled;
             if is_pending {
@@ -40,7 +40,7 @@ impl PendingReload {
             }
             !is_pending
         });
-        timeout(MAX_WAIT, finished).await.is_ok()
+        timeout(MAX_WAIT, poll_finished).await.is_ok()
     }
 
     /// Completes when `interval` has passed, or sooner if an event is waiting and no change has yet to settle. Returns the
@@ -79,8 +79,8 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let pending = PendingReload::new(file.path());
         let poll = |interval| pending.next_poll(interval, Instant::now(), false);
-        let hourly = async { pending.finish(poll(Some(Duration::from_hours(1))).await) };
-        assert!(tokio::join!(pending.wait(), hourly).0);
+        let hourly_poll = async { pending.finish(poll(Some(Duration::from_hours(1))).await) };
+        assert!(tokio::join!(pending.wait(), hourly_poll).0);
         assert!(pending.wait().await);
 
         std::fs::write(file.path(), "changed").unwrap();

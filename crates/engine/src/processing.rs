@@ -62,10 +62,10 @@ const LOG_TARGET: &str = "hookgate_consumer::work";
 /// The exclusive right to process an event. Losing the lease interrupts waiting, but not an attempt in progress.
 pub trait WorkLease: Sync {
     /// Returns a token that is cancelled shortly after the lease is lost.
-    fn over(&self) -> &CancellationToken;
+    fn cancellation(&self) -> &CancellationToken;
 
     /// Returns whether the lease is valid right now.
-    fn lasts(&self) -> impl Future<Output = bool> + Send;
+    fn is_valid(&self) -> impl Future<Output = bool> + Send;
 
     /// Returns the age at which the event is deleted even though it is leased, if there is one.
     fn retention(&self) -> impl Future<Output = Option<Duration>> + Send {

@@ -78,7 +78,7 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
         let mut oldest = parked.survey(|_, _| async {}).await?.oldest;
         if let Some(runtime) = &self.work.backlog {
             let store = &runtime.backlog.store;
-            let waiting: BTreeSet<_> = store
+            let destinations_with_backlog: BTreeSet<_> = store
                 .overview()
                 .await?
                 .totals
@@ -88,7 +88,7 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
             for table in self
                 .processed_tables()
                 .iter()
-                .filter(|table| waiting.contains(&table.destination))
+                .filter(|table| destinations_with_backlog.contains(&table.destination))
             {
                 oldest = oldest
                     .into_iter()
@@ -115,7 +115,7 @@ pub async fn run_periodically<F: Future<Output = bool>>(round: impl Fn() -> F) {
 
 /// Prunes the given tables. Returns whether pruning succeeded for all of them.
 pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
-    let mut succeeded = true;
+    let mut all_succeeded = true;
     for Processed { table, destination } in tables {
         if let Some(reason) = table.ttl_error(seen) {
             tracing::warn!(
@@ -131,24 +131,26 @@ pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
                 tracing::info!(target: LOG_TARGET, destination, rows, "processed events were pruned");
             }
             Err(error) => {
-                succeeded = false;
+                all_succeeded = false;
                 tracing::warn!(target: LOG_TARGET, destination, %error, "processed events are not pruned yet");
             }
         }
     }
-    succeeded
+    all_succeeded
 }
 
 /// Returns the longest retention periods among the queues, and among their dead-letter queues.
 pub async fn retentions<B: Broker>(queues: &[(&B, Option<&B>)]) -> Result<Horizon, BrokerError> {
-    let mut longest = Horizon::ZERO;
+    let mut longest_retentions = Horizon::ZERO;
     for (queue, dead_letters) in queues {
-        longest.queue_retention = longest.queue_retention.max(queue.query_retention().await?);
+        longest_retentions.queue_retention = longest_retentions
+            .queue_retention
+            .max(queue.query_retention().await?);
         if let Some(queue) = dead_letters {
-            longest.dead_letter_retention = longest
+            longest_retentions.dead_letter_retention = longest_retentions
                 .dead_letter_retention
                 .max(queue.query_retention().await?);
         }
     }
-    Ok(longest)
+    Ok(longest_retentions)
 }

@@ -179,7 +179,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     async fn run_and_drain(self: &Arc<Self>, others: &[Arc<Self>]) {
         let stop = &self.work.stop;
         let queues = join_all(std::iter::once(self).chain(others).map(Self::consume));
-        let retries = self
+        let retry_loop = self
             .grace_expired
             .run_until_cancelled(self.retry_parked_keys());
         let backlog = self.work.backlog_worker();
@@ -204,7 +204,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let mut notifier = backlog.as_ref().map(Notifier::new);
             tokio::join!(
                 queues,
-                retries,
+                retry_loop,
                 monitor,
                 OptionFuture::from(notifier.as_mut().map(Notifier::run))
             );
@@ -257,7 +257,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks<B>) {
         let mut allowed_pulls = 1;
-        let mut requested = 0;
+        let mut requested_count = 0;
         let mut reserve_at = Instant::now();
         loop {
             tokio::select! {
@@ -269,14 +269,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 }
                 Some(ended) = keys.pulls.join_next() => {
                     let (max, (pulled, since)) = ended.expect("a pull does not panic");
-                    requested -= max;
+                    requested_count -= max;
                     if max > 0 {
                         allowed_pulls = if pulled.len() == max { MAX_CONCURRENT_PULLS.min(allowed_pulls + 1) } else { 1 };
                     }
                     self.spawn_key_tasks(pulled, since, keys);
                 }
-                max = self.budget.wait_for_pull_capacity(requested, self.broker.max_batch_size()), if keys.pulls.len() < allowed_pulls => {
-                    requested += max;
+                max = self.budget.wait_for_pull_capacity(requested_count, self.broker.max_batch_size()), if keys.pulls.len() < allowed_pulls => {
+                    requested_count += max;
                     let engine = Arc::clone(self);
                     keys.pulls.spawn(async move { (max, engine.pull(max, None).await) });
                 }
@@ -295,16 +295,16 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// for one visibility timeout from that time.
     async fn pull(&self, max: usize, skipped: Option<&[String]>) -> (Vec<Pulled>, Instant) {
         let started_at = Instant::now();
-        let pulled = match skipped {
+        let pull_result = match skipped {
             Some(tenants) => self.broker.pull_except(max, tenants).await,
             None => self.broker.pull(max).await,
         };
         if self.work.routing.moves.is_any_unfinished() {
-            self.receives.record(pulled.as_deref().ok());
+            self.receives.record(pull_result.as_deref().ok());
         }
         let telemetry = &self.work.telemetry;
-        telemetry.pulled(pulled.is_ok());
-        if let Err(error) = &pulled {
+        telemetry.pulled(pull_result.is_ok());
+        if let Err(error) = &pull_result {
             if let Some(line) = telemetry.queue_outage.failed("pull") {
                 tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "no messages could be pulled");
             }
@@ -312,7 +312,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         } else if let Some(failures) = telemetry.queue_outage.succeeded() {
             tracing::info!(target: LOG_TARGET, failures, "the queue works again");
         }
-        (pulled.unwrap_or_default(), started_at)
+        (pull_result.unwrap_or_default(), started_at)
     }
 
     /// Groups received messages by ordering key and spawns a task for each key.
@@ -350,12 +350,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     let confirmation = Box::pin(lease.confirm());
                     engine.grace_expired.run_until_cancelled(confirmation).await;
                 }
-                let renewal = heartbeats.register(Arc::clone(&lease));
+                let heartbeat_guard = heartbeats.register(Arc::clone(&lease));
                 if let Some(before) = previous_task {
                     before.cancelled().await;
                 }
                 Box::pin(engine.process_in_order(events, &lease)).await;
-                drop(renewal);
+                drop(heartbeat_guard);
                 lease.release().await;
                 key
             });
@@ -370,7 +370,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             waited: Duration::ZERO,
         };
         lease
-            .over()
+            .cancellation()
             .run_until_cancelled(self.wait_for_settings())
             .await;
         for mut in_flight in events {
@@ -378,7 +378,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             work.routing.reposition(&mut in_flight.event).await;
             let event = &in_flight.event;
             let started = Instant::now();
-            let result = if lease.lasts().await {
+            let result = if lease.is_valid().await {
                 // Passing the future by value would store it three times.
                 let processing = pin!(async move {
                     work.telemetry.history.event(event);

@@ -90,11 +90,11 @@ impl Reshaper {
         cache: &InputCache,
         order: ProbeOrder,
     ) -> Result<Items, FailedAttempt> {
-        let fetched = match &self.refetch {
+        let refetched_item = match &self.refetch {
             Some(refetch) => Some(Box::pin(refetch.fetch(event, cache, order)).await?),
             None => None,
         };
-        self.transformed(event, fetched).await
+        self.transformed(event, refetched_item).await
     }
 
     /// Applies the transform, if there is one, to the event or to the resource that was fetched for it.
@@ -107,9 +107,12 @@ impl Reshaper {
             return Ok(fetched.map_or(Items::Original, Items::Fetched));
         };
         // A transform parses the body itself, so it has nothing to share.
-        let replaced = fetched.as_ref().map(|item| with_item(event, Some(item)));
+        let refetched_event = fetched.as_ref().map(|item| with_item(event, Some(item)));
         let mut output = transform
-            .run_with_memory_limit(replaced.as_ref().unwrap_or(event), &InputCache::default())
+            .run_with_memory_limit(
+                refetched_event.as_ref().unwrap_or(event),
+                &InputCache::default(),
+            )
             .await?;
         if output.items.len() > 1 {
             for (index, item) in output.items.iter_mut().enumerate() {

@@ -95,13 +95,14 @@ impl<D: Deliver> ActiveDestination<D> {
     /// has a limit of its own, in `reshape::shares`.
     pub(crate) fn unshared_bytes(&self, size: usize) -> usize {
         let reshaper = self.declaration.reshaper.as_deref();
-        let outputs = reshaper.map_or(0, |reshaper| {
+        let output_count = reshaper.map_or(0, |reshaper| {
             usize::from(reshaper.transform.is_some())
                 + usize::from(reshaper.template.body.is_some())
         });
-        let request = usize::from(outputs > 0 || self.destination.call.copies_body());
+        let request = usize::from(output_count > 0 || self.destination.call.copies_body());
         let refetch = reshaper.and_then(|reshaper| reshaper.refetch.as_ref());
-        size * (outputs + request) + refetch.map_or(0, |refetch| refetch.max_body.min(MAX_MESSAGE))
+        size * (output_count + request)
+            + refetch.map_or(0, |refetch| refetch.max_body.min(MAX_MESSAGE))
     }
 }
 

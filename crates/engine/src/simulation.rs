@@ -33,7 +33,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use scenario::Scenario;
 use trace::{Observation, Violation};
 
-const EVERYDAY_SEEDS: Range<u64> = 0..500;
+const DEFAULT_SEEDS: Range<u64> = 0..500;
 
 /// Seeds with rare races. A change of the scenario generator, or of the engine's timing, gives a seed another scenario.
 const RARE_SEEDS: [u64; 8] = [
@@ -55,7 +55,7 @@ const RARE_SEEDS: [u64; 8] = [
 const MAX_FAILURES: usize = 10;
 
 /// The number of lines of a failure's trace.
-const SHORT_TRACE: usize = 60;
+const SHORT_TRACE_LINES: usize = 60;
 
 fn simulate(scenario: &Scenario) -> Vec<Observation> {
     fastrand::seed(scenario.seed);
@@ -84,7 +84,7 @@ fn failure_report(seed: u64, is_verbose: bool) -> Option<String> {
     let lines: Vec<_> = trace
         .iter()
         .filter(|seen| seen.fact.event().is_none_or(|other| Some(other) == event))
-        .take(SHORT_TRACE)
+        .take(SHORT_TRACE_LINES)
         .map(ToString::to_string)
         .collect();
     Some(format!(
@@ -97,7 +97,7 @@ fn failure_report(seed: u64, is_verbose: bool) -> Option<String> {
 
 fn seeds() -> Range<u64> {
     let Ok(text) = std::env::var("SIMULATION_SEEDS") else {
-        return EVERYDAY_SEEDS;
+        return DEFAULT_SEEDS;
     };
     let number = |text: &str| text.trim().parse().expect("a seed, or FIRST..END");
     match text.split_once("..") {
@@ -110,9 +110,9 @@ fn seeds() -> Range<u64> {
 fn every_accepted_event_is_accounted_for() {
     let seeds = seeds();
     assert!(!seeds.is_empty(), "no seed is selected");
-    let next = AtomicU64::new(seeds.start);
-    let search = || {
-        std::iter::repeat_with(|| next.fetch_add(1, Relaxed))
+    let next_seed = AtomicU64::new(seeds.start);
+    let search_for_failures = || {
+        std::iter::repeat_with(|| next_seed.fetch_add(1, Relaxed))
             .take_while(|seed| seeds.contains(seed))
             .inspect(|seed| {
                 if seed % 1000 == 0 {
@@ -125,7 +125,9 @@ fn every_accepted_event_is_accounted_for() {
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let failures: Vec<_> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(search)).collect();
+        let threads: Vec<_> = (0..cores)
+            .map(|_| scope.spawn(search_for_failures))
+            .collect();
         let results = threads.into_iter().map(|thread| thread.join().unwrap());
         results.flatten().collect()
     });

@@ -40,8 +40,8 @@ impl Lag {
 
     /// Returns the lag at `time`, assuming that the replica had made no further progress by then.
     pub fn lag_at(&self, time: Instant) -> Duration {
-        let oldest = self.marks.front();
-        oldest.map_or(Duration::ZERO, |(_, seen)| time.duration_since(*seen))
+        let oldest_mark = self.marks.front();
+        oldest_mark.map_or(Duration::ZERO, |(_, seen)| time.duration_since(*seen))
     }
 }
 

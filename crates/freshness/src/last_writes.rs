@@ -16,7 +16,7 @@ use crate::token::Token;
 
 /// A Lua script that stores a token unless a later one is already stored. It compares the timeline and the LSN in
 /// 32-bit parts, because Lua numbers have only 53 bits of precision and Lua string comparison depends on the locale.
-const KEEP_LATEST: &str = "
+const KEEP_LATEST_SCRIPT: &str = "
 local function is_later(held, new)
     if #held ~= #new or held:sub(1, 19) ~= new:sub(1, 19) then return false end
     for _, at in ipairs({20, 29, 37}) do
@@ -58,10 +58,12 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
     ///
     /// If this returns an error, the user's other devices may not see the write until the replicas have caught up.
     pub async fn remember(&self, user: &str, token: Token) -> RedisResult<()> {
-        static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(KEEP_LATEST));
-        let mut call = SCRIPT.key(self.key(user));
-        call.arg(token.to_string()).arg(Token::LIFETIME.as_secs());
-        self.with_timeout(call.invoke_async(&mut self.connection.clone()))
+        static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(KEEP_LATEST_SCRIPT));
+        let mut invocation = SCRIPT.key(self.key(user));
+        invocation
+            .arg(token.to_string())
+            .arg(Token::LIFETIME.as_secs());
+        self.with_timeout(invocation.invoke_async(&mut self.connection.clone()))
             .await
     }
 

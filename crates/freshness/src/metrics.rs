@@ -49,9 +49,9 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub fn new(board: Arc<SharedStatus>) -> Self {
+    pub fn new(shared_status: Arc<SharedStatus>) -> Self {
         Self {
-            board,
+            board: shared_status,
             reads: Default::default(),
             doubts: Default::default(),
         }

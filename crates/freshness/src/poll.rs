@@ -71,11 +71,13 @@ impl SharedStatus {
         drop(cluster);
         self.changed.notify_waiters();
 
-        let previous = old_view.written;
-        let current = new_view.written;
-        if (previous.cluster, previous.timeline) != (current.cluster, current.timeline) {
-            let cluster = current.cluster;
-            let timeline = current.timeline;
+        let previous_position = old_view.written;
+        let current_position = new_view.written;
+        if (previous_position.cluster, previous_position.timeline)
+            != (current_position.cluster, current_position.timeline)
+        {
+            let cluster = current_position.cluster;
+            let timeline = current_position.timeline;
             tracing::warn!(cluster, timeline, "another server is the primary now");
         }
         log_status_change(&old_view.primary, &new_view.primary);
@@ -116,17 +118,17 @@ impl<P: Pool> Poller<P> {
         }
     }
 
-    pub async fn monitor_primary(mut self, board: Arc<SharedStatus>) {
+    pub async fn monitor_primary(mut self, shared_status: Arc<SharedStatus>) {
         loop {
             let result = self.poll_primary().await;
-            board.publish(|cluster| cluster.record_primary_poll(result));
+            shared_status.publish(|cluster| cluster.record_primary_poll(result));
         }
     }
 
-    pub async fn monitor_replica(mut self, board: Arc<SharedStatus>, number: usize) {
+    pub async fn monitor_replica(mut self, shared_status: Arc<SharedStatus>, number: usize) {
         loop {
             let result = self.poll_replica().await;
-            board.publish(|cluster| cluster.record_replica_poll(number, result));
+            shared_status.publish(|cluster| cluster.record_replica_poll(number, result));
         }
     }
 
@@ -205,8 +207,9 @@ async fn with_timeout<T>(
     let cause = match timeout(limit, work).await {
         Ok(Ok(done)) => return Ok(done),
         Ok(Err(error)) => {
-            let chain = std::iter::successors(Some(&*error as &dyn Error), |&error| error.source());
-            chain
+            let error_chain =
+                std::iter::successors(Some(&*error as &dyn Error), |&error| error.source());
+            error_chain
                 .map(ToString::to_string)
                 .collect::<Vec<_>>()
                 .join(": ")

@@ -21,7 +21,7 @@ const REPLICA_POSITION_SQL: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN co
 
 /// The maximum size of a WAL page header, in bytes. A record that starts on a page cannot end within this many bytes of
 /// the start of the page.
-const PAGE_HEADER: u64 = 40;
+const MAX_PAGE_HEADER_BYTES: u64 = 40;
 
 /// An upper bound on the size of almost every WAL record, in bytes.
 const MAX_RECORD_BYTES: u64 = 64 * 1024;
@@ -68,7 +68,7 @@ pub(crate) struct PrimaryPosition {
 pub(crate) async fn primary_position<P: Pool>(
     connection: &mut P::Connection,
 ) -> Result<Option<PrimaryPosition>, DriverError> {
-    read_written(&P::ask(connection, PRIMARY_POSITION_SQL).await?)
+    parse_primary_position(&P::ask(connection, PRIMARY_POSITION_SQL).await?)
 }
 
 /// Queries how far a replica has replayed. Returns `None` if the server is a primary.
@@ -80,7 +80,7 @@ pub(crate) async fn replayed_position<P: Pool>(
     position.transpose()
 }
 
-fn read_written(response: &str) -> Result<Option<PrimaryPosition>, DriverError> {
+fn parse_primary_position(response: &str) -> Result<Option<PrimaryPosition>, DriverError> {
     let Some([cluster, timeline, inserted, flushed, page, uncommitted]) = parse_numbers(response)?
     else {
         return Ok(None);
@@ -90,7 +90,7 @@ fn read_written(response: &str) -> Result<Option<PrimaryPosition>, DriverError> 
     let page = u64::try_from(page)?.max(1);
     // When a record ends exactly at a page boundary, the primary's position already includes the next page's header,
     // but a replica's position does not. Round down so that the replica can reach the position.
-    if position.lsn % page <= PAGE_HEADER {
+    if position.lsn % page <= MAX_PAGE_HEADER_BYTES {
         position.lsn -= position.lsn % page;
     }
     // The WAL of an open transaction is flushed in whole pages, so the flush position may fall in the middle of a
@@ -112,8 +112,9 @@ fn parse_numbers<const N: usize>(response: &str) -> Result<Option<[i128; N]>, Dr
     }
     let numbers: Option<Vec<_>> = response.split(' ').map(|word| word.parse().ok()).collect();
     let numbers = numbers.and_then(|numbers| numbers.try_into().ok());
-    let unknown = || format!("the server returned {response:?} instead of {N} numbers").into();
-    numbers.map(Some).ok_or_else(unknown)
+    let unexpected_response_error =
+        || format!("the server returned {response:?} instead of {N} numbers").into();
+    numbers.map(Some).ok_or_else(unexpected_response_error)
 }
 
 #[cfg(test)]
@@ -122,22 +123,25 @@ mod tests {
 
     #[test]
     fn a_replica_need_not_replay_a_page_header_or_a_partial_record() {
-        let read = |inserted: u64, flushed: u64| {
+        let read_positions = |inserted: u64, flushed: u64| {
             let response = format!("-2 1 {inserted} {flushed} 8192 0");
-            let primary_position = read_written(&response).unwrap().unwrap();
+            let primary_position = parse_primary_position(&response).unwrap().unwrap();
             assert_eq!(primary_position.position.cluster, u64::MAX - 1);
             (primary_position.position.lsn, primary_position.sent)
         };
         let page = 100 * 8192;
-        assert_eq!(read(page + 24, page - 8), (page, page - 8));
-        assert_eq!(read(page + 40, page + 40), (page, page + 40));
-        assert_eq!(read(page + 48, page), (page + 48, page - MAX_RECORD_BYTES));
+        assert_eq!(read_positions(page + 24, page - 8), (page, page - 8));
+        assert_eq!(read_positions(page + 40, page + 40), (page, page + 40));
+        assert_eq!(
+            read_positions(page + 48, page),
+            (page + 48, page - MAX_RECORD_BYTES)
+        );
     }
 
     #[test]
     fn an_unexpected_response_is_quoted_in_the_error() {
         for response in ["1 1", "t", "1 1 0/16B3748 1 8192 0"] {
-            let error = read_written(response).unwrap_err().to_string();
+            let error = parse_primary_position(response).unwrap_err().to_string();
             assert!(error.contains(response), "{error}");
         }
     }

@@ -113,7 +113,11 @@ impl<M: Model> Projection<M> {
     ) -> Result<Reading<M::View>, M::Error> {
         let projected_view = self.model.projected(user).await?;
         if projected_view.version >= min_version {
-            return Ok(self.count(ProjectionReadPath::Projection, projected_view, min_version));
+            return Ok(self.classify_and_count(
+                ProjectionReadPath::Projection,
+                projected_view,
+                min_version,
+            ));
         }
         Ok(self
             .wait(user, projected_view, min_version, Instant::now())
@@ -134,7 +138,11 @@ impl<M: Model> Projection<M> {
     {
         let projected_view = self.model.projected(user).await?;
         if projected_view.version >= min_version {
-            return Ok(self.count(ProjectionReadPath::Projection, projected_view, min_version));
+            return Ok(self.classify_and_count(
+                ProjectionReadPath::Projection,
+                projected_view,
+                min_version,
+            ));
         }
         let started = Instant::now();
         let limit = self.settings.timeout;
@@ -143,7 +151,11 @@ impl<M: Model> Projection<M> {
                 // Do not wait even if the merged view is still too old. The projection cannot receive a write that the
                 // write model does not have.
                 Ok(Ok(merged)) => {
-                    return Ok(self.count(ProjectionReadPath::Merged, merged, min_version));
+                    return Ok(self.classify_and_count(
+                        ProjectionReadPath::Merged,
+                        merged,
+                        min_version,
+                    ));
                 }
                 Ok(Err(error)) => self.series.failed_merges.record(error),
                 Err(_) => self.series.failed_merges.record_timeout(limit),
@@ -182,11 +194,11 @@ impl<M: Model> Projection<M> {
                 break;
             }
         }
-        self.count(ProjectionReadPath::AfterWait, seen, min_version)
+        self.classify_and_count(ProjectionReadPath::AfterWait, seen, min_version)
     }
 
     /// Classifies the view as fresh or behind, and counts the read in the metrics and the merge budget.
-    fn count(
+    fn classify_and_count(
         &self,
         read_path: ProjectionReadPath,
         seen: Versioned<M::View>,

@@ -72,9 +72,9 @@ impl<P: Pool> Replicas<P> {
 
         let primary = Arc::new(primary);
         let mut poller = Poller::new(&primary, &settings);
-        let first = poller.poll_primary().await;
-        let primary_position = first.found.map_err(StartError::Primary)?;
-        let now = first.answered;
+        let first_poll = poller.poll_primary().await;
+        let primary_position = first_poll.found.map_err(StartError::Primary)?;
+        let now = first_poll.answered;
         let shared_status = Arc::new(SharedStatus::new(Cluster::new(
             &names,
             settings.max_lag,
@@ -199,18 +199,18 @@ impl<P: Pool> Replicas<P> {
         &self,
         tokens: impl IntoIterator<Item = Token>,
     ) -> (Option<Position>, Option<Doubt>) {
-        let mut latest = None;
+        let mut latest_write = None;
         let mut doubt = None;
         for token in tokens {
             match self.key.verify(token) {
                 Ok(write) if write.cluster != self.board.view.load().written.cluster => {
                     doubt = Some(Doubt::OtherCluster);
                 }
-                Ok(write) => latest = latest.max(Some(write)),
+                Ok(write) => latest_write = latest_write.max(Some(write)),
                 Err(reason) => doubt = Some(reason),
             }
         }
-        (latest, doubt)
+        (latest_write, doubt)
     }
 
     /// Returns the index of a replica that has replayed `write`, rotating among the replicas that qualify.
@@ -218,11 +218,13 @@ impl<P: Pool> Replicas<P> {
         let has_write =
             |(_, replayed): &&(_, Position)| write.is_none_or(|write| replayed.covers(write));
         let mut eligible_replicas = view.pool.iter().filter(has_write);
-        let nth = match eligible_replicas.clone().count() {
+        let replica_index = match eligible_replicas.clone().count() {
             0 | 1 => 0,
             count => self.next_replica.fetch_add(1, Relaxed) % count,
         };
-        eligible_replicas.nth(nth).map(|(number, _)| *number)
+        eligible_replicas
+            .nth(replica_index)
+            .map(|(number, _)| *number)
     }
 
     async fn wait_for(&self, write: Position) -> WaitResult {
@@ -278,10 +280,10 @@ enum WaitResult {
 }
 
 fn check_names(names: &[Arc<str>]) -> Result<(), StartError> {
-    let invalid = names.iter().enumerate().position(|(number, name)| {
+    let invalid_name_index = names.iter().enumerate().position(|(number, name)| {
         !is_label(name) || &**name == PRIMARY_NAME || names[..number].contains(name)
     });
-    invalid.map_or(Ok(()), |number| Err(StartError::Name(number + 1)))
+    invalid_name_index.map_or(Ok(()), |number| Err(StartError::Name(number + 1)))
 }
 
 impl<'a, P> Route<'a, P> {

@@ -58,15 +58,15 @@ impl Token {
     /// Parses a token, ignoring surrounding whitespace, surrounding quotes and letter case.
     pub fn parse(text: impl AsRef<[u8]>) -> Self {
         let text = text.as_ref().trim_ascii();
-        let unquoted = text.strip_prefix(b"\"").and_then(|t| t.strip_suffix(b"\""));
-        Self(SignedPosition::parse(unquoted.unwrap_or(text)).ok_or(Doubt::Unreadable))
+        let unquoted_text = text.strip_prefix(b"\"").and_then(|t| t.strip_suffix(b"\""));
+        Self(SignedPosition::parse(unquoted_text.unwrap_or(text)).ok_or(Doubt::Unreadable))
     }
 
     /// Returns the tokens in the value of a `Cookie` header.
     pub fn in_cookies(header: &[u8]) -> impl Iterator<Item = Self> + use<'_> {
         header.split(|byte| *byte == b';').filter_map(|cookie| {
-            let rest = cookie.trim_ascii().strip_prefix(Self::NAME.as_bytes())?;
-            rest.trim_ascii().strip_prefix(b"=").map(Self::parse)
+            let after_name = cookie.trim_ascii().strip_prefix(Self::NAME.as_bytes())?;
+            after_name.trim_ascii().strip_prefix(b"=").map(Self::parse)
         })
     }
 
@@ -174,7 +174,7 @@ mod tests {
     };
     /// The tag was computed independently with Python's `hmac`. Tokens outlive a deployment, so this text must stay
     /// valid in future versions.
-    const TEXT: &str = "1.6a00000000000007.00000002.00000001016b3748.31d63118eb1657c70477f9de86180f6977b983b5def5b7b469efe88d7ace404e";
+    const TOKEN_TEXT: &str = "1.6a00000000000007.00000002.00000001016b3748.31d63118eb1657c70477f9de86180f6977b983b5def5b7b469efe88d7ace404e";
 
     fn verify_token(token: Token) -> Result<Position, Doubt> {
         Key::new(SECRET).unwrap().verify(token)
@@ -183,7 +183,10 @@ mod tests {
     #[test]
     fn the_token_text_is_the_same_however_the_secret_was_saved() {
         for secret in [SECRET, &format!("\u{feff}{SECRET}\r\n")] {
-            assert_eq!(Key::new(secret).unwrap().sign(POSITION).to_string(), TEXT);
+            assert_eq!(
+                Key::new(secret).unwrap().sign(POSITION).to_string(),
+                TOKEN_TEXT
+            );
         }
         assert!(Key::new(" fifteen bytes..\n").is_none());
     }
@@ -191,9 +194,9 @@ mod tests {
     #[test]
     fn token_parsing_ignores_whitespace_quotes_and_case() {
         for text in [
-            format!(" {TEXT}\r\n"),
-            format!("\"{TEXT}\""),
-            TEXT.to_uppercase(),
+            format!(" {TOKEN_TEXT}\r\n"),
+            format!("\"{TOKEN_TEXT}\""),
+            TOKEN_TEXT.to_uppercase(),
         ] {
             assert_eq!(verify_token(Token::parse(&text)), Ok(POSITION), "{text}");
         }
@@ -201,13 +204,17 @@ mod tests {
 
     #[test]
     fn a_truncated_or_altered_token_is_rejected() {
-        for (at, digit) in TEXT.char_indices() {
+        for (at, digit) in TOKEN_TEXT.char_indices() {
             assert_eq!(
-                verify_token(Token::parse(&TEXT[..at])),
+                verify_token(Token::parse(&TOKEN_TEXT[..at])),
                 Err(Doubt::Unreadable)
             );
             let other_digit = if digit == '0' { '1' } else { '0' };
-            let altered_text = format!("{}{other_digit}{}", &TEXT[..at], &TEXT[at + 1..]);
+            let altered_text = format!(
+                "{}{other_digit}{}",
+                &TOKEN_TEXT[..at],
+                &TOKEN_TEXT[at + 1..]
+            );
             let doubt = if at == 0 || digit == '.' {
                 Doubt::Unreadable
             } else {
@@ -223,14 +230,15 @@ mod tests {
 
     #[test]
     fn the_token_cookie_is_found_among_cookies_with_arbitrary_bytes() {
-        let token = Token::parse(TEXT);
+        let token = Token::parse(TOKEN_TEXT);
         let attributes = "Max-Age=300; Path=/; HttpOnly; SameSite=Lax; Secure";
         assert_eq!(
             token.cookie(),
-            format!("hookgate-freshness={TEXT}; {attributes}")
+            format!("hookgate-freshness={TOKEN_TEXT}; {attributes}")
         );
-        let cookie_header =
-            format!("hookgate-freshness-2=x;hookgate-freshness = {TEXT} ; x-hookgate-freshness=y");
+        let cookie_header = format!(
+            "hookgate-freshness-2=x;hookgate-freshness = {TOKEN_TEXT} ; x-hookgate-freshness=y"
+        );
         let header = [b"name=Zo\xeb; ", cookie_header.as_bytes()].concat();
         assert_eq!(Token::in_cookies(&header).collect::<Vec<_>>(), [token]);
     }
@@ -244,8 +252,8 @@ mod tests {
         }
 
         #[test]
-        fn an_invalid_token_is_never_echoed(at in 0..TEXT.len(), rest: Vec<u8>) {
-            let text = [&TEXT.as_bytes()[..at], b"\r\n<", &rest].concat();
+        fn an_invalid_token_is_never_echoed(at in 0..TOKEN_TEXT.len(), rest: Vec<u8>) {
+            let text = [&TOKEN_TEXT.as_bytes()[..at], b"\r\n<", &rest].concat();
             prop_assert_eq!(Token::parse(text).to_string(), "unknown");
         }
     }

@@ -64,10 +64,13 @@ impl Counts {
         let mut rank = (self.delivered() * percent).div_ceil(100);
         for (bits, count) in &self.latencies {
             if rank <= *count {
-                let low = (1_u64 << bits.min(&40)) / 2;
-                let offset_in_bucket = u128::from(low) * u128::from((2 * rank).saturating_sub(1))
+                let bucket_start = (1_u64 << bits.min(&40)) / 2;
+                let offset_in_bucket = u128::from(bucket_start)
+                    * u128::from((2 * rank).saturating_sub(1))
                     / u128::from(2 * count).max(1);
-                return Some(low + u64::try_from(offset_in_bucket).unwrap_or(low));
+                return Some(
+                    bucket_start + u64::try_from(offset_in_bucket).unwrap_or(bucket_start),
+                );
             }
             rank -= count;
         }

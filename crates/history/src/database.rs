@@ -133,9 +133,9 @@ pub(crate) fn parameter_list(count: usize) -> String {
 
 /// Converts a pattern in which only `*` is special, for `LIKE` with the escape character `!`.
 pub(crate) fn like_pattern(pattern: &str) -> Value {
-    let escaped = pattern
+    let escaped_pattern = pattern
         .replace('!', "!!")
         .replace('%', "!%")
         .replace('_', "!_");
-    escaped.replace('*', "%").as_str().into()
+    escaped_pattern.replace('*', "%").as_str().into()
 }

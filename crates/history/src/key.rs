@@ -10,15 +10,15 @@ use ring::digest::{Context as Digest, SHA256};
 use uuid::Uuid;
 
 const TIME_SHIFT: u32 = 80;
-const LAST_TIME: u64 = (1 << 48) - 1;
+const MAX_TIME_MS: u64 = (1 << 48) - 1;
 
 /// Returns the key of an event. If no gateway has assigned its delivery id, the time of arrival replaces the id's start.
 pub(crate) fn from_context(context: &Context<'_>) -> Uuid {
     if context.delivery.get_version_num() == 7 {
         return context.delivery;
     }
-    let rest = context.delivery.as_u128() & ((1 << TIME_SHIFT) - 1);
-    Uuid::from_u128(first_key_at(context.received_at).as_u128() | rest)
+    let non_time_bits = context.delivery.as_u128() & ((1 << TIME_SHIFT) - 1);
+    Uuid::from_u128(first_key_at(context.received_at).as_u128() | non_time_bits)
 }
 
 /// Returns a key's time in milliseconds since the Unix epoch.
@@ -28,7 +28,7 @@ pub(crate) fn time(key: Uuid) -> u64 {
 
 /// Returns the lowest key of a millisecond.
 pub(crate) fn first_key_at(time: u64) -> Uuid {
-    Uuid::from_u128(u128::from(time.min(LAST_TIME)) << TIME_SHIFT)
+    Uuid::from_u128(u128::from(time.min(MAX_TIME_MS)) << TIME_SHIFT)
 }
 
 /// Returns the highest key before a millisecond.

@@ -13,7 +13,7 @@ use crate::store_thread::StoreThread;
 /// The delay before each attempt to copy a body, in seconds.
 const ATTEMPT_DELAYS_SECS: [u64; 3] = [0, 1, 5];
 
-async fn copy(
+async fn copy_large_body(
     history: &StoreThread,
     payloads: &PayloadStore,
     key: Uuid,
@@ -39,18 +39,20 @@ impl Recorder {
     /// Returns the task that copies the bodies of pointer messages, which runs until it is dropped. The task of any further
     /// call ends at once.
     pub fn copy_large_bodies(self, payloads: Arc<PayloadStore>) -> impl Future<Output = ()> {
-        let history = self
+        let store_thread = self
             .collect_pointers()
             .then(|| StoreThread::spawn(self.clone()));
         async move {
-            while let Some(Ok(history)) = &history
+            while let Some(Ok(store_thread)) = &store_thread
                 && let Some((key, pointer)) = self.next_pointer().await
             {
                 let mut delays = ATTEMPT_DELAYS_SECS.into_iter();
                 let mut is_stored = false;
                 while !is_stored && let Some(delay) = delays.next() {
                     tokio::time::sleep(Duration::from_secs(delay)).await;
-                    is_stored = copy(history, &payloads, key, &pointer).await.is_some();
+                    is_stored = copy_large_body(store_thread, &payloads, key, &pointer)
+                        .await
+                        .is_some();
                 }
                 self.finish_pointer(is_stored);
             }

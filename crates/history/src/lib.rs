@@ -39,7 +39,7 @@ mod tests;
 
 pub use activity::{Counts, Endpoint, Health};
 pub use backup::back_up;
-pub use database::sqlite::CATALOG;
+pub use database::sqlite::CATALOG_FILE;
 pub use error::HistoryError;
 pub use payload::Payload;
 pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, held_backlog};

@@ -31,14 +31,14 @@ const DICTIONARY: &str = concat!(
 );
 
 /// The schema version that added the dictionary.
-const DICTIONARY_SINCE: i64 = 3;
+const DICTIONARY_SINCE_VERSION: i64 = 3;
 
 /// Converts messages to their stored form. It keeps its buffers between messages.
 pub(crate) struct Encoder(zstd::bulk::Compressor<'static>);
 
 impl Encoder {
     pub fn new(schema_version: i64) -> Result<Self> {
-        let dictionary = if schema_version >= DICTIONARY_SINCE {
+        let dictionary = if schema_version >= DICTIONARY_SINCE_VERSION {
             DICTIONARY
         } else {
             ""
@@ -168,7 +168,7 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
     // The gateway's own trace is named after the delivery, and was not in the request.
     let attribute_headers = attribute_headers
         .filter(|(_, value)| !value.contains(&context.delivery.simple().to_string()));
-    let forwarded = context
+    let forwarded_headers = context
         .headers
         .iter()
         .map(|(name, value)| (&**name, &**value));
@@ -176,7 +176,7 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
         sender: hookgate_message::sender(&message),
         request,
         headers: attribute_headers
-            .chain(forwarded)
+            .chain(forwarded_headers)
             .map(|(name, value)| (name.to_owned(), display_header(name, value)))
             .collect(),
         flags: context.flags.iter().map(ToString::to_string).collect(),

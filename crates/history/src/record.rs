@@ -64,8 +64,8 @@ pub(crate) fn tenant_of(source: &str) -> &str {
 impl Record {
     /// Returns the approximate memory usage in bytes.
     pub(crate) fn size(&self) -> usize {
-        const OVERHEAD: usize = 256;
-        OVERHEAD
+        const OVERHEAD_BYTES: usize = 256;
+        OVERHEAD_BYTES
             + match self {
                 Self::Event(EventRecord {
                     message, fields, ..

@@ -87,7 +87,7 @@ impl Shared {
     }
 
     /// Stops the waits of [`Recorder::flush`], and counts a gap from `since`.
-    fn fall_behind(&self, since: u64) {
+    fn mark_behind(&self, since: u64) {
         self.recent.forget_all();
         self.buffer().extend_gap(since, self.clock.wall_ms(), 0);
         self.progress.send_modify(|progress| {
@@ -182,9 +182,9 @@ impl Recorder {
     }
 
     /// Sets whether a missing store in PostgreSQL must be left to a restore. It is created when that wait ends.
-    pub fn await_restore(&self, waits: bool) {
+    pub fn await_restore(&self, is_awaited: bool) {
         let shared = &self.0.shared;
-        if shared.awaits_restore.swap(waits, Relaxed) && !waits {
+        if shared.awaits_restore.swap(is_awaited, Relaxed) && !is_awaited {
             shared.has_opened.store(false, Relaxed);
         }
     }
@@ -254,13 +254,13 @@ impl Recorder {
     /// Buffers a record. Returns false if it was discarded.
     fn push(&self, record: Record) -> bool {
         let shared = &self.0.shared;
-        let pushed = shared.buffer().push(record);
-        match &pushed {
+        let push_result = shared.buffer().push(record);
+        match &push_result {
             Ok(true) => shared.wake.notify_one(),
             Ok(false) => {}
             Err(record) => self.count_lost(record.time()),
         }
-        pushed.is_ok()
+        push_result.is_ok()
     }
 
     /// Adds a record of the time `at` to the gap.
@@ -366,12 +366,12 @@ impl Recorder {
         if !self.is_enabled() || shared.progress.borrow().is_behind {
             return;
         }
-        let target = self.request_flush();
+        let flush_target = self.request_flush();
         let mut progress = shared.progress.subscribe();
-        let stored =
-            progress.wait_for(|progress| progress.finished >= target || progress.is_behind);
-        if timeout(FLUSH_TIMEOUT, stored).await.is_err() {
-            shared.fall_behind(shared.clock.wall_ms().saturating_sub(millis(FLUSH_TIMEOUT)));
+        let flush_finished =
+            progress.wait_for(|progress| progress.finished >= flush_target || progress.is_behind);
+        if timeout(FLUSH_TIMEOUT, flush_finished).await.is_err() {
+            shared.mark_behind(shared.clock.wall_ms().saturating_sub(millis(FLUSH_TIMEOUT)));
             if let Some(line) = shared.outage.failed("slow") {
                 tracing::warn!(
                     left_out = line.suppressed,
@@ -404,9 +404,9 @@ impl Recorder {
                 );
             }
         } else {
-            let unwritten = target.saturating_sub(shared.progress.borrow().finished);
+            let unwritten_count = target.saturating_sub(shared.progress.borrow().finished);
             let gap = shared.buffer().unstored_gap().map(|(_, gap)| gap);
-            let lost = unwritten + gap.map_or(0, |gap| gap.lost);
+            let lost = unwritten_count + gap.map_or(0, |gap| gap.lost);
             let since_ms = gap.map(|gap| gap.from);
             tracing::error!(
                 lost,

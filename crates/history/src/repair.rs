@@ -10,7 +10,7 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_sql::sqlite;
 use rusqlite::{Connection, params_from_iter};
 
-use crate::database::sqlite::{CATALOG, NEW_FILE_PRAGMAS, file_name, translate};
+use crate::database::sqlite::{CATALOG_FILE, NEW_FILE_PRAGMAS, file_name, translate};
 use crate::database::{Scope, parameter_list};
 use crate::error::{HistoryError, Result};
 use crate::{HistoryStore, Location, key};
@@ -28,7 +28,7 @@ fn partition_id(name: &str) -> Option<i64> {
 
 /// Returns whether this is the name of the catalog or of a partition.
 pub fn is_history_file(name: &str) -> bool {
-    name == CATALOG || partition_id(name).is_some()
+    name == CATALOG_FILE || partition_id(name).is_some()
 }
 
 fn partition_files(directory: &Path) -> Result<Vec<i64>> {
@@ -57,7 +57,7 @@ pub fn find_damage_in_file(path: &Path) -> Result<Option<String>> {
     if !path.try_exists().map_err(HistoryError::at(path))? {
         return Ok(Some(format!("{name} is missing")));
     }
-    let check = || -> Result<String> {
+    let run_integrity_check = || -> Result<String> {
         let rows = sqlite::query(
             &sqlite::open(path, TIMEOUT)?,
             "PRAGMA integrity_check(1)",
@@ -69,7 +69,7 @@ pub fn find_damage_in_file(path: &Path) -> Result<Option<String>> {
             .text(0)?
             .to_owned())
     };
-    let result = match check() {
+    let result = match run_integrity_check() {
         // A damaged header or schema can cause the general error.
         Err(HistoryError::Sqlite(error))
             if crate::error::is_damage(&error)
@@ -108,14 +108,14 @@ fn find_damage_in(directory: &Path, scope: Scope) -> Result<Option<String>> {
         },
         0,
     ))?;
-    let exists = |wanted: &TableShape| {
+    let has_table = |wanted: &TableShape| {
         tables
             .iter()
             .any(|table| table.name == wanted.name && table.columns.starts_with(&wanted.columns))
     };
     if let Some(table) = TableShape::list_tables(&expected)?
         .iter()
-        .find(|wanted| !exists(wanted))
+        .find(|wanted| !has_table(wanted))
     {
         return Ok(Some(format!("{name} has lost its table `{}`", table.name)));
     }
@@ -145,10 +145,10 @@ pub fn find_damage(directory: &Path, time_limit: Option<Duration>) -> Result<Opt
         Err(HistoryError::Missing(_)) if partition_files(directory)?.is_empty() => return Ok(None),
         _ => {}
     }
-    if let Some(found) = find_damage_in(directory, Scope::Catalog)? {
-        return Ok(Some(found));
+    if let Some(damage) = find_damage_in(directory, Scope::Catalog)? {
+        return Ok(Some(damage));
     }
-    let catalog = sqlite::open(&directory.join(CATALOG), TIMEOUT)?;
+    let catalog = sqlite::open(&directory.join(CATALOG_FILE), TIMEOUT)?;
     for partition in partitions(&catalog)? {
         let scope = Scope::Partition(partition.0);
         if time_limit.is_some_and(|limit| started.elapsed() > limit)
@@ -156,10 +156,10 @@ pub fn find_damage(directory: &Path, time_limit: Option<Duration>) -> Result<Opt
         {
             continue;
         }
-        let found = find_damage_in(directory, scope);
+        let damage = find_damage_in(directory, scope);
         // Retention or trimming may have removed it meanwhile.
-        if !matches!(found, Ok(None)) && partitions(&catalog)?.contains(&partition) {
-            return found;
+        if !matches!(damage, Ok(None)) && partitions(&catalog)?.contains(&partition) {
+            return damage;
         }
     }
     Ok(None)
@@ -230,16 +230,16 @@ fn copy_file(
     let name = file_name(scope);
     let path = to.join(&name);
     sqlite::create_private_file(&path).map_err(HistoryError::at(&path))?;
-    let copy = sqlite::open(&path, TIMEOUT)?;
+    let target_connection = sqlite::open(&path, TIMEOUT)?;
     // Without a journal, the copy needs its space only once. It is discarded if it is not completed.
-    copy.execute_batch(NEW_FILE_PRAGMAS)?;
-    copy.execute_batch(&format!(
+    target_connection.execute_batch(NEW_FILE_PRAGMAS)?;
+    target_connection.execute_batch(&format!(
         "PRAGMA journal_mode = OFF; BEGIN; {}",
         translate(schema, 0)
     ))?;
-    let mut lost = 0;
+    let mut lost_rows = 0;
     if let Some(original) = open_damaged(&from.join(&name)) {
-        for table in TableShape::list_tables(&copy)? {
+        for table in TableShape::list_tables(&target_connection)? {
             // The catalog gets some tables only when they are needed.
             if scope == Scope::Catalog
                 && matches!(original.table_exists(None, &*table.name), Ok(false))
@@ -251,32 +251,32 @@ fn copy_file(
                 table.name,
                 parameter_list(table.columns.len())
             );
-            let mut insert = copy.prepare(&translate(&sql, 0))?;
-            let mut invalid = 0;
+            let mut insert_statement = target_connection.prepare(&translate(&sql, 0))?;
+            let mut invalid_rows = 0;
             let is_complete = table.read(&original, &mut |row| {
                 if table.is_valid(row) {
-                    insert.execute(params_from_iter(row))?;
+                    insert_statement.execute(params_from_iter(row))?;
                 } else {
-                    invalid += 1;
+                    invalid_rows += 1;
                 }
                 Ok(())
             })?;
-            if invalid > 0 || !is_complete {
+            if invalid_rows > 0 || !is_complete {
                 let count = if is_complete {
-                    invalid.to_string()
+                    invalid_rows.to_string()
                 } else {
                     "some".to_owned()
                 };
                 report.push(format!("lost {count} of the {} in {name}", table.name));
-                lost += u64::max(invalid, 1);
+                lost_rows += u64::max(invalid_rows, 1);
             }
         }
     } else {
         report.push(format!("lost all records in {name}"));
-        lost = 1;
+        lost_rows = 1;
     }
-    copy.execute_batch(&format!("COMMIT; {NEW_FILE_PRAGMAS}"))?;
-    Ok((copy, lost))
+    target_connection.execute_batch(&format!("COMMIT; {NEW_FILE_PRAGMAS}"))?;
+    Ok((target_connection, lost_rows))
 }
 
 /// Opens a file, unless none of its tables can be found.

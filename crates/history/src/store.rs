@@ -35,7 +35,7 @@ const MIGRATIONS: [&str; 3] = [
 ];
 
 /// The schema version of this release.
-const VERSION: i64 = 3;
+const SCHEMA_VERSION: i64 = 3;
 
 /// The version to which an existing store is upgraded. The previous release may share the store, and supports no later one.
 const UPGRADE_VERSION: i64 = 2;
@@ -111,9 +111,9 @@ impl HistoryStore {
         // Naming the column makes this fail until `pg_restore` has created the primary key, which a duplicate would prevent.
         let sql = "INSERT INTO {schema_versions} VALUES ($1, 0) ON CONFLICT (version) DO NOTHING RETURNING version";
         self.database.begin(Access::Write)?;
-        let added = self.database.query(Scope::Catalog, sql, &[marker.into()])?;
+        let inserted_rows = self.database.query(Scope::Catalog, sql, &[marker.into()])?;
         self.database.commit()?;
-        Ok(!added.is_empty())
+        Ok(!inserted_rows.is_empty())
     }
 
     fn connect(location: &Location, may_create: bool, timeout: Duration) -> Result<Self> {
@@ -142,27 +142,27 @@ impl HistoryStore {
                 .pop()
                 .ok_or(HistoryError::Damaged)?;
             let required_version = versions.int(1)?;
-            if required_version > VERSION {
+            if required_version > SCHEMA_VERSION {
                 return Err(HistoryError::Version {
                     needed: required_version,
-                    supported: VERSION,
+                    supported: SCHEMA_VERSION,
                 });
             }
             self.version = versions.int(0)?;
         }
         if access == Access::Exclusive && self.version < UPGRADE_VERSION {
             database.check_usable()?;
-            let target = match self.version {
-                0 => VERSION,
+            let target_version = match self.version {
+                0 => SCHEMA_VERSION,
                 _ => UPGRADE_VERSION,
             };
             for (_, migration) in (1..)
                 .zip(MIGRATIONS)
-                .filter(|(version, _)| (self.version + 1..=target).contains(version))
+                .filter(|(version, _)| (self.version + 1..=target_version).contains(version))
             {
                 database.create(Scope::Catalog, migration)?;
             }
-            self.version = target;
+            self.version = target_version;
         }
         database.commit()?;
         Ok(self.version)
@@ -175,13 +175,15 @@ impl HistoryStore {
         mut work: impl FnMut(&mut dyn Database, &Partitions) -> Result<T>,
     ) -> Result<T> {
         let database = &mut *self.database;
-        let mut missing = None;
+        let mut missing_partition_id = None;
         loop {
             database.begin(access)?;
             let partitions = Partitions::read(database)?;
             match work(database, &partitions) {
                 Ok(result) => return database.commit().map(|()| result),
-                Err(HistoryError::PartitionMissing(id)) if missing.replace(id) != Some(id) => {
+                Err(HistoryError::PartitionMissing(id))
+                    if missing_partition_id.replace(id) != Some(id) =>
+                {
                     database.roll_back()?;
                 }
                 Err(error) => return Err(error),
@@ -245,11 +247,11 @@ impl HistoryStore {
 
     /// Overwrites the payloads in the first partition.
     pub(crate) fn damage_payloads(&mut self) {
-        let damaged = self.transact(Access::Write, |database, partitions| {
+        let update_result = self.transact(Access::Write, |database, partitions| {
             let sql = "UPDATE {payloads} SET payload = $1";
             database.query(partitions.all()[0].scope(), sql, &[vec![0_u8].into()])
         });
-        damaged.unwrap();
+        update_result.unwrap();
     }
 
     pub(crate) fn partition_count(&mut self) -> usize {
@@ -260,9 +262,9 @@ impl HistoryStore {
     pub(crate) fn start_reading(mut self) -> Self {
         let database = &mut *self.database;
         database.begin(Access::Read).unwrap();
-        let first = Partitions::read(database).unwrap().all()[0];
+        let first_partition = Partitions::read(database).unwrap().all()[0];
         let sql = "SELECT count(*) FROM {events}";
-        database.query(first.scope(), sql, &[]).unwrap();
+        database.query(first_partition.scope(), sql, &[]).unwrap();
         self
     }
 

@@ -45,7 +45,7 @@ impl StoreThread {
     /// Starts the thread. It connects at the first call, and again after the recorder's settings have changed.
     pub fn spawn(recorder: Recorder) -> Result<Self> {
         let (calls, received) = mpsc::channel::<Call>();
-        let serve = move || {
+        let serve_calls = move || {
             let mut connection = Connection {
                 recorder,
                 open: None,
@@ -54,10 +54,10 @@ impl StoreThread {
                 call(&mut connection);
             }
         };
-        let spawned = std::thread::Builder::new()
+        let spawn_result = std::thread::Builder::new()
             .name("history-calls".into())
-            .spawn(serve);
-        spawned
+            .spawn(serve_calls);
+        spawn_result
             .map(|_| Self(calls))
             .map_err(|_| HistoryError::NoThread)
     }

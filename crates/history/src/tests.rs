@@ -21,7 +21,7 @@ use uuid::Uuid;
 use crate::*;
 
 /// The time at which the tests begin.
-const START: u64 = 1_800_000_000_000;
+const START_MS: u64 = 1_800_000_000_000;
 
 const DAY: u64 = 86_400_000;
 
@@ -72,7 +72,7 @@ impl Site {
 
     fn store(&self) -> HistoryStore {
         let mut store = HistoryStore::create(&self.location).unwrap();
-        store.maintain(RETENTION, START).unwrap();
+        store.maintain(RETENTION, START_MS).unwrap();
         store
     }
 }
@@ -117,10 +117,10 @@ struct Sample {
 }
 
 impl Sample {
-    /// Creates an event that arrived `after` milliseconds after [`START`].
+    /// Creates an event that arrived `after` milliseconds after [`START_MS`].
     fn new(id: &str, after: u64) -> Self {
         Self {
-            delivery: delivery_at(START + after),
+            delivery: delivery_at(START_MS + after),
             source: "acme/orders",
             kind: "shop.paid",
             id: id.into(),
@@ -197,7 +197,7 @@ impl Sample {
             .to_string()
             .into();
         DeliveryRecord {
-            delivery: delivery_at(START + after),
+            delivery: delivery_at(START_MS + after),
             source: self.source.into(),
             id: self.id.clone(),
             status,
@@ -279,7 +279,7 @@ fn a_database_needs_utf8_and_may_publish_all_of_its_tables() {
     }
     let mut store = Site::from_url(database.url.clone()).store();
     store.write(&[Sample::new("a", 0).record()]).unwrap();
-    assert_eq!(store.erase_tenant("acme", START, drop).unwrap(), 1);
+    assert_eq!(store.erase_tenant("acme", START_MS, drop).unwrap(), 1);
     let error = HistoryStore::create(&Site::from_url(Postgres::shared().url(&latin)).location)
         .err()
         .unwrap();

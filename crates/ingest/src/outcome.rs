@@ -131,7 +131,7 @@ impl Outcome {
     /// A temporary failure gets its usual status only if the provider retries on that status, according to `manifest`.
     /// Some providers treat every 4xx status as final. They get 503 instead, or another status that they retry on.
     pub fn into_response(self, manifest: Option<&Manifest>) -> HttpResponse {
-        let temporary = |status: u16| {
+        let retryable_status = |status: u16| {
             let is_retried = |status: &u16| manifest.is_none_or(|it| it.retries_on(*status));
             [status, 503, 500, 429]
                 .into_iter()
@@ -155,13 +155,13 @@ impl Outcome {
                 reply
             }
             Self::InFlight => {
-                retry_later_response(temporary(409), "this event is being processed", 1)
+                retry_later_response(retryable_status(409), "this event is being processed", 1)
             }
             Self::Rejected(kind @ RejectKind::MissingSignature)
                 if manifest.is_some_and(|it| it.retry_unsigned) =>
             {
                 HttpResponse {
-                    status: temporary(503),
+                    status: retryable_status(503),
                     ..rejection_response(kind)
                 }
             }
@@ -186,19 +186,21 @@ impl Outcome {
                 reply
             }
             Self::TooLarge => error_response(413, "too large"),
-            Self::TooSlow => error_response(temporary(408), "the body did not arrive in time"),
+            Self::TooSlow => {
+                error_response(retryable_status(408), "the body did not arrive in time")
+            }
             Self::Overloaded {
                 retry_after,
                 limit: OverloadLimit::Rate,
-            } => retry_later_response(temporary(429), "rate limit exceeded", retry_after),
+            } => retry_later_response(retryable_status(429), "rate limit exceeded", retry_after),
             Self::Overloaded { retry_after, .. } => {
-                retry_later_response(temporary(429), "too many events wait", retry_after)
+                retry_later_response(retryable_status(429), "too many events wait", retry_after)
             }
             Self::Unavailable | Self::PluginSlow => {
-                retry_later_response(temporary(503), "try again later", 5)
+                retry_later_response(retryable_status(503), "try again later", 5)
             }
             Self::PluginFault => {
-                error_response(temporary(500), "the delivery could not be processed")
+                error_response(retryable_status(500), "the delivery could not be processed")
             }
         }
     }
@@ -208,7 +210,7 @@ impl HttpResponse {
     /// Adds a `WWW-Authenticate` challenge to a 401 response if the source uses Basic authentication. Some senders send
     /// their credentials only after such a challenge.
     #[must_use]
-    pub fn asking_for(mut self, options: &BTreeMap<String, String>) -> Self {
+    pub fn with_basic_challenge(mut self, options: &BTreeMap<String, String>) -> Self {
         let is_basic = |prefix: &String| prefix.trim().eq_ignore_ascii_case("basic");
         if self.status == 401 && options.get("prefix").is_some_and(is_basic) {
             self.headers

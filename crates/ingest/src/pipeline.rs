@@ -229,14 +229,14 @@ impl<B: Backend> Gateway<B> {
         setup: Arc<SourceSetup>,
         delivery: Arc<Delivery>,
     ) -> Outcome {
-        let substitute = source
+        let substitute_source = source
             .state
             .as_ref()
             .ok()
             .map(|ready| ready.with_setup(setup));
         self.process(
             source,
-            substitute.as_ref(),
+            substitute_source.as_ref(),
             delivery,
             Instant::now(),
             Arc::new(()),
@@ -294,14 +294,14 @@ impl<B: Backend> Gateway<B> {
             tenants: is_shared.then(|| self.tenants.load_full()),
             is_fetched: false,
         };
-        let identified = if is_large {
+        let identify_result = if is_large {
             Box::pin(self.identifier.identify_large(source, authenticated)).await
         } else {
             self.identifier.identify(source, ready, authenticated)
         };
 
         // 4. Claim and queue the event, or spill it.
-        let pending = match identified {
+        let pending = match identify_result {
             Ok(pending) => pending,
             Err(outcome) => return outcome,
         };

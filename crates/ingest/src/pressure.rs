@@ -212,7 +212,9 @@ impl Pressure {
     }
 
     fn queue_of(&self, tenant: &Name) -> (&DepthGate, &FairShares) {
-        let (queue, _) = self.queues.choose(tenant.as_str(), || self.clock.wall_ms());
+        let (queue, _) = self
+            .queues
+            .choose_queue(tenant.as_str(), || self.clock.wall_ms());
         match queue.map(|index| &self.separate[index]) {
             Some((gate, shares)) => (gate, shares),
             None => (&self.depth, &self.shares),
@@ -226,11 +228,11 @@ impl Pressure {
 
     /// Combines the level that a queue's depth calls for with this process's own load.
     fn level_with_load(&self, by_depth: PressureLevel) -> PressureLevel {
-        let running = self.load.events_in_flight();
-        if running >= self.limits.max_running {
+        let events_in_flight = self.load.events_in_flight();
+        if events_in_flight >= self.limits.max_running {
             return PressureLevel::Full;
         }
-        let is_near_limit = running >= self.limits.max_running / 4 * 3;
+        let is_near_limit = events_in_flight >= self.limits.max_running / 4 * 3;
         by_depth.max(if is_near_limit || self.is_under_pressure() {
             PressureLevel::Shared
         } else {
@@ -263,16 +265,16 @@ impl Pressure {
 
     /// Records the duration of a send attempt, successful or not, and whether the queue throttled it.
     pub fn record_send(&self, elapsed: Duration, is_throttled: bool) {
-        const WEIGHT: u64 = 16;
-        let elapsed = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX / WEIGHT);
+        const SMOOTHING_DIVISOR: u64 = 16;
+        let elapsed = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX / SMOOTHING_DIVISOR);
         self.sends.fetch_add(1, Ordering::Relaxed);
         if is_throttled {
             self.throttled.fetch_add(1, Ordering::Relaxed);
         }
         // Concurrent sends can overwrite each other's updates, which is acceptable for an average.
-        let average = self.send_us.load(Ordering::Relaxed);
-        let average = average - average / WEIGHT + elapsed / WEIGHT;
-        self.send_us.store(average, Ordering::Relaxed);
+        let average_us = self.send_us.load(Ordering::Relaxed);
+        let average_us = average_us - average_us / SMOOTHING_DIVISOR + elapsed / SMOOTHING_DIVISOR;
+        self.send_us.store(average_us, Ordering::Relaxed);
     }
 
     /// Ends a poll interval and records a new depth reading. `read` is `None` if the queue does not report a depth.

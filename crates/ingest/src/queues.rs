@@ -12,7 +12,7 @@ use rpds::HashTrieMapSync;
 
 /// For this many milliseconds before a switch, events wait for it. Otherwise a gateway whose clock is slightly behind could
 /// send an event to the old queue after another gateway has sent an earlier one to the new queue.
-const SWITCH_GAP: u64 = 500;
+const SWITCH_GAP_MS: u64 = 500;
 
 /// The separate queues and their tenants. A queue is identified by its index, and the shared queue by `None`.
 #[derive(Default)]
@@ -70,27 +70,28 @@ impl QueueDirectory {
     }
 
     /// Returns the queue for a tenant's new event, and how long the event must wait before it is sent there.
-    pub(crate) fn choose(
+    pub(crate) fn choose_queue(
         &self,
         tenant: &str,
         now: impl FnOnce() -> u64,
     ) -> (Option<usize>, Duration) {
-        let assigned = self.with_assignment(tenant, |QueueAssignment { current, previous }| {
-            let Some(previous) = previous else {
-                return (self.index(current), Duration::ZERO);
-            };
-            match current.since.saturating_sub(now()) {
-                wait @ ..=SWITCH_GAP => (self.index(current), Duration::from_millis(wait)),
-                QueueAssignment::MAX_LEAD.. => (self.index(current), Duration::ZERO),
-                _ => (self.index(previous), Duration::ZERO),
-            }
-        });
-        assigned.unwrap_or_else(|| (self.of_file.get(tenant).copied(), Duration::ZERO))
+        let assigned_choice =
+            self.with_assignment(tenant, |QueueAssignment { current, previous }| {
+                let Some(previous) = previous else {
+                    return (self.index(current), Duration::ZERO);
+                };
+                match current.since.saturating_sub(now()) {
+                    wait @ ..=SWITCH_GAP_MS => (self.index(current), Duration::from_millis(wait)),
+                    QueueAssignment::MAX_LEAD_MS.. => (self.index(current), Duration::ZERO),
+                    _ => (self.index(previous), Duration::ZERO),
+                }
+            });
+        assigned_choice.unwrap_or_else(|| (self.of_file.get(tenant).copied(), Duration::ZERO))
     }
 
     /// Returns the queue and the `queue_epoch` of a message, if the API has assigned its tenant. `is_claimed` selects the queue
     /// that the event's claim names, which applies only to an event from before a switch that has not finished.
-    pub(crate) fn target(
+    pub(crate) fn queue_and_epoch(
         &self,
         tenant: &str,
         received_at: u64,
@@ -100,10 +101,10 @@ impl QueueDirectory {
             let previous = previous.as_ref().filter(|previous| {
                 received_at <= current.since && is_claimed(self.index(previous))
             });
-            let period = previous.unwrap_or(current);
+            let queue_period = previous.unwrap_or(current);
             (
-                self.index(period),
-                Some(period.since).filter(|since| *since > 0),
+                self.index(queue_period),
+                Some(queue_period.since).filter(|since| *since > 0),
             )
         })
     }
@@ -130,33 +131,36 @@ mod tests {
     fn events_switch_queues_at_the_stored_time_and_wait_just_before_it() {
         let directory = directory(period("large", 9000), Some(period("small", 0)));
         let choices = [8499, 8500, 8999, 9000].map(|now| {
-            let (queue, wait) = directory.choose("acme", || now);
+            let (queue, wait) = directory.choose_queue("acme", || now);
             (queue, wait.as_millis())
         });
         assert_eq!(
             choices,
             [(Some(0), 0), (Some(1), 500), (Some(1), 1), (Some(1), 0)]
         );
-        assert_eq!(directory.choose("other", || 9000).0, None);
+        assert_eq!(directory.choose_queue("other", || 9000).0, None);
     }
 
     #[test]
     fn a_clock_that_is_set_back_does_not_undo_the_switch() {
         let directory = directory(period("large", 3_600_000), Some(period("small", 0)));
-        assert_eq!(directory.choose("acme", || 0), (Some(1), Duration::ZERO));
+        assert_eq!(
+            directory.choose_queue("acme", || 0),
+            (Some(1), Duration::ZERO)
+        );
     }
 
     #[test]
     fn a_message_has_the_epoch_of_the_queue_that_it_is_sent_to() {
         for (since, expected) in [(0, None), (2000, Some(2000))] {
             let directory = directory(period("large", 9000), Some(period("", since)));
-            let target = |claimed| {
+            let target_for_claim = |claimed| {
                 directory
-                    .target("acme", 8000, |queue| queue == claimed)
+                    .queue_and_epoch("acme", 8000, |queue| queue == claimed)
                     .unwrap()
             };
             assert_eq!(
-                [None, Some(1)].map(target),
+                [None, Some(1)].map(target_for_claim),
                 [(None, expected), (Some(1), Some(9000))]
             );
         }
@@ -166,7 +170,7 @@ mod tests {
     fn a_claim_of_the_previous_queue_does_not_apply_to_a_later_delivery_or_after_the_move() {
         for (previous, received_at) in [(Some(period("", 0)), 9001), (None, 8000)] {
             let directory = directory(period("large", 9000), previous);
-            let target = directory.target("acme", received_at, |queue| queue.is_none());
+            let target = directory.queue_and_epoch("acme", received_at, |queue| queue.is_none());
             assert_eq!(target, Some((Some(1), Some(9000))));
         }
     }
@@ -174,9 +178,9 @@ mod tests {
     #[test]
     fn the_api_overrides_the_file_and_an_unknown_queue_means_the_shared_one() {
         let directory = directory(period("removed", 9000), None);
-        assert_eq!(directory.choose("acme", || 0), (None, Duration::ZERO));
+        assert_eq!(directory.choose_queue("acme", || 0), (None, Duration::ZERO));
         directory.assign("acme", None);
-        assert_eq!(directory.choose("acme", || 0).0, Some(0));
-        assert_eq!(directory.target("acme", 0, |_| true), None);
+        assert_eq!(directory.choose_queue("acme", || 0).0, Some(0));
+        assert_eq!(directory.queue_and_epoch("acme", 0, |_| true), None);
     }
 }

@@ -30,9 +30,9 @@ pub use request::RedactedRequest;
 /// The maximum number of records per source. Requests that match no source count as one source.
 const MAX_PER_SOURCE: usize = 50;
 /// The maximum number of records in total.
-const MAX_TOTAL: usize = 2000;
+const MAX_TOTAL_RECORDS: usize = 2000;
 /// The maximum length of a stored reason, in bytes.
-const MAX_REASON: usize = 1024;
+const MAX_REASON_BYTES: usize = 1024;
 
 /// The rate and burst size at which request details are stored for rejections that were not diagnosed. Redacting and
 /// hashing every request of a flood would take CPU time from other sources.
@@ -41,8 +41,8 @@ const DETAILS_QUOTA: Quota = match (NonZeroU32::new(1000), NonZeroU32::new(5000)
     _ => unreachable!(),
 };
 /// The maximum size of a body that is hashed before the response is sent, in bytes.
-const SMALL_BODY: usize = 16 << 10;
-/// The rate and burst size for hashing bodies larger than `SMALL_BODY`, in KiB per second.
+const MAX_INLINE_HASH_BYTES: usize = 16 << 10;
+/// The rate and burst size for hashing bodies larger than `MAX_INLINE_HASH_BYTES`, in KiB per second.
 const BODY_HASH_QUOTA: Quota = match NonZeroU32::new(16 << 10) {
     Some(kib) => Quota::per_second(kib),
     None => unreachable!(),
@@ -101,7 +101,7 @@ impl RejectCause {
     ) -> Self {
         Self {
             kind,
-            reason: MaskedText::new(&request::truncate(reason, MAX_REASON)),
+            reason: MaskedText::new(&request::truncate(reason, MAX_REASON_BYTES)),
             explanation,
             event: String::new(),
         }
@@ -114,7 +114,7 @@ impl RejectCause {
     }
 
     /// Returns the key that groups records for eviction: the kind, and whether the rejection was diagnosed.
-    fn class(&self) -> (&'static str, bool) {
+    fn eviction_class(&self) -> (&'static str, bool) {
         (self.kind, self.explanation.is_some())
     }
 }
@@ -151,8 +151,8 @@ impl RejectedDelivery {
         cause: RejectCause,
         request: Option<RedactedRequest>,
     ) -> Self {
-        let ready = source.and_then(|source| source.state.as_ref().ok());
-        let manifest = ready.map(|ready| ready.plugin.manifest());
+        let ready_source = source.and_then(|source| source.state.as_ref().ok());
+        let manifest = ready_source.map(|ready_source| ready_source.plugin.manifest());
         Self {
             delivery,
             received_at,
@@ -185,7 +185,7 @@ impl RejectedDelivery {
 
     /// Returns a key that sorts the newest record first. Delivery ids are generated in order, so they break ties within
     /// a millisecond.
-    fn age(&self) -> Reverse<(u64, Uuid)> {
+    fn newest_first_key(&self) -> Reverse<(u64, Uuid)> {
         Reverse((self.received_at, self.delivery))
     }
 }
@@ -225,10 +225,10 @@ impl RejectLog {
         outcome: &Outcome,
         cause: RejectCause,
     ) {
-        let arrival = (delivery.id, delivery.received_at);
+        let id_and_time = (delivery.id, delivery.received_at);
         if cause.explanation.is_none() && self.detailed.check().is_err() {
             return self.record_without_body(RejectedDelivery::new(
-                arrival,
+                id_and_time,
                 Some(source),
                 outcome,
                 cause,
@@ -236,7 +236,8 @@ impl RejectLog {
             ));
         }
         let request = RedactedRequest::read(delivery, source);
-        let reject = RejectedDelivery::new(arrival, Some(source), outcome, cause, Some(request));
+        let reject =
+            RejectedDelivery::new(id_and_time, Some(source), outcome, cause, Some(request));
         let reject = self.sample(reject);
         self.hash(&reject, &delivery.body);
         self.lock().add(reject);
@@ -273,28 +274,28 @@ impl RejectLog {
     /// Returns all records, newest first.
     pub fn newest_first(&self) -> Vec<Arc<RejectedDelivery>> {
         let mut records: Vec<_> = self.lock().by_source.values().flatten().cloned().collect();
-        records.sort_by_key(|reject| reject.age());
+        records.sort_by_key(|reject| reject.newest_first_key());
         records
     }
 
     /// Adds the body's digest to a record, and then passes the record to the history. A large body is hashed on another
     /// thread, and is skipped if the rate limit is exceeded.
     fn hash(&self, reject: &Arc<RejectedDelivery>, body: &Bytes) {
-        let hashed = Arc::clone(reject);
+        let reject_to_hash = Arc::clone(reject);
         let body = body.clone();
         let history = self.history.clone();
         let size = body.len();
         let hash = move || {
-            if let Some(request) = &hashed.request {
+            if let Some(request) = &reject_to_hash.request {
                 request.hash(&body);
             }
-            hashed.record(&history);
+            reject_to_hash.record(&history);
         };
-        if size <= SMALL_BODY {
+        if size <= MAX_INLINE_HASH_BYTES {
             return hash();
         }
-        let kib = u32::try_from(size >> 10).ok().and_then(NonZeroU32::new);
-        if kib.is_some_and(|kib| matches!(self.hashed.check_n(kib), Ok(Ok(())))) {
+        let size_kib = u32::try_from(size >> 10).ok().and_then(NonZeroU32::new);
+        if size_kib.is_some_and(|size_kib| matches!(self.hashed.check_n(size_kib), Ok(Ok(())))) {
             tokio::task::spawn_blocking(hash);
         } else {
             reject.record(&self.history);
@@ -313,13 +314,17 @@ impl RejectBuffers {
         if source_rejects.len() > MAX_PER_SOURCE {
             return evict_one(source_rejects);
         }
-        if self.count < MAX_TOTAL {
+        if self.count < MAX_TOTAL_RECORDS {
             self.count += 1;
             return;
         }
         let sources = self.by_source.values_mut();
-        let fullest_source =
-            sources.max_by_key(|kept| (kept.len(), kept.front().map(|first| first.age())));
+        let fullest_source = sources.max_by_key(|kept| {
+            (
+                kept.len(),
+                kept.front().map(|first| first.newest_first_key()),
+            )
+        });
         if let Some(fullest) = fullest_source {
             evict_one(fullest);
         }
@@ -333,7 +338,7 @@ fn evict_one(kept: &mut VecDeque<Arc<RejectedDelivery>>) {
     // Each entry has a class, the index of its oldest record, and its number of records.
     let mut classes = Vec::new();
     for (index, reject) in kept.iter().enumerate() {
-        let class = reject.cause.class();
+        let class = reject.cause.eviction_class();
         match classes.iter_mut().find(|(known, _, _)| *known == class) {
             Some((_, _, count)) => *count += 1,
             None => classes.push((class, index, 1)),
@@ -367,8 +372,8 @@ mod tests {
 
     fn matching_times(rejects: &RejectLog, is: impl Fn(&RejectedDelivery) -> bool) -> Vec<u64> {
         let records = rejects.newest_first().into_iter();
-        let matching = records.filter(|reject| is(reject));
-        matching.map(|reject| reject.received_at).collect()
+        let matching_rejects = records.filter(|reject| is(reject));
+        matching_rejects.map(|reject| reject.received_at).collect()
     }
 
     #[test]
@@ -388,21 +393,21 @@ mod tests {
     #[test]
     fn eviction_prefers_the_fullest_source_and_then_the_oldest_record() {
         let rejects = RejectLog::new(Recorder::default());
-        let keep = |source: &str, at| {
+        let record_stale = |source: &str, at| {
             rejects.record_without_body(reject(source, at, RejectCause::new("stale", "")));
         };
-        keep("t/quiet", 0);
+        record_stale("t/quiet", 0);
         for at in 1..5000 {
-            keep(&format!("t/loud-{}", at % 100), at);
+            record_stale(&format!("t/loud-{}", at % 100), at);
         }
         let is_quiet = |reject: &RejectedDelivery| reject.source.as_deref() == Some("t/quiet");
         assert_eq!(matching_times(&rejects, is_quiet), [0]);
-        assert_eq!(rejects.newest_first().len(), MAX_TOTAL);
+        assert_eq!(rejects.newest_first().len(), MAX_TOTAL_RECORDS);
         for at in 5000..8000 {
-            keep(&format!("t/one-{at}"), at);
+            record_stale(&format!("t/one-{at}"), at);
         }
         let expected: Vec<_> = (6000..8000).rev().collect();
         assert_eq!(matching_times(&rejects, |_| true), expected);
-        assert_eq!(rejects.lock().by_source.len(), MAX_TOTAL);
+        assert_eq!(rejects.lock().by_source.len(), MAX_TOTAL_RECORDS);
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hookgate_backend::delivery::Name;
-use hookgate_payloads::{ListedObject, SPILL};
+use hookgate_payloads::{ListedObject, SPILL_PREFIX};
 use hookgate_plugin_host::crypto::sha256;
 use hookgate_telemetry::Telemetry;
 use serde::{Deserialize, Serialize};
@@ -19,14 +19,14 @@ use uuid::Uuid;
 pub const DAMAGED_SUFFIX: &str = ".damaged";
 
 /// The minimum size with which an event counts against `max_spill`, which therefore also bounds the index.
-const MIN_CHARGE: u64 = 4 << 10;
+const MIN_CHARGED_BYTES: u64 = 4 << 10;
 
 /// The age of a source's oldest event, in milliseconds, below which its drain has caught up.
 const CAUGHT_UP_AGE_MS: u64 = 1000;
 
 /// The time in milliseconds after which a listed object is added even if its time of receipt is still in the future, as it is
 /// after the clock was set back.
-const MAX_DEFERRAL: u64 = 30_000;
+const MAX_DEFERRAL_MS: u64 = 30_000;
 
 /// The names of a tenant and its source, which may be another tenant's shared source.
 pub type SourceNames = (Name, Name);
@@ -56,17 +56,20 @@ impl SpillEntry {
     /// Returns the object's key.
     pub fn key(&self, (tenant, source): &SourceNames) -> String {
         format!(
-            "{SPILL}{tenant}/{source}/{}.{:016x}",
+            "{SPILL_PREFIX}{tenant}/{source}/{}.{:016x}",
             self.delivery, self.group
         )
     }
 
     fn parse(object: &ListedObject) -> Option<(SourceNames, Self)> {
-        let mut parts = object.key.strip_prefix(SPILL)?.split(['/', '.']);
-        let names = (Name::new(parts.next()?)?, Name::of_source(parts.next()?)?);
+        let mut key_parts = object.key.strip_prefix(SPILL_PREFIX)?.split(['/', '.']);
+        let names = (
+            Name::new(key_parts.next()?)?,
+            Name::of_source(key_parts.next()?)?,
+        );
         let entry = Self {
-            delivery: parts.next()?.parse().ok()?,
-            group: u64::from_str_radix(parts.next()?, 16).ok()?,
+            delivery: key_parts.next()?.parse().ok()?,
+            group: u64::from_str_radix(key_parts.next()?, 16).ok()?,
             size: object.size,
         };
         (entry.key(&names) == object.key).then_some((names, entry))
@@ -78,7 +81,7 @@ impl SpillEntry {
     }
 
     fn charged_bytes(&self) -> u64 {
-        self.size.max(MIN_CHARGE)
+        self.size.max(MIN_CHARGED_BYTES)
     }
 }
 
@@ -119,7 +122,7 @@ struct SourceSpill {
 }
 
 impl SourceSpill {
-    fn age(&self, now: u64) -> u64 {
+    fn oldest_age_ms(&self, now: u64) -> u64 {
         self.entries
             .values()
             .next()
@@ -179,7 +182,7 @@ impl SpillIndex {
                 .is_some_and(|spill| {
                     !spill.own_groups.is_empty()
                         && (!spill.is_draining
-                            || spill.age(now) >= CAUGHT_UP_AGE_MS
+                            || spill.oldest_age_ms(now) >= CAUGHT_UP_AGE_MS
                             || spill.own_groups.contains_key(&group_digest(group)))
                 })
     }
@@ -187,8 +190,9 @@ impl SpillIndex {
     /// Returns whether the spill has an event of this group that later ones must stay behind.
     pub fn has_group(&self, (tenant, source): (&Name, &Name), group: &str) -> bool {
         let state = self.state();
-        let spill = state.sources.get(&(tenant.clone(), source.clone()));
-        spill.is_some_and(|spill| spill.own_groups.contains_key(&group_digest(group)))
+        let source_spill = state.sources.get(&(tenant.clone(), source.clone()));
+        source_spill
+            .is_some_and(|source_spill| source_spill.own_groups.contains_key(&group_digest(group)))
     }
 
     /// Reserves room for an entry unless its tenant would exceed `limit` bytes. [`Self::finish_write`] must follow.
@@ -229,16 +233,16 @@ impl SpillIndex {
     /// Adds the objects of a listing that were received before the time `before`, or that have been left out for too long.
     /// This may take long.
     pub fn add_listed(&self, objects: &[ListedObject], before: u64, is_own: bool) {
-        let overdue = self
+        let overdue_deferral = self
             .state()
             .deferred
-            .take_if(|(_, since)| before.abs_diff(*since) >= MAX_DEFERRAL);
+            .take_if(|(_, since)| before.abs_diff(*since) >= MAX_DEFERRAL_MS);
         let (mut entries, later): (Vec<_>, Vec<_>) = objects
             .iter()
             .filter_map(SpillEntry::parse)
             .partition(|(_, entry)| {
                 entry.received_at() < before
-                    || overdue.is_some_and(|(newest, _)| entry.delivery <= newest)
+                    || overdue_deferral.is_some_and(|(newest, _)| entry.delivery <= newest)
             });
         if let Some(newest) = later.iter().map(|(_, entry)| entry.delivery).max() {
             self.state().deferred.get_or_insert((newest, before));
@@ -300,16 +304,16 @@ impl SpillIndex {
                 .iter()
                 .all(|first| first.group != entry.group || first.delivery >= entry.delivery)
         };
-        let oldest: Vec<_> = entries
+        let movable_entries: Vec<_> = entries
             .values()
             .map(|(entry, _)| *entry)
             .filter(can_move)
             .take(limit)
             .collect();
-        if oldest.is_empty() {
+        if movable_entries.is_empty() {
             state.sources.remove(names);
         }
-        oldest
+        movable_entries
     }
 
     /// Records whether the latest attempts to queue a source's events succeeded.
@@ -337,7 +341,7 @@ impl SpillIndex {
             oldest_seconds: state
                 .sources
                 .values()
-                .map(|spill| spill.age(now))
+                .map(|spill| spill.oldest_age_ms(now))
                 .max()
                 .unwrap_or(0)
                 / 1000,
@@ -363,7 +367,7 @@ mod tests {
     }
 
     fn write(index: &SpillIndex, tenant: &str, entry: SpillEntry) -> bool {
-        let has_capacity = index.reserve(&names(tenant).0, entry, 2 * MIN_CHARGE);
+        let has_capacity = index.reserve(&names(tenant).0, entry, 2 * MIN_CHARGED_BYTES);
         if has_capacity {
             index.finish_write(names(tenant), entry, true);
         }
@@ -374,20 +378,20 @@ mod tests {
     fn a_source_spills_until_its_drain_has_caught_up_and_a_group_until_it_is_empty() {
         let index = SpillIndex::default();
         let source_names = names("t");
-        let blocked = |now| {
+        let must_spill_at = |now| {
             ["a", "b"].map(|group| index.must_spill((&source_names.0, &source_names.1), group, now))
         };
         assert!(write(&index, "other", entry(1, "a")));
-        assert_eq!(blocked(10), [false, false]);
+        assert_eq!(must_spill_at(10), [false, false]);
         assert!(write(&index, "t", entry(10, "a")));
-        assert_eq!(blocked(10), [true, true]);
+        assert_eq!(must_spill_at(10), [true, true]);
         index.set_draining(&source_names, true);
         assert_eq!(
-            [blocked(1009), blocked(1010)],
+            [must_spill_at(1009), must_spill_at(1010)],
             [[true, false], [true, true]]
         );
         index.remove(&source_names, entry(10, "a").delivery);
-        assert_eq!(blocked(1010), [false, false]);
+        assert_eq!(must_spill_at(1010), [false, false]);
     }
 
     #[test]
@@ -434,7 +438,7 @@ mod tests {
             index.status(2010),
             SpillStatus {
                 events: 2,
-                bytes: 2 * MIN_CHARGE,
+                bytes: 2 * MIN_CHARGED_BYTES,
                 oldest_seconds: 2,
                 damaged: 1
             }
@@ -455,11 +459,11 @@ mod tests {
             size: 1,
         });
         index.add_listed(&listed_objects[..1], 0, false);
-        index.add_listed(&listed_objects, MAX_DEFERRAL - 1, false);
+        index.add_listed(&listed_objects, MAX_DEFERRAL_MS - 1, false);
         assert!(index.oldest_entries(&source, 9, &[]).is_empty());
-        index.add_listed(&listed_objects, MAX_DEFERRAL, false);
+        index.add_listed(&listed_objects, MAX_DEFERRAL_MS, false);
         assert_eq!(index.oldest_entries(&source, 9, &[]), entries[..1]);
-        index.add_listed(&listed_objects, 2 * MAX_DEFERRAL, false);
+        index.add_listed(&listed_objects, 2 * MAX_DEFERRAL_MS, false);
         assert_eq!(index.oldest_entries(&source, 9, &[]), entries);
     }
 }

@@ -25,7 +25,7 @@ use crate::outcome::OverloadLimit;
 use crate::tenants::TenantLimits;
 
 /// The parking file rounds the size of an entry up to a power of two.
-const PARKING_GROWTH: u64 = 2;
+const PARKING_GROWTH_FACTOR: u64 = 2;
 
 /// The free space from which the stores begin to reject all events, in bytes. On a small disk it is a tenth of the size.
 const MIN_FREE_BYTES: u64 = 32 << 20;
@@ -34,7 +34,7 @@ const MIN_FREE_BYTES: u64 = 32 << 20;
 const MIN_FREE_WITH_PAYLOADS: u64 = 256 << 20;
 
 /// The usage up to which a tenant is not the cause of a full disk, in bytes. On a small disk it is 1/128 of the size.
-const MIN_SHARE: u64 = 4 << 20;
+const MIN_SHARE_BYTES: u64 = 4 << 20;
 
 /// How long a rejection determines the reported share. Its reservations can end before anything has read the usage.
 const REJECTION_SHOWN_FOR: Duration = Duration::from_secs(30);
@@ -68,13 +68,13 @@ pub struct Disk {
 impl Disk {
     /// Returns the space that is free, unreserved and above the level at which the stores stop.
     fn usable_bytes(self, reserved: u64) -> u64 {
-        let unusable = if self.has_payloads {
+        let min_free_bytes = if self.has_payloads {
             MIN_FREE_WITH_PAYLOADS
         } else {
             MIN_FREE_BYTES
         };
         self.free
-            .saturating_sub(reserved + unusable.min(self.total / 10))
+            .saturating_sub(reserved + min_free_bytes.min(self.total / 10))
     }
 
     /// Returns the space that can be used before shares apply.
@@ -84,7 +84,7 @@ impl Disk {
 
     /// Returns the share of any tenant, even if others have reserved the whole disk.
     fn min_share(self) -> u64 {
-        MIN_SHARE
+        MIN_SHARE_BYTES
             .min(self.total / 128)
             .max(self.usable_bytes(0) / 32)
     }
@@ -225,7 +225,7 @@ impl TenantAccount {
     fn reserved_on(&self, disk: Disk) -> u64 {
         let entries = self.expected_entries() + self.unmeasured_copies();
         u64::from(disk.has_database) * (self.earlier.messages + self.recent.messages)
-            + u64::from(disk.has_parking) * entries * PARKING_GROWTH
+            + u64::from(disk.has_parking) * entries * PARKING_GROWTH_FACTOR
             + u64::from(disk.has_payloads) * self.unmeasured_payloads()
     }
 }
@@ -310,21 +310,21 @@ impl StorageLedger {
                 return Err(OverloadLimit::Stored);
             }
         }
-        let previous = *account;
+        let previous_account = *account;
         let reserved_after = |disk, reserved: u64| {
             (reserved + updated_account.reserved_on(disk))
-                .saturating_sub(previous.reserved_on(disk))
+                .saturating_sub(previous_account.reserved_on(disk))
         };
         for &(disk, before) in &*disks {
             let reserved = reserved_after(disk, before);
-            let used = measured_usage.bytes_on_disk(disk) + updated_account.reserved_on(disk);
-            if used <= disk.usable_bytes(reserved) / 2 || !self.shares_disks() {
+            let used_bytes = measured_usage.bytes_on_disk(disk) + updated_account.reserved_on(disk);
+            if used_bytes <= disk.usable_bytes(reserved) / 2 || !self.shares_disks() {
                 continue;
             }
             self.near_limit.notify_waiters();
             let share = disk.usable_bytes(reserved).max(disk.min_share());
-            if reserved > before && disk.bytes_before_shares(reserved) == 0 && used > share {
-                account.exceeded = Some(ExceededShare::now(used, share));
+            if reserved > before && disk.bytes_before_shares(reserved) == 0 && used_bytes > share {
+                account.exceeded = Some(ExceededShare::now(used_bytes, share));
                 return Err(OverloadLimit::Disk);
             }
         }
@@ -362,17 +362,17 @@ impl StorageLedger {
         if let Some((disk, reserved)) = disks.iter_mut().find(|(disk, _)| disk.has_parking) {
             let usage = account.measured;
             let routed = usage.parking_bytes.saturating_sub(usage.unrouted_bytes)
-                + account.unmeasured_copies() * PARKING_GROWTH;
-            let added = bytes * PARKING_GROWTH;
-            let new_reserved = *reserved + added;
+                + account.unmeasured_copies() * PARKING_GROWTH_FACTOR;
+            let added_bytes = bytes * PARKING_GROWTH_FACTOR;
+            let new_reserved = *reserved + added_bytes;
             let share = disk.usable_bytes(new_reserved).max(disk.min_share());
             let counted_bytes = if routed > disk.min_share() { routed } else { 0 };
             if disk.bytes_before_shares(new_reserved) == 0
-                && counted_bytes + added > share
+                && counted_bytes + added_bytes > share
                 && self.shares_disks()
             {
                 self.near_limit.notify_waiters();
-                account.exceeded = Some(ExceededShare::now(routed + added, share));
+                account.exceeded = Some(ExceededShare::now(routed + added_bytes, share));
                 return false;
             }
             *reserved = new_reserved;
@@ -406,11 +406,13 @@ impl StorageLedger {
         )?;
         let usage = self.usage(tenant);
         let max_spill = limits.max_spill.unwrap_or(u64::MAX);
-        let remaining = limits
+        let remaining_bytes = limits
             .max_stored
             .map(|max| max.saturating_sub(usage.stored_bytes() - usage.local.spilled));
-        Ok(match remaining {
-            Some(remaining) if remaining < max_spill => (remaining, OverloadLimit::Stored),
+        Ok(match remaining_bytes {
+            Some(remaining_bytes) if remaining_bytes < max_spill => {
+                (remaining_bytes, OverloadLimit::Stored)
+            }
             _ => (max_spill, OverloadLimit::Spill),
         })
     }
@@ -428,7 +430,7 @@ impl StorageLedger {
     /// tenant has exceeded a share, the result includes the reservations of that moment.
     pub fn disk_share(&self, tenant: &str) -> Option<(u64, u64)> {
         let usage = self.usage(tenant);
-        let share = |&(disk, _): &(Disk, u64)| {
+        let usage_and_share = |&(disk, _): &(Disk, u64)| {
             let used = usage.bytes_on_disk(disk);
             let available_bytes = disk
                 .bytes_before_shares(0)
@@ -436,17 +438,17 @@ impl StorageLedger {
             (used, (used + available_bytes).max(disk.min_share()))
         };
         let state = self.state();
-        let exceeded = state
+        let exceeded_share = state
             .accounts
             .get(&TenantId::from_name(tenant))
             .and_then(|account| account.exceeded)
             .filter(ExceededShare::is_recent)
-            .map(|exceeded| (exceeded.used, exceeded.share));
+            .map(|exceeded_share| (exceeded_share.used, exceeded_share.share));
         let closest_to_limit = state
             .disks
             .iter()
-            .map(share)
-            .chain(exceeded)
+            .map(usage_and_share)
+            .chain(exceeded_share)
             .max_by_key(|(used, max)| used * 100 / max.max(&1));
         closest_to_limit.filter(|_| self.shares_disks())
     }
@@ -500,7 +502,7 @@ impl StorageLedger {
                     .as_ref()
                     .is_some_and(ExceededShare::is_recent)
         });
-        let reserved = |disk| {
+        let total_reserved = |disk| {
             accounts
                 .values()
                 .map(|account| account.reserved_on(disk))
@@ -508,7 +510,7 @@ impl StorageLedger {
         };
         *disks = measured_disks
             .iter()
-            .map(|disk| (*disk, reserved(*disk)))
+            .map(|disk| (*disk, total_reserved(*disk)))
             .collect();
     }
 }

@@ -175,10 +175,12 @@ impl Tenants {
     /// Returns the number of sources that would also accept deliveries from someone other than the intended customer of
     /// the provider, because an option is not set.
     pub fn forgeable_count(&self) -> usize {
-        let ready = self
+        let ready_sources = self
             .sources()
             .filter_map(|source| source.state.as_ref().ok());
-        ready.filter(|ready| !ready.unguarded.is_empty()).count()
+        ready_sources
+            .filter(|source| !source.unguarded.is_empty())
+            .count()
     }
 
     /// Returns each tenant that has a source or an account, with its quota.

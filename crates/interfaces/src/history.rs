@@ -83,11 +83,11 @@ pub struct Step {
 
 impl Step {
     /// The maximum length of [`Self::detail`] in bytes.
-    pub const MAX_DETAIL: usize = 4 << 10;
+    pub const MAX_DETAIL_BYTES: usize = 4 << 10;
 
     /// Converts a reason to a [`Self::detail`].
     pub fn mask(reason: &str) -> MaskedText {
-        Masker::default().mask_start(reason, Self::MAX_DETAIL)
+        Masker::default().mask_start(reason, Self::MAX_DETAIL_BYTES)
     }
 
     /// Creates a step that is not an attempt.
@@ -225,9 +225,10 @@ impl FromStr for State {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = Self::ALL
+        let matching_state = Self::ALL
             .into_iter()
             .find(|state| state.name().eq_ignore_ascii_case(text.trim()));
-        found.ok_or_else(|| format!("the states are {}", Self::ALL.map(Self::name).join(", ")))
+        matching_state
+            .ok_or_else(|| format!("the states are {}", Self::ALL.map(Self::name).join(", ")))
     }
 }

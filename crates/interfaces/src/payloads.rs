@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use data_encoding::HEXLOWER;
 use hookgate_message::Message;
-use hookgate_process::priority::pieces;
+use hookgate_process::priority::yielding_chunks;
 use ring::digest::{Context, SHA256};
 
 /// The area of the copies that belong to backlog entries and parked events.
@@ -79,6 +79,6 @@ pub trait BodyStore: Send + Sync {
 /// Returns the SHA-256 digest of `bytes` in lowercase hexadecimal.
 pub fn sha256_hex(bytes: &[u8]) -> String {
     let mut digest = Context::new(&SHA256);
-    pieces(bytes).for_each(|piece| digest.update(piece));
+    yielding_chunks(bytes).for_each(|piece| digest.update(piece));
     HEXLOWER.encode(digest.finish().as_ref())
 }

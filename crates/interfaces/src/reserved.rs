@@ -2,9 +2,9 @@
 //!
 //! That state shares the tables of progress records and backlogs, so it needs no migration and earlier releases ignore it.
 
-const DESTINATION_INCIDENT: &str = "(destination)";
-const LIMIT_INCIDENT: &str = "(limit)";
-const SILENCE_INCIDENT: &str = "(silence-";
+const DESTINATION_INCIDENT_PREFIX: &str = "(destination)";
+const LIMIT_INCIDENT_PREFIX: &str = "(limit)";
+const SILENCE_INCIDENT_PREFIX: &str = "(silence-";
 
 /// A reserved key. Its encoding is part of the stored format.
 #[derive(Debug, Clone, Copy)]
@@ -54,16 +54,18 @@ impl ReservedKey<'_> {
             Self::SkippedItems(to, event) => format!("items:skipped:{to}:{event}"),
             Self::HeldBacklog(tenant) => format!("{tenant}/(held)"),
             Self::Incidents => "(incidents)".to_owned(),
-            Self::DestinationIncident(name) => format!("{DESTINATION_INCIDENT}{name}"),
+            Self::DestinationIncident(name) => format!("{DESTINATION_INCIDENT_PREFIX}{name}"),
             Self::SourceIncident(tenant, source) => format!("(source){tenant}/{source}"),
             Self::LimitIncidents => "(limit-incidents)".to_owned(),
-            Self::LimitIncident(tenant, limit) => format!("{LIMIT_INCIDENT}{tenant}/{limit}"),
+            Self::LimitIncident(tenant, limit) => {
+                format!("{LIMIT_INCIDENT_PREFIX}{tenant}/{limit}")
+            }
             Self::SilenceIncidents => "(silence-incidents)".to_owned(),
             Self::SilenceStart(tenant, source, since) => {
-                format!("{SILENCE_INCIDENT}start){tenant}/{source}/{since}")
+                format!("{SILENCE_INCIDENT_PREFIX}start){tenant}/{source}/{since}")
             }
             Self::SilenceEnd(tenant, source, since) => {
-                format!("{SILENCE_INCIDENT}end){tenant}/{source}/{since}")
+                format!("{SILENCE_INCIDENT_PREFIX}end){tenant}/{source}/{since}")
             }
             Self::SourceActivity => "(source-activity)".to_owned(),
             Self::SourceRecovery => "(source-recovery)".to_owned(),
@@ -72,9 +74,9 @@ impl ReservedKey<'_> {
 
     /// Returns the destination that has the incident with this encoded ordering key.
     pub fn incidents_with(key: &str) -> Self {
-        if key.starts_with(LIMIT_INCIDENT) {
+        if key.starts_with(LIMIT_INCIDENT_PREFIX) {
             Self::LimitIncidents
-        } else if key.starts_with(SILENCE_INCIDENT) {
+        } else if key.starts_with(SILENCE_INCIDENT_PREFIX) {
             Self::SilenceIncidents
         } else {
             Self::Incidents
@@ -83,6 +85,6 @@ impl ReservedKey<'_> {
 
     /// Returns the name in an encoded [`Self::DestinationIncident`].
     pub fn incident_destination(key: &str) -> Option<&str> {
-        key.strip_prefix(DESTINATION_INCIDENT)
+        key.strip_prefix(DESTINATION_INCIDENT_PREFIX)
     }
 }

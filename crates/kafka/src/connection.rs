@@ -59,10 +59,10 @@ impl Connection {
             correlation_id: 0,
             versions: Vec::new(),
         };
-        let supported: ApiVersionsResponse = connection
+        let versions_response: ApiVersionsResponse = connection
             .call(ApiKey::ApiVersions, 0, &ApiVersionsRequest::default())
             .await?;
-        connection.versions = supported.api_keys;
+        connection.versions = versions_response.api_keys;
         if let Some(credentials) = &settings.sasl {
             connection.authenticate(credentials).await?;
         }
@@ -107,14 +107,14 @@ impl Connection {
         self.stream.flush().await?;
         drop(frame);
 
-        let invalid = || {
+        let protocol_error = || {
             io::Error::other(
                 "the response is not in Kafka's protocol\nhint: check the port and `tls`",
             )
         };
         let length = self.stream.read_u32().await? as usize;
         if length > MAX_RESPONSE_BYTES {
-            return Err(invalid());
+            return Err(protocol_error());
         }
         let mut frame = vec![0; length];
         self.stream.read_exact(&mut frame).await?;
@@ -123,7 +123,7 @@ impl Connection {
             .ok()
             .filter(|header| header.correlation_id == self.correlation_id)
             .and_then(|_| R::decode(&mut frame, version).ok())
-            .ok_or_else(invalid)
+            .ok_or_else(protocol_error)
     }
 
     async fn authenticate(&mut self, credentials: &Credentials) -> io::Result<()> {

@@ -44,7 +44,7 @@ impl MetadataClient {
     }
 
     async fn fetch(&mut self, settings: &ProducerSettings) -> Result<Leaders, ProduceError> {
-        let mut failure = ProduceError::Unavailable("no Kafka broker is configured".into());
+        let mut last_error = ProduceError::Unavailable("no Kafka broker is configured".into());
         for address in self.candidates.clone() {
             // The next call asks another broker, because one that has lost its controller keeps serving old metadata.
             self.candidates.rotate_left(1);
@@ -68,10 +68,10 @@ impl MetadataClient {
                     }
                     return Ok(leaders);
                 }
-                Err(error) => failure = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(failure)
+        Err(last_error)
     }
 }
 
@@ -90,22 +90,22 @@ async fn request_metadata(
 }
 
 fn read(response: &MetadataResponse, name: &str) -> Result<Leaders, ProduceError> {
-    let incomplete = || {
+    let incomplete_error = || {
         ProduceError::Unavailable(format!(
             "Kafka's metadata lacks partitions of the topic `{name}`"
         ))
     };
-    let topic = response.topics.first().ok_or_else(incomplete)?;
+    let topic = response.topics.first().ok_or_else(incomplete_error)?;
     check_code(topic.error_code, name)?;
     // Partitions without a leader count too, so that an outage does not move keys.
     let mut leaders = vec![None; topic.partitions.len()];
     for partition in &topic.partitions {
-        let index = usize::try_from(partition.partition_index).map_err(|_| incomplete())?;
+        let index = usize::try_from(partition.partition_index).map_err(|_| incomplete_error())?;
         let leader = response
             .brokers
             .iter()
             .find(|broker| broker.node_id == partition.leader_id);
-        *leaders.get_mut(index).ok_or_else(incomplete)? = leader.and_then(|broker| {
+        *leaders.get_mut(index).ok_or_else(incomplete_error)? = leader.and_then(|broker| {
             Some(BrokerAddress {
                 host: broker.host.to_string(),
                 port: broker.port.try_into().ok()?,
@@ -113,7 +113,7 @@ fn read(response: &MetadataResponse, name: &str) -> Result<Leaders, ProduceError
         });
     }
     if leaders.is_empty() {
-        Err(incomplete())
+        Err(incomplete_error())
     } else {
         Ok(leaders.into())
     }

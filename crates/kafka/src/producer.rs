@@ -93,7 +93,7 @@ impl Producer {
 
     /// Returns the cached leaders. When they are too old, one caller refreshes them while the others keep using them.
     async fn leaders(&self) -> Result<Leaders, ProduceError> {
-        let cached = {
+        let cached_leaders = {
             let mut routes = self.routes();
             let is_fresh = routes
                 .refreshed
@@ -104,7 +104,9 @@ impl Producer {
             routes.refreshed = Some(Instant::now());
             routes.leaders.clone()
         };
-        self.refresh().await.or_else(|error| cached.ok_or(error))
+        self.refresh()
+            .await
+            .or_else(|error| cached_leaders.ok_or(error))
     }
 
     async fn refresh(&self) -> Result<Leaders, ProduceError> {

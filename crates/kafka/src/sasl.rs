@@ -11,7 +11,7 @@ use ring::{hmac, pbkdf2};
 use zeroize::Zeroizing;
 
 /// The iteration counts that Kafka allows. The maximum also keeps the key derivation short enough for an async task.
-const ITERATIONS: RangeInclusive<u32> = 4096..=16_384;
+const ALLOWED_ITERATIONS: RangeInclusive<u32> = 4096..=16_384;
 
 /// A SASL mechanism.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,27 +103,28 @@ impl Scram<'_> {
         let nonce = field("r=").filter(|nonce| nonce.starts_with(self.nonce))?;
         let salt = BASE64.decode(field("s=")?.as_bytes()).ok()?;
         let iterations = field("i=")?.parse().ok();
-        let iterations = NonZeroU32::new(iterations.filter(|count| ITERATIONS.contains(count))?)?;
+        let iterations =
+            NonZeroU32::new(iterations.filter(|count| ALLOWED_ITERATIONS.contains(count))?)?;
 
         let hash = self.mac.digest_algorithm();
-        let mut salted = Zeroizing::new(vec![0; hash.output_len()]);
+        let mut salted_password = Zeroizing::new(vec![0; hash.output_len()]);
         pbkdf2::derive(
             self.derivation,
             iterations,
             &salt,
             self.password,
-            &mut salted,
+            &mut salted_password,
         );
         let sign =
             |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(self.mac, key), text.as_bytes());
         // `biws` is the base64 of `n,,`, which means that there is no channel binding.
         let final_without_proof = format!("c=biws,r={nonce}");
         let transcript = format!("{},{challenge},{final_without_proof}", self.first_bare);
-        let client_key = sign(&salted, "Client Key");
+        let client_key = sign(&salted_password, "Client Key");
         let signature = sign(digest(hash, client_key.as_ref()).as_ref(), &transcript);
         let pairs = client_key.as_ref().iter().zip(signature.as_ref());
         let proof: Vec<u8> = pairs.map(|(key, signature)| key ^ signature).collect();
-        let key = hmac::Key::new(self.mac, sign(&salted, "Server Key").as_ref());
+        let key = hmac::Key::new(self.mac, sign(&salted_password, "Server Key").as_ref());
         Some((
             format!("{final_without_proof},p={}", BASE64.encode(&proof)),
             ServerVerifier { key, transcript },
@@ -133,8 +134,9 @@ impl Scram<'_> {
 
 impl ServerVerifier {
     pub fn verify(&self, message: &[u8]) -> io::Result<()> {
-        let field = message.split(|byte| *byte == b',').next();
-        let signature = field.and_then(|field| BASE64.decode(field.strip_prefix(b"v=")?).ok());
+        let first_field = message.split(|byte| *byte == b',').next();
+        let signature = first_field
+            .and_then(|first_field| BASE64.decode(first_field.strip_prefix(b"v=")?).ok());
         hmac::verify(
             &self.key,
             self.transcript.as_bytes(),

@@ -26,7 +26,7 @@ const TIMEOUT_GRACE: Duration = Duration::from_secs(10);
 /// Idle connections are closed before a NAT gateway or a load balancer silently drops them.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The age at which a connection is replaced, so that a change of DNS takes effect.
-const MAX_AGE: Duration = Duration::from_mins(10);
+const MAX_CONNECTION_AGE: Duration = Duration::from_mins(10);
 
 /// A record to send.
 pub struct Record {
@@ -88,7 +88,7 @@ impl BrokerSender {
 
     async fn run(mut self, mut queue: mpsc::Receiver<QueuedRecord>) {
         loop {
-            let mut next = match tokio::time::timeout(IDLE_TIMEOUT, queue.recv()).await {
+            let mut next_record = match tokio::time::timeout(IDLE_TIMEOUT, queue.recv()).await {
                 Ok(None) => return,
                 Ok(first) => first,
                 Err(_) => {
@@ -98,10 +98,10 @@ impl BrokerSender {
             };
             let mut batches = Batches::new();
             let mut bytes = 0;
-            while let Some(queued) = next {
+            while let Some(queued) = next_record {
                 bytes += queued.record.upgrade().map_or(0, |record| record.size());
                 batches.entry(queued.partition).or_default().push(queued);
-                next = (bytes < BATCH_BYTES)
+                next_record = (bytes < BATCH_BYTES)
                     .then(|| queue.try_recv().ok())
                     .flatten();
             }
@@ -115,21 +115,21 @@ impl BrokerSender {
     /// of such a batch are returned instead, to be sent one by one.
     async fn send(&mut self, batches: Batches) -> Vec<QueuedRecord> {
         let response = self.send_produce_request(&batches).await;
-        let mut undecided = Vec::new();
+        let mut undecided_records = Vec::new();
         for (partition, batch) in batches {
             let result = match &response {
                 Ok(response) => result_of(response, partition, &self.settings.topic),
                 Err(error) => Err(error.clone()),
             };
             if batch.len() > 1 && matches!(result, Err(ProduceError::Rejected(_))) {
-                undecided.extend(batch);
+                undecided_records.extend(batch);
                 continue;
             }
             for queued in batch {
                 let _ = queued.reply.send(result.clone());
             }
         }
-        undecided
+        undecided_records
     }
 
     /// `throttle_time_ms` is ignored: the records are stored, and the broker itself delays the connection's next request.
@@ -145,11 +145,11 @@ impl BrokerSender {
                 let open = Connection::open(address, settings);
                 (
                     with_timeout(settings.connect_timeout, address, open).await?,
-                    Instant::now() + MAX_AGE,
+                    Instant::now() + MAX_CONNECTION_AGE,
                 )
             }
         };
-        let call = async {
+        let produce_call = async {
             let version = connection.version(ApiKey::Produce, 3, 8)?;
             match build_request(batches, settings)? {
                 Some(request) => connection.call(ApiKey::Produce, version, &request).await,
@@ -159,7 +159,7 @@ impl BrokerSender {
         let response = with_timeout(
             settings.timeout.saturating_add(TIMEOUT_GRACE),
             address,
-            call,
+            produce_call,
         )
         .await?;
         // A broker that serves none of the partitions may no longer be the one that has this name.
@@ -194,7 +194,7 @@ fn build_request(
     batches: &Batches,
     settings: &ProducerSettings,
 ) -> io::Result<Option<ProduceRequest>> {
-    const ALL_REPLICAS: i16 = -1;
+    const ACKS_ALL_REPLICAS: i16 = -1;
     let options = RecordEncodeOptions {
         version: 2,
         compression: Compression::None,
@@ -207,18 +207,18 @@ fn build_request(
             .map(|(record, index)| wire_record(&record, index))
             .collect();
         if !records.is_empty() {
-            let mut encoded = BytesMut::new();
-            RecordBatchEncoder::encode(&mut encoded, &records, &options)
+            let mut encoded_batch = BytesMut::new();
+            RecordBatchEncoder::encode(&mut encoded_batch, &records, &options)
                 .map_err(io::Error::other)?;
             let data = PartitionProduceData::default().with_index(*partition);
             topic
                 .partition_data
-                .push(data.with_records(Some(encoded.freeze())));
+                .push(data.with_records(Some(encoded_batch.freeze())));
         }
     }
     Ok((!topic.partition_data.is_empty()).then(|| {
         ProduceRequest::default()
-            .with_acks(ALL_REPLICAS)
+            .with_acks(ACKS_ALL_REPLICAS)
             .with_timeout_ms(settings.timeout.as_millis().try_into().unwrap_or(i32::MAX))
             .with_topic_data(vec![topic])
     }))

@@ -102,14 +102,14 @@ async fn new_leaders_closed_connections_and_throttling_cause_no_failure_or_dupli
 /// Two clusters stand for two brokers that disagree.
 #[tokio::test]
 async fn a_broker_with_stale_metadata_is_not_queried_twice_in_a_row() {
-    let stale = Kafka::start().unwrap();
-    let current = Kafka::start().unwrap();
-    stale.control("topic-error 3").unwrap();
+    let stale_broker = Kafka::start().unwrap();
+    let current_broker = Kafka::start().unwrap();
+    stale_broker.control("topic-error 3").unwrap();
     let producer = Producer::new(ProducerSettings {
-        brokers: [&stale, &current]
+        brokers: [&stale_broker, &current_broker]
             .map(|kafka| kafka.broker().parse().unwrap())
             .into(),
-        ..settings(&current)
+        ..settings(&current_broker)
     });
     assert_unavailable(producer.check().await, "create the topic");
     producer.check().await.unwrap();
@@ -167,16 +167,16 @@ async fn a_request_that_timed_out_is_not_overtaken() {
 #[tokio::test]
 async fn an_unresponsive_broker_is_skipped_and_a_wrong_protocol_is_reported() {
     let silent_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let web = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let brokers = [&silent_listener, &web]
+    let http_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let brokers = [&silent_listener, &http_listener]
         .map(|server| server.local_addr().unwrap().to_string().parse().unwrap());
     let producer = Producer::new(ProducerSettings {
         brokers: brokers.into(),
         connect_timeout: Duration::from_secs(1),
         ..settings(&Kafka::start().unwrap())
     });
-    let respond = async {
-        let (mut socket, _) = web.accept().await.unwrap();
+    let respond_with_http = async {
+        let (mut socket, _) = http_listener.accept().await.unwrap();
         socket
             .write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n")
             .await
@@ -184,7 +184,7 @@ async fn an_unresponsive_broker_is_skipped_and_a_wrong_protocol_is_reported() {
         socket
     };
     assert_unavailable(
-        tokio::join!(producer.check(), respond).0,
+        tokio::join!(producer.check(), respond_with_http).0,
         "not in Kafka's protocol",
     );
 }
@@ -193,11 +193,11 @@ fn secure_settings(
     kafka: &Kafka,
     mechanism: &str,
     password: &str,
-    trusts: bool,
+    is_trusted: bool,
 ) -> ProducerSettings {
     let certificate = CertificateDer::from_pem_file(kafka.certificate()).unwrap();
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(trusts.then(|| certificate.clone()));
+    roots.add_parsable_certificates(is_trusted.then(|| certificate.clone()));
     let tls = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -179,15 +179,17 @@ impl ConnectionRegistry {
     /// Signals the connections that have been idle longest to close. Does nothing if no connection is idle.
     pub fn evict_idle_connections(&self) {
         let connections = self.lock_connections();
-        let idle = connections
+        let idle_connections = connections
             .values()
             .filter_map(|open| Some((open.idle_time()?, open)));
-        let mut idle: Vec<_> = idle.collect();
-        let eviction_count = (idle.len() / 8).clamp(1, EVICTION_BATCH).min(idle.len());
+        let mut idle_connections: Vec<_> = idle_connections.collect();
+        let eviction_count = (idle_connections.len() / 8)
+            .clamp(1, EVICTION_BATCH)
+            .min(idle_connections.len());
         if eviction_count > 0 {
-            idle.select_nth_unstable_by(eviction_count - 1, |(a, _), (b, _)| b.cmp(a));
+            idle_connections.select_nth_unstable_by(eviction_count - 1, |(a, _), (b, _)| b.cmp(a));
         }
-        for (_, longest) in &idle[..eviction_count] {
+        for (_, longest) in &idle_connections[..eviction_count] {
             longest.unwanted.notify_one();
         }
     }

@@ -141,7 +141,7 @@ impl<B: Backend> AdminHandler<B> {
         let (ready, problems) = self.health();
         let worker = self.worker.get();
         let tenants = self.gateway.tenants.load();
-        let unavailable: Vec<_> = tenants
+        let unavailable_sources: Vec<_> = tenants
             .sources()
             .filter_map(|source| {
                 let reason = &source.state.as_ref().err()?.reason;
@@ -181,7 +181,7 @@ impl<B: Backend> AdminHandler<B> {
                 "troubles": problems,
                 "pressure": self.gateway.pressure.level().name(),
                 "queue": self.gateway.backend.browse().and_then(Browse::summary).filter(|_| self.is_gateway),
-                "unavailable_sources": unavailable,
+                "unavailable_sources": unavailable_sources,
                 "unavailable_destinations": worker.map(WorkerInstance::unavailable).unwrap_or_default(),
                 "forgeable_sources": forgeable_sources,
                 "refused_change": self.readiness.reload_error().as_deref(),
@@ -227,10 +227,14 @@ impl<B: Backend> AdminHandler<B> {
 }
 
 impl<B: Backend> AdminHandler<B> {
-    /// Responds with an event's claim. If `forgets` is true, forgets the claim first.
-    async fn handle_claim(&self, key: &str, forgets: bool) -> Response<Full<Bytes>> {
+    /// Responds with an event's claim. If `should_forget` is true, forgets the claim first.
+    async fn handle_claim(&self, key: &str, should_forget: bool) -> Response<Full<Bytes>> {
         let store = self.gateway.backend.store();
-        let claim_result = timeout(CLAIM_STORE_TIMEOUT, claims::inspect(store, key, forgets)).await;
+        let claim_result = timeout(
+            CLAIM_STORE_TIMEOUT,
+            claims::inspect(store, key, should_forget),
+        )
+        .await;
         match claim_result {
             Ok(Ok(looked)) => json_response(StatusCode::OK, &json!(looked)),
             Ok(Err(error)) => {
@@ -245,7 +249,7 @@ impl<B: Backend> AdminHandler<B> {
     }
 }
 
-fn is_below(head: &Parts, paths: &[&str]) -> bool {
+fn has_path_prefix(head: &Parts, paths: &[&str]) -> bool {
     paths.iter().any(|path| head.uri.path().starts_with(path))
 }
 
@@ -262,7 +266,7 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
         _: &ConnectionInfo,
     ) -> Response<Self::Body> {
         let (head, body) = request.into_parts();
-        if is_below(&head, &WORKER_PATHS) {
+        if has_path_prefix(&head, &WORKER_PATHS) {
             let response = self.worker_command(&head, body).await;
             return close_if_body_unread(response.map(UnsyncBoxBody::new), head.version, true);
         }
@@ -281,8 +285,8 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
 impl<B: Backend> AdminHandler<B> {
     fn authorize(&self, head: &Parts) -> Result<bool, AccessDenied> {
         // Probes and scrapes may use any host name: their responses contain nothing that a web page could use.
-        if is_below(head, &GATEWAY_PATHS)
-            || is_below(head, &WORKER_PATHS)
+        if has_path_prefix(head, &GATEWAY_PATHS)
+            || has_path_prefix(head, &WORKER_PATHS)
             || ["/status", backup::PATH].contains(&head.uri.path())
         {
             AdminAccess::check_origin(head)?;
@@ -307,7 +311,7 @@ impl<B: Backend> AdminHandler<B> {
             Ok(is_authorized) => is_authorized,
             Err(denied) => return denied.response(),
         };
-        if !self.is_gateway && is_below(&head, &GATEWAY_PATHS) {
+        if !self.is_gateway && has_path_prefix(&head, &GATEWAY_PATHS) {
             return admin::text(
                 StatusCode::NOT_FOUND,
                 "this process has `--role worker`: ask a gateway\n",
@@ -374,7 +378,7 @@ impl<B: Backend> AdminHandler<B> {
         let admin = Arc::clone(self);
         let query = uri.query().unwrap_or_default().to_owned();
         let join_result = tokio::task::spawn_blocking(move || handler(&admin, Query(&query))).await;
-        let failed = StatusCode::INTERNAL_SERVER_ERROR;
-        join_result.unwrap_or_else(|_| admin::text(failed, "failed\n"))
+        let error_status = StatusCode::INTERNAL_SERVER_ERROR;
+        join_result.unwrap_or_else(|_| admin::text(error_status, "failed\n"))
     }
 }

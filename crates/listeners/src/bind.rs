@@ -91,7 +91,7 @@ mod tests {
         drop(listener.accept().await.unwrap());
         assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
         drop(listener);
-        let restarted = listen(address, "server.listen").unwrap();
-        assert_eq!(restarted.local_addr().unwrap(), address);
+        let new_listener = listen(address, "server.listen").unwrap();
+        assert_eq!(new_listener.local_addr().unwrap(), address);
     }
 }

@@ -15,12 +15,12 @@ use dashmap::DashMap;
 use hookgate_ingest::pressure::LocalLoad;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::{ConnectionLimits, STREAM_WINDOW};
+use super::{ConnectionLimits, STREAM_WINDOW_BYTES};
 
 /// One source may use a quarter of the budget, so that two flooded sources leave half for the others.
-const SOURCE_DIVISOR: usize = 4;
+const SOURCE_BUDGET_DIVISOR: usize = 4;
 /// One connection may use an eighth of the budget, which is half of a source's limit.
-const CONNECTION_DIVISOR: usize = 8;
+const CONNECTION_BUDGET_DIVISOR: usize = 8;
 /// Large bodies may use half of the budget.
 const LARGE_BODY_DIVISOR: usize = 2;
 
@@ -36,8 +36,8 @@ impl Usage {
             .is_ok()
     }
 
-    fn release(&self, back: usize) {
-        self.0.fetch_sub(back, Ordering::AcqRel);
+    fn release(&self, bytes: usize) {
+        self.0.fetch_sub(bytes, Ordering::AcqRel);
     }
 }
 
@@ -73,9 +73,9 @@ pub(super) struct MemoryBudget {
 impl MemoryBudget {
     pub fn new(limits: &ConnectionLimits, load: Arc<LocalLoad>) -> Self {
         // Every limit allows at least one delivery of the maximum size, however small the budget is.
-        let largest = limits.max_body.saturating_add(limits.max_header_bytes);
-        let max = [1, SOURCE_DIVISOR, CONNECTION_DIVISOR].map(|part| BudgetLimits {
-            bytes: (limits.memory_budget / part).max(largest),
+        let max_request_bytes = limits.max_body.saturating_add(limits.max_header_bytes);
+        let max = [1, SOURCE_BUDGET_DIVISOR, CONNECTION_BUDGET_DIVISOR].map(|part| BudgetLimits {
+            bytes: (limits.memory_budget / part).max(max_request_bytes),
             requests: (limits.max_requests / part).max(1),
         });
         Self {
@@ -139,7 +139,7 @@ impl BudgetShare {
     }
 
     /// Returns whether half of the source's limit, or half of the whole budget, is in use.
-    pub fn is_crowded(&self) -> bool {
+    pub fn is_half_used(&self) -> bool {
         self.parts[..2]
             .iter()
             .zip(self.budget.limits)
@@ -156,22 +156,27 @@ impl BudgetShare {
         let is_first = waiting.available_permits() == max_waiting as usize;
         let _waiting = waiting.try_acquire().ok()?;
         // Further ones are HTTP/2 streams, each of which buffers its flow control window while it waits.
-        (is_first || (!self.is_crowded() && self.grow_to(self.bytes + STREAM_WINDOW as usize)))
-            .then_some(())?;
+        (is_first
+            || (!self.is_half_used() && self.grow_to(self.bytes + STREAM_WINDOW_BYTES as usize)))
+        .then_some(())?;
         let [all, source, _] = &self.parts;
-        let max = self.budget.limits;
-        let acquire = |account: &MemoryAccount, limit: usize| {
-            let capacity = account
+        let budget_limits = self.budget.limits;
+        let acquire_permits = |account: &MemoryAccount, limit: usize| {
+            let semaphore = account
                 .large
                 .get_or_init(|| Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS))));
-            Arc::clone(capacity)
+            Arc::clone(semaphore)
                 .acquire_many_owned(u32::try_from(bytes.min(limit)).unwrap_or(u32::MAX))
         };
         let permits = [
-            acquire(source, max[1].bytes).await.ok()?,
-            acquire(all, max[0].bytes / LARGE_BODY_DIVISOR).await.ok()?,
+            acquire_permits(source, budget_limits[1].bytes).await.ok()?,
+            acquire_permits(all, budget_limits[0].bytes / LARGE_BODY_DIVISOR)
+                .await
+                .ok()?,
         ];
-        all.bytes.take(bytes, max[0].bytes).then_some(())?;
+        all.bytes
+            .take(bytes, budget_limits[0].bytes)
+            .then_some(())?;
         self.budget.load.add_bytes(bytes);
         self.large = Some((bytes, permits));
         Some(())
@@ -240,19 +245,19 @@ mod tests {
     fn large_bodies_are_limited_per_source_and_to_half_of_the_memory_budget() {
         use futures_util::FutureExt as _;
         let budget = budget(40_000, 100);
-        let reserve = |source| {
+        let reserve_for_source = |source| {
             let mut share = share(&budget, source, &Arc::default()).unwrap();
             share.reserve_large(9000, 1).now_or_never()?.unwrap();
             Some(share)
         };
-        let reservations = ["a", "a", "b", "c"].map(reserve);
+        let reservations = ["a", "a", "b", "c"].map(reserve_for_source);
         assert_eq!(
             reservations.each_ref().map(Option::is_some),
             [true, false, true, false]
         );
         assert!(share(&budget, "a", &Arc::default()).unwrap().grow_to(5000));
         drop(reservations);
-        assert!(reserve("c").is_some());
+        assert!(reserve_for_source("c").is_some());
         assert_eq!(budget.load.bytes(), 0);
     }
 
@@ -312,9 +317,9 @@ mod tests {
         assert_eq!(budget.global.bytes.0.load(Ordering::SeqCst), 0);
         assert_eq!(budget.global.requests.0.load(Ordering::SeqCst), 0);
         assert_eq!(connection.requests.0.load(Ordering::SeqCst), 0);
-        let idle = |part: &MemoryAccount| {
+        let is_idle = |part: &MemoryAccount| {
             part.requests.0.load(Ordering::SeqCst) == 0 && part.bytes.0.load(Ordering::SeqCst) == 0
         };
-        assert!(budget.sources.iter().all(|part| idle(&part)));
+        assert!(budget.sources.iter().all(|part| is_idle(&part)));
     }
 }

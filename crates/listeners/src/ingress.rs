@@ -68,11 +68,11 @@ impl<'a> DeliveryPath<'a> {
 pub fn route(target: &str) -> Option<(&str, &str)> {
     let path = target.split('?').next()?;
     let rest = DeliveryPath::parse(path)?.rest;
-    Some((source_of(path, rest), rest))
+    Some((source_name_in(path, rest), rest))
 }
 
 /// The methods that providers use to deliver events or to verify a URL.
-const METHODS: [Method; 6] = [
+const ALLOWED_METHODS: [Method; 6] = [
     Method::POST,
     Method::PUT,
     Method::PATCH,
@@ -112,7 +112,7 @@ impl<B: Backend> Ingress<B> {
     /// Finds a source that another gateway may just have created. Providers give up after a 404, so that is the outcome only
     /// if the control store confirms it.
     #[cold]
-    async fn find_new(
+    async fn find_new_source(
         &self,
         request: &Request<Incoming>,
         connection: &ConnectionInfo,
@@ -139,15 +139,17 @@ impl<B: Backend> Ingress<B> {
                 .size_hint()
                 .upper()
                 .and_then(|size| u32::try_from(size).ok());
-            let mut share = self
+            let mut budget_share = self
                 .budget
                 .share("", &connection.memory)
                 .ok_or(Outcome::Unavailable)?;
-            let buffered = announced_size.unwrap_or(u32::MAX).min(super::STREAM_WINDOW);
+            let buffered_bytes = announced_size
+                .unwrap_or(u32::MAX)
+                .min(super::STREAM_WINDOW_BYTES);
             Some(
-                share
-                    .grow_to(buffered as usize)
-                    .then_some(share)
+                budget_share
+                    .grow_to(buffered_bytes as usize)
+                    .then_some(budget_share)
                     .ok_or(Outcome::Unavailable)?,
             )
         } else {
@@ -182,7 +184,7 @@ impl<B: Backend> Ingress<B> {
         let (head, body) = request.into_parts();
         let span = root_span(id, source, &head, sender);
         let announced_size = body.size_hint().exact();
-        let received = self
+        let receive_result = self
             .receive(
                 (&head, body),
                 (source, &rest),
@@ -190,8 +192,8 @@ impl<B: Backend> Ingress<B> {
                 (connection, sender),
             )
             .await;
-        let is_unread = received.is_err();
-        let outcome = match received {
+        let is_unread = receive_result.is_err();
+        let outcome = match receive_result {
             Ok((body, share)) => {
                 let telemetry = &self.gateway.telemetry;
                 telemetry.record_step_duration(&source.metrics, Step::Read, arrived_at.elapsed());
@@ -215,14 +217,14 @@ impl<B: Backend> Ingress<B> {
             }
         };
         let label = outcome.label();
-        let took = begun.elapsed();
+        let response_time = begun.elapsed();
         source.metrics.record_outcome(label);
-        self.gateway.telemetry.record_response_time(took);
+        self.gateway.telemetry.record_response_time(response_time);
         failpoint::here(failpoint::BEFORE_ANSWER);
         let response = match &source.state {
             Ok(ready) => outcome
                 .into_response(Some(ready.plugin.manifest()))
-                .asking_for(&ready.setup.options),
+                .with_basic_challenge(&ready.setup.options),
             Err(_) => outcome.into_response(None),
         };
         if let Some(mut span) = span {
@@ -232,7 +234,7 @@ impl<B: Backend> Ingress<B> {
                 span.fail(label.name());
             }
         }
-        tracing::debug!(target: LOG_TARGET, status = response.status, ?took, "{}", label.name());
+        tracing::debug!(target: LOG_TARGET, status = response.status, took = ?response_time, "{}", label.name());
         (response, is_unread)
     }
 
@@ -245,7 +247,7 @@ impl<B: Backend> Ingress<B> {
         (connection, sender): (&ConnectionInfo, Sender),
     ) -> Result<(Bytes, BudgetShare), EarlyReject> {
         self.check_sender(source, connection, sender)?;
-        if !METHODS.contains(&head.method) {
+        if !ALLOWED_METHODS.contains(&head.method) {
             return Err(EarlyReject::method(&head.method));
         }
         let announced_size = body.size_hint().lower();
@@ -258,7 +260,7 @@ impl<B: Backend> Ingress<B> {
         }
         let share = self
             .budget
-            .share(source_of(head.uri.path(), rest), &connection.memory);
+            .share(source_name_in(head.uri.path(), rest), &connection.memory);
         let mut share = share.ok_or(EarlyReject::TooMany)?;
         if !share.grow_to(head_size(head)) {
             return Err(EarlyReject::BudgetExhausted { read: 0 });
@@ -283,7 +285,7 @@ fn root_span(delivery: uuid::Uuid, source: &Source, head: &Parts, sender: Sender
 }
 
 /// Returns the `tenant/source` part of a delivery's path. `rest` is the part of the path after the source.
-fn source_of<'a>(path: &'a str, rest: &str) -> &'a str {
+fn source_name_in<'a>(path: &'a str, rest: &str) -> &'a str {
     let name = path.strip_prefix("/in/").unwrap_or(path);
     name.strip_suffix(rest).unwrap_or(name)
 }
@@ -334,7 +336,7 @@ impl<B: Backend> RequestHandler for Ingress<B> {
         };
         let source_lookup = match self.find(request.uri().path()) {
             Some(found) => Ok(found),
-            None => Box::pin(self.find_new(&request, connection)).await,
+            None => Box::pin(self.find_new_source(&request, connection)).await,
         };
         let (source, rest) = match source_lookup {
             Ok(found) => found,
@@ -379,8 +381,8 @@ mod tests {
             route("/in/acme/gh/a//b%2F"),
             Some(("acme", "gh", "/a//b%2F"))
         );
-        assert_eq!(source_of("/in/acme/gh/a//b", "/a//b"), "acme/gh");
-        assert_eq!(source_of("/in/acme/gh", ""), "acme/gh");
+        assert_eq!(source_name_in("/in/acme/gh/a//b", "/a//b"), "acme/gh");
+        assert_eq!(source_name_in("/in/acme/gh", ""), "acme/gh");
         for path in ["/", "/in", "/in/", "/in/acme", "/out/acme/gh", "in/acme/gh"] {
             assert_eq!(route(path), None, "{path}");
         }

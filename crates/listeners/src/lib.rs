@@ -55,7 +55,7 @@ const LOG_TARGET: &str = "hookgate::http";
 const MAX_STREAMS: u32 = 128;
 /// The HTTP/2 flow control window of one stream, in bytes. It is small because buffered data is usually not charged to the
 /// memory budget. Most bodies are read immediately, and this much in transit is enough for 2 MB/s at a round-trip time of 100 ms.
-const STREAM_WINDOW: u32 = 256 << 10;
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 
 /// The size, time and concurrency limits of a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -207,8 +207,14 @@ pub async fn serve<H: RequestHandler>(
                         shutdown,
                     );
                     if let Err(error) = connection_future.await {
-                        let read = open.activity.head_bytes();
-                        connection_log::log_close(&*error, from, read, &server.limits, telemetry);
+                        let head_bytes_read = open.activity.head_bytes();
+                        connection_log::log_close(
+                            &*error,
+                            from,
+                            head_bytes_read,
+                            &server.limits,
+                            telemetry,
+                        );
                     }
                     telemetry.connections().dec();
                     drop((open, permits));
@@ -247,8 +253,8 @@ fn http2_builder(limits: &ConnectionLimits, waiting: u32) -> http2::Builder<Toki
         .max_concurrent_streams(MAX_STREAMS)
         .max_header_list_size(header_bytes)
         // Limits the unread data that a client may send across all streams of a connection.
-        .initial_connection_window_size((waiting + 1) * STREAM_WINDOW)
-        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size((waiting + 1) * STREAM_WINDOW_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .max_send_buf_size(64 << 10)
         // Disconnects a client that opens and resets streams faster than the server accepts them (CVE-2023-44487).
         .max_pending_accept_reset_streams(20)
@@ -329,9 +335,9 @@ impl ConnectionServer {
         }
         let mut peer = ConnectionInfo::new(from.ip(), is_trusted);
         let Some(tls) = &self.tls else {
-            let mut first = [0];
+            let mut first_byte = [0];
             tokio::select! {
-                begun = stream.peek(&mut first) => { begun?; }
+                begun = stream.peek(&mut first_byte) => { begun?; }
                 _ = self.wait_for_close(activity) => return Ok(()),
                 _ = shutdown.changed() => return Ok(()),
             }
@@ -366,7 +372,7 @@ impl ConnectionServer {
         activity.reset_idle_timer();
         let peer = Arc::new(peer);
         let request_activity = Arc::clone(activity);
-        let info = Arc::clone(&peer);
+        let connection_info = Arc::clone(&peer);
         let service = service_fn(move |request: Request<Incoming>| {
             let handler = Arc::clone(&handler);
             let peer = Arc::clone(&peer);
@@ -383,12 +389,12 @@ impl ConnectionServer {
         if is_http2 {
             let mut connection =
                 Box::pin(self.http2.serve_connection(TokioIo::new(stream), service));
-            self.drive_connection(connection.as_mut(), &info, activity, shutdown)
+            self.drive_connection(connection.as_mut(), &connection_info, activity, shutdown)
                 .await
         } else {
             let stream = TokioIo::new(WatchedStream::new(stream, Arc::clone(activity)));
             let connection = pin!(self.http1.serve_connection(stream, service));
-            self.drive_connection(connection, &info, activity, shutdown)
+            self.drive_connection(connection, &connection_info, activity, shutdown)
                 .await
         }
     }
@@ -432,13 +438,16 @@ impl ConnectionServer {
 
 /// Returns whether a plaintext connection starts with the HTTP/2 preface (RFC 9113, section 3.4). Consumes no data.
 async fn begins_http2(stream: &TcpStream) -> std::io::Result<bool> {
-    const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-    let mut peeked = [0; PREFACE.len()];
+    const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    let mut peek_buffer = [0; HTTP2_PREFACE.len()];
     let mut previous_length = 0;
     loop {
-        let length = stream.peek(&mut peeked).await?;
-        if length == PREFACE.len() || length == 0 || !PREFACE.starts_with(&peeked[..length]) {
-            return Ok(peeked == PREFACE);
+        let length = stream.peek(&mut peek_buffer).await?;
+        if length == HTTP2_PREFACE.len()
+            || length == 0
+            || !HTTP2_PREFACE.starts_with(&peek_buffer[..length])
+        {
+            return Ok(peek_buffer == HTTP2_PREFACE);
         }
         // `peek` returns immediately while any data is buffered, so sleep to avoid spinning until more arrives.
         if length == previous_length {

@@ -10,7 +10,7 @@ use http_body_util::Full;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The maximum number of objects that one listener holds in memory.
-const MAX_OBJECTS: usize = 4;
+const MAX_BUFFERED_OBJECTS: usize = 4;
 
 pub(super) struct ObjectServer {
     store: Option<Arc<PayloadStore>>,
@@ -43,7 +43,7 @@ impl ObjectServer {
     pub fn new(store: Option<Arc<PayloadStore>>) -> Self {
         Self {
             store,
-            permits: Arc::new(Semaphore::new(MAX_OBJECTS)),
+            permits: Arc::new(Semaphore::new(MAX_BUFFERED_OBJECTS)),
         }
     }
 

@@ -21,10 +21,10 @@ pub(super) struct PeerSlot(Option<(Arc<PeerConnections>, IpAddr)>);
 impl PeerConnections {
     /// Creates a counter that allows `max_per_address` connections per address. 0 disables the limit.
     pub fn new(max_per_address: usize) -> Self {
-        let open = DashMap::new();
+        let open_connections = DashMap::new();
         Self {
             max_per_address,
-            open,
+            open: open_connections,
         }
     }
 
@@ -33,7 +33,7 @@ impl PeerConnections {
         if self.max_per_address == 0 {
             return Some(PeerSlot(None));
         }
-        let address = network(address);
+        let address = peer_network(address);
         let mut open = self.open.entry(address).or_default();
         if *open >= self.max_per_address {
             return None;
@@ -55,7 +55,7 @@ impl Drop for PeerSlot {
     }
 }
 
-fn network(address: IpAddr) -> IpAddr {
+fn peer_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V4(v4) => v4.into(),
         IpAddr::V6(v6) => {

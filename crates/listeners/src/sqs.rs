@@ -113,8 +113,8 @@ impl<C: Consume> SqsHandler<C> {
     }
 
     async fn get_object(&self, head: &Parts) -> Response<Full<Bytes>> {
-        let verified = signature::verify(head, b"", &self.keys.load(), self.clock.wall_ms());
-        if let Err(error) = verified {
+        let verify_result = signature::verify(head, b"", &self.keys.load(), self.clock.wall_ms());
+        if let Err(error) = verify_result {
             self.telemetry.count_consumer_request("unknown", error.code);
             return s3_error(StatusCode::FORBIDDEN, error.code, &error.message);
         }
@@ -157,8 +157,8 @@ impl<C: Consume> SqsHandler<C> {
 }
 
 async fn read(body: Incoming) -> Result<Bytes, SqsError> {
-    let read = timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await;
-    match read {
+    let read_result = timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await;
+    match read_result {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => {
             Err(SqsError::too_large(MAX_BODY_BYTES))

@@ -172,10 +172,10 @@ async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
         delivery.external_url("https://h/p"),
         "https://h/p/x%2Fy/?q=%41+b"
     );
-    let stored = server.gateway.backend.browse().unwrap().list(0, 1).unwrap();
+    let stored_messages = server.gateway.backend.browse().unwrap().list(0, 1).unwrap();
     assert_eq!(
         data_encoding::BASE64
-            .decode(&stored[0].message.body)
+            .decode(&stored_messages[0].message.body)
             .unwrap(),
         body
     );
@@ -232,11 +232,11 @@ async fn a_body_that_ends_early_or_never_comes_is_never_accepted() {
 
 #[tokio::test]
 async fn an_arbitrarily_high_connection_limit_works() {
-    let unlimited = ConnectionLimits {
+    let huge_limits = ConnectionLimits {
         max_connections: usize::MAX,
         ..limits()
     };
-    let server = test_server(unlimited);
+    let server = test_server(huge_limits);
     let response = server.request("POST /in/t/s HTTP/1.1", b"{}").await;
     assert_eq!(status(&response), "202", "{response}");
 }
@@ -393,9 +393,9 @@ async fn an_http2_preface_that_comes_in_pieces_is_recognized_and_one_that_stalls
     let mut frame = [0; 9];
     stream.read_exact(&mut frame).await.unwrap();
     assert_eq!(frame[3], 4, "a SETTINGS frame");
-    let mut stalled = TcpStream::connect(server.address).await.unwrap();
-    stalled.write_all(b"PRI * HT").await.unwrap();
-    assert_eq!(read_all(&mut stalled).await, "");
+    let mut stalled_stream = TcpStream::connect(server.address).await.unwrap();
+    stalled_stream.write_all(b"PRI * HT").await.unwrap();
+    assert_eq!(read_all(&mut stalled_stream).await, "");
     assert_eq!(
         read_all(&mut TcpStream::connect(server.address).await.unwrap()).await,
         "",
@@ -429,14 +429,14 @@ fn secret_ref(path: std::path::PathBuf) -> SecretRef {
 /// Writes a certificate and key for `localhost`. Returns their paths and a client configuration that trusts the
 /// certificate.
 fn certificate(directory: &std::path::Path) -> (PemFiles, rustls::ClientConfig) {
-    let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let certified_key = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let files = PemFiles {
         certificate: directory.join("certificate.pem"),
         key: directory.join("key.pem"),
     };
-    std::fs::write(&files.certificate, generated.cert.pem()).unwrap();
-    std::fs::write(&files.key, generated.signing_key.serialize_pem()).unwrap();
-    let roots = hookgate_net::tls::roots([generated.cert.der().clone()]);
+    std::fs::write(&files.certificate, certified_key.cert.pem()).unwrap();
+    std::fs::write(&files.key, certified_key.signing_key.serialize_pem()).unwrap();
+    let roots = hookgate_net::tls::roots([certified_key.cert.der().clone()]);
     (files, hookgate_net::tls::client_config(roots))
 }
 
@@ -506,7 +506,7 @@ fn certificates_and_keys_that_are_unusable_are_distinguished() {
         error.replace(&*directory.path().to_string_lossy(), "DIR")
     };
     let missing = directory.path().join("missing.pem");
-    let table = [
+    let error_messages = [
         load_error(&missing, &files.key),
         load_error(&files.key, &files.key),
         load_error(&files.certificate, &missing),
@@ -515,7 +515,7 @@ fn certificates_and_keys_that_are_unusable_are_distinguished() {
         load_error(std::path::Path::new("env:HOOKGATE_TEST_ABSENT"), &files.key),
         load_error(std::path::Path::new("env:PATH"), &files.key),
     ];
-    insta::assert_snapshot!(table.join("\n"));
+    insta::assert_snapshot!(error_messages.join("\n"));
 }
 
 #[test]

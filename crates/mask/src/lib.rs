@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 pub const MASK: &str = "***";
 
 /// The minimum length of text that is masked on suspicion. Shorter text would often match by chance.
-const MIN_LENGTH: usize = 8;
+const MIN_SUSPECT_LENGTH: usize = 8;
 
 /// The length of an escape such as `\\u002B`.
 const MAX_ESCAPE_LENGTH: usize = 7;
@@ -60,17 +60,17 @@ impl Masker {
     /// added too, and so is base64 without its padding.
     pub fn add_secret(&mut self, secret: &[u8]) {
         let words = secret.split(|byte| *byte == b' ').skip(1);
-        let words = words.filter(|word| word.len() >= MIN_LENGTH);
+        let words = words.filter(|word| word.len() >= MIN_SUSPECT_LENGTH);
         let fields = secret.split(|byte| b" \"',:;=".contains(byte));
-        let fields = fields.filter(|field| field.len() >= 2 * MIN_LENGTH);
-        let mut parts: Vec<_> = words
+        let fields = fields.filter(|field| field.len() >= 2 * MIN_SUSPECT_LENGTH);
+        let mut secret_parts: Vec<_> = words
             .chain(fields)
             .chain([secret.trim_ascii(), secret])
             .collect();
-        parts.dedup();
-        for part in parts {
+        secret_parts.dedup();
+        for part in secret_parts {
             self.add_text(part);
-            if part.len() >= MIN_LENGTH {
+            if part.len() >= MIN_SUSPECT_LENGTH {
                 self.add_encodings(part);
             }
         }
@@ -78,7 +78,7 @@ impl Masker {
 
     /// Adds a value that may be a secret, unless it is too short for one.
     pub fn add_possible_secret(&mut self, value: &[u8]) {
-        if value.len() > MIN_LENGTH {
+        if value.len() > MIN_SUSPECT_LENGTH {
             self.add_text(value);
         }
     }
@@ -87,7 +87,7 @@ impl Masker {
     pub fn add_signature(&mut self, value: &str) {
         for part in value.split([',', ';', ' ', '=', '"']) {
             let part = part.trim_end_matches("%3D");
-            if part.len() >= 2 * MIN_LENGTH {
+            if part.len() >= 2 * MIN_SUSPECT_LENGTH {
                 self.add_text(part.as_bytes());
             }
         }
@@ -104,7 +104,7 @@ impl Masker {
     pub fn add_query(&mut self, query: &str) {
         for pair in query.split('&') {
             let (name, value) = pair.split_once('=').unwrap_or(("", pair));
-            if value.len() >= 2 * MIN_LENGTH || is_credential_name(name) {
+            if value.len() >= 2 * MIN_SUSPECT_LENGTH || is_credential_name(name) {
                 self.add_possible_secret(value.as_bytes());
             }
         }
@@ -112,11 +112,16 @@ impl Masker {
 
     /// Adds a header value of the form `Basic BASE64`, and the password in it.
     pub fn add_basic_auth(&mut self, header: &[u8]) {
-        let encoded = header.strip_prefix(b"Basic ").unwrap_or_default();
-        let pair = Zeroizing::new(data_encoding::BASE64.decode(encoded).unwrap_or_default());
-        self.add_secret(encoded);
+        let base64_credentials = header.strip_prefix(b"Basic ").unwrap_or_default();
+        let user_and_password = Zeroizing::new(
+            data_encoding::BASE64
+                .decode(base64_credentials)
+                .unwrap_or_default(),
+        );
+        self.add_secret(base64_credentials);
         self.add_secret(
-            pair.splitn(2, |byte| *byte == b':')
+            user_and_password
+                .splitn(2, |byte| *byte == b':')
                 .nth(1)
                 .unwrap_or_default(),
         );
@@ -142,9 +147,10 @@ impl Masker {
         // Within longer data, a secret can start at any byte of a base64 group. Its outer digits depend on its neighbours.
         for offset in 0..3 {
             let shifted_secret = Zeroizing::new([&[0, 0][..offset], secret].concat());
-            let digits = Zeroizing::new(BASE64_NOPAD.encode(&shifted_secret));
-            self.0
-                .insert(&digits.as_bytes()[(offset * 4).div_ceil(3)..shifted_secret.len() * 4 / 3]);
+            let base64_text = Zeroizing::new(BASE64_NOPAD.encode(&shifted_secret));
+            self.0.insert(
+                &base64_text.as_bytes()[(offset * 4).div_ceil(3)..shifted_secret.len() * 4 / 3],
+            );
         }
     }
 
@@ -156,23 +162,23 @@ impl Masker {
     /// Masks the first `limit` bytes of `text` and omits the rest. A credential that crosses the limit is masked too.
     pub fn mask_start(&self, text: &str, limit: usize) -> MaskedText {
         let limit = text.floor_char_boundary(limit);
-        let margin = self.0.max_secret_len().max(64) * MAX_ESCAPE_LENGTH;
-        let searched_bytes = &text.as_bytes()[..text.len().min(limit + margin)];
+        let margin_bytes = self.0.max_secret_len().max(64) * MAX_ESCAPE_LENGTH;
+        let searched_bytes = &text.as_bytes()[..text.len().min(limit + margin_bytes)];
         let mut ranges: Vec<_> = unescape_levels(searched_bytes)
             .flat_map(|level| self.find(&level, limit))
             .collect();
         ranges.sort_unstable_by_key(|range| range.start);
-        let mut masked = String::with_capacity(limit);
+        let mut masked_text = String::with_capacity(limit);
         let mut position = 0;
         for range in ranges.iter().take_while(|range| range.start < limit) {
             let start = text.floor_char_boundary(range.start);
             if start >= position {
-                masked.extend([&text[position..start], MASK]);
+                masked_text.extend([&text[position..start], MASK]);
             }
             position = position.max(text.ceil_char_boundary(range.end));
         }
-        masked.push_str(&text[position.min(limit)..limit]);
-        MaskedText(masked)
+        masked_text.push_str(&text[position.min(limit)..limit]);
+        MaskedText(masked_text)
     }
 
     /// Returns the positions of the credentials in the original text. Those that start after `limit` may be missing.

@@ -7,14 +7,14 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::ops::Range;
 use std::sync::LazyLock;
 
-const PRIME: u64 = (1 << 61) - 1;
+const HASH_MODULUS: u64 = (1 << 61) - 1;
 
-static HASH_BASE: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()) % PRIME);
+static HASH_BASE: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()) % HASH_MODULUS);
 
 #[expect(clippy::cast_possible_truncation, reason = "each half has 61 bits")]
 fn multiply(left: u64, right: u64) -> u64 {
     let product = u128::from(left) * u128::from(right);
-    ((product >> 61) as u64 + (product as u64 & PRIME)) % PRIME
+    ((product >> 61) as u64 + (product as u64 & HASH_MODULUS)) % HASH_MODULUS
 }
 
 /// Appends a byte to a hash. Letter case, the two base64 alphabets and a form's `+` for a space make no difference.
@@ -24,7 +24,7 @@ fn append(hash: u64, byte: u8) -> u64 {
         b'_' => b'/',
         other => other.to_ascii_lowercase(),
     };
-    (multiply(hash, *HASH_BASE) + u64::from(byte)) % PRIME
+    (multiply(hash, *HASH_BASE) + u64::from(byte)) % HASH_MODULUS
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,8 +83,10 @@ impl SecretSet {
         let longest_at = |start: usize| {
             groups.iter().rev().find_map(|group| {
                 let end = start + group[0].length;
-                let hash = prefixes.get(end)? + PRIME - multiply(prefixes[start], group[0].power);
-                let found_index = group.binary_search_by_key(&(hash % PRIME), |secret| secret.hash);
+                let hash =
+                    prefixes.get(end)? + HASH_MODULUS - multiply(prefixes[start], group[0].power);
+                let found_index =
+                    group.binary_search_by_key(&(hash % HASH_MODULUS), |secret| secret.hash);
                 found_index.is_ok().then_some(start..end)
             })
         };

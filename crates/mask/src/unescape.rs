@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 /// The maximum depth of nested escapes, as for a URL in JSON on an HTML page.
-const MAX_DEPTH: usize = 3;
+const MAX_ESCAPE_DEPTH: usize = 3;
 
-const ENTITIES: [(&str, char); 8] = [
+const HTML_ENTITIES: [(&str, char); 8] = [
     ("amp;", '&'),
     ("apos;", '\''),
     ("equals;", '='),
@@ -30,7 +30,7 @@ pub(crate) fn unescape_levels(text: &[u8]) -> impl Iterator<Item = Unescaped> {
         bytes: text.to_vec(),
         positions: Vec::new(),
     };
-    std::iter::successors(Some(original), Unescaped::next_level).take(MAX_DEPTH + 1)
+    std::iter::successors(Some(original), Unescaped::next_level).take(MAX_ESCAPE_DEPTH + 1)
 }
 
 impl Unescaped {
@@ -47,23 +47,26 @@ impl Unescaped {
         self.bytes
             .iter()
             .find(|byte| matches!(byte, b'%' | b'\\' | b'&'))?;
-        let mut next = Self::default();
+        let mut next_level = Self::default();
         let mut rest = &self.bytes[..];
         while !rest.is_empty() {
             let position = self.position(self.bytes.len() - rest.len());
             if let Some((character, after)) = escaped_character(rest) {
-                next.bytes
+                next_level
+                    .bytes
                     .extend(character.encode_utf8(&mut [0; 4]).bytes());
                 rest = after;
             } else {
                 let (byte, after) = escaped_byte(rest).unwrap_or((rest[0], &rest[1..]));
-                next.bytes.push(byte);
+                next_level.bytes.push(byte);
                 rest = after;
             }
-            next.positions.resize(next.bytes.len(), position);
+            next_level
+                .positions
+                .resize(next_level.bytes.len(), position);
         }
-        next.positions.push(self.position(self.bytes.len()));
-        (next.bytes.len() < self.bytes.len()).then_some(next)
+        next_level.positions.push(self.position(self.bytes.len()));
+        (next_level.bytes.len() < self.bytes.len()).then_some(next_level)
     }
 }
 
@@ -98,7 +101,7 @@ fn escaped_character(text: &[u8]) -> Option<(char, &[u8])> {
         },
         [b'&', b'#', b'x' | b'X', rest @ ..] => character_reference(rest, 16)?,
         [b'&', b'#', rest @ ..] => character_reference(rest, 10)?,
-        [b'&', rest @ ..] => ENTITIES.iter().find_map(|(name, character)| {
+        [b'&', rest @ ..] => HTML_ENTITIES.iter().find_map(|(name, character)| {
             Some((u32::from(*character), rest.strip_prefix(name.as_bytes())?))
         })?,
         _ => return None,
@@ -107,6 +110,6 @@ fn escaped_character(text: &[u8]) -> Option<(char, &[u8])> {
 }
 
 fn character_reference(text: &[u8], radix: u32) -> Option<(u32, &[u8])> {
-    let digits = text.iter().take(8).position(|byte| *byte == b';')?;
-    parse_number(text, digits, radix).map(|(code, rest)| (code, &rest[1..]))
+    let digit_count = text.iter().take(8).position(|byte| *byte == b';')?;
+    parse_number(text, digit_count, radix).map(|(code, rest)| (code, &rest[1..]))
 }

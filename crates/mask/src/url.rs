@@ -44,10 +44,10 @@ fn find_credential(text: &[u8]) -> Option<Range<usize>> {
             Some(colon + 4..end + 3)
         }
         [b'?' | b'&', rest @ ..] => {
-            let pair = take_until(rest, b"?&");
-            let equals_index = pair.iter().position(|byte| *byte == b'=')?;
-            is_credential_name(str::from_utf8(&pair[..equals_index]).ok()?)
-                .then_some(equals_index + 2..pair.len() + 1)
+            let parameter = take_until(rest, b"?&");
+            let equals_index = parameter.iter().position(|byte| *byte == b'=')?;
+            is_credential_name(str::from_utf8(&parameter[..equals_index]).ok()?)
+                .then_some(equals_index + 2..parameter.len() + 1)
         }
         _ => None,
     }

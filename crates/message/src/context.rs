@@ -204,8 +204,8 @@ impl Context<'_> {
     /// Returns the first value of one of the provider's headers. The name is not case-sensitive.
     pub fn header(&self, name: &str) -> Option<&str> {
         let mut headers = self.headers.iter();
-        let found = headers.find(|(other, _)| other.eq_ignore_ascii_case(name));
-        found.map(|(_, value)| &**value)
+        let matching_header = headers.find(|(other, _)| other.eq_ignore_ascii_case(name));
+        matching_header.map(|(_, value)| &**value)
     }
 
     /// Returns whether the message carries this flag.

@@ -33,21 +33,21 @@ impl Received<'_> {
     ///
     /// Values copied from the provider's request are passed through unchanged and may not be valid header values.
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
-        let encoded = |text| Some(header_text(text));
+        let encode_value = |text| Some(header_text(text));
         let context = &self.context;
         let flags = &self.context.flags;
         let path = Some(&*context.path).filter(|path| !path.is_empty());
         let account = self.account();
         [
             (attribute::SPECVERSION, Some("1.0".into())),
-            (attribute::ID, encoded(self.id)),
+            (attribute::ID, encode_value(self.id)),
             (
                 attribute::SOURCE,
                 Some(header_text(["/", self.tenant, "/", self.source].concat())),
             ),
-            (attribute::TYPE, encoded(self.kind)),
-            (attribute::TIME, encoded(self.time)),
-            (attribute::SUBJECT, self.subject.and_then(encoded)),
+            (attribute::TYPE, encode_value(self.kind)),
+            (attribute::TIME, encode_value(self.time)),
+            (attribute::SUBJECT, self.subject.and_then(encode_value)),
             ("idempotency-key", Some(header_text(self.effect()))),
             (attribute::CONTENT_TYPE, self.content_type.map(Cow::from)),
             (
@@ -59,11 +59,20 @@ impl Received<'_> {
                 "ce-hookgateflags",
                 (!flags.is_empty()).then(|| flags.join(",").into()),
             ),
-            (header::METHOD, context.method.as_deref().and_then(encoded)),
-            (header::PATH, path.and_then(encoded)),
-            (header::QUERY, context.query.as_deref().and_then(encoded)),
-            (header::TENANT, account.and_then(|_| encoded(self.tenant))),
-            (header::ACCOUNT, account.and_then(encoded)),
+            (
+                header::METHOD,
+                context.method.as_deref().and_then(encode_value),
+            ),
+            (header::PATH, path.and_then(encode_value)),
+            (
+                header::QUERY,
+                context.query.as_deref().and_then(encode_value),
+            ),
+            (
+                header::TENANT,
+                account.and_then(|_| encode_value(self.tenant)),
+            ),
+            (header::ACCOUNT, account.and_then(encode_value)),
         ]
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))

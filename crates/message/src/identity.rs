@@ -25,10 +25,10 @@ impl Name {
     pub fn new(text: &str) -> Option<Self> {
         let bytes = text.as_bytes();
         let is_lower_alphanumeric = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
-        let matches = (1..=63).contains(&bytes.len())
+        let is_valid = (1..=63).contains(&bytes.len())
             && is_lower_alphanumeric(&bytes[0])
             && bytes.iter().all(|b| is_lower_alphanumeric(b) || *b == b'-');
-        matches.then(|| Self(text.into()))
+        is_valid.then(|| Self(text.into()))
     }
 
     /// Returns the name under which other tenants receive events from the source `source` of the tenant `owner`:

@@ -90,9 +90,9 @@ pub enum MessageError {
 impl Message {
     /// Returns the size in bytes as SQS counts it: the body plus each attribute's name, type and value.
     pub fn size(&self) -> usize {
-        let attribute =
+        let attribute_size =
             |(name, value): &(Cow<'static, str>, String)| name.len() + "String".len() + value.len();
-        self.body.len() + self.attributes.iter().map(attribute).sum::<usize>()
+        self.body.len() + self.attributes.iter().map(attribute_size).sum::<usize>()
     }
 
     /// Checks that the message is valid for SQS and no larger than `limit` bytes.

@@ -207,14 +207,14 @@ mod tests {
         ));
         assert!(Received::read_unresolved(&pointer).unwrap().body.is_empty());
 
-        let imitation = Message {
+        let fake_pointer = Message {
             body: pointer.body.clone(),
             ..original.clone()
         };
-        assert_eq!(imitation.object_location(), None);
-        let resolved = pointer.with_object(original.body.clone());
+        assert_eq!(fake_pointer.object_location(), None);
+        let resolved_message = pointer.with_object(original.body.clone());
         assert_eq!(
-            Received::read(&resolved).unwrap(),
+            Received::read(&resolved_message).unwrap(),
             Received::read(&original).unwrap()
         );
     }

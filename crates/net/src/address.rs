@@ -138,9 +138,9 @@ impl FilteringResolver {
         if self.allow_private {
             return Ok(());
         }
-        let resolved = tokio::net::lookup_host((host.trim_matches(['[', ']']), 0)).await;
-        let mut resolved = resolved.map_err(ResolveError::Lookup)?;
-        let is_allowed = resolved.all(|at| is_public(at.ip()));
+        let resolved_addresses = tokio::net::lookup_host((host.trim_matches(['[', ']']), 0)).await;
+        let mut resolved_addresses = resolved_addresses.map_err(ResolveError::Lookup)?;
+        let is_allowed = resolved_addresses.all(|at| is_public(at.ip()));
         is_allowed
             .then_some(())
             .ok_or(ResolveError::Private(self.rejection))

@@ -13,7 +13,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 /// The `User-Agent` of requests to applications.
-pub const AGENT: HeaderValue =
+pub const USER_AGENT_VALUE: HeaderValue =
     HeaderValue::from_static(concat!("hookgate-worker/", env!("CARGO_PKG_VERSION")));
 
 /// The header that holds the provider's `Content-Type` if [`Forwarding::wrap_cloudevents`] has replaced it.
@@ -63,20 +63,27 @@ impl Forwarding {
         base: &PathAndQuery,
     ) -> Result<RequestHead, ForwardError> {
         let context = &event.context;
-        let (method, target, omitted): (_, _, &[&str]) = match self.mode {
+        let (method, target, omitted_headers): (_, _, &[&str]) = match self.mode {
             RequestMode::Post => (Method::POST, base.clone(), &[]),
             RequestMode::Original => {
-                let joined = target::join(base, &context.path, context.query.as_deref())?;
-                let omitted = if joined.has_whole_query {
+                let joined_target = target::join(base, &context.path, context.query.as_deref())?;
+                let omitted_headers = if joined_target.has_whole_query {
                     &[header::METHOD, header::PATH, header::QUERY][..]
                 } else {
                     &[header::METHOD, header::PATH]
                 };
-                (method(context.method.as_deref())?, joined.target, omitted)
+                (
+                    parse_method(context.method.as_deref())?,
+                    joined_target.target,
+                    omitted_headers,
+                )
             }
         };
         let mut headers = HeaderMap::with_capacity(32);
-        for (name, mut value) in event.headers().filter(|(name, _)| !omitted.contains(name)) {
+        for (name, mut value) in event
+            .headers()
+            .filter(|(name, _)| !omitted_headers.contains(name))
+        {
             if self.wrap_cloudevents
                 && name == attribute::CONTENT_TYPE
                 && let Some(plain) = plain_content_type(&value)
@@ -94,7 +101,7 @@ impl Forwarding {
                 append(&mut headers, name, value);
             }
         }
-        headers.entry(USER_AGENT).or_insert(AGENT);
+        headers.entry(USER_AGENT).or_insert(USER_AGENT_VALUE);
         Ok(RequestHead {
             method,
             target,
@@ -122,7 +129,7 @@ fn append(headers: &mut HeaderMap, name: HeaderName, value: &str) {
     }
 }
 
-fn method(name: Option<&str>) -> Result<Method, ForwardError> {
+fn parse_method(name: Option<&str>) -> Result<Method, ForwardError> {
     let method = name.map_or(Some(Method::POST), |name| name.parse().ok());
     let method = method.filter(|method| ![Method::CONNECT, Method::TRACE].contains(method));
     method.ok_or(ForwardError::Method)
@@ -131,8 +138,8 @@ fn method(name: Option<&str>) -> Result<Method, ForwardError> {
 /// Returns the general media type of a structured or batched CloudEvent, or `None` for any other content.
 pub fn plain_content_type(content_type: &str) -> Option<&'static str> {
     let media_type = content_type.split(';').next()?.trim().to_ascii_lowercase();
-    let format = media_type.strip_prefix("application/cloudevents")?;
-    Some(match format.rsplit('+').next() {
+    let format_suffix = media_type.strip_prefix("application/cloudevents")?;
+    Some(match format_suffix.rsplit('+').next() {
         Some("json") => "application/json",
         Some("xml") => "application/xml",
         _ => "application/octet-stream",

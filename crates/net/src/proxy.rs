@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 use crate::address::{ip_literal, is_local_host};
 
 /// The value of `proxy` that selects the proxies in the environment variables.
-const ENVIRONMENT: &str = "environment";
+const FROM_ENVIRONMENT: &str = "environment";
 
 /// The reason why a `proxy` setting cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,7 +69,7 @@ impl Proxy {
     /// Parses `"environment"` or the URL of a proxy.
     pub fn parse(text: &str, environment: &impl Environment) -> Result<Self, ProxyError> {
         let text = text.trim_start_matches('\u{feff}').trim();
-        let is_from_environment = text.eq_ignore_ascii_case(ENVIRONMENT);
+        let is_from_environment = text.eq_ignore_ascii_case(FROM_ENVIRONMENT);
         let values = if is_from_environment {
             let url = |name| match variable(name, environment) {
                 // Other programs accept `HOST:PORT` in these variables.
@@ -79,8 +79,8 @@ impl Proxy {
                 Some((name, value)) => valid_proxy_url(&value).ok_or(ProxyError::Variable(name)),
                 None => Ok(String::new()),
             };
-            let exceptions = variable("NO_PROXY", environment).unwrap_or_default().1;
-            [url("HTTP_PROXY")?, url("HTTPS_PROXY")?, exceptions]
+            let no_proxy = variable("NO_PROXY", environment).unwrap_or_default().1;
+            [url("HTTP_PROXY")?, url("HTTPS_PROXY")?, no_proxy]
         } else {
             let url = valid_proxy_url(text).ok_or(ProxyError::Url)?;
             [url.clone(), url, String::new()]
@@ -88,8 +88,8 @@ impl Proxy {
         let credentials_endpoint = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI", environment)
             .and_then(|(_, url)| url.parse::<Uri>().ok()?.into_parts().authority)
             .map(Arc::new);
-        let [http, https, exceptions] = &values;
-        let matcher = Matcher::builder().http(http).https(https).no(exceptions);
+        let [http, https, no_proxy] = &values;
+        let matcher = Matcher::builder().http(http).https(https).no(no_proxy);
         Ok(Self {
             matcher: matcher.build().into(),
             values: Arc::new(values.into()),
@@ -197,8 +197,8 @@ mod tests {
 
     impl Environment for Variables {
         fn variable(&self, name: &str) -> Option<Vec<u8>> {
-            let found = self.0.iter().find(|(other, _)| *other == name);
-            found.map(|(_, value)| value.as_bytes().to_vec())
+            let matching_variable = self.0.iter().find(|(other, _)| *other == name);
+            matching_variable.map(|(_, value)| value.as_bytes().to_vec())
         }
 
         fn file(&self, _: &Path) -> io::Result<Vec<u8>> {
@@ -270,11 +270,14 @@ mod tests {
             "http://u:12/b@p.test",
             "http://u:12#b@p.test",
         ] {
-            let parsed = Proxy::parse(text, &Variables(&[]));
-            assert_eq!(parsed, Err(ProxyError::Url), "{text}");
+            let parse_result = Proxy::parse(text, &Variables(&[]));
+            assert_eq!(parse_result, Err(ProxyError::Url), "{text}");
         }
         assert_eq!(
-            Proxy::parse(ENVIRONMENT, &Variables(&[("https_proxy", "socks5://p")])),
+            Proxy::parse(
+                FROM_ENVIRONMENT,
+                &Variables(&[("https_proxy", "socks5://p")])
+            ),
             Err(ProxyError::Variable("https_proxy".into()))
         );
     }

@@ -75,7 +75,7 @@ pub struct DynamoParking {
     worker: String,
     /// Whether the backlog was on when the settings were last read. Every parked key then has a marker.
     has_markers: Arc<AtomicBool>,
-    pacers: Arc<[pacing::ShardPacer; backlog_items::SHARDS as usize]>,
+    pacers: Arc<[pacing::ShardPacer; backlog_items::SHARD_COUNT as usize]>,
 }
 
 impl DynamoParking {
@@ -121,18 +121,19 @@ impl DynamoParking {
         group: &str,
         head: &Item,
     ) -> Result<Option<ParkedEvent>, ParkingError> {
-        let mut packed = read(head, "event", as_bytes)?.to_vec();
+        let mut packed_event = read(head, "event", as_bytes)?.to_vec();
         let sequence = read(head, "sk", as_text)?.trim_start_matches("e#");
         for part in 1..read(head, "parts", as_number)? {
             let part = usize::try_from(part).unwrap_or(usize::MAX);
             let Some(item) = self.get(part_primary_key(group, sequence, part)).await? else {
                 return Ok(None);
             };
-            packed.extend_from_slice(read(&item, "event", as_bytes)?);
+            packed_event.extend_from_slice(read(&item, "event", as_bytes)?);
         }
         let state: EventState = serde_json::from_str(read(head, "state", as_text)?)?;
-        let event = unpack_event(&packed)
-            .unwrap_or_else(|_| damaged::placeholder(damaged::salvage(&packed), group, sequence));
+        let event = unpack_event(&packed_event).unwrap_or_else(|_| {
+            damaged::placeholder(damaged::salvage(&packed_event), group, sequence)
+        });
         Ok(Some(ParkedEvent {
             failed: event.is_damaged().then(damaged::failure).or(state.failed),
             event,
@@ -200,8 +201,8 @@ impl DynamoParking {
             (":rate", number_value(change.audit.rate)),
             (":shares", AttributeValue::Bool(change.shares_rate())),
         ];
-        let update = "SET #state = :state, #rate = :rate, shares_rate = :shares";
-        self.update_key(group, update, "attribute_exists(pk)", values)
+        let update_expression = "SET #state = :state, #rate = :rate, shares_rate = :shares";
+        self.update_key(group, update_expression, "attribute_exists(pk)", values)
             .await
             .map(drop)
     }
@@ -235,8 +236,8 @@ impl ParkedStore for DynamoParking {
         {
             return Ok(false);
         }
-        let done = self.read_progress(event.idempotency_key()).await?;
-        let parked = ParkedEvent::waiting(event.clone(), done, now);
+        let done_destinations = self.read_progress(event.idempotency_key()).await?;
+        let parked = ParkedEvent::waiting(event.clone(), done_destinations, now);
         let key = self.update(
             parked_key_primary_key(event.group()),
             "ADD events :one",
@@ -265,13 +266,13 @@ impl ParkedStore for DynamoParking {
 
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         for _ in 0..MAX_BACKOFF_ATTEMPTS {
-            let head = self.get(event_primary_key(group, sequence)).await?;
+            let first_part = self.get(event_primary_key(group, sequence)).await?;
             let key = self.get(parked_key_primary_key(group)).await?;
-            let (Some(head), Some(key)) = (head, &key) else {
+            let (Some(first_part), Some(key)) = (first_part, &key) else {
                 return Ok(key.is_none());
             };
-            let idempotency_key = read(&head, "known_by", as_text)?;
-            let acknowledged = is_acknowledged(&head)?;
+            let idempotency_key = read(&first_part, "known_by", as_text)?;
+            let acknowledged = is_acknowledged(&first_part)?;
             let events = parked_key(key)?.events;
             let mut items = Vec::new();
             let delete_event = Delete::builder()
@@ -281,7 +282,7 @@ impl ParkedStore for DynamoParking {
                 .expression_attribute_values(":seen", AttributeValue::Bool(acknowledged))
                 .build();
             items.push(self.transaction_item(delete_event, TransactWriteItemBuilder::delete)?);
-            for part in 1..read(&head, "parts", as_number)? {
+            for part in 1..read(&first_part, "parts", as_number)? {
                 let part = usize::try_from(part).unwrap_or(usize::MAX);
                 items.push(self.delete_request(part_primary_key(group, sequence, part))?);
             }
@@ -301,13 +302,13 @@ impl ParkedStore for DynamoParking {
                     [(":less", number_value(-1)), (":one", number_value(1))],
                 )?
             } else {
-                let unparked = Delete::builder()
+                let delete_key = Delete::builder()
                     .table_name(&self.table)
                     .set_key(Some(parked_key_primary_key(group)))
                     .condition_expression("events = :seen")
                     .expression_attribute_values(":seen", number_value(events))
                     .build();
-                self.transaction_item(unparked, TransactWriteItemBuilder::delete)?
+                self.transaction_item(delete_key, TransactWriteItemBuilder::delete)?
             });
             if self.run_transaction(items).await?.is_none() {
                 return Ok(events <= 1);
@@ -355,8 +356,8 @@ impl ParkedStore for DynamoParking {
                 return Ok(());
             };
             let mut items = vec![event.clone(), progress.clone()];
-            let first = self.events_for_all(group, None, 1).await?.pop();
-            if first.is_none_or(|first| first.event.sequence >= *sequence) {
+            let first_event = self.events_for_all(group, None, 1).await?.pop();
+            if first_event.is_none_or(|first_event| first_event.event.sequence >= *sequence) {
                 // The count changes if an event is stored after the read above.
                 items.push(self.update(
                     parked_key_primary_key(group),
@@ -394,12 +395,12 @@ impl ParkedStore for DynamoParking {
     }
 
     async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
-        let latest = self.partition_query("audit").scan_index_forward(false);
-        let records = self.query_items(latest, limit).await?;
-        let all = records
+        let newest_first_query = self.partition_query("audit").scan_index_forward(false);
+        let records = self.query_items(newest_first_query, limit).await?;
+        let parsed_records = records
             .iter()
             .map(|item| Ok(serde_json::from_str(read(item, "record", as_text)?)?));
-        all.collect()
+        parsed_records.collect()
     }
 
     async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
@@ -430,12 +431,12 @@ impl ParkedStore for DynamoParking {
         // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
         let query = self.range_query(group, &format!("e#{}!", after.unwrap_or_default()), "e$");
         for _ in 0..MAX_BACKOFF_ATTEMPTS {
-            let heads = self.query_items(query.clone(), limit).await?;
+            let first_parts = self.query_items(query.clone(), limit).await?;
             let mut events = Vec::new();
-            for head in &heads {
+            for head in &first_parts {
                 events.extend(self.read_parked_event(group, head).await?);
             }
-            if events.len() == heads.len() {
+            if events.len() == first_parts.len() {
                 return Ok(events);
             }
         }

@@ -147,18 +147,22 @@ impl FileParking {
         table: TableDefinition<'static, &'static str, &'static [u8]>,
         name: &str,
     ) -> Result<Option<T>, ParkingError> {
-        let get = move |transaction: &ReadTransaction, name: &str| {
+        let read_value = move |transaction: &ReadTransaction, name: &str| {
             let table = transaction.open_table(table)?;
             table
                 .get(name)?
                 .map(|found| from_json(found.value()))
                 .transpose()
         };
-        if let Some(found) = self.file.read_now(|transaction| get(transaction, name)) {
+        if let Some(found) = self
+            .file
+            .read_now(|transaction| read_value(transaction, name))
+        {
             return Ok(found);
         }
         let name = name.to_owned();
-        self.read(move |transaction| get(transaction, &name)).await
+        self.read(move |transaction| read_value(transaction, &name))
+            .await
     }
 }
 
@@ -232,8 +236,10 @@ impl ParkedStore for FileParking {
     async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
         self.read(move |transaction| {
             let audit = transaction.open_table(AUDIT)?;
-            let latest = audit.iter()?.rev().take(limit);
-            latest.map(|entry| from_json(entry?.1.value())).collect()
+            let latest_entries = audit.iter()?.rev().take(limit);
+            latest_entries
+                .map(|entry| from_json(entry?.1.value()))
+                .collect()
         })
         .await
     }

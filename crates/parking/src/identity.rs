@@ -13,10 +13,10 @@ use crate::any::AnyParking;
 const QUEUE_SETTING: &str = "identity:queue";
 const PROGRESS_SETTING: &str = "identity:progress";
 /// The setting that records the control store.
-pub const CONTROL: &str = "identity:control";
+pub const CONTROL_SETTING: &str = "identity:control";
 
 /// The prefix of one setting for each queue that is reached with the SQS protocol, or is in PostgreSQL.
-const QUEUE_URL: &str = "identity:url:";
+const QUEUE_URL_PREFIX: &str = "identity:url:";
 
 /// The time between attempts to record the queues in an unreachable store.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -49,11 +49,11 @@ impl AnyParking {
             .get(PROGRESS_SETTING)
             .and_then(|text| serde_json::from_str(text).ok())
             .unwrap_or_default();
-        let url = |name: &String| Some(name.strip_prefix(QUEUE_URL)?.to_owned());
+        let url = |name: &String| Some(name.strip_prefix(QUEUE_URL_PREFIX)?.to_owned());
         Ok(ParkingIdentity {
             id: settings.remove(STORE_ID),
             queue: settings.remove(QUEUE_SETTING),
-            control: settings.remove(CONTROL),
+            control: settings.remove(CONTROL_SETTING),
             urls: settings.keys().filter_map(url).collect(),
             generation,
             sequence,
@@ -133,7 +133,7 @@ impl AnyParking {
         let store = self.backlog_store();
         for url in urls.iter().filter(|url| !identity.urls.contains(*url)) {
             store
-                .put_setting(&format!("{QUEUE_URL}{url}"), "true")
+                .put_setting(&format!("{QUEUE_URL_PREFIX}{url}"), "true")
                 .await?;
         }
         Ok(identity)

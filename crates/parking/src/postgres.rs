@@ -98,8 +98,8 @@ fn key_from_row(row: &Row) -> Result<Key, ParkingError> {
 
 /// Locks a key's row. Returns `false` if the key is not parked.
 async fn lock(session: &Session<'_>, group: &str) -> Result<bool, ParkingError> {
-    let lock = "SELECT FROM {schema}.parked_keys WHERE key = $1 FOR UPDATE";
-    Ok(session.any(lock, &[&group]).await?)
+    let lock_sql = "SELECT FROM {schema}.parked_keys WHERE key = $1 FOR UPDATE";
+    Ok(session.any(lock_sql, &[&group]).await?)
 }
 
 /// Returns the position for an event, skipping positions occupied by other events, and whether the event is already
@@ -157,13 +157,21 @@ async fn add(session: &Session<'_>, mut parked: ParkedEvent) -> Result<bool, Par
 }
 
 /// Removes an event, and removes its key if no events remain. Returns whether the key is now unparked.
-async fn finish(session: &Session<'_>, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+async fn remove_and_unpark(
+    session: &Session<'_>,
+    group: &str,
+    sequence: &str,
+) -> Result<bool, ParkingError> {
     if !lock(session, group).await? {
         return Ok(true);
     }
-    let remove = "
+    let delete_event_sql = "
             DELETE FROM {schema}.parked_events WHERE key = $1 AND sequence = $2 RETURNING effect, acknowledged";
-    let Some(removed) = session.rows(remove, &[&group, &sequence]).await?.pop() else {
+    let Some(removed) = session
+        .rows(delete_event_sql, &[&group, &sequence])
+        .await?
+        .pop()
+    else {
         return Ok(false);
     };
     let idempotency_key = removed.try_get(0)?;
@@ -176,8 +184,8 @@ async fn finish(session: &Session<'_>, group: &str, sequence: &str) -> Result<bo
     if session.any(count, &[&group]).await? {
         return Ok(false);
     }
-    let unpark = "DELETE FROM {schema}.parked_keys WHERE key = $1 RETURNING 1";
-    Ok(session.any(unpark, &[&group]).await?)
+    let delete_key_sql = "DELETE FROM {schema}.parked_keys WHERE key = $1 RETURNING 1";
+    Ok(session.any(delete_key_sql, &[&group]).await?)
 }
 
 async fn read_progress(
@@ -194,17 +202,20 @@ async fn write_progress(
     idempotency_key: &str,
     done: &[String],
 ) -> Result<(), ParkingError> {
-    let note = "
+    let upsert_sql = "
             INSERT INTO {schema}.parking_progress VALUES ($1, $2) ON CONFLICT (effect) DO UPDATE SET done = $2";
     Ok(session
-        .rows(note, &[&idempotency_key, &done])
+        .rows(upsert_sql, &[&idempotency_key, &done])
         .await
         .map(drop)?)
 }
 
 async fn delete_progress(session: &Session<'_>, idempotency_key: &str) -> Result<(), ParkingError> {
-    let forget = "DELETE FROM {schema}.parking_progress WHERE effect = $1";
-    Ok(session.rows(forget, &[&idempotency_key]).await.map(drop)?)
+    let delete_sql = "DELETE FROM {schema}.parking_progress WHERE effect = $1";
+    Ok(session
+        .rows(delete_sql, &[&idempotency_key])
+        .await
+        .map(drop)?)
 }
 
 #[async_trait]
@@ -217,9 +228,9 @@ impl ParkedStore for PostgresParking {
             INSERT INTO {schema}.parked_keys (key, since) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET key = $1";
         session.rows(key, &[&group, &saturating_i64(now)]).await?;
         if add(&session, parked.clone()).await? {
-            let stop =
+            let stop_retry_sql =
                 "UPDATE {schema}.parked_keys SET is_retried = false, rate = 0 WHERE key = $1";
-            session.rows(stop, &[&group]).await?;
+            session.rows(stop_retry_sql, &[&group]).await?;
         }
         Ok(session.commit(()).await?)
     }
@@ -232,8 +243,8 @@ impl ParkedStore for PostgresParking {
         let session = self.begin().await?;
         let is_parked = lock(&session, event.group()).await?;
         if is_parked {
-            let done = read_progress(&session, event.idempotency_key()).await?;
-            let parked = ParkedEvent::waiting(event.clone(), done, now);
+            let done_destinations = read_progress(&session, event.idempotency_key()).await?;
+            let parked = ParkedEvent::waiting(event.clone(), done_destinations, now);
             add(&session, parked).await?;
         }
         Ok(session.commit(is_parked).await?)
@@ -243,18 +254,18 @@ impl ParkedStore for PostgresParking {
         let lease_query = "
             UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
             WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3 OR taken_until > $5) RETURNING *";
-        let latest = saturating_i64(now + MAX_LEASE_AHEAD);
+        let max_lease_end = saturating_i64(now + MAX_LEASE_AHEAD);
         let session = self.begin().await?;
         let now = saturating_i64(now);
         let duration_ms = saturating_i64(lease_duration().as_millis());
-        let leased = session
+        let leased_rows = session
             .rows(
                 lease_query,
-                &[&group, &self.worker, &now, &duration_ms, &latest],
+                &[&group, &self.worker, &now, &duration_ms, &max_lease_end],
             )
             .await?;
         session
-            .commit(leased)
+            .commit(leased_rows)
             .await?
             .first()
             .map(key_from_row)
@@ -263,7 +274,7 @@ impl ParkedStore for PostgresParking {
 
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         let session = self.begin().await?;
-        let is_unparked = finish(&session, group, sequence).await?;
+        let is_unparked = remove_and_unpark(&session, group, sequence).await?;
         Ok(session.commit(is_unparked).await?)
     }
 
@@ -291,8 +302,11 @@ impl ParkedStore for PostgresParking {
             UPDATE {schema}.parked_events SET record = $3::json WHERE key = $1 AND sequence = $2 RETURNING 1";
         // A placeholder must not replace what is left of its event.
         let is_stored = if event.is_damaged() {
-            let find = "SELECT FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
-            session.any(find, &[&group, &event.sequence]).await?
+            let find_event_sql =
+                "SELECT FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
+            session
+                .any(find_event_sql, &[&group, &event.sequence])
+                .await?
         } else {
             session
                 .any(note, &[&group, &event.sequence, &record])
@@ -397,7 +411,7 @@ impl ParkedStore for PostgresParking {
         let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
         for step in &change.steps {
             for sequence in &step.remove {
-                finish(&session, &step.group, sequence).await?;
+                remove_and_unpark(&session, &step.group, sequence).await?;
             }
             let is_retried = step.state == KeyState::Retry;
             session

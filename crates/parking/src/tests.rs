@@ -97,8 +97,8 @@ async fn key(parking: &impl Parking, group: &str) -> Option<Key> {
 
 async fn later_events_of_a_parked_key_follow_it_once_and_in_order(parking: &impl Parking) {
     assert!(!parking.follow(&sample("a", "a0", 1), NOON).await.unwrap());
-    let first = failed(sample("a", "a1", 2));
-    parking.park(&first, NOON).await.unwrap();
+    let first_event = failed(sample("a", "a1", 2));
+    parking.park(&first_event, NOON).await.unwrap();
     for _ in 0..2 {
         assert!(parking.follow(&sample("a", "a3", 10), NOON).await.unwrap());
         assert!(parking.follow(&sample("a", "a2", 9), NOON).await.unwrap());
@@ -158,7 +158,7 @@ async fn another_event_with_the_same_sequence_is_kept_too(parking: &impl Parking
 
 async fn a_key_is_drained_while_new_events_arrive(parking: &impl Parking) {
     fill(parking, "a", 11).await;
-    let arrivals = futures_util::future::join_all((1..5).map(|n| async move {
+    let add_followers = futures_util::future::join_all((1..5).map(|n| async move {
         for n in 100 * n..100 * n + 15 {
             assert!(
                 parking
@@ -168,7 +168,7 @@ async fn a_key_is_drained_while_new_events_arrive(parking: &impl Parking) {
             );
         }
     }));
-    tokio::join!(arrivals, async {
+    tokio::join!(add_followers, async {
         for n in 0..10 {
             assert!(
                 !parking
@@ -183,11 +183,11 @@ async fn a_key_is_drained_while_new_events_arrive(parking: &impl Parking) {
 
 async fn a_removed_event_is_remembered_until_its_message_is_deleted(parking: &impl Parking) {
     let first = sample("a", "a1", 1);
-    let second = sample("a", "a2", 2);
+    let second_event = sample("a", "a2", 2);
     parking.park(&failed(first.clone()), NOON).await.unwrap();
-    assert!(parking.follow(&second, NOON).await.unwrap());
-    parking.acknowledged(&second).await.unwrap();
-    for event in [&first, &second] {
+    assert!(parking.follow(&second_event, NOON).await.unwrap());
+    parking.acknowledged(&second_event).await.unwrap();
+    for event in [&first, &second_event] {
         parking.finish("a", &event.sequence).await.unwrap();
     }
     assert_eq!(
@@ -196,7 +196,7 @@ async fn a_removed_event_is_remembered_until_its_message_is_deleted(parking: &im
     );
     assert!(
         parking
-            .done(second.idempotency_key())
+            .done(second_event.idempotency_key())
             .await
             .unwrap()
             .is_empty()
@@ -241,9 +241,9 @@ async fn a_redelivered_dead_letter_does_not_stop_a_retry(parking: &impl Parking)
 }
 
 async fn progress_is_stored_until_the_event_is_acknowledged(parking: &impl Parking) {
-    let done = ["first".to_owned()];
-    parking.progress("e1", &done).await.unwrap();
-    assert_eq!(parking.done("e1").await.unwrap(), done);
+    let done_destinations = ["first".to_owned()];
+    parking.progress("e1", &done_destinations).await.unwrap();
+    assert_eq!(parking.done("e1").await.unwrap(), done_destinations);
     parking.forget("e1").await.unwrap();
     assert!(parking.done("e1").await.unwrap().is_empty());
 }
@@ -264,25 +264,28 @@ async fn a_key_can_be_leased_while_a_retry_is_requested(parking: &impl Parking) 
 }
 
 async fn the_largest_events_round_trip(parking: &impl Parking) {
-    let mut large = sample("a", "a1", 1);
+    let mut large_event = sample("a", "a1", 1);
     // The body contains newlines, quotes and multi-byte characters, and spans several DynamoDB items.
-    large.body = "\n\"ü\u{10348}".repeat((1 << 20) / 8) + "\0";
-    parking.park(&failed(large.clone()), NOON).await.unwrap();
-    let mut next = sample("a", "a2", 2);
-    next.body = String::new();
-    assert!(parking.follow(&next, NOON).await.unwrap());
+    large_event.body = "\n\"ü\u{10348}".repeat((1 << 20) / 8) + "\0";
+    parking
+        .park(&failed(large_event.clone()), NOON)
+        .await
+        .unwrap();
+    let mut empty_event = sample("a", "a2", 2);
+    empty_event.body = String::new();
+    assert!(parking.follow(&empty_event, NOON).await.unwrap());
     let events = parking.events("a", None, 10).await.unwrap();
     assert_eq!(events.len(), 2);
-    assert!(events[0].event == large, "another event came back");
-    assert_eq!(events[1].event, next);
-    assert!(!parking.finish("a", &large.sequence).await.unwrap());
-    assert!(parking.finish("a", &next.sequence).await.unwrap());
+    assert!(events[0].event == large_event, "another event came back");
+    assert_eq!(events[1].event, empty_event);
+    assert!(!parking.finish("a", &large_event.sequence).await.unwrap());
+    assert!(parking.finish("a", &empty_event.sequence).await.unwrap());
 }
 
 async fn progress_made_before_a_key_was_parked_is_kept_with_its_event(parking: &impl Parking) {
-    let poison = sample("a", "a1", 1);
+    let poison_event = sample("a", "a1", 1);
     let other_event = sample("a", "a2", 2);
-    parking.park(&failed(poison), NOON).await.unwrap();
+    parking.park(&failed(poison_event), NOON).await.unwrap();
     let done = ["first".to_owned()];
     parking
         .progress(other_event.idempotency_key(), &done)
@@ -331,14 +334,14 @@ async fn a_key_is_parked_only_once_a_synchronous_standby_has_it() {
     let (sql, settings) = hookgate_postgres::testing::migrated_at(&server).await;
     let parking = PostgresParking::new(settings);
     let event = failed(sample("a", "a1", 1));
-    let mut parked = Box::pin(parking.park(&event, NOON));
+    let mut park_future = Box::pin(parking.park(&event, NOON));
     let waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
     tokio::select! {
-        ended = &mut parked => panic!("{ended:?}"),
+        ended = &mut park_future => panic!("{ended:?}"),
         () = hookgate_postgres::testing::until(&sql, waits, "1") => {}
     }
     let _standby = server.standby().unwrap();
-    parked.await.unwrap();
+    park_future.await.unwrap();
 }
 
 #[test]

@@ -12,12 +12,12 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use hookgate_process::directory::{STORE_ID, create_private_directory};
+use hookgate_process::directory::{STORE_ID_FILE, create_private_directory};
 use hookgate_process::failpoint;
-use hookgate_process::priority::{lower_if_large, pieces};
+use hookgate_process::priority::{lower_if_large, yielding_chunks};
 use tokio::sync::Semaphore;
 
-use crate::objects::{KEPT_PREFIX, LARGE, ListedObject, Objects, SPILL};
+use crate::objects::{KEPT_PREFIX, LARGE_PREFIX, ListedObject, Objects, SPILL_PREFIX};
 
 const TEMPORARY_PREFIX: &str = "tmp/";
 
@@ -35,7 +35,7 @@ const RESERVED_FREE_BYTES: u64 = 256 << 20;
 const SYNC_CHUNK_BYTES: usize = 256 << 10;
 
 /// The fail point at which a temporary file is complete.
-const BEFORE_RENAME: &str = "before-rename";
+const BEFORE_RENAME_FAILPOINT: &str = "before-rename";
 
 /// The files of a payload store. Its public methods block.
 #[derive(Clone)]
@@ -111,9 +111,9 @@ impl Directory {
     }
 
     fn has_space(&self, size: usize) -> io::Result<bool> {
-        let space = rustix::fs::statvfs(&*self.root)?;
-        let [free, total] =
-            [space.f_bavail, space.f_blocks].map(|blocks| blocks.saturating_mul(space.f_frsize));
+        let disk_stats = rustix::fs::statvfs(&*self.root)?;
+        let [free, total] = [disk_stats.f_bavail, disk_stats.f_blocks]
+            .map(|blocks| blocks.saturating_mul(disk_stats.f_frsize));
         Ok(total == 0 || free >= size as u64 + RESERVED_FREE_BYTES.min(total / 10))
     }
 
@@ -127,10 +127,10 @@ impl Directory {
                 "the disk is almost full",
             ));
         }
-        let temporary = directory.join(format!("{:032x}", fastrand::u128(..)));
-        let mut file = File::create_new(&temporary)?;
+        let temporary_path = directory.join(format!("{:032x}", fastrand::u128(..)));
+        let mut file = File::create_new(&temporary_path)?;
         let write_result = bytes.chunks(SYNC_CHUNK_BYTES).try_for_each(|piece| {
-            pieces(piece).try_for_each(|part| file.write_all(part))?;
+            yielding_chunks(piece).try_for_each(|part| file.write_all(part))?;
             file.sync_data()?;
             // A burst of large bodies would otherwise push the embedded queue out of the page cache.
             #[cfg(target_os = "linux")]
@@ -139,10 +139,10 @@ impl Directory {
             }
             Ok(())
         });
-        failpoint::here(BEFORE_RENAME);
+        failpoint::here(BEFORE_RENAME_FAILPOINT);
         write_result
-            .and_then(|()| self.publish(key, |path| fs::rename(&temporary, path)))
-            .inspect_err(|_| drop(fs::remove_file(&temporary)))
+            .and_then(|()| self.publish(key, |path| fs::rename(&temporary_path, path)))
+            .inspect_err(|_| drop(fs::remove_file(&temporary_path)))
     }
 
     /// Visits each file below `prefix`. Files may be removed meanwhile.
@@ -192,25 +192,29 @@ impl Directory {
         is_expired: impl FnMut(SystemTime) -> bool,
     ) -> io::Result<()> {
         self.remove_from(TEMPORARY_PREFIX, |written| written + ABANDONED_AFTER < now)?;
-        self.remove_from(LARGE, is_expired)
+        self.remove_from(LARGE_PREFIX, is_expired)
     }
 
     /// Copies the objects that `target` does not have yet, without syncing them. Returns their number.
     pub fn copy_new(&self, target: &Path) -> io::Result<u64> {
-        let mut copied = 0;
+        let mut copied_count = 0;
         create_private_directory(target)?;
-        if_exists(fs::copy(self.root.join(STORE_ID), target.join(STORE_ID)))?;
-        for area in [SPILL, KEPT_PREFIX, LARGE] {
+        if_exists(fs::copy(
+            self.root.join(STORE_ID_FILE),
+            target.join(STORE_ID_FILE),
+        ))?;
+        for area in [SPILL_PREFIX, KEPT_PREFIX, LARGE_PREFIX] {
             self.walk(area, &mut |key, _| {
-                let copy = target.join(&key);
-                if !copy.exists() {
-                    create_private_directory(copy.parent().unwrap_or(target))?;
-                    copied += u64::from(if_exists(fs::copy(self.root.join(key), copy))?.is_some());
+                let copy_path = target.join(&key);
+                if !copy_path.exists() {
+                    create_private_directory(copy_path.parent().unwrap_or(target))?;
+                    copied_count +=
+                        u64::from(if_exists(fs::copy(self.root.join(key), copy_path))?.is_some());
                 }
                 Ok(())
             })?;
         }
-        Ok(copied)
+        Ok(copied_count)
     }
 
     /// Fails unless this process may write to the directory or create it. Creates nothing.

@@ -10,7 +10,7 @@ use hookgate_interfaces::payloads::{
 use hookgate_message::{MAX_LARGE_BODY, Message, ObjectDigest, ObjectLocation, attribute};
 use hookgate_process::priority::lower_if_large;
 
-use crate::objects::{KEPT_PREFIX, LARGE};
+use crate::objects::{KEPT_PREFIX, LARGE_PREFIX};
 use crate::store::PayloadStore;
 
 /// The maximum size of an object: the largest body in base64.
@@ -22,7 +22,7 @@ const MAX_INLINE_HASH_BYTES: usize = 4 << 10;
 fn key_of(message: &Message, object: &ObjectDigest) -> String {
     let source = message.attribute(attribute::SOURCE).unwrap_or_default();
     format!(
-        "{LARGE}{}/{}",
+        "{LARGE_PREFIX}{}/{}",
         source.trim_start_matches('/'),
         object.sha256
     )
@@ -63,10 +63,10 @@ impl PayloadStore {
             .object()
             .filter(|object| object.size <= MAX_OBJECT_BYTES)
             .ok_or(PayloadError::Outside)?;
-        let original = Some(key_of(message, &object))
+        let original_key = Some(key_of(message, &object))
             .filter(|key| message.object_location() == Some(self.location().locate(key)));
         Ok((
-            kept_key(message).into_iter().chain(original).collect(),
+            kept_key(message).into_iter().chain(original_key).collect(),
             object,
         ))
     }
@@ -78,11 +78,11 @@ impl PayloadStore {
         for key in keys {
             match self.get_verified(key, &object).await {
                 Ok(body) => {
-                    let mut resolved = message.clone().with_object(body);
-                    resolved
+                    let mut resolved_message = message.clone().with_object(body);
+                    resolved_message
                         .attributes
                         .retain(|(name, _)| name != KEPT_ATTRIBUTE);
-                    return Ok(resolved);
+                    return Ok(resolved_message);
                 }
                 Err(error @ PayloadError::Unavailable { .. }) => return Err(error),
                 Err(error) if failure == PayloadError::Outside => failure = error,
@@ -98,13 +98,13 @@ impl PayloadStore {
         object: &ObjectDigest,
     ) -> Result<Bytes, PayloadError> {
         let body = self.get(&key, object.size).await?;
-        let hashed = if body.len() <= MAX_INLINE_HASH_BYTES {
+        let hash_result = if body.len() <= MAX_INLINE_HASH_BYTES {
             Ok((sha256_hex(&body), body))
         } else {
             let hash = move || (lower_if_large(body.len(), || sha256_hex(&body)), body);
             tokio::task::spawn_blocking(hash).await
         };
-        match hashed {
+        match hash_result {
             Ok((sha256, body)) if sha256 == object.sha256 => Ok(body),
             Ok(_) => Err(PayloadError::Altered(key)),
             Err(error) => Err(self.location().unavailable_error("verify", &error.into())),
@@ -113,12 +113,12 @@ impl PayloadStore {
 
     /// Returns the large body at `path`, which is the bucket and the key of a pointer with a slash between them.
     pub async fn get_large(&self, path: &str) -> Result<Bytes, PayloadError> {
-        let ObjectLocation { bucket, key } = self.location().locate(LARGE);
+        let ObjectLocation { bucket, key } = self.location().locate(LARGE_PREFIX);
         let name = path
             .strip_prefix(&format!("{bucket}/{key}"))
             .ok_or(PayloadError::Outside)?;
         let sha256 = name.rsplit('/').next().unwrap_or_default().to_owned();
-        let key = format!("{LARGE}{name}");
+        let key = format!("{LARGE_PREFIX}{name}");
         let body = self
             .get_verified(
                 key.clone(),
@@ -161,7 +161,7 @@ impl PayloadStore {
 
     /// Deletes all of a tenant's large bodies, except for the kept copies.
     pub async fn delete_large(&self, tenant: &str) -> Result<(), PayloadError> {
-        for object in self.list(&format!("{LARGE}{tenant}/")).await? {
+        for object in self.list(&format!("{LARGE_PREFIX}{tenant}/")).await? {
             self.delete(&object.key).await?;
         }
         Ok(())

@@ -2,9 +2,9 @@
 //!
 //! | Area | Contents | Removed |
 //! |---|---|---|
-//! | [`LARGE`] | The bodies of pointer messages | With their messages in the embedded queue, or else after the queue's retention |
+//! | [`LARGE_PREFIX`] | The bodies of pointer messages | With their messages in the embedded queue, or else after the queue's retention |
 //! | [`KEPT_PREFIX`] | A copy of such a body for each backlog entry or parked event | With that record |
-//! | [`SPILL`] | Events that have been accepted but not queued yet | Once they are queued |
+//! | [`SPILL_PREFIX`] | Events that have been accepted but not queued yet | Once they are queued |
 //!
 //! | Module | Responsibility |
 //! |---|---|
@@ -32,5 +32,5 @@ pub use directory::Directory;
 pub use directory::bodies::BodyFile;
 pub use hookgate_interfaces::payloads::{KEPT_ATTRIBUTE, PayloadError, sha256_hex};
 pub use location::PayloadLocation;
-pub use objects::{KEPT_PREFIX, LARGE, ListedObject, Objects, SPILL};
+pub use objects::{KEPT_PREFIX, LARGE_PREFIX, ListedObject, Objects, SPILL_PREFIX};
 pub use store::PayloadStore;

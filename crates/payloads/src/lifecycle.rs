@@ -7,7 +7,7 @@ use aws_smithy_xml::decode::{Document, ScopedDecoder, try_data};
 use tokio::time::timeout;
 
 use crate::location::PayloadLocation;
-use crate::objects::{KEPT_PREFIX, LARGE, SPILL};
+use crate::objects::{KEPT_PREFIX, LARGE_PREFIX, SPILL_PREFIX};
 use crate::s3::S3Objects;
 use crate::store::timeout_for;
 
@@ -68,16 +68,20 @@ impl Rule {
             "Filter" | "And" => self.read(element),
             "Expiration" | "Transition" => {
                 let mut days = None;
-                let mut removes = name == "Expiration";
+                let mut removes_objects = name == "Expiration";
                 for_each_child(element, |name, element| match name {
                     "Days" => days = text(element).parse().ok(),
                     "Date" => days = Some(0),
                     "StorageClass" => {
-                        removes = matches!(&*text(element), "GLACIER" | "DEEP_ARCHIVE");
+                        removes_objects = matches!(&*text(element), "GLACIER" | "DEEP_ARCHIVE");
                     }
                     _ => {}
                 });
-                self.days = self.days.into_iter().chain(days.filter(|_| removes)).min();
+                self.days = self
+                    .days
+                    .into_iter()
+                    .chain(days.filter(|_| removes_objects))
+                    .min();
             }
             _ => {}
         });
@@ -95,7 +99,7 @@ fn rule_warnings(
 ) -> io::Result<Vec<String>> {
     let mut warnings = Vec::new();
     let mut is_covered = false;
-    let large = format!("{prefix}{LARGE}");
+    let large = format!("{prefix}{LARGE_PREFIX}");
     let needed = needed.map(|needed| needed.as_secs().div_ceil(DAY));
     let hint = match needed {
         Some(days) => format!("hint: expire only the prefix {large}, after at least {days} days"),
@@ -110,7 +114,10 @@ fn rule_warnings(
             let (Some(days), false, id) = (rule.days, rule.is_inactive, &rule.id) else {
                 return;
             };
-            for (area, events) in [(KEPT_PREFIX, "parked and backlogged"), (SPILL, "spilled")] {
+            for (area, events) in [
+                (KEPT_PREFIX, "parked and backlogged"),
+                (SPILL_PREFIX, "spilled"),
+            ] {
                 if rule.overlaps(&format!("{prefix}{area}")) {
                     warnings.push(format!("the lifecycle rule {id:?} covers {prefix}{area}, so {events} events can be lost\n{hint}"));
                 }
@@ -164,7 +171,7 @@ mod tests {
     #[test]
     fn only_a_long_enough_lifecycle_rule_for_large_bodies_gets_no_warning() {
         let days = |days| format!("<Expiration><Days>{days}</Days></Expiration>");
-        let archive = |class| {
+        let transition_rule = |class| {
             format!(
                 "{}<Transition><Days>1</Days><StorageClass>{class}</StorageClass></Transition>",
                 days(30)
@@ -175,8 +182,8 @@ mod tests {
         for (filter, action, expected) in [
             (large, days(19), &[][..]),
             (large, days(18), &["after 18 days"]),
-            (large, archive("GLACIER_IR"), &[]),
-            (large, archive("GLACIER"), &["after 1 days"]),
+            (large, transition_rule("GLACIER_IR"), &[]),
+            (large, transition_rule("GLACIER"), &["after 1 days"]),
             (large, "<Expiration><Date>2030-01-01T00:00:00Z</Date></Expiration>".into(), &["after 0 days"]),
             ("<Filter/>", days(30), &["covers p/kept/", "covers p/spill/"]),
             ("<Prefix>p/spill/acme</Prefix>", days(30), &["covers p/spill/", no_rule_warning]),

@@ -32,12 +32,12 @@ pub enum PayloadLocation {
 
 impl PayloadLocation {
     /// Parses `s3://BUCKET` or `s3://BUCKET/PREFIX`. The error describes the allowed form.
-    pub fn in_s3(url: &str, aws: AwsSettings) -> Result<Self, &'static str> {
-        let parts = url
+    pub fn from_s3_url(url: &str, aws: AwsSettings) -> Result<Self, &'static str> {
+        let scheme_and_path = url
             .trim()
             .split_once("://")
             .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("s3"));
-        let path = parts
+        let path = scheme_and_path
             .ok_or("the value is not an S3 URL\nhint: write it as \"s3://BUCKET/PREFIX\"")?
             .1
             .trim_end_matches('/');
@@ -99,14 +99,15 @@ mod tests {
 
     #[test]
     fn common_forms_of_an_s3_url_are_parsed() {
-        let parse =
-            |url| PayloadLocation::in_s3(url, AwsSettings::default()).map(|at| at.to_string());
+        let parse_location = |url| {
+            PayloadLocation::from_s3_url(url, AwsSettings::default()).map(|at| at.to_string())
+        };
         for (url, expected) in [
             ("s3://b", "s3://b/"),
             ("s3://b/", "s3://b/"),
             (" S3://b.c/P/q// ", "s3://b.c/P/q/"),
         ] {
-            assert_eq!(parse(url).as_deref(), Ok(expected));
+            assert_eq!(parse_location(url).as_deref(), Ok(expected));
         }
         for url in [
             "",
@@ -120,7 +121,7 @@ mod tests {
             "s3://b/a b",
             "s3://b?x",
         ] {
-            assert!(parse(url).is_err(), "{url}");
+            assert!(parse_location(url).is_err(), "{url}");
         }
     }
 }

@@ -31,7 +31,7 @@ fn describe_temporary_mount(mounts: &str, path: &Path, is_fargate: bool) -> Opti
 impl PayloadLocation {
     /// Describes the store's file system if its contents are lost with a container or at a restart.
     pub fn temporary_mount(&self) -> Option<&'static str> {
-        let existing = self
+        let existing_ancestor = self
             .directory()?
             .ancestors()
             .find_map(|path| path.join(".").canonicalize().ok())?;
@@ -39,7 +39,7 @@ impl PayloadLocation {
             std::env::var("AWS_EXECUTION_ENV").is_ok_and(|value| value == "AWS_ECS_FARGATE");
         describe_temporary_mount(
             &std::fs::read_to_string("/proc/self/mountinfo").ok()?,
-            &existing,
+            &existing_ancestor,
             is_fargate,
         )
     }

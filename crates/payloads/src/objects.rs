@@ -9,9 +9,9 @@ pub use hookgate_interfaces::payloads::{KEPT_PREFIX, ListedObject};
 use hookgate_message::MAX_LARGE_BODY;
 
 /// The area of the bodies of pointer messages.
-pub const LARGE: &str = "large/";
+pub const LARGE_PREFIX: &str = "large/";
 /// The area of spilled events.
-pub const SPILL: &str = "spill/";
+pub const SPILL_PREFIX: &str = "spill/";
 
 /// Returns whether a key is a relative path that stays below its base, and needs no escaping in a URL.
 pub(crate) fn is_valid_key(key: &str) -> bool {

@@ -14,16 +14,16 @@ use http::{HeaderMap, StatusCode};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-use crate::objects::{LARGE, ListedObject, Objects, transfer_time};
+use crate::objects::{LARGE_PREFIX, ListedObject, Objects, transfer_time};
 
 /// The timeout for connecting, and for obtaining credentials.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum delay before each retry, in milliseconds.
-const RETRY_DELAYS: [u64; 2] = [50, 400];
+const RETRY_DELAYS_MS: [u64; 2] = [50, 400];
 
 /// The time after which a request is repeated, besides the time for its transfer. S3's performance guide recommends it.
-const SLOW_REQUEST: Duration = Duration::from_secs(2);
+const BASE_HEDGE_DELAY: Duration = Duration::from_secs(2);
 
 /// The lifetime of large bodies in a new bucket. It exceeds the longest retention of a queue and its dead-letter queue.
 const EXPIRY_DAYS: u32 = 30;
@@ -66,9 +66,9 @@ impl S3Objects {
         F: Future<Output = Result<T, S3Error>>,
     {
         let bucket = self.bucket().await.map_err(io::Error::other)?;
-        let hedge_delay = SLOW_REQUEST + transfer_time(size);
+        let hedge_delay = BASE_HEDGE_DELAY + transfer_time(size);
         let attempt = || repeat_if_slow(hedge_delay, || operation(bucket.clone()));
-        for delay in RETRY_DELAYS {
+        for delay in RETRY_DELAYS_MS {
             match classify(attempt().await) {
                 Err(error) if error.is_transient() => {}
                 result => return result.map_err(io::Error::other),
@@ -85,8 +85,9 @@ impl S3Objects {
 
     /// Creates the bucket with a lifecycle rule for large bodies. An existing bucket is left unchanged.
     pub async fn create_bucket(&self) -> io::Result<()> {
-        let large = &self.full_key(LARGE);
-        let create = async |bucket: Bucket| match bucket.clone().list(large, None).await {
+        let large = &self.full_key(LARGE_PREFIX);
+        let create_if_missing = async |bucket: Bucket| match bucket.clone().list(large, None).await
+        {
             Err(error) if matches!(error.code(), Some((_, "NoSuchBucket"))) => {
                 bucket.clone().create().await?;
                 bucket.expire(large, EXPIRY_DAYS).await
@@ -94,21 +95,21 @@ impl S3Objects {
             listed => listed.map(drop),
         };
         let bucket = self.bucket().await.map_err(io::Error::other)?;
-        classify(create(bucket).await)
+        classify(create_if_missing(bucket).await)
             .map(drop)
             .map_err(io::Error::other)
     }
 }
 
-/// Sends a second request if the first has no result after `patience`, and returns the earlier result. The first one continues,
+/// Sends a second request if the first has no result after `hedge_delay`, and returns the earlier result. The first one continues,
 /// so that a server which is always that slow still works.
-async fn repeat_if_slow<F: Future>(patience: Duration, request: impl Fn() -> F) -> F::Output {
-    let mut first = pin!(request());
-    if let Ok(result) = timeout(patience, &mut first).await {
+async fn repeat_if_slow<F: Future>(hedge_delay: Duration, request: impl Fn() -> F) -> F::Output {
+    let mut first_request = pin!(request());
+    if let Ok(result) = timeout(hedge_delay, &mut first_request).await {
         return result;
     }
     tokio::select! {
-        result = first => result,
+        result = first_request => result,
         result = Box::pin(request()) => result,
     }
 }
@@ -146,9 +147,9 @@ impl Objects for S3Objects {
 
     async fn copy(&self, from: &str, to: &str) -> io::Result<bool> {
         let source = self.full_key(from);
-        let target = self.full_key(to);
+        let target_key = self.full_key(to);
         match self
-            .run(MAX_LARGE_BODY, |bucket| bucket.copy(&source, &target))
+            .run(MAX_LARGE_BODY, |bucket| bucket.copy(&source, &target_key))
             .await
         {
             Ok(copied) => Ok(copied.is_some()),
@@ -179,8 +180,8 @@ impl Objects for S3Objects {
                 size: object.size,
             })
         });
-        let next = page.page_token.filter(|token| !token.is_empty());
-        Ok((objects.collect(), next))
+        let next_token = page.page_token.filter(|token| !token.is_empty());
+        Ok((objects.collect(), next_token))
     }
 }
 
@@ -202,7 +203,7 @@ mod tests {
                 ))
             };
             let started = Instant::now();
-            repeat_if_slow(SLOW_REQUEST, request).await;
+            repeat_if_slow(BASE_HEDGE_DELAY, request).await;
             assert_eq!((sent_count.get(), started.elapsed().as_secs()), expected);
         }
     }

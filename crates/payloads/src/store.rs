@@ -172,12 +172,12 @@ impl PayloadStore {
     /// gateway's start waits for it.
     pub async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, PayloadError> {
         validate_key(prefix.trim_end_matches('/'))?;
-        let extended = self.page_timeouts().get(prefix).copied();
+        let extended_timeout = self.page_timeouts().get(prefix).copied();
         let limit = self
             .location
             .directory()
-            .map_or(extended.unwrap_or(TIMEOUT), |_| WALK_TIMEOUT);
-        let mut slowest = Duration::ZERO;
+            .map_or(extended_timeout.unwrap_or(TIMEOUT), |_| WALK_TIMEOUT);
+        let mut slowest_page = Duration::ZERO;
         let mut all_objects = Vec::new();
         let mut token = None;
         loop {
@@ -185,14 +185,14 @@ impl PayloadStore {
             let result = self
                 .run("list", limit, self.objects.list(prefix, token))
                 .await;
-            slowest = slowest.max(started_at.elapsed());
-            if slowest >= limit {
-                self.adjust_page_timeout(prefix, slowest);
+            slowest_page = slowest_page.max(started_at.elapsed());
+            if slowest_page >= limit {
+                self.adjust_page_timeout(prefix, slowest_page);
             }
             let (page, next) = result?;
             all_objects.extend(page);
             if next.is_none() {
-                self.adjust_page_timeout(prefix, slowest);
+                self.adjust_page_timeout(prefix, slowest_page);
                 return Ok(all_objects);
             }
             token = next;
@@ -237,7 +237,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::objects::{LARGE, SPILL};
+    use crate::objects::{LARGE_PREFIX, SPILL_PREFIX};
 
     /// An empty bucket that takes 30 seconds to list the spill.
     struct SlowListing;
@@ -265,7 +265,7 @@ mod tests {
             prefix: &str,
             _token: Option<String>,
         ) -> io::Result<(Vec<ListedObject>, Option<String>)> {
-            if prefix == SPILL {
+            if prefix == SPILL_PREFIX {
                 sleep(Duration::from_secs(30)).await;
             }
             Ok((Vec::new(), None))
@@ -275,14 +275,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_listing_that_is_always_slow_eventually_succeeds() {
         let location =
-            PayloadLocation::in_s3("s3://bucket/prefix", AwsSettings::default()).unwrap();
+            PayloadLocation::from_s3_url("s3://bucket/prefix", AwsSettings::default()).unwrap();
         let store = PayloadStore::with_objects(location, Box::new(SlowListing), Counter::default());
         for expected in [(false, 5), (false, 10), (false, 20), (true, 30), (true, 30)] {
             let started_at = Instant::now();
-            let is_listed = store.list(SPILL).await.is_ok();
+            let is_listed = store.list(SPILL_PREFIX).await.is_ok();
             assert_eq!((is_listed, started_at.elapsed().as_secs()), expected);
             // A fast listing of another prefix must not shorten the timeout again.
-            store.list(LARGE).await.unwrap();
+            store.list(LARGE_PREFIX).await.unwrap();
         }
     }
 }

@@ -13,14 +13,14 @@ use super::*;
 
 async fn objects_are_replaced_copied_and_deleted(store: &PayloadStore) {
     let key = "spill/t/s/a";
-    let copy = "kept/x/a";
+    let copy_key = "kept/x/a";
     assert_eq!(
         store.get(key, 9).await,
         Err(PayloadError::Missing(key.into()))
     );
-    assert_eq!(store.copy(key, copy).await, Ok(false));
+    assert_eq!(store.copy(key, copy_key).await, Ok(false));
     store.put(key, "first".into()).await.unwrap();
-    assert_eq!(store.copy(key, copy).await, Ok(true));
+    assert_eq!(store.copy(key, copy_key).await, Ok(true));
     store.put(key, "second".into()).await.unwrap();
     assert_eq!(store.get(key, 6).await.unwrap(), "second");
     assert_eq!(
@@ -30,8 +30,8 @@ async fn objects_are_replaced_copied_and_deleted(store: &PayloadStore) {
     for _ in 0..2 {
         store.delete(key).await.unwrap();
     }
-    assert_eq!(store.list(SPILL).await.unwrap(), []);
-    assert_eq!(store.get(copy, 9).await.unwrap(), "first");
+    assert_eq!(store.list(SPILL_PREFIX).await.unwrap(), []);
+    assert_eq!(store.get(copy_key, 9).await.unwrap(), "first");
     for key in [
         "",
         "/a",
@@ -63,7 +63,7 @@ async fn a_listing_has_more_than_one_page(store: &Arc<PayloadStore>) {
         });
     }
     writers.join_all().await;
-    let mut listed_objects = store.list(SPILL).await.unwrap();
+    let mut listed_objects = store.list(SPILL_PREFIX).await.unwrap();
     listed_objects.sort();
     assert_eq!(listed_objects, expected);
 }
@@ -137,7 +137,7 @@ async fn a_pointer_leads_only_to_its_own_unchanged_object(store: &PayloadStore) 
 }
 
 async fn assert_contract(location: PayloadLocation) {
-    location.check(SPILL).await.unwrap();
+    location.check(SPILL_PREFIX).await.unwrap();
     let store = PayloadStore::new(location, Counter::default());
     objects_are_replaced_copied_and_deleted(&store).await;
     a_listing_has_more_than_one_page(&store).await;
@@ -148,10 +148,10 @@ async fn an_unusable_store_is_not_taken_for_an_empty_one(location: PayloadLocati
     let errors = Counter::default();
     let store = PayloadStore::new(location.clone(), errors.clone());
     for error in [
-        location.check(SPILL).await.err(),
+        location.check(SPILL_PREFIX).await.err(),
         store.put("spill/a", "a".into()).await.err(),
         store.get("spill/a", 1).await.err(),
-        store.list(SPILL).await.err(),
+        store.list(SPILL_PREFIX).await.err(),
     ] {
         assert!(
             matches!(&error, Some(PayloadError::Unavailable { cause: found, .. }) if found.contains(cause)),
@@ -183,7 +183,8 @@ async fn s3_meets_the_contract() {
             proxy: None,
         };
         let location =
-            PayloadLocation::in_s3(&format!("s3://{}/some/prefix", S3Server::BUCKET), aws).unwrap();
+            PayloadLocation::from_s3_url(&format!("s3://{}/some/prefix", S3Server::BUCKET), aws)
+                .unwrap();
         return if std::env::var("AWS_SECRET_ACCESS_KEY").unwrap() == S3Server::SECRET_KEY {
             assert_contract(location).await;
         } else {

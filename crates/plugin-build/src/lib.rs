@@ -129,8 +129,14 @@ pub fn build_packages(
         return Err(BuildError::NoManifest(directory.into()));
     }
     let root = workspace_root(directory)?;
-    let locked = root.join("Cargo.lock").is_file();
-    let messages = run_cargo(directory, packages, target_directory, locked, &mut progress)?;
+    let has_lock_file = root.join("Cargo.lock").is_file();
+    let messages = run_cargo(
+        directory,
+        packages,
+        target_directory,
+        has_lock_file,
+        &mut progress,
+    )?;
     let components = built_modules(&messages, &root, directory)?
         .into_iter()
         .map(|(name, module)| Ok((name, encode_component(&module)?)))
@@ -330,10 +336,12 @@ fn built_modules(
     directory: &Path,
 ) -> Result<BTreeMap<String, PathBuf>, BuildError> {
     let mut modules = BTreeMap::new();
-    let parsed = messages
+    let parsed_messages = messages
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    for (name, module) in parsed.filter_map(|message| parse_plugin_artifact(&message, root)) {
+    for (name, module) in
+        parsed_messages.filter_map(|message| parse_plugin_artifact(&message, root))
+    {
         if modules.insert(name.clone(), module).is_some() {
             return Err(BuildError::SameName {
                 directory: directory.into(),
@@ -406,13 +414,13 @@ fn encode_component(module: &Path) -> Result<Vec<u8>, BuildError> {
 /// Writes a temporary file and renames it, so that a process watching the directory never sees a partial plugin.
 fn write(out: &Path, name: String, bytes: &[u8]) -> Result<Built, BuildError> {
     let path = out.join(format!("{name}.wasm"));
-    let temporary = out.join(format!(".{name}.{}.tmp", std::process::id()));
-    let write_result = File::create(&temporary)
+    let temporary_path = out.join(format!(".{name}.{}.tmp", std::process::id()));
+    let write_result = File::create(&temporary_path)
         .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
-        .and_then(|()| fs::rename(&temporary, &path));
+        .and_then(|()| fs::rename(&temporary_path, &path));
     if write_result.is_err() {
         // Ignore a failure to clean up, so that the original error is reported.
-        let _ = fs::remove_file(&temporary);
+        let _ = fs::remove_file(&temporary_path);
     }
     with_io_context("writing", &path, write_result)?;
     Ok(Built {

@@ -17,9 +17,9 @@ mod mac;
 mod public;
 
 pub use hash::{Digest, Hash, Sha256, sha256};
-pub use key::{Key, KeyError, KeyForm, MIN_KEY};
+pub use key::{Key, KeyError, KeyForm, MIN_KEY_BYTES};
 pub use keyring::Keyring;
-pub use mac::{Mac, MessagePart, constant_time_eq, show_token, sign, verify_mac, verify_token};
+pub use mac::{Mac, MessagePart, constant_time_eq, sign, token_bytes, verify_mac, verify_token};
 pub use public::{PublicAlgorithm, PublicKey, PublicKeyError, Scheme, verify_signature};
 
 #[cfg(test)]

@@ -6,9 +6,9 @@ use std::path::Path;
 use rustix::fs::{Mode, OFlags};
 
 /// Maximum size of a plugin file in bytes. This is several times the size of a bundled language runtime.
-const MAX_PLUGIN: u64 = 128 << 20;
+const MAX_PLUGIN_BYTES: u64 = 128 << 20;
 /// Maximum size of a preset file in bytes.
-pub const MAX_PRESET: u64 = 1 << 20;
+pub const MAX_PRESET_BYTES: u64 = 1 << 20;
 
 /// Returns whether the path has the extension `.wasm`, ignoring case.
 pub fn is_component(path: &Path) -> bool {
@@ -21,17 +21,17 @@ pub fn is_preset(path: &Path) -> bool {
 }
 
 fn has_extension(path: &Path, kind: &str) -> bool {
-    let found = path.extension();
-    found.is_some_and(|found| found.eq_ignore_ascii_case(kind))
+    let extension = path.extension();
+    extension.is_some_and(|extension| extension.eq_ignore_ascii_case(kind))
 }
 
 /// Reads a plugin or preset file, following symbolic links. Fails if the file exceeds the size limit, or if it is not a
 /// regular file, because reading a special file could block forever.
 pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let max = if is_component(path) {
-        MAX_PLUGIN
+        MAX_PLUGIN_BYTES
     } else {
-        MAX_PRESET
+        MAX_PRESET_BYTES
     };
     // Check before opening: opening a pipe without a writer would block, and opening a device can have side effects.
     if !std::fs::metadata(path)?.is_file() {
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn files_larger_than_any_plugin_or_preset_are_rejected_unread() {
         let directory = tempfile::tempdir().unwrap();
-        for (name, max) in [("a.wasm", MAX_PLUGIN), ("a.json", MAX_PRESET)] {
+        for (name, max) in [("a.wasm", MAX_PLUGIN_BYTES), ("a.json", MAX_PRESET_BYTES)] {
             let path = directory.path().join(name);
             // The file is sparse, so it uses no disk space.
             File::create(&path).unwrap().set_len(max + 1).unwrap();
@@ -152,11 +152,11 @@ mod tests {
         }
         File::create(directory.path().join("a.json"))
             .unwrap()
-            .set_len(MAX_PRESET)
+            .set_len(MAX_PRESET_BYTES)
             .unwrap();
         assert_eq!(
             read(&directory.path().join("a.json")).unwrap().len() as u64,
-            MAX_PRESET
+            MAX_PRESET_BYTES
         );
     }
 }

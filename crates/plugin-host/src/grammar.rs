@@ -416,17 +416,17 @@ fn check_condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError
     check_locator(locator_text, kinds)
 }
 
-/// Splits `value` at each separator (`is_between`) that is followed by the start of a new part (`begins`). Other
+/// Splits `value` at each separator (`is_between`) that is followed by the start of a new part (`is_part_start`). Other
 /// separator characters remain inside their part.
 fn split_before_parts(
     value: &str,
     is_between: impl Fn(u8) -> bool,
-    begins: impl Fn(&str) -> bool,
+    is_part_start: impl Fn(&str) -> bool,
 ) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut part_start = 0;
     for (at, byte) in value.bytes().enumerate() {
-        if is_between(byte) && begins(value.get(at + 1..).unwrap_or_default()) {
+        if is_between(byte) && is_part_start(value.get(at + 1..).unwrap_or_default()) {
             parts.push(&value[part_start..at]);
             part_start = at + 1;
         }

@@ -37,11 +37,11 @@ use bindings::hookgate::provider::types as wit;
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::plugin::host";
 
-pub(super) use hookgate_net::body::coding::{DecodeError, decoded, gunzipped};
+pub(super) use hookgate_net::body::coding::{DecodeError, decoded, decompress_gzip};
 pub(super) use verdict::convert_verdict;
 
 /// The name of the WIT interface through which a plugin reads the delivery.
-const DELIVERY: &str = "hookgate:provider/delivery@1.0.0";
+const DELIVERY_INTERFACE: &str = "hookgate:provider/delivery@1.0.0";
 
 /// Base fuel cost of every host call, in addition to the cost per byte.
 const FUEL_PER_CALL: u64 = 200;
@@ -56,7 +56,7 @@ const FUEL_PER_SIGNATURE: usize = 100_000;
 /// Fuel cost per byte of compressed input. It is charged in addition to the decompressed size, which can be zero.
 const FUEL_PER_COMPRESSED_BYTE: usize = 16;
 /// Maximum number of lines that a plugin may log per delivery, and the maximum length of each line in bytes.
-const LOG_LINES: u32 = 8;
+const MAX_LOG_LINES: u32 = 8;
 const LOG_BYTES: usize = 512;
 
 /// The host's state during one plugin call.
@@ -86,7 +86,7 @@ pub(super) struct CallState {
     token_refused: Option<JwtError>,
     /// The URL that the gateway must request before it responds to the handshake.
     pub(super) confirm: Option<String>,
-    /// The verifications that the plugin requested. They are recorded only in a dry run (`WasmPlugin::rehearse`), not
+    /// The verifications that the plugin requested. They are recorded only in a dry run (`WasmPlugin::dry_run`), not
     /// for real deliveries.
     pub(super) verify_requests: Option<Vec<VerifyRequest>>,
     logged: u32,
@@ -179,10 +179,10 @@ impl CallState {
         let source = &self.setup.label;
         let delivery = self.delivery.id;
         if let Some(line) = self.setup.acquire_permit().filter(|_| !delivery.is_nil()) {
-            let omitted = line.suppressed;
+            let suppressed_lines = line.suppressed;
             tracing::info!(
                 target: LOG_TARGET,
-                 %source, %delivery, %reason, left_out = omitted,
+                 %source, %delivery, %reason, left_out = suppressed_lines,
                 "the body is not decoded, so the event id, type and ordering key cannot be read from it"
             );
         }
@@ -258,9 +258,9 @@ type HostResult<T> = wasmtime::Result<(T,)>;
 /// Charges fuel for one host call and for `bytes`, which counts the call's arguments (already copied) and the data that
 /// the call is about to process.
 fn charge_fuel(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
-    let cost = FUEL_PER_CALL.saturating_add(bytes as u64);
+    let fuel_cost = FUEL_PER_CALL.saturating_add(bytes as u64);
     let remaining_fuel = context.get_fuel()?;
-    let Some(left) = remaining_fuel.checked_sub(cost) else {
+    let Some(left) = remaining_fuel.checked_sub(fuel_cost) else {
         context.set_fuel(0)?;
         return Err(Trap::OutOfFuel.into());
     };
@@ -298,18 +298,18 @@ fn charge_lookups(
 
 /// Registers all host functions with `linker`.
 pub(super) fn add_to_linker(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
-    add_request(linker)?;
-    add_body(linker)?;
-    add_source(linker)?;
-    add_handshake(linker)?;
+    link_request_functions(linker)?;
+    link_body_functions(linker)?;
+    link_source_functions(linker)?;
+    link_handshake_functions(linker)?;
     let mut verification = linker.instance("hookgate:provider/verification@1.0.0")?;
     verify::add_to_linker(&mut verification)?;
     jws::add_to_linker(&mut verification)
 }
 
 /// Registers the functions that read the request line, the headers and the arrival time.
-fn add_request(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
-    let mut instance = linker.instance(DELIVERY)?;
+fn link_request_functions(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
+    let mut instance = linker.instance(DELIVERY_INTERFACE)?;
     instance.func_wrap(
         "header",
         |mut cx: CallContext<'_>, (name,): (String,)| -> HostResult<_> {
@@ -381,8 +381,8 @@ fn add_request(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
 }
 
 /// Registers the functions that read the body.
-fn add_body(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
-    let mut instance = linker.instance(DELIVERY)?;
+fn link_body_functions(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
+    let mut instance = linker.instance(DELIVERY_INTERFACE)?;
     instance.func_wrap("form", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
         let body = cx.data().body().clone();
         charge_pairs(&mut cx, &body, FUEL_PER_ITEM)?;
@@ -423,16 +423,16 @@ fn add_body(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
             let body = cx.data().body().clone();
             let clamp_to_body =
                 |at: u64| usize::try_from(at).map_or(body.len(), |at| at.min(body.len()));
-            let part = &body[clamp_to_body(from)..clamp_to_body(from.saturating_add(length))];
-            charge_fuel(&mut cx, part.len())?;
-            Ok((part.to_vec(),))
+            let body_slice = &body[clamp_to_body(from)..clamp_to_body(from.saturating_add(length))];
+            charge_fuel(&mut cx, body_slice.len())?;
+            Ok((body_slice.to_vec(),))
         },
     )?;
-    add_json(&mut instance)
+    link_json_functions(&mut instance)
 }
 
 /// Registers the functions that look up JSON values in the body or in a document that the plugin supplies.
-fn add_json(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
+fn link_json_functions(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type In<T> = (Vec<u8>, T);
     to.func_wrap(
         "json",
@@ -466,7 +466,7 @@ fn add_json(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     )
 }
 
-fn add_source(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
+fn link_source_functions(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     type Line = (Level, String);
     let mut instance = linker.instance("hookgate:provider/source@1.0.0")?;
     instance.func_wrap(
@@ -481,17 +481,17 @@ fn add_source(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
         "log",
         |mut cx: CallContext<'_>, (level, line): Line| -> wasmtime::Result<()> {
             charge_fuel(&mut cx, line.len())?;
-            let call = cx.data_mut();
-            call.logged += 1;
-            if call.logged <= LOG_LINES {
-                log(call, level, &line);
+            let call_state = cx.data_mut();
+            call_state.logged += 1;
+            if call_state.logged <= MAX_LOG_LINES {
+                log(call_state, level, &line);
             }
             Ok(())
         },
     )
 }
 
-fn add_handshake(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
+fn link_handshake_functions(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     let mut instance = linker.instance("hookgate:provider/handshake@1.0.0")?;
     instance.func_wrap(
         "confirm",
@@ -571,11 +571,11 @@ fn log(call: &CallState, level: Level, line: &str) {
         return;
     }
     // Debug lines are not rate-limited, because an operator who enables them wants to see them all.
-    let right = match level {
+    let log_permit = match level {
         Level::Debug => Some(None),
         Level::Info | Level::Warn => call.setup.acquire_permit().map(|line| line.suppressed),
     };
-    let Some(omitted) = right else {
+    let Some(omitted) = log_permit else {
         return;
     };
     let truncated_length = line.floor_char_boundary(LOG_BYTES);

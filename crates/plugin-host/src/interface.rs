@@ -133,11 +133,11 @@ pub enum TrialResult {
 pub const HANDSHAKE_OPTIONS: [&str; 3] = ["challenge_if", "challenge", "probe"];
 
 /// The prefix with which a plugin marks a rejection that is caused by contradictory options and not by the delivery.
-const CONFIGURATION: &str = "configuration: ";
+const CONFIGURATION_ERROR_PREFIX: &str = "configuration: ";
 
 /// Returns the description of the configuration error if the plugin's rejection `reason` blames the source's options.
 pub fn configuration_error(reason: &str) -> Option<&str> {
-    reason.strip_prefix(CONFIGURATION)
+    reason.strip_prefix(CONFIGURATION_ERROR_PREFIX)
 }
 
 /// The diagnosis of a signature mismatch.

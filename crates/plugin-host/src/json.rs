@@ -72,12 +72,12 @@ pub(crate) fn lookup_each<'a>(
 /// token `*` matches every element of an array.
 fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {
     let mut all_spans = Vec::new();
-    let found = find(document, pointers, Some(&mut all_spans));
-    let is_unambiguous = |pointer: &usize| matches!(found[*pointer], PointerState::At(_));
-    let unambiguous = all_spans
+    let pointer_states = find(document, pointers, Some(&mut all_spans));
+    let is_unambiguous = |pointer: &usize| matches!(pointer_states[*pointer], PointerState::At(_));
+    let unambiguous_spans = all_spans
         .into_iter()
         .filter(|(pointer, _)| is_unambiguous(pointer));
-    unambiguous.map(|(_, span)| span).collect()
+    unambiguous_spans.map(|(_, span)| span).collect()
 }
 
 /// Removes the object members or array elements that the pointers refer to, and returns the remaining slices of the
@@ -134,18 +134,20 @@ pub fn without_values<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> V
 
 /// Returns the offset of the opening quote of the key that precedes the colon at offset `colon`.
 fn key_before(document: &[u8], colon: usize) -> usize {
-    let quotes = document[..colon].iter().enumerate().rev();
-    let quotes = quotes.filter(|(_, byte)| **byte == b'"').map(|(at, _)| at);
+    let quote_positions = document[..colon].iter().enumerate().rev();
+    let quote_positions = quote_positions
+        .filter(|(_, byte)| **byte == b'"')
+        .map(|(at, _)| at);
     // Searching backwards, the first quote closes the key. A quote inside the key is preceded by an odd number of
     // backslashes.
     let is_open = |at: &usize| {
-        let escapes = document[..*at]
+        let backslashes = document[..*at]
             .iter()
             .rev()
             .take_while(|byte| **byte == b'\\');
-        escapes.count() % 2 == 0
+        backslashes.count() % 2 == 0
     };
-    quotes.skip(1).find(is_open).unwrap_or(colon)
+    quote_positions.skip(1).find(is_open).unwrap_or(colon)
 }
 
 /// The byte ranges of found values, each with the index of its pointer.
@@ -178,10 +180,10 @@ fn find(
     all: Option<&mut Spans>,
 ) -> Vec<PointerState> {
     let mut found = vec![PointerState::Nothing; pointers.len()];
-    let mut pending = Vec::with_capacity(pointers.len());
+    let mut pending_pointers = Vec::with_capacity(pointers.len());
     for (pointer, path) in pointers.iter().map(AsRef::as_ref).enumerate() {
         if is_pointer(path) {
-            pending.push((pointer, path));
+            pending_pointers.push((pointer, path));
         } else {
             found[pointer] = PointerState::BadPointer;
         }
@@ -200,7 +202,7 @@ fn find(
         all,
         open: Vec::new(),
     };
-    if walk.document(pending).is_none() {
+    if walk.document(pending_pointers).is_none() {
         for found in &mut found {
             if matches!(found, PointerState::Nothing | PointerState::At(_)) {
                 *found = PointerState::Malformed;
@@ -305,15 +307,15 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
         let start = self.text.at;
         let ending_pointers = wanted.extract_if(.., |(_, path)| path.is_empty());
         let ending_pointers = ending_pointers.map(|(pointer, _)| pointer).collect();
-        let first = self.text.peek()?;
-        if wanted.is_empty() || !matches!(first, b'{' | b'[') {
+        let first_byte = self.text.peek()?;
+        if wanted.is_empty() || !matches!(first_byte, b'{' | b'[') {
             self.text.skip_value()?;
             self.record(ending_pointers, start);
             return Some(());
         }
         self.text.at += 1;
         self.open.push(OpenContainer {
-            is_object: first == b'{',
+            is_object: first_byte == b'{',
             start,
             ends: ending_pointers,
             wanted,
@@ -340,8 +342,8 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
     fn next(&mut self) -> Option<NextToken<'p>> {
         while let Some(open) = self.open.last_mut() {
             self.text.skip_whitespace();
-            let close = if open.is_object { b'}' } else { b']' };
-            if self.text.peek()? == close {
+            let closing_byte = if open.is_object { b'}' } else { b']' };
+            if self.text.peek()? == closing_byte {
                 self.text.at += 1;
                 let container = self.open.pop()?;
                 self.record(container.ends, container.start);
@@ -530,11 +532,11 @@ mod tests {
 
     #[test]
     fn deep_documents_and_deep_pointers_do_not_overflow_the_stack() {
-        let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
+        let nested_arrays = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         let pointer = "/0".repeat(99_999);
-        let lookup_result = lookup(nested(100_000).as_bytes(), &pointer);
+        let lookup_result = lookup(nested_arrays(100_000).as_bytes(), &pointer);
         assert_eq!(lookup_result, Ok(Some(JsonValue::Raw("[]".into()))));
-        assert_eq!(lookup(nested(100_000).as_bytes(), "/1"), Ok(None));
+        assert_eq!(lookup(nested_arrays(100_000).as_bytes(), "/1"), Ok(None));
         let unclosed_arrays = "[".repeat(100_000);
         assert_eq!(
             lookup(unclosed_arrays.as_bytes(), &pointer),
@@ -627,8 +629,11 @@ mod tests {
             let single_results = pointers.map(|pointer| lookup(document.as_bytes(), pointer));
             assert_eq!(batch_results, single_results, "{document}");
         }
-        let malformed = lookup_all(br#"{"a":{"b":1,"b":2},"d":[1,2"#, &pointers);
-        assert!(malformed.iter().all(Result::is_err), "{malformed:?}");
+        let malformed_results = lookup_all(br#"{"a":{"b":1,"b":2},"d":[1,2"#, &pointers);
+        assert!(
+            malformed_results.iter().all(Result::is_err),
+            "{malformed_results:?}"
+        );
         assert_eq!(lookup_all(b"{}", &[""; 0]), []);
     }
 }

@@ -27,7 +27,7 @@ use crate::crypto::jwk::KeySet;
 
 pub use cache::KeyCache;
 pub use fetch::{
-    DocumentFetcher, FetchError, FetchFuture, FetchObserver, FetchedDocument, MAX_DOCUMENT,
+    DocumentFetcher, FetchError, FetchFuture, FetchObserver, FetchedDocument, MAX_DOCUMENT_BYTES,
 };
 pub use host::HostPattern;
 pub use remote::RemoteKeys;

@@ -35,7 +35,7 @@ pub struct SandboxLimits {
 
 /// Table size limit for plugins that bundle a language runtime. The function table of componentize-js 0.23 has 7,711
 /// entries, and that of componentize-py 0.25 has fewer.
-const RUNTIME_TABLE: usize = 16_384;
+const RUNTIME_TABLE_ELEMENTS: usize = 16_384;
 
 /// Additional fuel per byte of the body. In measurements, the most expensive built-in plugins were those that sort form
 /// fields: they use about 60 units per byte when the fields are short.
@@ -89,7 +89,7 @@ impl SandboxLimits {
         Self {
             runtimes,
             table_elements: if runtimes {
-                RUNTIME_TABLE
+                RUNTIME_TABLE_ELEMENTS
             } else {
                 defaults.table_elements
             },
@@ -159,17 +159,17 @@ impl Quota {
         if maximum.is_some_and(|maximum| to > maximum) {
             return Ok(());
         }
-        let requested = self.used.saturating_add(to.saturating_sub(from));
-        if requested > self.limit {
+        let requested_total = self.used.saturating_add(to.saturating_sub(from));
+        if requested_total > self.limit {
             let resource = self.resource;
             let limit = self.limit;
             return Err(PluginFault::OutOfMemory {
                 what: resource,
-                requested,
+                requested: requested_total,
                 limit,
             });
         }
-        self.used = requested;
+        self.used = requested_total;
         Ok(())
     }
 }
@@ -192,10 +192,10 @@ impl GrowthLimiter {
         self.memory.used
     }
 
-    fn allow(&mut self, result: Result<(), PluginFault>) -> bool {
-        let allowed = result.is_ok();
+    fn allow_or_record_fault(&mut self, result: Result<(), PluginFault>) -> bool {
+        let is_allowed = result.is_ok();
         self.fault = result.err().or(self.fault.take());
-        allowed
+        is_allowed
     }
 }
 
@@ -207,7 +207,7 @@ impl ResourceLimiter for GrowthLimiter {
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
         let result = self.memory.charge_growth(from, to, maximum);
-        Ok(self.allow(result))
+        Ok(self.allow_or_record_fault(result))
     }
 
     fn table_growing(
@@ -217,7 +217,7 @@ impl ResourceLimiter for GrowthLimiter {
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
         let result = self.table_elements.charge_growth(from, to, maximum);
-        Ok(self.allow(result))
+        Ok(self.allow_or_record_fault(result))
     }
 }
 

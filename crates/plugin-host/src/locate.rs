@@ -54,10 +54,10 @@ pub(crate) fn locate(
     let (kind, name) = locator.split_once(':').unwrap_or_default();
     let text = |value: &[u8]| Some(String::from_utf8_lossy(value).into_owned());
     let find_field = |fields: Fields<'_>| {
-        let found = fields
+        let matching_fields = fields
             .iter()
             .filter(|(field, _)| **field == *name.as_bytes());
-        Located::from_values(found.map(|(_, value)| text(value)))
+        Located::from_values(matching_fields.map(|(_, value)| text(value)))
     };
     let find_in_document = |document: &[u8]| locate_in_json(document, name, needs_every_item);
     match kind {
@@ -66,13 +66,13 @@ pub(crate) fn locate(
             Located::from_values(values.map(|value| text(value.as_bytes())))
         }
         "query" => delivery.query().map_or(Located::Nothing, |query| {
-            find_field(pairs(query.as_bytes()))
+            find_field(decode_pairs(query.as_bytes()))
         }),
         "form" if is_json(body) => Located::Nothing,
-        "form" => find_field(form(delivery, body)),
+        "form" => find_field(form_fields(delivery, body)),
         _ if is_json(body) => find_in_document(body),
         // GitHub, Slack and Mandrill can send their JSON as a field of a form.
-        _ => form(delivery, body)
+        _ => form_fields(delivery, body)
             .iter()
             .filter(|(_, value)| is_json(value))
             .map(|(_, value)| find_in_document(value))
@@ -108,7 +108,7 @@ fn is_json(text: &[u8]) -> bool {
 /// Decoded names and values.
 type Fields<'a> = Vec<(Cow<'a, [u8]>, Cow<'a, [u8]>)>;
 
-fn pairs(text: &[u8]) -> Fields<'_> {
+fn decode_pairs(text: &[u8]) -> Fields<'_> {
     text.trim_ascii_end()
         .split(|byte| *byte == b'&')
         .take(MAX_FIELDS)
@@ -116,9 +116,9 @@ fn pairs(text: &[u8]) -> Fields<'_> {
         .collect()
 }
 
-fn form<'a>(delivery: &Delivery, body: &'a Bytes) -> Fields<'a> {
+fn form_fields<'a>(delivery: &Delivery, body: &'a Bytes) -> Fields<'a> {
     if !multipart::is_multipart(&delivery.headers) {
-        return pairs(body);
+        return decode_pairs(body);
     }
     let fields = multipart::fields(&delivery.headers, body)
         .into_iter()

@@ -7,7 +7,7 @@ mod facts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE};
+pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE_BYTES};
 pub use hookgate_schema::SignedBody;
 use http::HeaderName;
 use serde::Deserialize;
@@ -320,7 +320,7 @@ pub enum ManifestError {
     Fact(#[from] FactError),
     /// `challenge` is invalid, or so permissive that a delivery could be signed as a challenge.
     #[error(
-        "the manifest's `challenge` must allow only 1 to {MAX_CHALLENGE} letters, digits and +/=_-\nhint: write it as \
+        "the manifest's `challenge` must allow only 1 to {MAX_CHALLENGE_BYTES} letters, digits and +/=_-\nhint: write it as \
          {{\"length\": [1, 64], \"characters\": \"A-Za-z0-9\"}}, and make it as strict as the provider's format"
     )]
     Challenge,
@@ -427,9 +427,10 @@ impl Manifest {
 
     /// Returns whether the provider retries after a response with this status code.
     pub fn retries_on(&self, status: u16) -> bool {
-        let class = format!("{}xx", status / 100);
+        let status_class = format!("{}xx", status / 100);
         let status = status.to_string();
-        let lists_status = |on: &Vec<String>| on.iter().any(|on| *on == class || *on == status);
+        let lists_status =
+            |on: &Vec<String>| on.iter().any(|on| *on == status_class || *on == status);
         self.retries_on.as_ref().is_none_or(lists_status)
     }
 
@@ -470,13 +471,13 @@ mod tests {
 
     #[test]
     fn a_non_2xx_accepted_status_is_rejected() {
-        let parse = |status: u16| {
+        let parse_with_status = |status: u16| {
             let json =
                 format!(r#"{{"v":1,"name":"acme","version":"1","accepted_status":{status}}}"#);
             Manifest::parse(&json)
         };
-        assert_eq!(parse(204).unwrap().accepted_status, Some(204));
-        let rejection = parse(503).unwrap_err().to_string();
+        assert_eq!(parse_with_status(204).unwrap().accepted_status, Some(204));
+        let rejection = parse_with_status(503).unwrap_err().to_string();
         assert_eq!(
             rejection,
             "the manifest's accepted_status is 503, which is not 2xx"

@@ -109,14 +109,14 @@ mod tests {
                 HeaderValue::from_static("multipart/form-data; boundary=b"),
             );
         }
-        let verified = Verification {
+        let verification = Verification {
             decoded: Some(body.into()),
             tokens: vec![CarriedSecret(b"s3cret".to_vec().into())],
             ..Verification::default()
         };
         KeyLocator::parse(locator)
             .unwrap()?
-            .find(&delivery, &verified)
+            .find(&delivery, &verification)
     }
 
     #[test]

@@ -72,13 +72,14 @@ impl Preset {
     /// Builds the provider's manifest by applying the preset to the plugin's manifest `base`. The preset's options become
     /// the defaults.
     pub fn manifest(&self, base: &Manifest) -> Result<Manifest, PresetError> {
-        let unknown = |option: &&String| !base.options.iter().any(|known| known.name == **option);
+        let is_unknown =
+            |option: &&String| !base.options.iter().any(|known| known.name == **option);
         let mut option_names = self
             .options
             .keys()
             .chain(&self.required)
             .chain(self.guards.keys());
-        if let Some(option) = option_names.find(unknown) {
+        if let Some(option) = option_names.find(is_unknown) {
             return Err(PresetError::NoOption {
                 plugin: base.name.clone(),
                 option: option.clone(),
@@ -112,13 +113,13 @@ impl Preset {
 mod tests {
     use super::*;
 
-    const GENERIC: &str = r#"{"v":1,"name":"generic","version":"1","timeout_ms":5000,"every_delivery_has_id":true,
+    const GENERIC_MANIFEST: &str = r#"{"v":1,"name":"generic","version":"1","timeout_ms":5000,"every_delivery_has_id":true,
         "thin":true,
         "options":[{"name":"header","required":true},{"name":"encoding","default":"hex","grammar":{"enum":["hex"]}}]}"#;
 
     fn preset_manifest(preset: &str) -> Result<Manifest, PresetError> {
-        let base = Manifest::parse(GENERIC).unwrap();
-        Preset::parse(preset.as_bytes())?.manifest(&base)
+        let base_manifest = Manifest::parse(GENERIC_MANIFEST).unwrap();
+        Preset::parse(preset.as_bytes())?.manifest(&base_manifest)
     }
 
     #[test]

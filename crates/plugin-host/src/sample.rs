@@ -135,18 +135,22 @@ pub fn sign_again(
     let pairs = queries.flat_map(|query| query.split('&').filter_map(|it| it.split_once('=')));
     headers.extend(pairs.map(|(name, value)| (format!("query:{name}"), value.to_owned())));
     headers.retain(|(_, value)| value.contains("{signature") || value.contains("{timestamp"));
-    let draft = SampleValues {
+    let sample_values = SampleValues {
         path,
         id: String::new(),
         now_ms,
         headers,
         body: None,
     };
-    let builder = SampleBuilder::new(manifest, setup, &draft)?;
-    build_signed_request(plugin, setup, &draft, |signature| {
+    let builder = SampleBuilder::new(manifest, setup, &sample_values)?;
+    build_signed_request(plugin, setup, &sample_values, |signature| {
         let mut request = old.clone();
         let expand = |text: &str| builder.expand_placeholders(text, signature);
-        request.put(&merge_and_expand_headers(&draft.headers, &[], expand))?;
+        request.put(&merge_and_expand_headers(
+            &sample_values.headers,
+            &[],
+            expand,
+        ))?;
         Ok(request)
     })
 }
@@ -159,17 +163,26 @@ fn build_signed_request(
     draft: &SampleValues,
     request: impl Fn(&dyn SignatureSource) -> Result<SampleRequest, SampleError>,
 ) -> Result<SampleRequest, SampleError> {
-    let unsigned = request(&PlaceholderSignature)?;
-    let (handled, verify_requests) = plugin.rehearse(&unsigned.delivery(draft), setup)?;
+    let unsigned_request = request(&PlaceholderSignature)?;
+    let (call_result, verify_requests) =
+        plugin.dry_run(&unsigned_request.delivery(draft), setup)?;
     let Some(signature) = first_valid_signature(verify_requests)? else {
-        return require_accepted(unsigned, &handled.verdict, UNSIGNED_SAMPLE_LABEL);
+        return require_accepted(
+            unsigned_request,
+            &call_result.verdict,
+            UNSIGNED_SAMPLE_LABEL,
+        );
     };
-    let signed = request(&signature)?;
-    let handled = plugin.handle(&signed.delivery(draft), setup)?;
-    let signed = require_accepted(signed, &handled.verdict, "its own signed sample")?;
+    let signed_request = request(&signature)?;
+    let call_result = plugin.handle(&signed_request.delivery(draft), setup)?;
+    let signed_request = require_accepted(
+        signed_request,
+        &call_result.verdict,
+        "its own signed sample",
+    )?;
     Ok(SampleRequest {
-        tokens: handled.verified.tokens,
-        ..signed
+        tokens: call_result.verified.tokens,
+        ..signed_request
     })
 }
 
@@ -222,9 +235,9 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
             .map(|at| (at.to_owned(), time)),
     );
     // The JSON Web Token sample always uses the same header, so add the header that the source's options specify.
-    let jwt = option_value("algorithms").and(option_value("token"));
-    if let Some(header) =
-        jwt.and_then(|locator| grammar::split_alternatives(locator)[0].strip_prefix("header:"))
+    let jwt_locator = option_value("algorithms").and(option_value("token"));
+    if let Some(header) = jwt_locator
+        .and_then(|locator| grammar::split_alternatives(locator)[0].strip_prefix("header:"))
     {
         headers.push((header.to_owned(), "{option:prefix}{signature}".to_owned()));
     }

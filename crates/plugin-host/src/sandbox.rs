@@ -22,7 +22,7 @@ use super::{CallResult, Manifest, PluginFault, SourceSetup, limits};
 use crate::delivery::Delivery;
 
 /// The interval at which the wall-clock timeouts of running plugins are checked.
-const TICK: Duration = Duration::from_millis(50);
+const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Maximum number of core instances, memories and tables in one component. A plain Rust plugin needs three instances.
 const INSTANCES_PER_PLUGIN: u32 = 8;
@@ -156,13 +156,13 @@ impl Sandbox {
         let engine = Engine::new(&config).map_err(reserve)?;
         let mut linker = Linker::new(&engine);
         host::add_to_linker(&mut linker).map_err(reserve)?;
-        let slots = Arc::new(Semaphore::new(limits.concurrent_calls as usize));
+        let call_slots = Arc::new(Semaphore::new(limits.concurrent_calls as usize));
         let ticker = start_ticker(&engine);
         Ok(Self {
             engine,
             linker,
             limits,
-            slots,
+            slots: call_slots,
             loading: Mutex::new(()),
             ticker,
         })
@@ -210,10 +210,10 @@ impl Sandbox {
             Component::from_binary(&self.engine, bytes).map_err(|error| SandboxError::Invalid {
                 reason: format!("{error:#}"),
             })?;
-        let wasi = self.reject_foreign_imports(&component, package)?;
+        let wasi_imports = self.reject_foreign_imports(&component, package)?;
         let mut linker = Cow::Borrowed(linker);
-        if !wasi.is_empty() {
-            stub_wasi_imports(linker.to_mut(), &component, &wasi)
+        if !wasi_imports.is_empty() {
+            stub_wasi_imports(linker.to_mut(), &component, &wasi_imports)
                 .map_err(interface_mismatch_error)?;
         }
         linker
@@ -256,13 +256,17 @@ pub(crate) fn interface_mismatch_error(error: wasmtime::Error) -> SandboxError {
 
 pub(crate) fn limit_time_and_output<T>(store: &mut Store<T>, limits: &limits::CallLimits) {
     store.set_hostcall_fuel(limits.output);
-    let ticks = limits.wall_clock.as_millis().div_ceil(TICK.as_millis()) + 1;
+    let ticks = limits
+        .wall_clock
+        .as_millis()
+        .div_ceil(TIMEOUT_CHECK_INTERVAL.as_millis())
+        + 1;
     // Cap the deadline at `u64::MAX / 2` to avoid overflow, because wasmtime adds it to the current epoch.
     store.set_epoch_deadline(u64::try_from(ticks).unwrap_or(u64::MAX).min(u64::MAX / 2));
 }
 
 /// Maximum number of bytes that one `get-random-bytes` call returns.
-const MAX_ZEROS: usize = 4096;
+const MAX_RANDOM_BYTES: usize = 4096;
 
 /// Links WASI stubs that provide no files, network or clock. Calling a stub traps, except for the functions that
 /// language runtimes need at startup. Those return an empty environment and all-zero random bytes, so that the verdict
@@ -288,7 +292,9 @@ fn stub_wasi_imports<T>(
     if let Some(random) = random {
         let mut instance = linker.instance(random)?;
         instance.func_wrap("get-random-bytes", |_, (count,): (u64,)| {
-            let count = usize::try_from(count).unwrap_or(MAX_ZEROS).min(MAX_ZEROS);
+            let count = usize::try_from(count)
+                .unwrap_or(MAX_RANDOM_BYTES)
+                .min(MAX_RANDOM_BYTES);
             Ok((vec![0_u8; count],))
         })?;
         instance.func_wrap("get-random-u64", |_, (): ()| Ok((0_u64,)))?;
@@ -330,23 +336,23 @@ fn open_cache(path: &std::path::Path) -> Result<Cache, SandboxError> {
     hookgate_process::directory::create_private_directory(path)
         .map_err(|error| cache_error(error.to_string()))?;
     // Wasmtime accepts only absolute paths.
-    let absolute = path
+    let absolute_path = path
         .canonicalize()
         .map_err(|error| cache_error(error.to_string()))?;
     let mut config = CacheConfig::new();
-    config.with_directory(absolute);
+    config.with_directory(absolute_path);
     // Disable recompression. By default wasmtime recompresses a cache entry at a higher level on its 256th use, which
     // needs more memory than the rest of a small gateway.
     config.with_optimized_compression_level(config.baseline_compression_level());
     Cache::new(config).map_err(|error| cache_error(format!("{error:#}")))
 }
 
-/// Starts a thread that increments the engine's epoch every `TICK`, until the returned sender is dropped.
+/// Starts a thread that increments the engine's epoch every `TIMEOUT_CHECK_INTERVAL`, until the returned sender is dropped.
 fn start_ticker(engine: &Engine) -> Arc<mpsc::Sender<()>> {
     let (alive, dropped) = mpsc::channel();
     let engine = engine.weak();
     let tick = move || {
-        while dropped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
+        while dropped.recv_timeout(TIMEOUT_CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             match engine.upgrade() {
                 Some(engine) => engine.increment_epoch(),
                 None => return,
@@ -412,7 +418,7 @@ impl WasmPlugin {
 
     /// Performs a dry run: handles a delivery and also returns the verifications that the plugin requested, including
     /// the correct MACs. Only for callers that own the secrets, for example to sign a sample request.
-    pub fn rehearse(
+    pub fn dry_run(
         &self,
         delivery: &Arc<Delivery>,
         setup: &Arc<SourceSetup>,
@@ -423,20 +429,23 @@ impl WasmPlugin {
         Ok((handled, call.verify_requests.take().unwrap_or_default()))
     }
 
-    pub(super) fn call(&self, call: CallState) -> Result<(CallResult, CallState), PluginFault> {
-        if let Some(reason) = call.decompression_error() {
+    pub(super) fn call(
+        &self,
+        call_state: CallState,
+    ) -> Result<(CallResult, CallState), PluginFault> {
+        if let Some(reason) = call_state.decompression_error() {
             if let DecodeError::TooLarge { .. } = reason {
                 let reason = reason.to_string();
                 return Err(PluginFault::TooCostly { reason });
             }
-            return Ok((CallResult::malformed(reason.to_string()), call));
+            return Ok((CallResult::malformed(reason.to_string()), call_state));
         }
         let slots = self.limits.concurrent_calls;
         let _slot = self
             .slots
             .try_acquire()
             .map_err(|_| PluginFault::NoSlot { slots })?;
-        let mut store = self.store(call)?;
+        let mut store = self.store(call_state)?;
         let provider = self
             .pre
             .instantiate(&mut store)
@@ -445,21 +454,21 @@ impl WasmPlugin {
             .call_handle(&mut store)
             .map_err(|error| self.fault(&error, &mut store))?;
         let remaining_fuel = store.get_fuel().unwrap_or(0);
-        let mut call = store.into_data();
-        let verdict = host::convert_verdict(verdict, &call)?;
-        let handled = CallResult {
+        let mut call_state = store.into_data();
+        let verdict = host::convert_verdict(verdict, &call_state)?;
+        let call_result = CallResult {
             verdict,
-            verified: call.take_verified(),
-            key: call.matched.take(),
-            confirm: call.confirm.take(),
+            verified: call_state.take_verified(),
+            key: call_state.matched.take(),
+            confirm: call_state.confirm.take(),
             fuel: self
                 .limits
-                .for_body(call.body_length())
+                .for_body(call_state.body_length())
                 .fuel
                 .saturating_sub(remaining_fuel)
-                .saturating_add(call.uncharged),
+                .saturating_add(call_state.uncharged),
         };
-        Ok((handled, call))
+        Ok((call_result, call_state))
     }
 
     /// Converts the error that ended a call into a fault.

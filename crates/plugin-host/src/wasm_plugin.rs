@@ -30,7 +30,7 @@ impl Plugin for WasmPlugin {
         setup: &Arc<SourceSetup>,
         fuel: u64,
     ) -> Explanation {
-        let rehearse = || Some(self.rehearse(delivery, setup).ok()?.1);
+        let rehearse = || Some(self.dry_run(delivery, setup).ok()?.1);
         diagnose::explain(delivery, setup, fuel, rehearse)
     }
 

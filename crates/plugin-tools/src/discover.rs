@@ -187,7 +187,7 @@ fn find_mac_scheme(
         signed: parts.iter().map(|part| part.written.as_str()).collect(),
         time: time.cloned(),
     };
-    let matches = |mac, key: &Key, parts: &[SignedPart<'_>]| {
+    let signature_matches = |mac, key: &Key, parts: &[SignedPart<'_>]| {
         let pieces: Vec<_> = parts.iter().map(|part| part.piece).collect();
         crypto::sign(mac, key, &pieces) == signature
     };
@@ -201,7 +201,7 @@ fn find_mac_scheme(
         for body in &bodies {
             for parts in candidate_messages(request, header, body, time) {
                 for (key, form) in &keys {
-                    if matches(hmac, key, &parts) {
+                    if signature_matches(hmac, key, &parts) {
                         return Some(make_proof(hmac_name, form, &parts, time));
                     }
                 }
@@ -211,7 +211,7 @@ fn find_mac_scheme(
             };
             for parts in messages_with_secret(body, time) {
                 for (key, form) in &keys {
-                    if matches(plain, key, &parts) {
+                    if signature_matches(plain, key, &parts) {
                         return Some(make_proof(plain_name, form, &parts, time));
                     }
                 }
@@ -248,15 +248,15 @@ fn candidate_messages<'a>(
         .chain(request_line_parts)
         .chain(versions)
         .collect();
-    let mut all = Vec::new();
+    let mut messages = Vec::new();
     for beside in &extra_parts {
-        let mut orders = vec![[beside.clone(), vec![body.clone()]].concat()];
+        let mut part_orders = vec![[beside.clone(), vec![body.clone()]].concat()];
         match &time {
-            None => orders.push([vec![body.clone()], beside.clone()].concat()),
+            None => part_orders.push([vec![body.clone()], beside.clone()].concat()),
             Some(time) => {
                 let time = vec![time.clone()];
                 let body = vec![body.clone()];
-                orders = vec![
+                part_orders = vec![
                     [beside.clone(), time.clone(), body.clone()].concat(),
                     [time.clone(), beside.clone(), body.clone()].concat(),
                     [body.clone(), time.clone(), beside.clone()].concat(),
@@ -264,11 +264,11 @@ fn candidate_messages<'a>(
                 ];
             }
         }
-        for order in orders {
-            all.extend(SEPARATORS.iter().map(|between| join_parts(&order, between)));
+        for order in part_orders {
+            messages.extend(SEPARATORS.iter().map(|between| join_parts(&order, between)));
         }
     }
-    all
+    messages
 }
 
 fn join_parts<'a>(order: &[SignedPart<'a>], between: &'static str) -> Vec<SignedPart<'a>> {

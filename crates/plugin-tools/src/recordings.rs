@@ -33,13 +33,13 @@ impl Recordings {
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700).create(directory)?;
         rustix::fs::access(directory, rustix::fs::Access::WRITE_OK)?;
-        let numbers = directory.read_dir()?.filter_map(|entry| {
+        let file_numbers = directory.read_dir()?.filter_map(|entry| {
             let name = entry.ok()?.file_name();
             name.to_str()?.split_once('-')?.0.parse::<u32>().ok()
         });
         Ok(Self {
             directory: directory.into(),
-            last: numbers.max().unwrap_or(0).into(),
+            last: file_numbers.max().unwrap_or(0).into(),
         })
     }
 
@@ -122,9 +122,12 @@ fn infer_verdict(reply: &BufferedResponse) -> (VectorKind, Expectation) {
     // A missing event id is rejected by the source, after the plugin has accepted the delivery as authentic.
     let without_id = Outcome::Rejected(RejectKind::NoEventId).into_response(None);
     // Detect a missing signature by the response body, because some providers get a status that makes them retry.
-    let unsigned = Outcome::Rejected(RejectKind::MissingSignature).into_response(None);
+    let missing_signature_response =
+        Outcome::Rejected(RejectKind::MissingSignature).into_response(None);
     match reply.status.as_u16() {
-        _ if reply.body == unsigned.body => (VectorKind::Webhook, Expectation::Invalid),
+        _ if reply.body == missing_signature_response.body => {
+            (VectorKind::Webhook, Expectation::Invalid)
+        }
         400 | 401 | 405 | 415 if reply.body != without_id.body => {
             (VectorKind::Webhook, Expectation::Invalid)
         }

@@ -14,7 +14,7 @@ use include_dir::{Dir, include_dir};
 use serde_json::{Value, json};
 
 static SDK: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../plugins/sdk/src");
-const WIT: &str = include_str!("../../../wit/provider.wit");
+const PROVIDER_WIT: &str = include_str!("../../../wit/provider.wit");
 /// The Cargo manifest of the plugins workspace, which specifies the SDK's version of `wit-bindgen`.
 const PLUGINS_MANIFEST: &str = include_str!("../../../plugins/Cargo.toml");
 
@@ -101,7 +101,7 @@ pub fn write(
     name: &str,
     template_name: Option<&str>,
 ) -> Result<(), ScaffoldError> {
-    let model = template_name.map(find_template).transpose()?;
+    let template = template_name.map(find_template).transpose()?;
     check_target(directory, name)?;
     let insert_name = |text: &str| text.replace("NAME", name);
     let mut files = vec![
@@ -111,13 +111,13 @@ pub fn write(
             insert_name(include_str!("scaffold/README.md.txt")),
         ),
         ("sdk/Cargo.toml".into(), sdk_manifest()),
-        ("sdk/wit/provider.wit".into(), WIT.into()),
+        ("sdk/wit/provider.wit".into(), PROVIDER_WIT.into()),
     ];
     files.extend(files_recursively(&SDK, "sdk/src"));
-    if let Some(model) = model {
-        files.extend(files_recursively(&model.source, "src"));
-        files.push(("manifest.json".into(), renamed_manifest(model, name)));
-        files.push(("vectors.json".into(), renamed_vectors(model, name)));
+    if let Some(template) = template {
+        files.extend(files_recursively(&template.source, "src"));
+        files.push(("manifest.json".into(), renamed_manifest(template, name)));
+        files.push(("vectors.json".into(), renamed_vectors(template, name)));
     } else {
         let source = include_str!("scaffold/lib.rs.txt");
         let manifest = include_str!("scaffold/manifest.json.txt");
@@ -142,12 +142,15 @@ fn check_target(directory: &Path, name: &str) -> Result<(), ScaffoldError> {
 
 /// Like [`write()`], for a transform.
 pub fn write_transform(directory: &Path, name: &str) -> Result<(), ScaffoldError> {
-    const SERDE: &str = "serde = { version = \"1\", features = [\"derive\"] }\nserde_json = { version = \"1\", features = [\"raw_value\"] }\n";
+    const SERDE_DEPENDENCIES: &str = "serde = { version = \"1\", features = [\"derive\"] }\nserde_json = { version = \"1\", features = [\"raw_value\"] }\n";
     check_target(directory, name)?;
     let manifest = |text: String| {
         text.replace("\"hookgate-sdk\"", "\"hookgate-transform\"")
             .replace("hookgate-sdk =", "hookgate-transform =")
-            .replace("[dependencies]\n", &format!("[dependencies]\n{SERDE}"))
+            .replace(
+                "[dependencies]\n",
+                &format!("[dependencies]\n{SERDE_DEPENDENCIES}"),
+            )
     };
     let files = [
         (
@@ -184,8 +187,8 @@ pub fn write_transform(directory: &Path, name: &str) -> Result<(), ScaffoldError
 }
 
 fn find_template(template_name: &str) -> Result<&'static PluginTemplate, ScaffoldError> {
-    let found = TEMPLATES.iter().find(|model| model.name == template_name);
-    found.ok_or_else(|| ScaffoldError::Model {
+    let matching_template = TEMPLATES.iter().find(|model| model.name == template_name);
+    matching_template.ok_or_else(|| ScaffoldError::Model {
         template: template_name.into(),
         known: TEMPLATES.iter().map(|model| model.name).collect(),
     })
@@ -224,11 +227,11 @@ fn crate_manifest(name: &str) -> String {
     format!(
         "[package]\nname = \"{name}-plugin\"\nversion = \"0.1.0\"\nedition = \"2024\"\npublish = false\n\n\
          [lib]\ncrate-type = [\"cdylib\"]\n\n[dependencies]\nhookgate-sdk = {{ path = \"sdk\" }}\n\n\
-         [workspace]\n\n{PROFILE}"
+         [workspace]\n\n{RELEASE_PROFILE}"
     )
 }
 
-const PROFILE: &str = "[profile.release]\nopt-level = \"s\"\nlto = true\ncodegen-units = 1\npanic = \"abort\"\nstrip = true\n";
+const RELEASE_PROFILE: &str = "[profile.release]\nopt-level = \"s\"\nlto = true\ncodegen-units = 1\npanic = \"abort\"\nstrip = true\n";
 
 fn sdk_manifest() -> String {
     let line = PLUGINS_MANIFEST
@@ -259,13 +262,13 @@ fn renamed_manifest(model: &PluginTemplate, name: &str) -> String {
 /// Copies one valid and one invalid test vector from the template, as working examples for the author to replace.
 fn renamed_vectors(model: &PluginTemplate, name: &str) -> String {
     let vectors: Vec<Value> = serde_json::from_str(model.vectors).unwrap_or_default();
-    let first = |expect: &str| {
+    let first_expecting = |expect: &str| {
         vectors
             .iter()
             .find(|vector| vector["expect"] == expect)
             .cloned()
     };
-    let mut example_vectors: Vec<_> = [first("valid"), first("invalid")]
+    let mut example_vectors: Vec<_> = [first_expecting("valid"), first_expecting("invalid")]
         .into_iter()
         .flatten()
         .collect();
@@ -293,7 +296,7 @@ fn generate_hmac_vectors(name: &str) -> String {
         &[MessagePart::Bytes(body.as_bytes())],
     );
     let signature = String::from_utf8_lossy(&Encoding::Hex.encode(&mac)).into_owned();
-    let vector = |body: &str, expect: &str| {
+    let example_vector = |body: &str, expect: &str| {
         json!({
             "provider": name,
             "scheme": name,
@@ -305,11 +308,11 @@ fn generate_hmac_vectors(name: &str) -> String {
             "expect": expect,
         })
     };
-    let mut valid = vector(body, "valid");
+    let mut valid = example_vector(body, "valid");
     valid["event_id"] = "evt_1".into();
     pretty_json(&Value::Array(vec![
         valid,
-        vector(&body.replace("c-1", "c-2"), "invalid"),
+        example_vector(&body.replace("c-1", "c-2"), "invalid"),
     ]))
 }
 
@@ -348,25 +351,25 @@ mod tests {
     #[test]
     fn the_generated_crate_is_complete_and_a_plain_plugin_is_short() {
         let temp_dir = tempfile::tempdir().unwrap();
-        let new = temp_dir.path().join("acme");
-        write(&new, "acme", None).unwrap();
-        let text = |name: &str| fs::read_to_string(new.join(name)).unwrap();
+        let plugin_directory = temp_dir.path().join("acme");
+        write(&plugin_directory, "acme", None).unwrap();
+        let text = |name: &str| fs::read_to_string(plugin_directory.join(name)).unwrap();
         assert!(text("src/lib.rs").lines().count() < 40);
         assert!(text("sdk/src/generated.rs").contains("export_provider"));
         assert!(text("sdk/Cargo.toml").contains("wit-bindgen = {"));
         assert!(text("manifest.json").contains("X-acme-Signature"));
         hookgate_plugin_host::Manifest::parse(&text("manifest.json")).unwrap();
         for model in TEMPLATES {
-            let new = temp_dir.path().join(model.name);
-            write(&new, "acme", Some(model.name)).unwrap();
-            let manifest = fs::read_to_string(new.join("manifest.json")).unwrap();
+            let plugin_directory = temp_dir.path().join(model.name);
+            write(&plugin_directory, "acme", Some(model.name)).unwrap();
+            let manifest = fs::read_to_string(plugin_directory.join("manifest.json")).unwrap();
             assert_eq!(
                 hookgate_plugin_host::Manifest::parse(&manifest)
                     .unwrap()
                     .name,
                 "acme"
             );
-            assert!(new.join("src/lib.rs").exists());
+            assert!(plugin_directory.join("src/lib.rs").exists());
         }
     }
 }

@@ -10,7 +10,7 @@ use hookgate_backend::store::StoreError;
 use hookgate_batch::{BatchRules, Batcher, PendingCall};
 use tokio_postgres::Row;
 
-use crate::client::{Client, Parameter, interrupted};
+use crate::client::{Client, Parameter, interrupted_error};
 
 /// The maximum size of a statement with several calls, so that it finishes well within its timeout.
 const MAX_BYTES: usize = 4 << 20;
@@ -63,7 +63,7 @@ impl<C: Call> BatchedStatement<C> {
 
     pub(crate) async fn call(&self, call: C) -> Result<Row, StoreError> {
         let result = self.0.call(call).await;
-        result.unwrap_or_else(|| Err(interrupted()))
+        result.unwrap_or_else(|| Err(interrupted_error()))
     }
 }
 

@@ -40,14 +40,14 @@ pub(crate) struct Client {
 impl Client {
     pub(crate) fn new(
         mut settings: DatabaseSettings,
-        needs: RequiredVersion,
+        required_version: RequiredVersion,
         skew: Option<Arc<ClockSkew>>,
     ) -> Arc<Self> {
         for host in &mut settings.hosts {
             host.tcp_user_timeout(TCP_USER_TIMEOUT);
         }
         Arc::new(Self {
-            database: Database::needing(settings, needs),
+            database: Database::with_required_version(settings, required_version),
             skew,
         })
     }
@@ -68,7 +68,7 @@ impl Client {
         let sql = self.database.sql(statement);
         let client = Arc::clone(self);
         let task = tokio::spawn(async move { client.run(connection, &sql, &parameters).await });
-        task.await.unwrap_or_else(|_| Err(interrupted()))
+        task.await.unwrap_or_else(|_| Err(interrupted_error()))
     }
 
     /// Runs a complete statement. If its first column is `now`, the clock skew is measured.
@@ -115,12 +115,12 @@ impl Client {
 }
 
 /// Returns the error for a statement whose task has ended without a result.
-pub(crate) fn interrupted() -> StoreError {
+pub(crate) fn interrupted_error() -> StoreError {
     StoreError::Ambiguous("the statement was interrupted".into())
 }
 
 /// Returns an error's text without the prefix that names the claim store.
-pub(crate) fn reason(error: StoreError) -> String {
+pub(crate) fn error_reason(error: StoreError) -> String {
     let (StoreError::Refused(reason) | StoreError::Busy(reason) | StoreError::Ambiguous(reason)) =
         error;
     reason

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use hookgate_backend::inspect::Finding;
 use tokio_postgres::Row;
 
-use crate::client::{Client, reason};
+use crate::client::{Client, error_reason};
 
 /// Returns the settings that decide whether a commit can fail or be lost. Subscribers of logical replication are not standbys.
-const SERVER_SETTINGS: &str = "
+const SERVER_SETTINGS_SQL: &str = "
     SELECT floor(extract(epoch FROM statement_timestamp()) * 1000)::bigint AS now,
         current_setting('fsync')::boolean AS fsync,
         current_setting('full_page_writes')::boolean AS full_page_writes,
@@ -43,8 +43,8 @@ pub(crate) async fn claim_findings(client: &Arc<Client>) -> Vec<Finding> {
         Ok(settings) => settings,
         Err(unusable) => return vec![unusable],
     };
-    let loss = "claims, and a further delivery of such an event is then queued again";
-    let mut findings = durability(&settings, loss);
+    let loss_description = "claims, and a further delivery of such an event is then queued again";
+    let mut findings = durability_findings(&settings, loss_description);
     if settings.get("is_isolation_strict") {
         let message = "the role's default isolation level is stricter than READ COMMITTED, so concurrent claims \
             can fail, and their senders get 503";
@@ -58,7 +58,8 @@ pub(crate) async fn queue_findings(client: &Arc<Client>) -> Vec<Finding> {
         Ok(settings) => settings,
         Err(unusable) => return vec![unusable],
     };
-    let mut findings = durability(&settings, "events whose senders have had a 2xx response");
+    let mut findings =
+        durability_findings(&settings, "events whose senders have had a 2xx response");
     if settings.get("is_isolation_strict") {
         let message = "the role's default isolation level is stricter than READ COMMITTED, which the queue needs";
         findings.push(Finding::error(message).hint(ISOLATION_HINT));
@@ -78,15 +79,17 @@ pub(crate) async fn queue_findings(client: &Arc<Client>) -> Vec<Finding> {
 }
 
 async fn server_settings(client: &Arc<Client>, tables: &[&str]) -> Result<Row, Finding> {
-    let checked = client.database.check(tables).await;
-    checked.map_err(|failure| unusable(&failure.to_string()))?;
-    let rows = client.execute(SERVER_SETTINGS, Vec::new()).await;
-    let row = rows.map_err(|error| unusable(&reason(error)))?.pop();
-    row.ok_or_else(|| unusable("PostgreSQL did not return its settings"))
+    let check_result = client.database.check(tables).await;
+    check_result.map_err(|failure| unusable_finding(&failure.to_string()))?;
+    let rows = client.execute(SERVER_SETTINGS_SQL, Vec::new()).await;
+    let row = rows
+        .map_err(|error| unusable_finding(&error_reason(error)))?
+        .pop();
+    row.ok_or_else(|| unusable_finding("PostgreSQL did not return its settings"))
 }
 
 /// Warns of each setting with which the server can lose `loss`.
-fn durability(settings: &Row, loss: &str) -> Vec<Finding> {
+fn durability_findings(settings: &Row, loss: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     for setting in ["fsync", "full_page_writes"] {
         if !settings.get::<_, bool>(setting) {
@@ -106,7 +109,7 @@ fn durability(settings: &Row, loss: &str) -> Vec<Finding> {
 }
 
 /// The error is temporary even if the schema is missing, so that a gateway can start before the migration has run.
-fn unusable(error: &str) -> Finding {
+fn unusable_finding(error: &str) -> Finding {
     let (message, hint) = error.rsplit_once("\nhint: ").unwrap_or((error, ""));
     Finding::error(message).hint(hint).mark_temporary()
 }

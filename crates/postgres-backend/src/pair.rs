@@ -13,7 +13,7 @@ use tokio_postgres::types::Type;
 
 use crate::batch::{BatchedStatement, Call};
 use crate::client::{Parameter, milliseconds, parameter};
-use crate::queue::content::{self, EncodedMessage, MAX_MESSAGES};
+use crate::queue::content::{self, EncodedMessage, MAX_MESSAGES_PER_SEND};
 use crate::queue::{LINGER, MAX_WRITERS, PostgresQueue};
 use crate::store::{PostgresStore, row};
 
@@ -27,7 +27,7 @@ struct AcceptCall {
 }
 
 impl Call for AcceptCall {
-    const MAX_CALLS: usize = MAX_MESSAGES;
+    const MAX_CALLS: usize = MAX_MESSAGES_PER_SEND;
     const LINGER: Duration = LINGER;
 
     fn parameters(calls: &[Self]) -> Vec<Parameter<'_>> {
@@ -62,7 +62,9 @@ impl PostgresPair {
         );
         Self {
             accepts: BatchedStatement::start(&queue.client, &accept, MAX_WRITERS),
-            store: Arc::new(PostgresStore::beside_queue(Arc::clone(&queue.client))),
+            store: Arc::new(PostgresStore::with_replicated_reads(Arc::clone(
+                &queue.client,
+            ))),
             queue: Arc::new(queue),
         }
     }

@@ -22,7 +22,7 @@ use tokio_postgres::Row;
 use crate::batch::{BatchedStatement, Call};
 use crate::client::{Client, Parameter, milliseconds};
 use crate::inspect;
-use content::{EncodedMessage, MAX_MESSAGES};
+use content::{EncodedMessage, MAX_MESSAGES_PER_SEND};
 use maintenance::Maintenance;
 use position::{Positions, StoredPositions};
 
@@ -53,7 +53,7 @@ pub struct PostgresQueueState {
 struct SendCall(EncodedMessage, Deadline);
 
 impl Call for SendCall {
-    const MAX_CALLS: usize = MAX_MESSAGES;
+    const MAX_CALLS: usize = MAX_MESSAGES_PER_SEND;
     const LINGER: Duration = LINGER;
 
     fn parameters(calls: &[Self]) -> Vec<Parameter<'_>> {
@@ -110,8 +110,8 @@ impl PostgresQueue {
 
     /// Creates or upgrades the schema, as `hookgate migrate` does.
     pub async fn migrate(&self) -> Result<Migrated, QueueError> {
-        let migrated = self.client.database.settings().migrate().await;
-        migrated.map_err(|failure| QueueError::Refused(failure.to_string()))
+        let migration_result = self.client.database.settings().migrate().await;
+        migration_result.map_err(|failure| QueueError::Refused(failure.to_string()))
     }
 
     /// Starts deleting expired messages in the background, unless that has already begun.

@@ -29,7 +29,7 @@ use crate::inspect;
 use row::Reply;
 
 /// How often a claim starts again because another call changed the record first.
-const CLAIM_ATTEMPTS: usize = 4;
+const MAX_CLAIM_ATTEMPTS: usize = 4;
 
 /// The number of records on each page of a scan.
 const PAGE_SIZE: usize = 1000;
@@ -72,7 +72,7 @@ impl PostgresStore {
     }
 
     /// Creates a store whose accepted records are the only proof that their messages exist.
-    pub(crate) fn beside_queue(client: Arc<Client>) -> Self {
+    pub(crate) fn with_replicated_reads(client: Arc<Client>) -> Self {
         Self::with_client(client, statements::GET_REPLICATED)
     }
 
@@ -97,15 +97,15 @@ impl PostgresStore {
 
     /// Creates or upgrades the schema, as `hookgate migrate` does.
     pub async fn migrate(&self) -> Result<Migrated, StoreError> {
-        let migrated = self.client.database.settings().migrate().await;
-        migrated.map_err(|failure| StoreError::Refused(failure.to_string()))
+        let migration_result = self.client.database.settings().migrate().await;
+        migration_result.map_err(|failure| StoreError::Refused(failure.to_string()))
     }
 
     /// Writes `claim` if the record is still `seen`, and returns whether it was.
     async fn replace(&self, key: &str, seen: &Claim, claim: &Claim) -> Result<bool, StoreError> {
         let rows = vec![row::encode(key, seen), row::encode(key, claim)];
-        let written = execute(&self.client, statements::REPLACE, rows).await?;
-        Ok(!written.is_empty())
+        let written_rows = execute(&self.client, statements::REPLACE, rows).await?;
+        Ok(!written_rows.is_empty())
     }
 
     async fn look_up(&self, key: &str) -> Result<Reply, StoreError> {
@@ -118,7 +118,7 @@ impl ClaimStore for PostgresStore {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         self.start_expiry();
         let key = &request.key;
-        for _ in 0..CLAIM_ATTEMPTS {
+        for _ in 0..MAX_CLAIM_ATTEMPTS {
             let reply = Reply::from_row(&self.claims.call(row::encode_request(request)).await?)?;
             if reply.is_inserted {
                 return Ok(rules::claim(None, request, reply.now).0);
@@ -156,8 +156,8 @@ impl ClaimStore for PostgresStore {
 
     async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
         let Reply { now, found, .. } = self.look_up(key).await?;
-        let reopened = rules::forget(found.as_ref(), request, now);
-        match found.zip(reopened) {
+        let reopened_claim = rules::forget(found.as_ref(), request, now);
+        match found.zip(reopened_claim) {
             Some((seen, claim)) => self.replace(key, &seen, &claim).await,
             None => Ok(false),
         }
@@ -175,9 +175,9 @@ impl ScanClaims for PostgresStore {
 
     async fn scan_page(&self, cursor: Option<String>) -> Result<ScanPage<String>, StoreError> {
         // Digests sort after all other keys.
-        let after = cursor.unwrap_or_else(|| HASHED_KEY_PREFIX.to_owned());
+        let after_key = cursor.unwrap_or_else(|| HASHED_KEY_PREFIX.to_owned());
         let statement = format!("{} LIMIT {PAGE_SIZE}", statements::SCAN);
-        let row = json!({ "key": after }).to_string();
+        let row = json!({ "key": after_key }).to_string();
         let rows = execute(&self.client, &statement, vec![row]).await?;
         let unexpired = rows.iter().filter(|row| row.get("is_unexpired"));
         let claims = unexpired.map(|row| ScannedClaim {

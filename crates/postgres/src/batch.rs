@@ -49,12 +49,12 @@ impl<T, R> StatementBatcher<T, R> {
 
     /// Returns the batch if this call is its first.
     fn join(&self, mut call: JoinedCall<T, R>) -> Option<mpsc::Receiver<JoinedCall<T, R>>> {
-        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(batch) = &*latest {
+        let mut latest_batch = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(batch) = &*latest_batch {
             call = batch.try_send(call).err()?.into_inner();
         }
         let (sender, batch) = mpsc::channel(MAX_CALLS);
-        latest.insert(sender).try_send(call).ok()?;
+        latest_batch.insert(sender).try_send(call).ok()?;
         Some(batch)
     }
 }

@@ -33,7 +33,7 @@ use hookgate_delivery::postgres_error::describe;
 use hookgate_sql::Connect;
 pub use parameters::is_url;
 pub use schema::{Migrated, RequiredVersion};
-pub use settings::{DatabaseSettings, function_name, is_plain, schema_name};
+pub use settings::{DatabaseSettings, function_name, is_plain_identifier, schema_name};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -47,7 +47,7 @@ const CONNECTION_LIFETIME: Duration = Duration::from_mins(10);
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The timeout for the worker's internal statements.
-pub const STATEMENT: Duration = Duration::from_secs(10);
+pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection, and the task that reads and writes its socket.
 struct PooledClient {
@@ -65,9 +65,9 @@ struct Connector {
 }
 
 impl Connector {
-    fn new(settings: DatabaseSettings, needs: RequiredVersion) -> Self {
+    fn new(settings: DatabaseSettings, required_version: RequiredVersion) -> Self {
         Self {
-            needs,
+            needs: required_version,
             tls: OnceLock::new(),
             has_sweeper: AtomicBool::new(false),
             settings,
@@ -117,18 +117,18 @@ impl Manager for Connector {
 
     async fn create(&self) -> Result<PooledClient, Failure> {
         // Box these large, rarely used futures, which would otherwise increase the size of every statement's future.
-        let link = Box::pin(self.connect()).await?;
+        let pooled_client = Box::pin(self.connect()).await?;
         with_timeout(
-            STATEMENT,
+            STATEMENT_TIMEOUT,
             Box::pin(schema::expect(
-                &link.client,
+                &pooled_client.client,
                 &self.settings.schema,
                 self.needs,
             )),
         )
         .await
         .map_err(|failure| Failure::unavailable(failure.to_string()))?;
-        Ok(link)
+        Ok(pooled_client)
     }
 
     async fn recycle(&self, link: &mut PooledClient, metrics: &Metrics) -> RecycleResult<Failure> {
@@ -172,7 +172,7 @@ pub struct Database(Pool<Connector>);
 impl Database {
     /// Creates a pool that needs the schema version of the inbox.
     pub fn new(settings: DatabaseSettings) -> Self {
-        Self::needing(settings, RequiredVersion::Inbox)
+        Self::with_required_version(settings, RequiredVersion::Inbox)
     }
 
     /// Creates a pool that needs the given schema version.
@@ -180,9 +180,12 @@ impl Database {
     /// # Panics
     ///
     /// Never: only a pool with timeouts can fail to build.
-    pub fn needing(settings: DatabaseSettings, needs: RequiredVersion) -> Self {
+    pub fn with_required_version(
+        settings: DatabaseSettings,
+        required_version: RequiredVersion,
+    ) -> Self {
         let size = settings.max_connections;
-        let pool = Pool::builder(Connector::new(settings, needs)).max_size(size);
+        let pool = Pool::builder(Connector::new(settings, required_version)).max_size(size);
         Self(
             pool.build()
                 .expect("building a pool fails only if timeouts are set"),
@@ -225,8 +228,8 @@ impl Database {
     /// Checks that the role can read and modify the given tables of the schema.
     pub async fn check(&self, tables: &[&str]) -> Result<(), Failure> {
         let connection = self.connection().await?;
-        let rights_check = schema::expect_rights(&connection, &self.settings().schema, tables);
-        let result = with_timeout(STATEMENT, rights_check).await;
+        let rights_check = schema::require_privileges(&connection, &self.settings().schema, tables);
+        let result = with_timeout(STATEMENT_TIMEOUT, rights_check).await;
         connection.end(result)
     }
 }

@@ -82,8 +82,10 @@ impl Parameters {
             }
         }
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-            let pair = parameter.split_once('=');
-            match pair.ok_or_else(|| UrlError::Invalid("a parameter has no value".into()))? {
+            let name_and_value = parameter.split_once('=');
+            match name_and_value
+                .ok_or_else(|| UrlError::Invalid("a parameter has no value".into()))?
+            {
                 // JDBC URLs have `ssl=true`, and `requiressl` is the predecessor of `sslmode`.
                 ("ssl", "true") | ("requiressl", "1") => parameters.add("sslmode", b"require"),
                 ("requiressl", "0") => parameters.add("sslmode", b"prefer"),

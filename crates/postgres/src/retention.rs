@@ -7,10 +7,10 @@ use hookgate_delivery::outcome::Failure;
 use hookgate_delivery::processed::{Horizon, Processed, ProcessedTable};
 use tokio_postgres::types::Type;
 
-use crate::{Database, STATEMENT, with_timeout};
+use crate::{Database, STATEMENT_TIMEOUT, with_timeout};
 
 /// The maximum number of rows deleted per transaction.
-const BATCH_SIZE: i64 = 5_000;
+const PRUNE_BATCH_SIZE: i64 = 5_000;
 
 const PRUNE_SQL: &str = "
     DELETE FROM {schema}.processed_events WHERE ctid = ANY (ARRAY(
@@ -30,23 +30,26 @@ impl Database {
 
     async fn delete_processed(&self, destination: &str, seen: &Horizon) -> Result<u64, Failure> {
         let settings = self.settings();
-        let age = settings.processed_ttl.max(settings.horizon.max(seen).sum());
+        let min_age = settings.processed_ttl.max(settings.horizon.max(seen).sum());
         let statement = self.sql(PRUNE_SQL);
-        let seconds = age.as_secs_f64();
-        let mut pruned = 0;
+        let seconds = min_age.as_secs_f64();
+        let mut total_deleted = 0;
         loop {
             let connection = self.connection().await?;
             let parameters = [
                 (&destination as _, Type::TEXT),
                 (&seconds as _, Type::FLOAT8),
-                (&BATCH_SIZE as _, Type::INT8),
+                (&PRUNE_BATCH_SIZE as _, Type::INT8),
             ];
-            let deleted =
-                with_timeout(STATEMENT, connection.execute_typed(&statement, &parameters)).await;
-            let deleted = connection.end(deleted)?;
-            pruned += deleted;
-            if deleted < BATCH_SIZE.unsigned_abs() {
-                return Ok(pruned);
+            let deleted_rows = with_timeout(
+                STATEMENT_TIMEOUT,
+                connection.execute_typed(&statement, &parameters),
+            )
+            .await;
+            let deleted_rows = connection.end(deleted_rows)?;
+            total_deleted += deleted_rows;
+            if deleted_rows < PRUNE_BATCH_SIZE.unsigned_abs() {
+                return Ok(total_deleted);
             }
         }
     }

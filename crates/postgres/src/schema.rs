@@ -26,7 +26,7 @@ pub(crate) const MIGRATIONS: [(&str, i32); 7] = [
 ];
 
 /// The latest schema version that this worker knows.
-const VERSION: i32 = 7;
+const LATEST_VERSION: i32 = 7;
 
 /// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
 /// migration.
@@ -48,7 +48,7 @@ const MIGRATION_LOCK_KEY: i32 = 0x686f_6f6b;
 const VERSIONS_SQL: &str = "
     SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema}.schema_versions";
 
-const CREATE_VERSIONS: &str = "
+const CREATE_VERSIONS_SQL: &str = "
     CREATE TABLE {schema}.schema_versions (
         version integer PRIMARY KEY,
         works_from integer NOT NULL,
@@ -87,10 +87,10 @@ impl DatabaseSettings {
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
         let schema =
             &schema_name(&self.schema).map_err(|message| Failure::Permanent(message.into()))?;
-        let mut link = Connector::new(self.clone(), RequiredVersion::Inbox)
+        let mut pooled_client = Connector::new(self.clone(), RequiredVersion::Inbox)
             .connect()
             .await?;
-        let transaction = link.client.transaction().await?;
+        let transaction = pooled_client.client.transaction().await?;
         let lock = format!(
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({MIGRATION_LOCK_KEY}, 0)"
         );
@@ -109,7 +109,7 @@ impl DatabaseSettings {
                  hint: use a database created with ENCODING 'UTF8'"
             )));
         }
-        for (column, create) in [(1, "CREATE SCHEMA {schema}"), (2, CREATE_VERSIONS)] {
+        for (column, create) in [(1, "CREATE SCHEMA {schema}"), (2, CREATE_VERSIONS_SQL)] {
             if !state_row.try_get::<_, bool>(column)? {
                 transaction
                     .batch_execute(&with_schema_name(create, schema))
@@ -119,10 +119,11 @@ impl DatabaseSettings {
         let from_version = version(transaction.client(), schema).await?;
         for (version, (statements, works_from)) in (1..).zip(MIGRATIONS) {
             if version > from_version {
-                let note = format!(
+                let record_version_sql = format!(
                     "INSERT INTO {{schema}}.schema_versions VALUES ({version}, {works_from})"
                 );
-                let migration_sql = with_schema_name(&format!("{statements}\n{note}"), schema);
+                let migration_sql =
+                    with_schema_name(&format!("{statements}\n{record_version_sql}"), schema);
                 transaction.batch_execute(&migration_sql).await?;
             }
         }
@@ -137,7 +138,7 @@ impl DatabaseSettings {
         transaction.commit().await?;
         Ok(Migrated {
             from: from_version,
-            to: from_version.max(VERSION),
+            to: from_version.max(LATEST_VERSION),
         })
     }
 }
@@ -153,10 +154,10 @@ async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
     };
     let version: i32 = row.try_get(0)?;
     let min_worker_version: i32 = row.try_get(1)?;
-    if min_worker_version > VERSION {
+    if min_worker_version > LATEST_VERSION {
         return Err(Failure::unavailable(format!(
             "the schema `{schema}` is at version {version}, which needs a worker that supports version {min_worker_version} \
-             or later; this worker supports version {VERSION}\n\
+             or later; this worker supports version {LATEST_VERSION}\n\
              hint: run the release that migrated the schema"
         )));
     }
@@ -169,7 +170,7 @@ pub(crate) async fn expect(
     schema: &str,
     needs: RequiredVersion,
 ) -> Result<(), Failure> {
-    let user = match needs {
+    let component_name = match needs {
         RequiredVersion::Inbox | RequiredVersion::Outbox => "this worker",
         RequiredVersion::Claims => "the claim store",
         RequiredVersion::Queue => "the queue",
@@ -177,25 +178,25 @@ pub(crate) async fn expect(
     let required_version = needs as i32;
     match version(client, schema).await? {
         version if version < required_version => Err(Failure::unavailable(format!(
-            "the schema `{schema}` is at version {version}, and {user} needs {required_version}\n\
+            "the schema `{schema}` is at version {version}, and {component_name} needs {required_version}\n\
              hint: run `{} migrate`",
             hookgate_delivery::program::name()
         ))),
-        _ => expect_restored(client, schema).await,
+        _ => require_restore_finished(client, schema).await,
     }
 }
 
 /// Fails during a restore, when a key's waiting events may still be missing, and a write could make the restore fail.
-async fn expect_restored(client: &Client, schema: &str) -> Result<(), Failure> {
+async fn require_restore_finished(client: &Client, schema: &str) -> Result<(), Failure> {
     let tables = "parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)\
         |claims|queue_(messages|keys|counts|sent)";
-    let unfinished = client
+    let unfinished_tables = client
         .query_typed(
             UNFINISHED_TABLES,
             &[(&schema, Type::TEXT), (&tables, Type::TEXT)],
         )
         .await?;
-    if unfinished.is_empty() {
+    if unfinished_tables.is_empty() {
         return Ok(());
     }
     Err(Failure::unavailable(format!(
@@ -204,7 +205,7 @@ async fn expect_restored(client: &Client, schema: &str) -> Result<(), Failure> {
 }
 
 /// Fails unless the role can read and modify the given tables.
-pub(crate) async fn expect_rights(
+pub(crate) async fn require_privileges(
     client: &Client,
     schema: &str,
     tables: &[&str],

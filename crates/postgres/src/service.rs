@@ -28,11 +28,14 @@ pub(crate) fn expand(
         (!value.is_empty()).then(|| PathBuf::from(OsString::from_vec(value)))
     };
     let service_file = path_in("PGSERVICEFILE");
-    let user = service_file.clone();
-    let user = user.or_else(|| Some(path_in("HOME")?.join(".pg_service.conf")));
+    let user_file = service_file.clone();
+    let user_file = user_file.or_else(|| Some(path_in("HOME")?.join(".pg_service.conf")));
     let system = path_in("PGSYSCONFDIR").unwrap_or_else(|| SYSTEM_DIRECTORY.into());
     let mut searched_paths = Vec::new();
-    for path in user.into_iter().chain([system.join("pg_service.conf")]) {
+    for path in user_file
+        .into_iter()
+        .chain([system.join("pg_service.conf")])
+    {
         let unusable_error = |reason: String| {
             UrlError::Invalid(format!(
                 "cannot use the `service` file {}: {reason}",
@@ -72,10 +75,12 @@ fn add_section(text: &[u8], name: &str, parameters: &mut Parameters) -> Result<b
         if line.is_empty() || line.starts_with(b"#") {
             continue;
         }
-        let mut parts = line.splitn(2, |&byte| byte == b'=');
-        let key = parts.next().and_then(|key| str::from_utf8(key).ok());
+        let mut key_and_value = line.splitn(2, |&byte| byte == b'=');
+        let key = key_and_value
+            .next()
+            .and_then(|key| str::from_utf8(key).ok());
         let key = key.filter(|key| key.bytes().all(|c| c.is_ascii_lowercase() || c == b'_'));
-        match key.zip(parts.next()) {
+        match key.zip(key_and_value.next()) {
             Some(("service", _)) => return Err(format!("line {number} names another service")),
             Some((key, value)) => parameters.add(key, value),
             None => return Err(format!("line {number} does not have the form NAME=VALUE")),

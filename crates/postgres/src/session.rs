@@ -7,7 +7,7 @@ use hookgate_delivery::outcome::Failure;
 use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
-use crate::{Connection, Database, STATEMENT, with_timeout};
+use crate::{Connection, Database, STATEMENT_TIMEOUT, with_timeout};
 
 /// Starts a transaction that does not depend on the database's defaults. It uses READ COMMITTED so that row locks
 /// control concurrency, has an idle timeout so that a frozen worker loses its locks, and commits durably.
@@ -55,7 +55,7 @@ impl<'a> Session<'a> {
     pub async fn begin(database: &'a Database) -> Result<Self, Failure> {
         let session = Self::open(database).await?;
         with_timeout(
-            STATEMENT,
+            STATEMENT_TIMEOUT,
             session.connection.batch_execute(&database.sql(BEGIN_SQL)),
         )
         .await?;
@@ -68,7 +68,7 @@ impl<'a> Session<'a> {
         sql: &str,
         parameters: &[&dyn Parameter],
     ) -> Result<Vec<Row>, Failure> {
-        self.rows_within(STATEMENT, sql, parameters).await
+        self.rows_within(STATEMENT_TIMEOUT, sql, parameters).await
     }
 
     /// Runs a statement with the timeout `limit`, and returns its rows.
@@ -102,7 +102,7 @@ impl<'a> Session<'a> {
 
     /// Commits the transaction, puts the connection back in the pool, and returns `result`.
     pub async fn commit<T>(self, result: T) -> Result<T, Failure> {
-        with_timeout(STATEMENT, self.connection.batch_execute("COMMIT")).await?;
+        with_timeout(STATEMENT_TIMEOUT, self.connection.batch_execute("COMMIT")).await?;
         self.close(result)
     }
 }

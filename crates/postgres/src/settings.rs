@@ -182,15 +182,15 @@ impl DatabaseSettings {
 
 /// Sets the password that `file` has for this host, if any.
 fn set_password_from(file: &PasswordFile, config: &mut Config, environment: &dyn Environment) {
-    let login = environment.variable("USER").unwrap_or_default();
-    let login = String::from_utf8_lossy(&login);
-    let user = config.get_user().unwrap_or(&login);
+    let login_name = environment.variable("USER").unwrap_or_default();
+    let login_name = String::from_utf8_lossy(&login_name);
+    let user = config.get_user().unwrap_or(&login_name);
     let database = config.get_dbname().unwrap_or(user);
     let address = format_host(config);
     let (host, port) = address.rsplit_once(':').unwrap_or_default();
     // `localhost` also matches the default socket directory.
-    let alias = SOCKET_DIRECTORIES.contains(&host).then_some("localhost");
-    let mut names = alias.into_iter().chain([host]);
+    let socket_alias = SOCKET_DIRECTORIES.contains(&host).then_some("localhost");
+    let mut names = socket_alias.into_iter().chain([host]);
     if let Some(password) = names.find_map(|name| file.find([name, port, database, user])) {
         config.password(password.as_slice());
     }
@@ -245,7 +245,7 @@ pub(crate) fn format_host(config: &Config) -> String {
 }
 
 /// Returns whether a name is a simple SQL identifier of letters, digits and underscores.
-pub fn is_plain(name: &str) -> bool {
+pub fn is_plain_identifier(name: &str) -> bool {
     let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
     (1..=MAX_NAME_LENGTH).contains(&name.len())
         && name.chars().all(is_name_char)
@@ -255,10 +255,12 @@ pub fn is_plain(name: &str) -> bool {
 /// Validates a schema name and converts it to lowercase, as SQL does for unquoted names.
 pub fn schema_name(written: &str) -> Result<String, &'static str> {
     let name = written.trim();
-    is_plain(name).then(|| name.to_ascii_lowercase()).ok_or(
-        "the value is not a valid schema name\n\
+    is_plain_identifier(name)
+        .then(|| name.to_ascii_lowercase())
+        .ok_or(
+            "the value is not a valid schema name\n\
          hint: use up to 63 letters, digits and `_`, and do not start with a digit",
-    )
+        )
 }
 
 /// Validates a function name and returns it quoted and schema-qualified. Without a schema, a name such as `count` or
@@ -268,11 +270,12 @@ pub fn function_name(written: &str) -> Result<String, &'static str> {
     let (schema, name) = function_text
         .split_once('.')
         .unwrap_or(("public", function_text));
-    let quoted = |part: &str| match part.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
-        Some(exact) => is_plain(exact).then(|| part.to_owned()),
-        None => is_plain(part).then(|| format!("\"{}\"", part.to_ascii_lowercase())),
-    };
-    let (schema, name) = quoted(schema).zip(quoted(name)).ok_or(
+    let quote_identifier =
+        |part: &str| match part.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
+            Some(exact) => is_plain_identifier(exact).then(|| part.to_owned()),
+            None => is_plain_identifier(part).then(|| format!("\"{}\"", part.to_ascii_lowercase())),
+        };
+    let (schema, name) = quote_identifier(schema).zip(quote_identifier(name)).ok_or(
         "the value is not a valid function name\nhint: write NAME or SCHEMA.NAME, without arguments",
     )?;
     Ok(format!("{schema}.{name}"))

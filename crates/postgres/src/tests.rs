@@ -137,9 +137,9 @@ fn identifiers_follow_sql_rules_and_cannot_inject_sql() {
 
 #[tokio::test]
 async fn the_server_is_verified_and_the_password_is_required() {
-    let certified = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let certificate = certified.cert.pem();
-    let key = certified.signing_key.serialize_pem();
+    let certified_key = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let certificate = certified_key.cert.pem();
+    let key = certified_key.signing_key.serialize_pem();
     let files = [("server.crt", &*certificate), ("server.key", &*key)];
     let server = Postgres::start("ssl = on", &files).unwrap();
     let (sql, _) = migrated_at(&server).await;
@@ -152,18 +152,22 @@ async fn the_server_is_verified_and_the_password_is_required() {
     )
     .unwrap();
     let port = server.port();
-    let trust = format!("sslrootcert={}", roots.path().display());
+    let root_parameter = format!("sslrootcert={}", roots.path().display());
     let url = format!(
-        "postgres://guarded:hunter2@localhost:{port}/{}?{trust}",
+        "postgres://guarded:hunter2@localhost:{port}/{}?{root_parameter}",
         sql.name
     );
     let database = Database::new(DatabaseSettings::from_url(&url).unwrap());
     let _connection = database.connection().await.unwrap();
-    let encrypted =
+    let is_encrypted_sql =
         "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'guarded'";
-    assert_eq!(sql.query(encrypted).await, "t");
+    assert_eq!(sql.query(is_encrypted_sql).await, "t");
     for (from, to, expected) in [
-        (&*trust, "sslmode=verify-full", "as `sslrootcert=FILE`"),
+        (
+            &*root_parameter,
+            "sslmode=verify-full",
+            "as `sslrootcert=FILE`",
+        ),
         ("localhost", "127.0.0.1", "not valid for name"),
         (
             "hunter2",
@@ -235,7 +239,8 @@ async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
         .check(&["webhook_events"])
         .await
         .unwrap();
-    let outbox_database = Database::needing(settings.clone(), RequiredVersion::Outbox);
+    let outbox_database =
+        Database::with_required_version(settings.clone(), RequiredVersion::Outbox);
     let message = outbox_database.check(&[]).await.unwrap_err().to_string();
     assert!(
         message.contains("is at version 1, and this worker needs 2"),
@@ -318,16 +323,16 @@ async fn rows_are_pruned_only_after_the_ttl_and_the_redelivery_horizon() {
             generate_series(1, count) n",
     )
     .await;
-    let table = Database::new(settings);
+    let database = Database::new(settings);
     let long_parked = Horizon {
         parking_age: Duration::from_hours(41 * 24),
         ..Horizon::ZERO
     };
-    assert_eq!(table.prune("a", &long_parked).await, Ok(12_000));
-    assert_eq!(table.prune("a", &Horizon::ZERO).await, Ok(2));
-    let remaining =
+    assert_eq!(database.prune("a", &long_parked).await, Ok(12_000));
+    assert_eq!(database.prune("a", &Horizon::ZERO).await, Ok(2));
+    let remaining_sql =
         "SELECT destination, count(*) FROM hookgate.processed_events GROUP BY 1 ORDER BY 1";
-    assert_eq!(sql.query(remaining).await, "a|1\nother|3");
+    assert_eq!(sql.query(remaining_sql).await, "a|1\nother|3");
 }
 
 #[tokio::test]
@@ -345,6 +350,6 @@ async fn body_json_reads_the_json_that_a_cast_rejects() {
         let query = format!("SELECT hookgate.body_json(convert_to($j${body}$j$, 'UTF8'))->>'a'");
         assert_eq!(sql.query(&query).await, expected, "{body}");
     }
-    let large = r#"SELECT length(hookgate.body_json(convert_to('"' || repeat('\ud83d\ude00\u0000', 50000) || '"', 'UTF8')) #>> '{}')"#;
-    assert_eq!(sql.query(large).await, "100000");
+    let large_body_sql = r#"SELECT length(hookgate.body_json(convert_to('"' || repeat('\ud83d\ude00\u0000', 50000) || '"', 'UTF8')) #>> '{}')"#;
+    assert_eq!(sql.query(large_body_sql).await, "100000");
 }

@@ -132,9 +132,9 @@ impl TlsSettings {
     /// Builds the client configuration. `is_direct` is true for `sslnegotiation=direct`.
     pub fn config(&self, is_direct: bool) -> ClientConfig {
         let verifier_for = |roots, name_check| {
-            let trusted = self.roots.clone();
+            let trusted_certificates = self.roots.clone();
             let lists = self.lists.clone();
-            CertificateVerifier::with_revocation(trusted, roots, name_check, lists)
+            CertificateVerifier::with_revocation(trusted_certificates, roots, name_check, lists)
         };
         let verifier = match self.mode {
             _ if self.is_unverified() => Ok(CertificateVerifier::accepting_any()),
@@ -183,21 +183,21 @@ fn take_pinned_version(parameters: &mut Parameters) -> Result<Option<u8>, UrlErr
         let Some(value) = parameters.take(name) else {
             return Ok(default);
         };
-        let found = TLS_VERSIONS
+        let matching_version = TLS_VERSIONS
             .iter()
             .find(|(text, _)| text.eq_ignore_ascii_case(&value));
-        found
+        matching_version
             .map(|(_, minor)| *minor)
             .ok_or_else(|| UrlError::Invalid(format!("invalid value for option `{name}`")))
     };
-    let minimum = take_version_bound("ssl_min_protocol_version", 2)?.max(2);
-    let maximum = take_version_bound("ssl_max_protocol_version", 3)?;
-    if maximum < minimum {
+    let min_version = take_version_bound("ssl_min_protocol_version", 2)?.max(2);
+    let max_version = take_version_bound("ssl_max_protocol_version", 3)?;
+    if max_version < min_version {
         return Err(UrlError::Invalid(
             "`ssl_max_protocol_version` must be at least TLSv1.2 and at least `ssl_min_protocol_version`".into(),
         ));
     }
-    Ok((minimum == maximum).then_some(minimum))
+    Ok((min_version == max_version).then_some(min_version))
 }
 
 /// Removes `sslcrl` and `sslcrldir` from `parameters` and reads their lists. Unlike in psql, an unusable file is an
@@ -277,14 +277,14 @@ fn read_authorities(
     location: &str,
     directory: &Path,
 ) -> Result<Vec<CertificateDer<'static>>, UrlError> {
-    let invalid = |_| {
+    let invalid_file_error = |_| {
         (
             location.into(),
             "the file contains no valid certificates".to_owned(),
         )
     };
-    let certificates =
-        read(location, directory).and_then(|text| pem::certificates(&text).map_err(invalid));
+    let certificates = read(location, directory)
+        .and_then(|text| pem::certificates(&text).map_err(invalid_file_error));
     certificates.map_err(|(path, reason)| UrlError::Roots { path, reason })
 }
 
@@ -304,9 +304,10 @@ fn client_certificate(
     let key = key.map_err(
         |_| "the `sslkey` file contains no private key in PEM format without a passphrase",
     )?;
-    let pair = certified_key(chain, key);
-    let pair = pair.map_err(|error| format!("`sslkey` cannot be used with `sslcert`: {error}"))?;
-    Ok(ClientCertificate(Arc::new(pair)))
+    let chain_with_key = certified_key(chain, key);
+    let chain_with_key = chain_with_key
+        .map_err(|error| format!("`sslkey` cannot be used with `sslcert`: {error}"))?;
+    Ok(ClientCertificate(Arc::new(chain_with_key)))
 }
 
 /// Checks that the key belongs to the certificate. rustls can check that only for certificates of version 3.

@@ -6,9 +6,9 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::Path;
 
 /// The file with the random id of a history or payload directory.
-pub const STORE_ID: &str = "STORE-ID";
+pub const STORE_ID_FILE: &str = "STORE-ID";
 
-const OWNER_ONLY: u32 = 0o700;
+const OWNER_ONLY_MODE: u32 = 0o700;
 
 /// Creates a directory and its missing parents with mode 0700, whatever the umask. A directory that already exists
 /// keeps its mode, because the operator may have opened it to a backup job on purpose.
@@ -26,10 +26,10 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
 }
 
 fn create_one(path: &Path) -> io::Result<()> {
-    match DirBuilder::new().mode(OWNER_ONLY).create(path) {
+    match DirBuilder::new().mode(OWNER_ONLY_MODE).create(path) {
         // The umask may also have removed permissions of the owner.
-        Ok(()) if fs::metadata(path)?.permissions().mode() & OWNER_ONLY != OWNER_ONLY => {
-            fs::set_permissions(path, Permissions::from_mode(OWNER_ONLY))
+        Ok(()) if fs::metadata(path)?.permissions().mode() & OWNER_ONLY_MODE != OWNER_ONLY_MODE => {
+            fs::set_permissions(path, Permissions::from_mode(OWNER_ONLY_MODE))
         }
         Err(_) if path.is_dir() => Ok(()),
         created => created,

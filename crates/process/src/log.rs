@@ -48,8 +48,9 @@ impl LogSettings<'_> {
     /// Panics if a global subscriber is already installed.
     #[must_use]
     pub fn init(self) -> Option<String> {
-        let lookup = |name: &str| std::env::var_os(name);
-        let (filter, warning) = directives::read(self.variables, self.default_filter, lookup);
+        let read_variable = |name: &str| std::env::var_os(name);
+        let (filter, warning) =
+            directives::read(self.variables, self.default_filter, read_variable);
         let registry = tracing_subscriber::registry().with(LogFilter::new(filter, self.modules));
         let layer = tracing_subscriber::fmt::layer()
             .log_internal_errors(true)

@@ -14,7 +14,7 @@ use crate::log::LogPermit;
 
 /// The minimum time between two lines of one kind. It is well below a minute, the shortest period of an alarm on log
 /// lines, so that such an alarm stays raised during the outage.
-const INTERVAL: Duration = Duration::from_secs(10);
+const MIN_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Counts the failures of one backend, and limits the log lines about them.
 pub struct OutageLog {
@@ -59,7 +59,7 @@ impl OutageLog {
             *omitted += 1;
             return None;
         }
-        *due = now + INTERVAL;
+        *due = now + MIN_LOG_INTERVAL;
         let omitted = std::mem::take(omitted);
         // The first success after a logged failure is always reported.
         counts.end_due = now;
@@ -79,7 +79,7 @@ impl OutageLog {
             return None;
         }
         self.is_failing.store(false, Relaxed);
-        counts.end_due = now + INTERVAL;
+        counts.end_due = now + MIN_LOG_INTERVAL;
         for (_, omitted) in counts.kinds.values_mut() {
             *omitted = 0;
         }
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(log.failed("a"), Some(LogPermit { suppressed: None }));
         assert_eq!((0..100).filter_map(|_| log.failed("a")).count(), 0);
         assert_eq!(log.failed("b"), Some(LogPermit { suppressed: None }));
-        clock.advance(INTERVAL);
+        clock.advance(MIN_LOG_INTERVAL);
         assert_eq!(log.failed("a").unwrap().suppressed, Some(100));
         assert_eq!(log.succeeded(), Some(103));
         assert_eq!(log.succeeded(), None);
@@ -118,7 +118,7 @@ mod tests {
         for _ in 0..100 {
             assert_eq!((log.failed("a"), log.succeeded()), (None, None));
         }
-        clock.advance(INTERVAL);
+        clock.advance(MIN_LOG_INTERVAL);
         assert_eq!(log.succeeded(), Some(100));
     }
 }

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 const LARGE_WORK_BYTES: usize = 1 << 20;
 
 /// A thread with this nice value gets about a ninth as much time as each other busy thread on its core.
-const NICE: i32 = 10;
+const LOW_PRIORITY_NICE: i32 = 10;
 
 /// Hashing this much takes about 0.1 ms.
 const CHUNK_BYTES: usize = 128 << 10;
 
-/// The longest total time for which one thread yields in [`pieces`], so that a busy machine cannot starve it.
+/// The longest total time for which one thread yields in [`yielding_chunks`], so that a busy machine cannot starve it.
 const MAX_YIELD_TIME: Duration = Duration::from_millis(100);
 
 /// A thread is starved if it has waited for a core for this long, and for [`STARVED_RATIO`] times as long as it has run.
@@ -32,7 +32,7 @@ thread_local! {
 
 /// Splits `bytes` into pieces. Within [`lower_if_large`], other threads may run before each piece. The scheduler would otherwise
 /// let them wait for its next tick, whatever their priority.
-pub fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn yielding_chunks(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     bytes.chunks(CHUNK_BYTES).inspect(|piece| {
         if piece.len() == CHUNK_BYTES && !MAY_YIELD.get().is_zero() {
             let started = Instant::now();
@@ -70,7 +70,7 @@ impl StarvationGuard {
         if normal_until().is_some_and(|until| Instant::now() < until) {
             return work();
         }
-        let (result, statistics) = lower(|| (work(), schedstat()));
+        let (result, statistics) = run_at_low_priority(|| (work(), schedstat()));
         if statistics.as_deref().is_some_and(is_starved) {
             *normal_until() = Some(Instant::now() + NORMAL_PRIORITY_PERIOD);
         }
@@ -93,20 +93,20 @@ fn is_starved(schedstat: &str) -> bool {
 ///
 /// The work gets a new thread, because an unprivileged thread cannot raise its priority again. That happens only on Linux,
 /// where each thread has its own nice value.
-pub fn lower<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     if !cfg!(target_os = "linux") {
         return work();
     }
     let mut work = Some(work);
     let result = thread::scope(|scope| {
-        let spawned = thread::Builder::new()
+        let spawn_result = thread::Builder::new()
             .name("low-priority".into())
             .spawn_scoped(scope, || {
-                let _ = rustix::process::nice(NICE);
+                let _ = rustix::process::nice(LOW_PRIORITY_NICE);
                 MAY_YIELD.set(MAX_YIELD_TIME);
                 work.take().map(|work| work())
             });
-        spawned
+        spawn_result
             .ok()?
             .join()
             .unwrap_or_else(|panic| resume_unwind(panic))
@@ -126,13 +126,13 @@ mod tests {
     #[test]
     fn chunks_cover_all_bytes_and_yield_only_at_a_lower_thread_priority() {
         let bytes: Vec<_> = (0..251).cycle().take(2 * CHUNK_BYTES + 1).collect();
-        let remaining = || {
-            assert_eq!(pieces(&bytes).collect::<Vec<_>>().concat(), bytes);
+        let remaining_yield_time = || {
+            assert_eq!(yielding_chunks(&bytes).collect::<Vec<_>>().concat(), bytes);
             MAY_YIELD.get()
         };
-        assert_eq!(remaining(), Duration::ZERO);
-        assert_eq!(lower(|| MAY_YIELD.get()), MAX_YIELD_TIME);
-        assert!(lower(remaining) < MAX_YIELD_TIME);
+        assert_eq!(remaining_yield_time(), Duration::ZERO);
+        assert_eq!(run_at_low_priority(|| MAY_YIELD.get()), MAX_YIELD_TIME);
+        assert!(run_at_low_priority(remaining_yield_time) < MAX_YIELD_TIME);
     }
 
     #[test]
@@ -151,12 +151,12 @@ mod tests {
 
     #[test]
     fn only_large_work_has_a_lower_priority() {
-        let nice = || rustix::process::getpriority_process(None).unwrap();
-        let normal_nice = nice();
+        let current_nice = || rustix::process::getpriority_process(None).unwrap();
+        let normal_nice = current_nice();
         assert_eq!(
-            lower_if_large(LARGE_WORK_BYTES + 1, nice),
-            (normal_nice + NICE).min(19)
+            lower_if_large(LARGE_WORK_BYTES + 1, current_nice),
+            (normal_nice + LOW_PRIORITY_NICE).min(19)
         );
-        assert_eq!(lower_if_large(LARGE_WORK_BYTES, nice), normal_nice);
+        assert_eq!(lower_if_large(LARGE_WORK_BYTES, current_nice), normal_nice);
     }
 }

@@ -183,7 +183,7 @@ impl Registry {
 
     /// Loads the built-in provider `name`, unless it is loaded already, has failed before, or a file may override it.
     pub fn load_shipped(&mut self, sandbox: &Sandbox, pins: &PinnedDigests, name: &str) {
-        let previous = &Self {
+        let previous_registry = &Self {
             compiled: self.compiled.clone(),
             ..Self::default()
         };
@@ -192,7 +192,7 @@ impl Registry {
                 Loader {
                     sandbox,
                     pins,
-                    before: previous,
+                    before: previous_registry,
                 },
                 name,
             );
@@ -212,14 +212,14 @@ impl Registry {
     fn register_plugin(&mut self, loader: Loader<'_>, path: &Path) {
         let mut digest = None;
         let mut name = file_stem(path);
-        let added = read(path).map_err(LoadError::from).and_then(|bytes| {
+        let add_result = read(path).map_err(LoadError::from).and_then(|bytes| {
             let file_digest = *digest.insert(crypto::sha256(&bytes));
             let plugin = self.compile_or_reuse(loader, &bytes, file_digest)?;
             name.clone_from(&plugin.manifest().name);
             self.add(plugin, file_digest, loader.pins, path)
         });
         self.files.entry(name).or_insert_with(|| path.to_owned());
-        self.record_if_rejected(path.to_owned(), digest, added);
+        self.record_if_rejected(path.to_owned(), digest, add_result);
     }
 
     fn read_preset(&mut self, path: PathBuf) -> ReadPreset {
@@ -237,12 +237,12 @@ impl Registry {
         let added = preset.and_then(|preset| {
             // A preset whose `of` is its own name extends the built-in provider that it overrides.
             let is_first = self.files.get(&preset.of) == Some(&path);
-            let base = match shipped::find(&preset.of).filter(|_| is_first) {
+            let base_plugin = match shipped::find(&preset.of).filter(|_| is_first) {
                 Some(shipped) => self.load_built_in(loader, shipped)?.0,
                 None => self.get_or_load(loader, &preset.of)?,
             };
             let digest = digest.unwrap_or_default();
-            let plugin = self.apply_preset(loader, &preset, digest, base)?;
+            let plugin = self.apply_preset(loader, &preset, digest, base_plugin)?;
             self.add(plugin, digest, loader.pins, &path)
         });
         self.record_if_rejected(path, digest, added);
@@ -462,10 +462,10 @@ fn load_on_base(
     let preset = Preset::parse(bytes)?;
     // Do not let `of` escape the directory as a path, and do not let a preset refer to its own file.
     let search_directory = directory.filter(|_| !preset.of.contains(['/', '.']));
-    let kinds = ["wasm", "json"].into_iter();
-    let kinds = kinds.filter(|kind| *kind == "wasm" || preset.name() != preset.of);
+    let extensions = ["wasm", "json"].into_iter();
+    let extensions = extensions.filter(|kind| *kind == "wasm" || preset.name() != preset.of);
     let mut files =
-        kinds.filter_map(|kind| Some(search_directory?.join(format!("{}.{kind}", preset.of))));
+        extensions.filter_map(|kind| Some(search_directory?.join(format!("{}.{kind}", preset.of))));
     let (file, bytes) = match (files.find(|file| file.exists()), shipped::find(&preset.of)) {
         (Some(file), _) if presets > 0 => read(&file).map(|bytes| (file, bytes))?,
         (None, Some(shipped)) if presets > 0 => (shipped.file().into(), shipped.bytes().into()),

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use hookgate_plugin_host::file::MAX_PRESET;
+use hookgate_plugin_host::file::MAX_PRESET_BYTES;
 use hookgate_plugin_host::preset::{Preset, PresetError};
 use hookgate_plugin_host::{Plugin as _, Sandbox, WasmPlugin, crypto};
 
@@ -36,7 +36,7 @@ impl Upload {
                     .map_err(|error| error.to_string())?
                     .into(),
             )
-        } else if bytes.is_empty() || bytes.len() as u64 > MAX_PRESET {
+        } else if bytes.is_empty() || bytes.len() as u64 > MAX_PRESET_BYTES {
             return Err(format!(
                 "the body is neither a WebAssembly component nor a preset of at most 1 MiB\n{SEND_UNCHANGED_HINT}"
             ));
@@ -123,14 +123,16 @@ impl Uploads {
                     UploadContent::Component(plugin) => return Ok(Arc::clone(plugin)),
                     UploadContent::Preset(preset, applied) => (preset, applied),
                 };
-                let missing = || PresetError::NoPlugin(preset.of.clone());
-                let presets = presets.checked_sub(1).ok_or_else(missing)?;
+                let missing_plugin_error = || PresetError::NoPlugin(preset.of.clone());
+                let presets = presets.checked_sub(1).ok_or_else(missing_plugin_error)?;
                 // A preset whose `of` is its own name extends the built-in provider that it overrides.
-                let uploaded =
+                let uploaded_base =
                     (preset.of != name).then(|| self.resolve(&preset.of, others, presets));
-                let base = match uploaded.flatten() {
+                let base = match uploaded_base.flatten() {
                     Some(base) => base?,
-                    None => others.installed_plugin(&preset.of).ok_or_else(missing)?,
+                    None => others
+                        .installed_plugin(&preset.of)
+                        .ok_or_else(missing_plugin_error)?,
                 };
                 let applied = &mut *applied.lock().unwrap_or_else(PoisonError::into_inner);
                 if let Some([_, plugin]) = applied

@@ -22,7 +22,7 @@ const EQUAL_BURST_WEIGHT: f64 = 1.0;
 const REPORT_LIFETIME: Duration = REPORT_INTERVAL.saturating_mul(2);
 
 /// The fraction of a token that is ignored as a rounding error.
-const TOLERANCE: f64 = 1e-4;
+const ROUNDING_TOLERANCE: f64 = 1e-4;
 
 /// The demand below which a limit counts as unused.
 const MIN_DEMAND: f64 = 0.001;
@@ -144,10 +144,10 @@ impl Bucket {
 
     /// Records a report. An increase counts only from the next one, by when the others have read it and reported their own.
     pub fn publish(&mut self, usage: Usage) {
-        let previous = std::mem::replace(&mut self.latest_report, usage);
+        let previous_report = std::mem::replace(&mut self.latest_report, usage);
         self.published = Usage {
-            demand: usage.demand.min(previous.demand),
-            used: usage.used.min(previous.used),
+            demand: usage.demand.min(previous_report.demand),
+            used: usage.used.min(previous_report.used),
         };
     }
 
@@ -179,7 +179,7 @@ impl Bucket {
 
     /// Returns how many tokens are missing for one more event, if any.
     pub fn missing_tokens(&self, peers: Peers) -> Option<f64> {
-        Some(self.used + 1.0 - self.capacity(peers)).filter(|missing| *missing > TOLERANCE)
+        Some(self.used + 1.0 - self.capacity(peers)).filter(|missing| *missing > ROUNDING_TOLERANCE)
     }
 
     pub fn take(&mut self) {
@@ -196,7 +196,7 @@ impl Bucket {
         let missing = self.missing_tokens(peers)?;
         self.requests = f64::INFINITY;
         // If the others have the missing part, only a later report can help.
-        Some(if missing > self.used + TOLERANCE {
+        Some(if missing > self.used + ROUNDING_TOLERANCE {
             self.updated + REPORT_INTERVAL
         } else {
             self.updated + self.rate.time_for(missing / self.rate_share(peers))

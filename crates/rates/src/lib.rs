@@ -134,38 +134,38 @@ impl SharedRates {
     pub fn report(&self) -> Report {
         let state = &mut *self.state();
         let now = Instant::now();
-        let mut used = Vec::new();
+        let mut used_limits = Vec::new();
         state.buckets.retain(|name, bucket| {
             let reported = state.reported.get(name);
             let usage = bucket.measure(now, Peers::new(state.peers, reported));
             // Without a report, this process would get almost nothing of a limit that others report.
             let priority = usage.weight() + if reported.is_some() { 1.0 } else { 0.0 };
-            used.extend((!usage.is_zero()).then(|| (priority, name.clone(), usage)));
+            used_limits.extend((!usage.is_zero()).then(|| (priority, name.clone(), usage)));
             !bucket.is_idle()
         });
-        used.sort_unstable_by(|a, b| b.0.total_cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
-        let reported = used.into_iter().take(MAX_REPORTED_LIMITS);
+        used_limits.sort_unstable_by(|a, b| b.0.total_cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
+        let reported = used_limits.into_iter().take(MAX_REPORTED_LIMITS);
         Report(reported.map(|(_, name, usage)| (name, usage)).collect())
     }
 
     /// Divides the limits according to this process's published report and those of all other live processes.
-    pub fn divide(&self, own: &Report, others: Vec<Report>) {
-        let peers = others.len();
-        let mut reported = HashMap::<String, Usage>::new();
+    pub fn divide_limits(&self, own: &Report, others: Vec<Report>) {
+        let peer_count = others.len();
+        let mut reported_usage = HashMap::<String, Usage>::new();
         for (name, usage) in others.into_iter().flat_map(|report| report.0) {
-            reported.entry(name).or_default().add(usage);
+            reported_usage.entry(name).or_default().add(usage);
         }
         let state = &mut *self.state();
         for (name, bucket) in &mut state.buckets {
             bucket.publish(own.0.get(name).copied().unwrap_or_default());
         }
-        (state.peers, state.reported) = (peers, reported);
+        (state.peers, state.reported) = (peer_count, reported_usage);
     }
 
     /// Divides all limits equally between the processes that were last known, for use while no report can be read.
     pub fn divide_equally(&self) {
         let other_reports = vec![Report::default(); self.processes() - 1];
-        self.divide(&Report::default(), other_reports);
+        self.divide_limits(&Report::default(), other_reports);
     }
 
     /// Returns the number of processes that share the limits, including this one.

@@ -6,7 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 
-const STEP: Duration = Duration::from_millis(10);
+const TIME_STEP: Duration = Duration::from_millis(10);
 
 fn rate(events: u32, seconds: u32, burst: u32) -> Rate {
     Rate {
@@ -40,11 +40,11 @@ impl Fleet {
         self.reports.borrow_mut()[index] = own_report.clone();
         let mut other_reports = self.reports.borrow().clone();
         other_reports.remove(index);
-        self.processes[index].divide(&own_report, other_reports);
+        self.processes[index].divide_limits(&own_report, other_reports);
     }
 
     async fn step(&self) {
-        sleep(STEP).await;
+        sleep(TIME_STEP).await;
         let step = self.steps.replace(self.steps.get() + 1);
         for index in
             (0..self.processes.len()).filter(|index| (step + index * 37).is_multiple_of(100))
@@ -74,7 +74,7 @@ impl Fleet {
     /// Lets the first `busy` processes send as fast as they may. Returns how many requests each has sent.
     async fn saturate(&self, rate: Rate, busy: usize, seconds: u64) -> [usize; 3] {
         let sent_counts = [0; 3].map(Cell::new);
-        let send = async |index: usize| {
+        let send_forever = async |index: usize| {
             if let Some(process) = self.processes[..busy].get(index) {
                 loop {
                     process.ready("app", rate).await;
@@ -83,12 +83,19 @@ impl Fleet {
                 }
             }
         };
-        let exchange = async {
+        let exchange_reports = async {
             loop {
                 self.step().await;
             }
         };
-        let all_tasks = async { tokio::join!(send(0), send(1), send(2), exchange) };
+        let all_tasks = async {
+            tokio::join!(
+                send_forever(0),
+                send_forever(1),
+                send_forever(2),
+                exchange_reports
+            )
+        };
         assert!(
             timeout(Duration::from_secs(seconds), all_tasks)
                 .await
@@ -136,19 +143,33 @@ async fn uneven_load_below_the_rate_is_accepted_completely() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fleet_accepts_one_burst_in_total_whichever_processes_receive_it() {
-    let hourly = rate(10, 3600, 10);
+    let hourly_rate = rate(10, 3600, 10);
     let fleet = Fleet::new(2);
-    assert_eq!([0, 1].map(|index| fleet.burst(index, hourly, 20)), [5, 5]);
-    assert_eq!(fleet.offer_load(hourly, &[1, 1], 300).await, [0, 0]);
+    assert_eq!(
+        [0, 1].map(|index| fleet.burst(index, hourly_rate, 20)),
+        [5, 5]
+    );
+    assert_eq!(fleet.offer_load(hourly_rate, &[1, 1], 300).await, [0, 0]);
 
     let fleet = Fleet::new(3);
-    assert_eq!(fleet.offer_load(hourly, &[1, 0, 0], 30).await, [10, 0, 0]);
-    assert_eq!(fleet.offer_load(hourly, &[0, 1, 1], 30).await, [0, 0, 0]);
-    let wait = fleet.processes[1].try_take("acme", hourly).unwrap_err();
+    assert_eq!(
+        fleet.offer_load(hourly_rate, &[1, 0, 0], 30).await,
+        [10, 0, 0]
+    );
+    assert_eq!(
+        fleet.offer_load(hourly_rate, &[0, 1, 1], 30).await,
+        [0, 0, 0]
+    );
+    let wait = fleet.processes[1]
+        .try_take("acme", hourly_rate)
+        .unwrap_err();
     assert!((290..=360).contains(&wait.as_secs()), "{wait:?}");
     // The tokens return at the whole rate, although the process that used them has been idle.
-    fleet.offer_load(hourly, &[], 3 * 360).await;
-    assert_eq!(fleet.offer_load(hourly, &[0, 1, 0], 30).await, [0, 3, 0]);
+    fleet.offer_load(hourly_rate, &[], 3 * 360).await;
+    assert_eq!(
+        fleet.offer_load(hourly_rate, &[0, 1, 0], 30).await,
+        [0, 3, 0]
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,7 +10,7 @@ use hookgate_history::repair as history;
 use hookgate_ingest::pipeline::is_damaged_spill;
 use hookgate_ingest::spill::DAMAGED_SUFFIX;
 use hookgate_parking::file::layout as parking_file;
-use hookgate_payloads::{LARGE, SPILL};
+use hookgate_payloads::{LARGE_PREFIX, SPILL_PREFIX};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{Problem, Settings};
 
@@ -69,24 +69,24 @@ pub fn find_in_control_store(directory: &Path) -> Result<Option<String>, Recover
 /// Returns the large bodies and spilled events that do not match their digests. The digest of a kept copy is in its entry,
 /// with which the worker compares it.
 pub fn damaged_objects(directory: &Path) -> Result<Vec<PathBuf>, RecoveryError> {
-    let mut damaged = Vec::new();
+    let mut damaged_keys = Vec::new();
     for key in LocalStore::Payloads.at(directory.to_owned()).files()? {
         let path = directory.join(&key);
         let name = key.file_name().unwrap_or_default().to_string_lossy();
         // Both kinds of object are at `AREA/TENANT/SOURCE/NAME`.
         let is_object = key.iter().count() == 4 && !name.ends_with(DAMAGED_SUFFIX);
-        let is_damaged = if is_object && key.starts_with(LARGE) {
+        let is_damaged = if is_object && key.starts_with(LARGE_PREFIX) {
             manifest::digest(&path).map(|digest| digest != name)
-        } else if is_object && key.starts_with(SPILL) {
+        } else if is_object && key.starts_with(SPILL_PREFIX) {
             fs::read(&path).map(|bytes| is_damaged_spill(bytes.into()))
         } else {
             Ok(false)
         };
         if is_damaged.map_err(RecoveryError::at(&path))? {
-            damaged.push(key);
+            damaged_keys.push(key);
         }
     }
-    Ok(damaged)
+    Ok(damaged_keys)
 }
 
 /// Renames a damaged object as the spill does.
@@ -109,8 +109,10 @@ fn find_without_lock(directory: &StoreDirectory) -> Option<String> {
             // The check of the directory reports these errors.
             hookgate_embedded::probe_directory(path).ok()?;
             // A running gateway can cause an error by deleting a file, but not the same one twice.
-            let first = find_in_log(path).ok()??;
-            find_in_log(path).ok()?.filter(|second| *second == first)
+            let first_finding = find_in_log(path).ok()??;
+            find_in_log(path)
+                .ok()?
+                .filter(|second| *second == first_finding)
         }
         LocalStore::Parking if is_open(BackupStore::Parking) => {
             redb_file::find_damage_while_open(&path.join(BackupStore::Parking.file_name()))

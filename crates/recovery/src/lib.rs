@@ -180,10 +180,10 @@ fn files_below(root: &Path, paths: Vec<PathBuf>) -> Result<Vec<PathBuf>, Recover
     let mut files = Vec::new();
     for path in paths {
         if root.join(&path).is_dir() {
-            let inner = names_in(&root.join(&path))?
+            let child_paths = names_in(&root.join(&path))?
                 .into_iter()
                 .map(|name| path.join(name));
-            files.extend(files_below(root, inner.collect())?);
+            files.extend(files_below(root, child_paths.collect())?);
         } else {
             files.push(path);
         }

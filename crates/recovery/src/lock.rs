@@ -6,7 +6,7 @@ use std::ops::Bound::Unbounded;
 use std::path::{Path, PathBuf};
 
 use hookgate_backup::BackupError;
-use hookgate_embedded::snapshot::DATABASE;
+use hookgate_embedded::snapshot::DATABASE_FILE;
 use hookgate_parking::file::layout as parking_file;
 use redb::StorageBackend as _;
 use redb::backends::FileBackend;
@@ -31,7 +31,7 @@ impl StoreLocks {
             LocalStore::Data => {
                 self.lock_file(&path.join("LOCK"))?;
                 self.databases
-                    .extend(lock_database(&mut self.paths, &path.join(DATABASE))?);
+                    .extend(lock_database(&mut self.paths, &path.join(DATABASE_FILE))?);
             }
             LocalStore::Parking => {
                 self.databases.extend(lock_database(
@@ -43,7 +43,7 @@ impl StoreLocks {
             // would block this process too.
             LocalStore::History => drop(lock_database(
                 &mut self.paths,
-                &path.join(hookgate_history::CATALOG),
+                &path.join(hookgate_history::CATALOG_FILE),
             )?),
             LocalStore::Control => drop(lock_database(&mut self.paths, &path.join(CONTROL_FILE))?),
             LocalStore::Payloads => {}

@@ -10,7 +10,7 @@ use std::path::Path;
 use hookgate_backup::BackupError;
 use hookgate_backup::store::{BackupStore, database_builder};
 use hookgate_embedded::identity::QueueIdentity;
-use hookgate_embedded::snapshot::NUMBERS;
+use hookgate_embedded::snapshot::COUNTERS;
 use hookgate_parking::file::layout as parking;
 use hookgate_parking::file::layout::repair;
 use hookgate_settings::Settings;
@@ -28,7 +28,7 @@ pub(super) fn find_damage(
     let overlay = File::open(path)
         .and_then(Overlay::new)
         .map_err(RecoveryError::at(path))?;
-    let verify = || -> Result<(), BackupError> {
+    let verify_database = || -> Result<(), BackupError> {
         let database = database_builder()
             .create_with_backend(overlay)
             .map_err(BackupError::database)?;
@@ -37,7 +37,7 @@ pub(super) fn find_damage(
         }
         Ok(())
     };
-    Ok(match std::panic::catch_unwind(verify) {
+    Ok(match std::panic::catch_unwind(verify_database) {
         Ok(verified) => verified.err().map(|error| first_line(&error)),
         Err(_) => Some("a page cannot be read".to_owned()),
     })
@@ -58,13 +58,13 @@ pub(super) fn find_damage_while_open(path: &Path) -> Option<String> {
         ((has_damaged_event || pages.damaged_pages > 0) && commit == pages.latest_commit())
             .then_some(commit)
     };
-    let first = damaged_commit()?;
+    let first_finding = damaged_commit()?;
     #[allow(
         clippy::disallowed_methods,
         reason = "another process can write a commit's slot before its pages"
     )]
     std::thread::sleep(std::time::Duration::from_millis(200));
-    (first == damaged_commit()?)
+    (first_finding == damaged_commit()?)
         .then(|| "a page or an event does not match its checksum".to_owned())
 }
 
@@ -129,14 +129,14 @@ impl RowCopy<'_> {
             table.import(&[row.map(<[u8]>::to_vec)], &self.transaction)
         })?;
         if copied_rows < tree.rows {
-            let contents = match name {
+            let contents_description = match name {
                 "backlog-settings" => "settings, such as pauses",
                 "backlog-keys" | "keys" => "records of keys, with their attempts",
                 "progress" => "records of partial deliveries, which may be repeated",
                 _ => &format!("rows of `{name}`"),
             };
             self.report.push(format!(
-                "lost {} of {} {contents}",
+                "lost {} of {} {contents_description}",
                 tree.rows - copied_rows,
                 tree.rows
             ));
@@ -147,7 +147,7 @@ impl RowCopy<'_> {
     fn salvage_format_1(&mut self) -> Result<bool, BackupError> {
         let mut has_counters = false;
         for (name, tree) in self.pages.tables().unwrap_or_default() {
-            has_counters |= self.salvage_table(&name, tree)? && name == NUMBERS.name();
+            has_counters |= self.salvage_table(&name, tree)? && name == COUNTERS.name();
         }
         Ok(has_counters)
     }

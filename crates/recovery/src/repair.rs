@@ -4,7 +4,7 @@ use hookgate_backup::store::BackupStore;
 use hookgate_embedded::DatabaseOpenError;
 use hookgate_settings::Settings;
 
-use super::replacement::{Replacement, ReplacementPlan, expect_finished, unstage};
+use super::replacement::{Replacement, ReplacementPlan, discard_staged, expect_finished};
 use super::store::{LocalStore, StoreDirectory};
 use super::{RecoveryError, RecoveryOutput, damage, redb_file};
 
@@ -24,7 +24,7 @@ pub fn repair(
         expect_finished(settings)?;
     }
     let mut was_damaged = replacement.resume(output)?.is_some();
-    let mut unrepaired = Vec::new();
+    let mut unrepaired_stores = Vec::new();
     for directory in replacement.stores.clone() {
         let name = directory.store.name();
         let mut report = Vec::new();
@@ -44,18 +44,18 @@ pub fn repair(
             // The other stores are still worth repairing.
             Err(error) => {
                 output.print_line(format!("{name}: {error}"));
-                unstage(&directory)?;
-                unrepaired.push(name);
+                discard_staged(&directory)?;
+                unrepaired_stores.push(name);
             }
         }
     }
     if !is_dry_run {
         replacement.commit(output)?;
     }
-    if unrepaired.is_empty() {
+    if unrepaired_stores.is_empty() {
         Ok(was_damaged)
     } else {
-        Err(RecoveryError::Unrepaired(unrepaired.join(", ")))
+        Err(RecoveryError::Unrepaired(unrepaired_stores.join(", ")))
     }
 }
 
@@ -83,20 +83,20 @@ fn repair_store(
     };
     report.push(found);
     let beyond_repair = || RecoveryError::BeyondRepair(*store);
-    let mut stage = || {
+    let mut prepare_staging = || {
         if !is_dry_run {
             replacement.mark_unfinished(directory)?;
         }
-        let staged = replacement.stage(directory)?.path;
-        output.start_step(format!("repairing {}", store.name()), Some(&staged));
-        Ok::<_, RecoveryError>(staged)
+        let staged_path = replacement.stage(directory)?.path;
+        output.start_step(format!("repairing {}", store.name()), Some(&staged_path));
+        Ok::<_, RecoveryError>(staged_path)
     };
     let database = match store {
         LocalStore::Data => BackupStore::Data,
         LocalStore::Parking if directory.has_contents()? => BackupStore::Parking,
         LocalStore::Parking | LocalStore::Control => return Err(beyond_repair()),
         LocalStore::History => {
-            hookgate_history::repair::salvage(path, &stage()?, report)?;
+            hookgate_history::repair::salvage(path, &prepare_staging()?, report)?;
             return Ok(true);
         }
         LocalStore::Payloads => {
@@ -113,15 +113,15 @@ fn repair_store(
             return Ok(true);
         }
     };
-    let staged = stage()?;
+    let staged_path = prepare_staging()?;
     let is_usable = if database == BackupStore::Data && !hookgate_embedded::needs_migration(path) {
-        hookgate_embedded::repair::salvage(path, &staged, report)
+        hookgate_embedded::repair::salvage(path, &staged_path, report)
             .map_err(DatabaseOpenError::from)?
     } else {
         redb_file::salvage(
             database,
             &path.join(database.file_name()),
-            &staged.join(database.file_name()),
+            &staged_path.join(database.file_name()),
             report,
         )?
     };
@@ -129,8 +129,8 @@ fn repair_store(
         return Err(beyond_repair());
     }
     if database == BackupStore::Parking {
-        redb_file::keep_parking_id(settings, &staged)?;
+        redb_file::keep_parking_id(settings, &staged_path)?;
     }
-    report.push(format!("kept {}", database.check_copy(&staged)?));
+    report.push(format!("kept {}", database.check_copy(&staged_path)?));
     Ok(true)
 }

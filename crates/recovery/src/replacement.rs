@@ -18,9 +18,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_backend::failpoint;
 use hookgate_parking::file::layout::UNFINISHED;
-use hookgate_payloads::LARGE;
+use hookgate_payloads::LARGE_PREFIX;
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_process::directory::{STORE_ID, create_private_directory};
+use hookgate_process::directory::{STORE_ID_FILE, create_private_directory};
 use hookgate_settings::Settings;
 use serde::{Deserialize, Serialize};
 
@@ -28,8 +28,8 @@ use super::lock::StoreLocks;
 use super::store::{LocalStore, StoreDirectory, main_file};
 use super::{RecoveryError, RecoveryOutput, names_in};
 
-const STAGED: &str = "staged";
-const INSTALLING: &str = "installing";
+const STAGED_PHASE: &str = "staged";
+const INSTALLING_PHASE: &str = "installing";
 
 /// The contents of a marker.
 #[derive(Clone, Serialize, Deserialize)]
@@ -54,14 +54,14 @@ impl ReplacementPlan {
 
     fn write(&self, directory: &Path) -> Result<(), RecoveryError> {
         let path = directory.join(UNFINISHED);
-        let temporary = path.with_extension("new");
-        let write = || {
-            let mut file = File::create(&temporary)?;
+        let temporary_path = path.with_extension("new");
+        let write_temporary = || {
+            let mut file = File::create(&temporary_path)?;
             file.write_all(&serde_json::to_vec(self)?)?;
             file.sync_all()
         };
-        write().map_err(RecoveryError::at(&path))?;
-        rename(&temporary, &path)
+        write_temporary().map_err(RecoveryError::at(&path))?;
+        rename(&temporary_path, &path)
     }
 }
 
@@ -130,13 +130,13 @@ impl Replacement {
             ));
             self.install(plan, output)?;
         }
-        let completed = plan.filter(|plan| plan.originals.is_some());
+        let completed_plan = plan.filter(|plan| plan.originals.is_some());
         // A restore that begins again keeps the markers, so that nothing starts if it is rejected.
-        if completed.is_some() || self.plan.backup.is_none() {
+        if completed_plan.is_some() || self.plan.backup.is_none() {
             self.clean_up()?;
         }
-        self.stores.iter().try_for_each(unstage)?;
-        Ok(completed)
+        self.stores.iter().try_for_each(discard_staged)?;
+        Ok(completed_plan)
     }
 
     /// Keeps processes from starting on a store, after creating its directory if necessary.
@@ -150,7 +150,7 @@ impl Replacement {
     /// Creates the directory for a store's new files.
     pub fn stage(&mut self, store: &StoreDirectory) -> Result<StoreDirectory, RecoveryError> {
         self.has_staged = true;
-        let staged = work_directory(store, STAGED);
+        let staged = work_directory(store, STAGED_PHASE);
         create_directory(&staged.path)?;
         Ok(staged)
     }
@@ -158,11 +158,11 @@ impl Replacement {
     /// Puts the staged files in place of the originals.
     pub fn commit(mut self, output: &dyn RecoveryOutput) -> Result<(), RecoveryError> {
         output.start_step("writing the new files to disk".to_owned(), None);
-        let mut changed = self.stores.clone();
-        changed.retain(|store| work_directory(store, STAGED).path.exists());
-        for store in &changed {
+        let mut changed_stores = self.stores.clone();
+        changed_stores.retain(|store| work_directory(store, STAGED_PHASE).path.exists());
+        for store in &changed_stores {
             expect_one_file_system(store)?;
-            make_durable(&work_directory(store, STAGED).path)?;
+            make_durable(&work_directory(store, STAGED_PHASE).path)?;
         }
         let prefix = self.plan.backup.as_ref().map_or("damaged", |_| "replaced");
         let now = UNIX_EPOCH + Duration::from_millis(SystemClock.wall_ms());
@@ -176,7 +176,7 @@ impl Replacement {
             name.push('+');
         }
         self.plan.originals = Some(name);
-        changed
+        changed_stores
             .iter()
             .try_for_each(|store| self.plan.write(&store.path))?;
         self.install(&self.plan, output)?;
@@ -197,30 +197,30 @@ impl Replacement {
         }
         for store in &self.stores {
             let originals = store.path.join(originals);
-            let staged = work_directory(store, STAGED);
-            let installing = work_directory(store, INSTALLING);
+            let staged = work_directory(store, STAGED_PHASE);
+            let installing = work_directory(store, INSTALLING_PHASE);
             // Objects are added to those of the payload store, because the other stores may still refer to them.
             let is_merged = store.store == LocalStore::Payloads;
-            let list = if is_merged {
+            let list_entries = if is_merged {
                 StoreDirectory::files
             } else {
                 StoreDirectory::names
             };
             if staged.path.exists() {
                 let replaces_all = plan.backup.is_some() && !is_merged;
-                for name in list(store)? {
+                for name in list_entries(store)? {
                     if replaces_all || staged.path.join(main_file(&name)).exists() {
                         rename(&store.path.join(&name), &originals.join(&name))?;
                     }
                 }
                 // Without an id, a restored directory gets the one that the queue has recorded.
-                let id_file = store.path.join(STORE_ID);
+                let id_file = store.path.join(STORE_ID_FILE);
                 if plan.backup.is_some() && id_file.exists() {
-                    rename(&id_file, &originals.join(STORE_ID))?;
+                    rename(&id_file, &originals.join(STORE_ID_FILE))?;
                 }
                 rename(&staged.path, &installing.path)?;
             }
-            for name in list(&installing)? {
+            for name in list_entries(&installing)? {
                 rename(&installing.path.join(&name), &store.path.join(&name))?;
             }
             remove(&installing.path)?;
@@ -239,24 +239,24 @@ impl Replacement {
     /// that only the previous queue refers to.
     fn link_bodies(&self, originals: &str) -> Result<(), RecoveryError> {
         let find = |store: LocalStore| self.stores.iter().find(|other| other.store == store);
-        let replaces_queue =
-            find(LocalStore::Data).is_some_and(|data| work_directory(data, STAGED).path.exists());
+        let replaces_queue = find(LocalStore::Data)
+            .is_some_and(|data| work_directory(data, STAGED_PHASE).path.exists());
         let Some(payloads) = find(LocalStore::Payloads).filter(|_| replaces_queue) else {
             return Ok(());
         };
         for name in payloads.files()? {
-            if name.starts_with(LARGE) {
-                let link = payloads.path.join(originals).join(&name);
-                create_directory(&parent(&link))?;
+            if name.starts_with(LARGE_PREFIX) {
+                let link_path = payloads.path.join(originals).join(&name);
+                create_directory(&parent(&link_path))?;
                 // The link may exist after a kill, and not every file system has links.
-                let _ = fs::hard_link(payloads.path.join(&name), link);
+                let _ = fs::hard_link(payloads.path.join(&name), link_path);
             }
         }
         Ok(())
     }
 
     fn clean_up(&self) -> Result<(), RecoveryError> {
-        self.stores.iter().try_for_each(unstage)?;
+        self.stores.iter().try_for_each(discard_staged)?;
         self.stores
             .iter()
             .try_for_each(|store| remove(&store.path.join(UNFINISHED)))
@@ -267,7 +267,7 @@ impl Drop for Replacement {
     fn drop(&mut self) {
         if self.has_staged && self.plan.originals.is_none() {
             let _ = if self.keeps_markers {
-                self.stores.iter().try_for_each(unstage)
+                self.stores.iter().try_for_each(discard_staged)
             } else {
                 self.clean_up()
             };
@@ -276,13 +276,13 @@ impl Drop for Replacement {
 }
 
 /// Discards the new files of a store.
-pub(super) fn unstage(store: &StoreDirectory) -> Result<(), RecoveryError> {
-    remove(&work_directory(store, STAGED).path)
+pub(super) fn discard_staged(store: &StoreDirectory) -> Result<(), RecoveryError> {
+    remove(&work_directory(store, STAGED_PHASE).path)
 }
 
 /// Fails if step 4 would move a mount point, or a file to another file system. It could then never be completed.
 fn expect_one_file_system(store: &StoreDirectory) -> Result<(), RecoveryError> {
-    let staged = work_directory(store, STAGED);
+    let staged = work_directory(store, STAGED_PHASE);
     let device = staged
         .path
         .metadata()
@@ -319,7 +319,7 @@ fn parent(path: &Path) -> PathBuf {
     Path::new(".").join(path.parent().unwrap_or(path))
 }
 
-fn sync(path: &Path) -> Result<(), RecoveryError> {
+fn sync_path(path: &Path) -> Result<(), RecoveryError> {
     File::open(path)
         .and_then(|file| file.sync_all())
         .map_err(RecoveryError::at(path))
@@ -341,7 +341,7 @@ fn make_durable(path: &Path) -> Result<(), RecoveryError> {
             .iter()
             .try_for_each(|name| make_durable(&path.join(name)))?;
     }
-    sync(path)
+    sync_path(path)
 }
 
 pub(super) fn create_directory(path: &Path) -> Result<(), RecoveryError> {
@@ -355,15 +355,15 @@ pub(super) fn create_directory(path: &Path) -> Result<(), RecoveryError> {
     create_private_directory(path)
         .and_then(|()| inherit_owner(path))
         .map_err(RecoveryError::at(path))?;
-    sync(&parent(path))
+    sync_path(&parent(path))
 }
 
 /// Moves a file or directory durably.
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), RecoveryError> {
     create_directory(&parent(to))?;
     fs::rename(from, to).map_err(RecoveryError::at(from))?;
-    sync(&parent(to))?;
-    sync(&parent(from))?;
+    sync_path(&parent(to))?;
+    sync_path(&parent(from))?;
     failpoint::here(failpoint::INSIDE_REPLACEMENT);
     Ok(())
 }
@@ -374,11 +374,11 @@ fn remove(path: &Path) -> Result<(), RecoveryError> {
         return Ok(());
     }
     failpoint::here(failpoint::INSIDE_REPLACEMENT);
-    let removed = if path.is_dir() {
+    let remove_result = if path.is_dir() {
         fs::remove_dir_all(path)
     } else {
         fs::remove_file(path)
     };
-    removed.map_err(RecoveryError::at(path))?;
-    sync(&parent(path))
+    remove_result.map_err(RecoveryError::at(path))?;
+    sync_path(&parent(path))
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use hookgate_backup::store::BackupStore;
 use hookgate_backup::target::STAGING_DIRECTORY;
 use hookgate_control::{ControlStore, EncryptionKey, Keyring, Location};
-use hookgate_payloads::LARGE;
+use hookgate_payloads::LARGE_PREFIX;
 use hookgate_settings::Settings;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::secret::SecretRef;
@@ -46,28 +46,30 @@ impl RestoreRequest<'_> {
     pub fn run(&self) -> Result<(), RecoveryError> {
         let plan = self.plan();
         let mut replacement = Replacement::lock(self.settings, plan.clone())?;
-        let completed = replacement.resume(self.output)?;
-        if completed.is_none_or(|completed| completed.command != plan.command) {
+        let completed_plan = replacement.resume(self.output)?;
+        if completed_plan.is_none_or(|completed_plan| completed_plan.command != plan.command) {
             let manifest = BackupManifest::read(self.backup)?;
-            let selected = self.select(&manifest)?;
-            self.expect_empty_targets(&selected)?;
-            selected
+            let selected_stores = self.select(&manifest)?;
+            self.expect_empty_targets(&selected_stores)?;
+            selected_stores
                 .iter()
                 .try_for_each(|store| replacement.mark_unfinished(store))?;
             // The control store is first, so that a missing key is noticed early.
-            for store in selected.iter().rev() {
-                let staged = replacement.stage(store)?;
-                self.copy(&staged)?;
-                let contents = self.verify(&staged, store, &manifest)?;
-                self.output
-                    .print_line(format!("{}: verified {contents}", store.store.name()));
+            for store in selected_stores.iter().rev() {
+                let staged_directory = replacement.stage(store)?;
+                self.copy(&staged_directory)?;
+                let contents_description = self.verify(&staged_directory, store, &manifest)?;
+                self.output.print_line(format!(
+                    "{}: verified {contents_description}",
+                    store.store.name()
+                ));
             }
             // An empty directory would count as lost, even if the backup has no objects.
-            if let Some(payloads) = selected
+            if let Some(payloads) = selected_stores
                 .iter()
                 .find(|directory| directory.store == LocalStore::Payloads)
             {
-                create_directory(&payloads.path.join(LARGE))?;
+                create_directory(&payloads.path.join(LARGE_PREFIX))?;
             }
             replacement.commit(self.output)?;
         }
@@ -176,15 +178,17 @@ impl RestoreRequest<'_> {
         for name in source.files()? {
             let source_path = source.path.join(&name);
             let target_path = staged.path.join(&name);
-            let mut original = File::open(&source_path).map_err(RecoveryError::at(&source_path))?;
+            let mut source_file =
+                File::open(&source_path).map_err(RecoveryError::at(&source_path))?;
             create_directory(target_path.parent().unwrap_or(&staged.path))?;
             // The copy must be writable even if the backup is not.
-            let copy = File::options()
+            let target_file = File::options()
                 .write(true)
                 .create_new(true)
                 .mode(0o600)
                 .open(&target_path);
-            copy.and_then(|mut copy| io::copy(&mut original, &mut copy))
+            target_file
+                .and_then(|mut target_file| io::copy(&mut source_file, &mut target_file))
                 .map_err(RecoveryError::at(&target_path))?;
         }
         Ok(())
@@ -244,14 +248,15 @@ impl RestoreRequest<'_> {
         }
         let mut kept_count = 0;
         for name in staged.files()? {
-            let new = staged.path.join(&name);
-            let old = current.path.join(&name);
-            let is_needed = !old.exists() || (self.force && digest(&old).ok() != digest(&new).ok());
+            let staged_path = staged.path.join(&name);
+            let current_path = current.path.join(&name);
+            let is_needed = !current_path.exists()
+                || (self.force && digest(&current_path).ok() != digest(&staged_path).ok());
             if is_needed && !damaged.contains(&name) {
                 kept_count += 1;
                 continue;
             }
-            fs::remove_file(&new).map_err(RecoveryError::at(&new))?;
+            fs::remove_file(&staged_path).map_err(RecoveryError::at(&staged_path))?;
         }
         Ok(kept_count)
     }
@@ -270,7 +275,7 @@ impl RestoreRequest<'_> {
             Keyring::new(vec![key])?.ids().next().map(str::to_owned)
         };
         let store = ControlStore::open_existing(&Location::Directory(directory.to_owned()))?;
-        let mut parts = Vec::new();
+        let mut descriptions = Vec::new();
         for (id, tenants) in store
             .map(|store| store.tenants_by_key())
             .transpose()?
@@ -287,15 +292,15 @@ impl RestoreRequest<'_> {
                     .join(" or ");
                 return Err(RecoveryError::MissingKey { id, references });
             };
-            parts.push(format!(
+            descriptions.push(format!(
                 "{} with the key in {reference}",
                 count_with_noun(tenants, "tenant")
             ));
         }
-        Ok(if parts.is_empty() {
+        Ok(if descriptions.is_empty() {
             count_with_noun(0, "tenant")
         } else {
-            parts.join(", ")
+            descriptions.join(", ")
         })
     }
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use hookgate_parking::file::layout as parking_file;
-use hookgate_payloads::{KEPT_PREFIX, LARGE, SPILL};
+use hookgate_payloads::{KEPT_PREFIX, LARGE_PREFIX, SPILL_PREFIX};
 use hookgate_settings::Settings;
 
 use super::{RecoveryError, files_below, names_in};
@@ -74,9 +74,9 @@ impl LocalStore {
     fn owns_file(self, name: &Path) -> bool {
         let is_one_of = |names: &[&str]| names.iter().any(|own| name == Path::new(own));
         match self {
-            Self::Data => is_one_of(&hookgate_embedded::repair::NAMES),
+            Self::Data => is_one_of(&hookgate_embedded::repair::DATABASE_FILE_NAMES),
             Self::Parking => is_one_of(&[parking_file::FILE]),
-            Self::Payloads => is_one_of(&[LARGE, KEPT_PREFIX, SPILL]),
+            Self::Payloads => is_one_of(&[LARGE_PREFIX, KEPT_PREFIX, SPILL_PREFIX]),
             Self::History => hookgate_history::repair::is_history_file(main_file(name)),
             Self::Control => main_file(name) == CONTROL_FILE,
         }

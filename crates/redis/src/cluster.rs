@@ -95,10 +95,10 @@ impl Cluster {
             if !ask {
                 self.request_refresh();
             }
-            let unnamed = || self.map.load().primary_by_port(to);
+            let node_by_port = || self.map.load().primary_by_port(to);
             let target_node = if let Some((host, port)) = parse_announced_address(to, node.name()) {
                 self.node(&host, port)
-            } else if let Some(node) = unnamed() {
+            } else if let Some(node) = node_by_port() {
                 node
             } else {
                 // The redirection names an unknown host, so refresh the slot map to find the slot's owner.
@@ -173,13 +173,13 @@ impl Cluster {
             command: slots_command(),
             wait: None,
         };
-        let mut last = None;
+        let mut last_error = None;
         for node in self.known_nodes() {
             match node.call(&request, false).await {
                 Ok(reply) => match parse_slot_ranges(&reply.value, node.name()) {
                     Some(ranges) if !ranges.is_empty() => return Ok(ranges),
                     _ => {
-                        last = Some(CallError::new(
+                        last_error = Some(CallError::new(
                             CallErrorKind::Busy,
                             node.name(),
                             "the server reported no hash slots",
@@ -191,15 +191,15 @@ impl Cluster {
                     kind: CallErrorKind::Ambiguous,
                     text,
                 }) => {
-                    last = Some(CallError {
+                    last_error = Some(CallError {
                         kind: CallErrorKind::Busy,
                         text,
                     });
                 }
-                Err(fault) => last = Some(fault),
+                Err(fault) => last_error = Some(fault),
             }
         }
-        Err(last.unwrap_or_else(|| {
+        Err(last_error.unwrap_or_else(|| {
             CallError::new(
                 CallErrorKind::Refused,
                 "redis",
@@ -210,16 +210,16 @@ impl Cluster {
 
     /// Returns the servers in the slot map, followed by the configured servers.
     fn known_nodes(&self) -> Vec<Arc<Node>> {
-        let mut known: Vec<Arc<Node>> = Vec::new();
+        let mut distinct_nodes: Vec<Arc<Node>> = Vec::new();
         let map = self.map.load();
-        let mapped = map.ranges.iter().map(|(_, _, node)| Arc::clone(node));
+        let slot_owners = map.ranges.iter().map(|(_, _, node)| Arc::clone(node));
         let seeds = self.seeds.iter().map(|(host, port)| self.node(host, *port));
-        for node in mapped.chain(seeds) {
-            if !known.iter().any(|other| Arc::ptr_eq(other, &node)) {
-                known.push(node);
+        for node in slot_owners.chain(seeds) {
+            if !distinct_nodes.iter().any(|other| Arc::ptr_eq(other, &node)) {
+                distinct_nodes.push(node);
             }
         }
-        known
+        distinct_nodes
     }
 
     fn set_slot_ranges(&self, found: Vec<SlotRange>) {
@@ -355,13 +355,13 @@ fn parse_announced_address(announced: &str, by: &str) -> Option<(String, u16)> {
 /// Returns the hash slot of a key. If the text between the key's first `{` and the next `}` is not empty, only that
 /// text is hashed.
 fn hash_slot(key: &[u8]) -> u16 {
-    let tag = || {
-        let open = key.iter().position(|byte| *byte == b'{')?;
-        let rest = &key[open + 1..];
-        let close = rest.iter().position(|byte| *byte == b'}')?;
-        (close > 0).then(|| &rest[..close])
+    let hash_tag = || {
+        let open_brace = key.iter().position(|byte| *byte == b'{')?;
+        let rest = &key[open_brace + 1..];
+        let close_brace = rest.iter().position(|byte| *byte == b'}')?;
+        (close_brace > 0).then(|| &rest[..close_brace])
     };
-    crc16(tag().unwrap_or(key)) % SLOT_COUNT
+    crc16(hash_tag().unwrap_or(key)) % SLOT_COUNT
 }
 
 /// Computes CRC-16/XMODEM, as required by the Redis Cluster specification.
@@ -424,7 +424,7 @@ mod tests {
     #[test]
     fn a_node_with_an_unknown_hostname_resolves_to_its_ip_and_not_to_the_queried_server() {
         let text = |text: &str| Value::BulkString(text.into());
-        let range = |first, last, extra| {
+        let slot_range = |first, last, extra| {
             let server = vec![text("?"), Value::Int(7000), text("id"), extra];
             Value::Array(vec![
                 Value::Int(first),
@@ -434,13 +434,13 @@ mod tests {
         };
         let ip_metadata = Value::Array(vec![text("ip"), text("10.0.0.7")]);
         let reply = Value::Array(vec![
-            range(0, 5460, ip_metadata),
-            range(5461, 16383, Value::Array(Vec::new())),
+            slot_range(0, 5460, ip_metadata),
+            slot_range(5461, 16383, Value::Array(Vec::new())),
         ]);
         let slot_ranges = parse_slot_ranges(&reply, "redis 10.0.0.1:6379").unwrap();
         let last_slots_and_hosts: Vec<_> = slot_ranges
             .iter()
-            .map(|range| (range.last, range.host.as_str()))
+            .map(|slot_range| (slot_range.last, slot_range.host.as_str()))
             .collect();
         assert_eq!(last_slots_and_hosts, [(5460, "10.0.0.7")]);
     }

@@ -24,7 +24,7 @@ const MAX_PENDING_COMMANDS: usize = 1024;
 const SENTINEL_HEAD_START: Duration = Duration::from_millis(100);
 
 /// The idle time after which TCP keepalive probes start.
-const KEEPALIVE: Duration = Duration::from_secs(15);
+const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(15);
 
 /// The options that all connections share.
 pub(super) struct ConnectOptions {
@@ -135,7 +135,7 @@ impl ConnectOptions {
         } else {
             ConnectionAddr::Tcp(host, port)
         };
-        let info = self.info(address)?;
+        let info = self.connection_info(address)?;
         match &self.authorities {
             Some(pem) if self.tls => Client::build_with_tls(
                 info,
@@ -148,10 +148,10 @@ impl ConnectOptions {
         }
     }
 
-    fn info(&self, address: ConnectionAddr) -> Result<ConnectionInfo, RedisError> {
+    fn connection_info(&self, address: ConnectionAddr) -> Result<ConnectionInfo, RedisError> {
         let tcp = TcpSettings::default()
             .set_nodelay(true)
-            .set_keepalive(TcpKeepalive::new().with_time(KEEPALIVE))
+            .set_keepalive(TcpKeepalive::new().with_time(KEEPALIVE_IDLE_TIME))
             .set_user_timeout(self.call);
         let info = address.into_connection_info()?;
         Ok(info
@@ -182,15 +182,15 @@ impl ConnectOptions {
 }
 
 fn login_info(username: Option<&str>, password: Option<&Password>) -> RedisConnectionInfo {
-    let mut login =
+    let mut connection_info =
         RedisConnectionInfo::default().set_lib_name("hookgate", env!("CARGO_PKG_VERSION"));
     if let Some(username) = username {
-        login = login.set_username(username);
+        connection_info = connection_info.set_username(username);
     }
     if let Some(password) = password {
-        login = login.set_password(password.0.as_str());
+        connection_info = connection_info.set_password(password.0.as_str());
     }
-    login
+    connection_info
 }
 
 pub(super) fn name(host: &str, port: u16) -> String {
@@ -269,7 +269,7 @@ impl ServerTarget {
             ServerLocation::Here(host, port) => self.dial.connect(host, *port, self.extra).await,
             ServerLocation::Primary { sentinels, master } => {
                 let mut queries = sentinels.query_all(master);
-                let mut last = CallError::unknown_master("sentinel", master);
+                let mut last_error = CallError::unknown_master("sentinel", master);
                 let mut tried_addresses = Vec::new();
                 // Try the replies in the order in which they arrive, so that an unresponsive sentinel, or one that
                 // still reports a former primary, does not block the others.
@@ -277,7 +277,7 @@ impl ServerTarget {
                     let (at, location) = match reply {
                         Ok((at, Ok(location))) => (at, location),
                         Ok((_, Err(fault))) => {
-                            last = fault;
+                            last_error = fault;
                             continue;
                         }
                         Err(_) => continue,
@@ -290,11 +290,11 @@ impl ServerTarget {
                             sentinels.good.store(at, Ordering::Relaxed);
                             return Ok(connection);
                         }
-                        Err(fault) => last = fault,
+                        Err(fault) => last_error = fault,
                     }
                     tried_addresses.push(location);
                 }
-                Err(last)
+                Err(last_error)
             }
         }
     }

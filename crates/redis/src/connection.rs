@@ -103,19 +103,19 @@ impl SharedConnection {
         request: &RedisRequest,
         asking: bool,
     ) -> Result<RedisReply, CallError> {
-        let open = self.connection().await?;
-        let mut watch = AbandonGuard {
+        let open_connection = self.connection().await?;
+        let mut abandon_guard = AbandonGuard {
             line: self,
-            number: open.number,
+            number: open_connection.number,
             since: Instant::now(),
             has_reply: false,
         };
-        let reply = request.send(open.connection, asking).await;
-        watch.has_reply = true;
+        let reply = request.send(open_connection.connection, asking).await;
+        abandon_guard.has_reply = true;
         reply.map_err(|error| {
             let fault = CallError::from_call_error(self.0.target.name(), &error);
             if fault.may_succeed_on_new_connection() {
-                self.retire_connection(open.number);
+                self.retire_connection(open_connection.number);
             }
             fault
         })
@@ -142,21 +142,21 @@ impl SharedConnection {
     /// Returns the connection attempt in progress, or starts a new one. Within [`RECONNECT_DELAY`] of a failed attempt, returns
     /// that attempt's error instead.
     fn join_connect_attempt(&self) -> Result<ConnectResult, CallError> {
-        let mut connecting = self.lock_connect_attempts();
+        let mut connect_attempts = self.lock_connect_attempts();
         let in_progress = |attempt: &&ConnectResult| attempt.has_changed().is_ok();
-        if let Some(attempt) = connecting.attempt.as_ref().filter(in_progress) {
+        if let Some(attempt) = connect_attempts.attempt.as_ref().filter(in_progress) {
             return Ok(attempt.clone());
         }
         // An attempt may have succeeded since the caller checked. In that case, use its connection.
         if let Some(open) = self.lock_connection().clone() {
             return Ok(watch::channel(Some(Ok(open))).1);
         }
-        match &connecting.failed {
+        match &connect_attempts.failed {
             Some((at, fault)) if at.elapsed() < RECONNECT_DELAY => return Err(fault.clone()),
             _ => {}
         }
         let (sender, receiver) = watch::channel(None);
-        connecting.attempt = Some(receiver.clone());
+        connect_attempts.attempt = Some(receiver.clone());
         let line = self.clone();
         // This task always ends, because every step of connecting has a timeout.
         tokio::spawn(async move {
@@ -203,8 +203,11 @@ impl RedisRequest {
         if !asking && self.wait.is_none() {
             let value = connection.send_packed_command(&self.command).await?;
             let value = value.extract_error()?;
-            let confirmed = 0;
-            return Ok(RedisReply { value, confirmed });
+            let confirmed_replicas = 0;
+            return Ok(RedisReply {
+                value,
+                confirmed: confirmed_replicas,
+            });
         }
         let pipeline = self.pipeline(asking);
         let replies = connection.send_packed_commands(&pipeline, 0, pipeline.len());
@@ -213,14 +216,17 @@ impl RedisRequest {
             replies.next().transpose()?;
         }
         let value = replies.next().transpose()?.unwrap_or(Value::Nil);
-        let confirmed = match self.wait {
+        let confirmed_replicas = match self.wait {
             Some(_) => match replies.next().transpose()? {
                 Some(Value::Int(count)) => u32::try_from(count).unwrap_or_default(),
                 _ => 0,
             },
             None => 0,
         };
-        Ok(RedisReply { value, confirmed })
+        Ok(RedisReply {
+            value,
+            confirmed: confirmed_replicas,
+        })
     }
 
     fn pipeline(&self, asking: bool) -> Pipeline {

@@ -135,9 +135,9 @@ fn kind(error: &RedisError) -> Option<CallErrorKind> {
 fn code(error: &RedisError) -> Option<&str> {
     match error.code()? {
         "ERR" => {
-            let nested = error.detail().and_then(|detail| detail.split_once(": -"));
-            nested
-                .and_then(|(_, nested)| nested.split_whitespace().next())
+            let nested_error = error.detail().and_then(|detail| detail.split_once(": -"));
+            nested_error
+                .and_then(|(_, nested_error)| nested_error.split_whitespace().next())
                 .or(Some("ERR"))
         }
         code => Some(code),
@@ -219,11 +219,13 @@ mod tests {
 
     #[test]
     fn a_script_error_from_older_redis_is_classified_by_its_embedded_code() {
-        let old = "ERR Error running script (call to f_1): @user_script:16: @user_script: 16: ";
-        let oom = server_error(&format!("{old}-OOM command not allowed"));
+        let script_error_prefix =
+            "ERR Error running script (call to f_1): @user_script:16: @user_script: 16: ";
+        let oom = server_error(&format!("{script_error_prefix}-OOM command not allowed"));
         assert_eq!(oom.kind, CallErrorKind::Refused);
-        let replica = server_error(&format!("{old}-READONLY You can't write"));
-        assert_eq!(replica.kind, CallErrorKind::Busy);
+        let read_only_error =
+            server_error(&format!("{script_error_prefix}-READONLY You can't write"));
+        assert_eq!(read_only_error.kind, CallErrorKind::Busy);
     }
 
     #[test]

@@ -78,11 +78,11 @@ impl ServerCheck<'_> {
 
     fn check_version(&mut self) {
         let version = self.info.text("redis_version");
-        let major = version
+        let major_version = version
             .split('.')
             .next()
-            .and_then(|major| major.parse().ok());
-        if major.is_some_and(|major: u32| major >= MIN_MAJOR_VERSION) {
+            .and_then(|major_version| major_version.parse().ok());
+        if major_version.is_some_and(|major_version: u32| major_version >= MIN_MAJOR_VERSION) {
             return;
         }
         let message = format!(
@@ -170,9 +170,9 @@ impl ServerCheck<'_> {
     }
 
     fn check_last_disk_write(&mut self) {
-        let failed = self.info.text("aof_last_write_status") == "err"
+        let has_write_failed = self.info.text("aof_last_write_status") == "err"
             || self.info.text("rdb_last_bgsave_status") == "err";
-        if !failed {
+        if !has_write_failed {
             return;
         }
         self.add_finding(
@@ -312,20 +312,20 @@ mod tests {
             wait_replicas: 2,
             ..RedisSettings::default()
         };
-        let reported = most_severe_finding(
+        let replica_finding = most_severe_finding(
             ("connected_slaves:0", "connected_slaves:1"),
             &replica_wait_settings,
         );
         assert_eq!(
-            reported.severity,
+            replica_finding.severity,
             FindingSeverity::Warning,
             "{}",
-            reported.message
+            replica_finding.message
         );
         assert!(
-            reported.message.contains("1 of the 2 replicas"),
+            replica_finding.message.contains("1 of the 2 replicas"),
             "{}",
-            reported.message
+            replica_finding.message
         );
         let findings_with_replicas = findings_with(
             ("connected_slaves:0", "connected_slaves:2"),

@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use hookgate_backend::inspect::{Finding, FindingSeverity, Inspect, Inspection};
 use hookgate_backend::store::{
-    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, ContentDigests, IMPOSSIBLE_LEASE,
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, ContentDigests, MAX_PLAUSIBLE_LEASE,
     RECORD_VERSION, Release, ReopenRequest, Replication, Settlement, StoreError,
 };
 use hookgate_process::clock::skew::ClockSkew;
@@ -361,7 +361,7 @@ impl ClaimStore for RedisStore {
         let ttl = millis_argument(request.ttl);
         let take_over = request.take_over.map(record::token_text);
         let version = RECORD_VERSION.to_string();
-        let longest = millis_argument(IMPOSSIBLE_LEASE);
+        let max_plausible_lease_ms = millis_argument(MAX_PLAUSIBLE_LEASE);
         let arguments = [
             &*token,
             &lease,
@@ -371,7 +371,7 @@ impl ClaimStore for RedisStore {
             &request.content.digest,
             take_over.as_deref().unwrap_or_default(),
             &version,
-            &longest,
+            &max_plausible_lease_ms,
             request.content.digest_for_version(1),
             if request.any_content { "1" } else { "0" },
         ];

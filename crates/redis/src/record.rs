@@ -185,7 +185,7 @@ mod tests {
         }
     }
 
-    fn hash(claim: &Claim) -> Value {
+    fn to_redis_hash(claim: &Claim) -> Value {
         let hash_values = fields(claim).into_iter().flat_map(|(field, value)| {
             let field_and_value = [field.to_owned(), value.into_owned()];
             field_and_value.map(|text| Value::BulkString(text.into_bytes()))
@@ -195,14 +195,14 @@ mod tests {
 
     #[test]
     fn a_record_round_trips() {
-        let open = Claim {
+        let unsettled_claim = Claim {
             accepted_at: None,
             response: None,
             state: ClaimState::Processing,
             ..claim_with_all_fields()
         };
-        for record in [claim_with_all_fields(), open] {
-            assert_eq!(parse_claim(&hash(&record)), Ok(record));
+        for record in [claim_with_all_fields(), unsettled_claim] {
+            assert_eq!(parse_claim(&to_redis_hash(&record)), Ok(record));
         }
     }
 
@@ -221,14 +221,14 @@ mod tests {
 
     #[test]
     fn an_active_lease_reports_its_owner_and_remaining_time() {
-        let owner = ClaimToken::new();
-        let reply = ["in flight", "150", &token_text(owner)];
+        let owner_token = ClaimToken::new();
+        let reply = ["in flight", "150", &token_text(owner_token)];
         let reply = reply.map(|text| Value::BulkString(text.into()));
         assert_eq!(
             parse_claim_result(&reply),
             Ok(ClaimResult::InFlight {
                 lease_left: Duration::from_millis(150),
-                owner,
+                owner: owner_token,
             })
         );
     }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 /// The maximum length of an account's id in bytes.
-const MAX_LENGTH: usize = 256;
+const MAX_ACCOUNT_BYTES: usize = 256;
 
 /// The end of a Shopify shop's id, which Shopify sends in lower case.
-const SHOP_DOMAIN: &str = ".myshopify.com";
+const SHOPIFY_DOMAIN_SUFFIX: &str = ".myshopify.com";
 
 /// The accounts that are bound to one tenant, by their source as `OWNER/SOURCE`.
 pub type BoundAccounts = BTreeMap<String, BTreeSet<String>>;
@@ -35,24 +35,28 @@ impl WrittenAccount {
 
 /// The error for text that cannot be an account's id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("an account must be one line of 1 to {MAX_LENGTH} bytes, without control characters")]
+#[error(
+    "an account must be one line of 1 to {MAX_ACCOUNT_BYTES} bytes, without control characters"
+)]
 pub struct InvalidAccount;
 
 /// Returns an account's id in the form in which bindings and events are compared.
 pub fn parse_account(text: String) -> Result<String, InvalidAccount> {
     let id = text.trim_start_matches('\u{feff}').trim();
     let is_forbidden = |c: char| c.is_control() || matches!(c, '\u{fffd}'..='\u{ffff}');
-    if id.is_empty() || id.len() > MAX_LENGTH || id.contains(is_forbidden) {
+    if id.is_empty() || id.len() > MAX_ACCOUNT_BYTES || id.contains(is_forbidden) {
         return Err(InvalidAccount);
     }
-    let end = &id.as_bytes()[id.len().saturating_sub(SHOP_DOMAIN.len())..];
-    Ok(if end.eq_ignore_ascii_case(SHOP_DOMAIN.as_bytes()) {
-        id.to_ascii_lowercase()
-    } else if id.len() == text.len() {
-        text
-    } else {
-        id.to_owned()
-    })
+    let end = &id.as_bytes()[id.len().saturating_sub(SHOPIFY_DOMAIN_SUFFIX.len())..];
+    Ok(
+        if end.eq_ignore_ascii_case(SHOPIFY_DOMAIN_SUFFIX.as_bytes()) {
+            id.to_ascii_lowercase()
+        } else if id.len() == text.len() {
+            text
+        } else {
+            id.to_owned()
+        },
+    )
 }
 
 #[cfg(test)]

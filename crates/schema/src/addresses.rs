@@ -90,7 +90,7 @@ fn hide_urls(url: Option<&mut String>, client: Option<&mut OAuth2Client>) {
 fn origin(url: &str) -> Option<String> {
     let (scheme, rest) = url.trim().split_once("://")?;
     let start = format!("{scheme}://{}/", rest.split(['/', '?', '#']).next()?);
-    let parsed = start.parse::<Uri>().ok()?;
-    let address = parsed.authority()?.as_str().rsplit('@').next()?;
-    Some(format!("{}://{address}/", parsed.scheme_str()?))
+    let uri = start.parse::<Uri>().ok()?;
+    let address = uri.authority()?.as_str().rsplit('@').next()?;
+    Some(format!("{}://{address}/", uri.scheme_str()?))
 }

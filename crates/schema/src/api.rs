@@ -93,9 +93,9 @@ pub trait ApiValue {
 
     /// Returns all secrets in this value. The items of a list share its path.
     fn secret_fields(&mut self) -> SecretFields<'_> {
-        let mut found = Vec::new();
-        self.collect_secrets(&[], &mut found);
-        found
+        let mut secrets = Vec::new();
+        self.collect_secrets(&[], &mut secrets);
+        secrets
     }
 }
 
@@ -159,9 +159,9 @@ mod tests {
     #[test]
     fn the_api_rejects_the_keys_that_only_a_file_may_have() {
         for key in ["database", "function", "inbox", "first_sequence", "merge"] {
-            let parsed =
+            let parse_result =
                 serde_json::from_value::<DestinationSettings>(serde_json::json!({ key: null }));
-            assert!(parsed.is_err(), "{key}");
+            assert!(parse_result.is_err(), "{key}");
         }
         assert!(serde_json::from_str::<RouteSettings>(r#"{"tenant":"a"}"#).is_err());
     }

@@ -145,7 +145,9 @@ settings! {
     pub struct DestinationSettings;
 }
 
-fn set_keys<const N: usize>(keys: [(&'static str, bool); N]) -> impl Iterator<Item = &'static str> {
+fn keys_that_are_set<const N: usize>(
+    keys: [(&'static str, bool); N],
+) -> impl Iterator<Item = &'static str> {
     keys.into_iter()
         .filter_map(|(key, is_set)| is_set.then_some(key))
 }
@@ -153,7 +155,7 @@ fn set_keys<const N: usize>(keys: [(&'static str, bool); N]) -> impl Iterator<It
 impl Destination {
     /// Returns the keys that are set, and that apply only to an HTTP destination.
     pub fn http_keys(&self) -> impl Iterator<Item = &'static str> {
-        set_keys([
+        keys_that_are_set([
             ("url", self.url.is_some()),
             ("secrets", !self.secrets.is_empty()),
             ("request", self.request.is_some()),
@@ -175,7 +177,7 @@ impl Destination {
 
     /// Returns the keys that are set, and that change the destination's events.
     pub fn reshape_keys(&self) -> impl Iterator<Item = &'static str> {
-        set_keys([
+        keys_that_are_set([
             ("refetch", self.refetch.is_some()),
             ("transform", self.transform.is_some()),
             ("template", self.template.is_some()),

@@ -1,7 +1,7 @@
 //! The rule for the names that people read, such as `Acme Corp`.
 
 /// The maximum number of characters.
-const MAX_LENGTH: usize = 100;
+const MAX_NAME_CHARS: usize = 100;
 
 /// Returns whether a character breaks the line, or changes the direction of the text after it.
 fn affects_layout(character: char) -> bool {
@@ -11,9 +11,9 @@ fn affects_layout(character: char) -> bool {
 /// Returns a display name without the blanks around it, or `None` if it is empty. The error is a message for the user.
 pub fn parse_display_name(text: &str) -> Result<Option<&str>, String> {
     let name = text.trim_start_matches('\u{feff}').trim();
-    if name.chars().count() > MAX_LENGTH || name.contains(affects_layout) {
+    if name.chars().count() > MAX_NAME_CHARS || name.contains(affects_layout) {
         return Err(format!(
-            "the name must be one line of at most {MAX_LENGTH} characters, without control characters"
+            "the name must be one line of at most {MAX_NAME_CHARS} characters, without control characters"
         ));
     }
     Ok((!name.is_empty()).then_some(name))

@@ -28,5 +28,5 @@ impl QueueAssignment {
     pub const SWITCH_DELAY: u64 = 5000;
 
     /// A switch that is further ahead than this has already happened, and the clock has been set back since.
-    pub const MAX_LEAD: u64 = 3 * Self::SWITCH_DELAY;
+    pub const MAX_LEAD_MS: u64 = 3 * Self::SWITCH_DELAY;
 }

@@ -30,7 +30,7 @@ use super::worker::WorkerHost;
 use super::{ActiveConfig, ServiceError};
 
 /// The interval at which problems are reported and deletions are continued.
-const TICK: Duration = Duration::from_secs(1);
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The interval at which the file's tenants are recorded again. Another gateway or a restore may have changed the record.
 const RECORD_INTERVAL: Duration = Duration::from_secs(30);
@@ -66,8 +66,8 @@ impl ApiService {
             .or_else(|| remote_parking.clone());
         let (records, expected) = runtime.block_on(ControlRecords::read(settings, parking));
         let snapshot = api.directory.join(match settings.role {
-            Role::Worker => records::WORKER_SNAPSHOT,
-            Role::All | Role::Gateway => records::SNAPSHOT,
+            Role::Worker => records::WORKER_SNAPSHOT_FILE,
+            Role::All | Role::Gateway => records::SNAPSHOT_FILE,
         });
         let host = Arc::new(TenantHost::new(
             Arc::clone(active),
@@ -197,12 +197,12 @@ impl ApiService {
         if self.host.context.load().active.loaded.settings.role == Role::Worker {
             return;
         }
-        let mut reading: Option<JoinHandle<()>> = None;
+        let mut reader_thread: Option<JoinHandle<()>> = None;
         loop {
-            if reading.as_ref().is_none_or(JoinHandle::is_finished) {
+            if reader_thread.as_ref().is_none_or(JoinHandle::is_finished) {
                 let handler = Arc::clone(&self.handler);
                 // Unlike a blocking task, a thread cannot delay the exit.
-                reading = thread::Builder::new()
+                reader_thread = thread::Builder::new()
                     .spawn(move || handler.read_history_tenants())
                     .ok();
             }
@@ -215,7 +215,7 @@ impl ApiService {
         let report = async {
             loop {
                 self.report(gateway, readiness);
-                sleep(TICK).await;
+                sleep(TICK_INTERVAL).await;
             }
         };
         let record = async {

@@ -129,7 +129,7 @@ impl Backends {
         clock: &SharedClock,
         timing: &Timing,
     ) -> Result<Self, BackendOpenError> {
-        let embedded = |path| {
+        let open_embedded = |path| {
             let policy = settings.policy.clone();
             Embedded::open_with(path, Arc::clone(clock), timing.window, policy).map(Arc::new)
         };
@@ -157,13 +157,17 @@ impl Backends {
             });
         }
         let store = match &settings.store {
-            StoreSettings::Embedded { path } => AnyStore::Embedded(embedded(path)?),
+            StoreSettings::Embedded { path } => AnyStore::Embedded(open_embedded(path)?),
             StoreSettings::Memory => {
                 AnyStore::Memory(MemoryStore::bounded(Arc::clone(clock), MEMORY_CAPACITY))
             }
             StoreSettings::DynamoDb(dynamodb) => {
-                let shared = aws::configuration(&dynamodb.aws, dynamodb.timeout).await;
-                AnyStore::DynamoDb(DynamoStore::new(&shared, dynamodb, track_skew("dynamodb")))
+                let aws_config = aws::configuration(&dynamodb.aws, dynamodb.timeout).await;
+                AnyStore::DynamoDb(DynamoStore::new(
+                    &aws_config,
+                    dynamodb,
+                    track_skew("dynamodb"),
+                ))
             }
             StoreSettings::Redis(servers) => {
                 let redis = redis_settings(servers, secrets)?;
@@ -176,17 +180,17 @@ impl Backends {
                 AnyStore::Postgres(PostgresStore::new(database, track_skew("postgres").0).into())
             }
         };
-        let mut atomic = None;
+        let mut atomic_backend = None;
         let queue = match &settings.queue {
             QueueSettings::Store => {
                 let database = store.database().ok_or(BackendOpenError::NoQueue)?;
-                atomic = Some(AnyAtomic::Embedded(Arc::clone(database)));
+                atomic_backend = Some(AnyAtomic::Embedded(Arc::clone(database)));
                 AnyQueue::Embedded(Arc::clone(database))
             }
-            QueueSettings::Embedded { path } => AnyQueue::Embedded(embedded(path)?),
+            QueueSettings::Embedded { path } => AnyQueue::Embedded(open_embedded(path)?),
             QueueSettings::Sqs(sqs) => {
-                let shared = aws::configuration(&sqs.aws, sqs.timeout).await;
-                AnyQueue::Sqs(Box::new(SqsQueue::new(&shared, sqs, track_skew("sqs"))))
+                let aws_config = aws::configuration(&sqs.aws, sqs.timeout).await;
+                AnyQueue::Sqs(Box::new(SqsQueue::new(&aws_config, sqs, track_skew("sqs"))))
             }
             QueueSettings::Postgres(queue) => {
                 AnyQueue::Postgres(postgres(queue, track_skew("postgres-queue").0)?.into())
@@ -199,7 +203,7 @@ impl Backends {
         Ok(Self {
             store,
             queue,
-            atomic,
+            atomic: atomic_backend,
             skews,
         })
     }

@@ -59,13 +59,13 @@ pub(super) async fn watch(
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         polls.tick().await;
-        let local = worker.get().map(ParkingHandle::from_worker);
+        let local_parking = worker.get().map(ParkingHandle::from_worker);
         let has_limit = gateway
             .tenants
             .load()
             .quotas()
             .any(|(_, quota)| quota.limits.max_backlog.is_some());
-        let Some(store) = local.as_ref().or(remote) else {
+        let Some(store) = local_parking.as_ref().or(remote) else {
             gateway
                 .telemetry
                 .set_backlog_limits(0, has_limit && is_unusable);

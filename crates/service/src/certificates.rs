@@ -28,21 +28,23 @@ struct CertificateState {
 
 impl CertificateState {
     /// Returns the certificate in `files` if it differs from the current one.
-    fn replacement(
+    fn changed_certificate(
         &self,
         files: &CertificateFiles,
         from: &impl Environment,
         now: u64,
     ) -> Result<Option<ServerCertificate>, String> {
-        let found = files.load(from).map_err(|error| error.to_string())?;
+        let loaded_certificate = files.load(from).map_err(|error| error.to_string())?;
         if self
             .current
             .as_ref()
-            .is_some_and(|current| current.chain() == found.chain())
+            .is_some_and(|current| current.chain() == loaded_certificate.chain())
         {
             return Ok(None);
         }
-        found.check_validity(now).map(|()| Some(found))
+        loaded_certificate
+            .check_validity(now)
+            .map(|()| Some(loaded_certificate))
     }
 
     fn refresh(
@@ -59,7 +61,7 @@ impl CertificateState {
         {
             return;
         }
-        let mut found = self.replacement(files, from, now);
+        let mut found = self.changed_certificate(files, from, now);
         if found
             .as_ref()
             .map_or_else(|error| self.error.as_ref() != Some(error), Option::is_some)
@@ -70,7 +72,7 @@ impl CertificateState {
                 reason = "this is a blocking thread, and no event marks the end of a write"
             )]
             std::thread::sleep(SETTLE_TIME);
-            found = self.replacement(files, from, now);
+            found = self.changed_certificate(files, from, now);
         }
         match &found {
             Ok(Some(new)) => {
@@ -149,10 +151,10 @@ impl Certificates {
     /// Fails if a reload adds a certificate that is not valid now. It may replace a valid one of another name.
     pub fn check_added(&self, loaded: &[(String, ServerCertificate)]) -> Result<(), String> {
         let by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut added = loaded
+        let mut added_certificates = loaded
             .iter()
             .filter(|(name, _)| !by_name.contains_key(name));
-        added.try_for_each(|(name, new)| {
+        added_certificates.try_for_each(|(name, new)| {
             new.check_validity(self.clock.wall_ms() / 1000)
                 .map_err(|reason| format!("{name}: {reason}"))
         })
@@ -174,7 +176,7 @@ impl Certificates {
         let now = self.clock.wall_ms() / 1000;
         let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
         for (listener, tls) in &self.listeners {
-            let mut usable = Vec::new();
+            let mut usable_certificates = Vec::new();
             for configured in settings
                 .certificates
                 .iter()
@@ -182,12 +184,13 @@ impl Certificates {
             {
                 let state = by_name.entry(configured.name.clone()).or_default();
                 refresh(state, configured, now);
-                usable.extend(state.current.clone());
+                usable_certificates.extend(state.current.clone());
             }
             // A file may have changed since a reload validated it.
-            if !usable.is_empty() || (*listener == TlsListener::Ingress && settings.acme.is_some())
+            if !usable_certificates.is_empty()
+                || (*listener == TlsListener::Ingress && settings.acme.is_some())
             {
-                tls.set_certificates(usable);
+                tls.set_certificates(usable_certificates);
             }
         }
         for (name, _) in by_name.extract_if(.., |name, _| {

@@ -41,13 +41,13 @@ impl ProblemPolicy for ReloadPolicy<'_> {
             }
             // Only new warnings about the file are logged. `check` prints all of them.
             StartStage::Configuration => {
-                let identity = |problem: &Problem| (problem.path.clone(), problem.what.clone());
+                let problem_key = |problem: &Problem| (problem.path.clone(), problem.what.clone());
                 let known_problems: HashSet<_> =
-                    self.problems_before.iter().map(identity).collect();
-                let new = found
+                    self.problems_before.iter().map(problem_key).collect();
+                let new_problems = found
                     .iter()
-                    .filter(|problem| !known_problems.contains(&identity(problem)));
-                self.warnings.add_all(new.cloned().collect());
+                    .filter(|problem| !known_problems.contains(&problem_key(problem)));
+                self.warnings.add_all(new_problems.cloned().collect());
                 Ok(())
             }
             StartStage::Tls
@@ -104,7 +104,7 @@ pub(super) fn validate_sources(
     object: Option<&[u8]>,
 ) -> Result<(), String> {
     let loses_all_sources = now.sources().next().is_none() && before.sources().next().is_some();
-    if loses_all_sources && object.is_some_and(|text| !s3_cache::is_marked(text)) {
+    if loses_all_sources && object.is_some_and(|text| !s3_cache::has_begin_marker(text)) {
         return Err(truncated_object_message("sources"));
     }
     fail_if_any(&newly_broken_sources(now, before))
@@ -119,7 +119,7 @@ pub(super) fn validate_routes(
     let has_routing = |loaded: &LoadedConfig| loaded.settings.worker.sections.has_routing();
     match object {
         _ if has_routing(now) || !has_routing(before) => Ok(()),
-        Some(text) if !s3_cache::is_marked(text) => Err(truncated_object_message("routes")),
+        Some(text) if !s3_cache::has_begin_marker(text) => Err(truncated_object_message("routes")),
         None if now.is_empty() => Err("the configuration is empty, and may still be being written
 \
             hint: write a new file and rename it, so that it is never seen incomplete"
@@ -161,8 +161,8 @@ fn new_rejections(now: &Registry, before: &Registry) -> Vec<String> {
 /// Describes each source that is broken in `now`, but worked or did not exist in `before`.
 fn newly_broken_sources(now: &Tenants, before: &Tenants) -> Vec<String> {
     let was_broken = |source: &Source| {
-        let old = before.find(source.tenant.as_str(), source.name.as_str());
-        old.is_some_and(|old| old.state.is_err())
+        let old_source = before.find(source.tenant.as_str(), source.name.as_str());
+        old_source.is_some_and(|old_source| old_source.state.is_err())
     };
     let candidates = now.sources().filter(|source| !was_broken(source));
     let mut reasons: Vec<_> = candidates

@@ -18,7 +18,7 @@ use hookgate_plugin_host::SandboxError;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_providers::registry::Registry;
 use hookgate_recovery::damage;
-use hookgate_settings::aws_environment::{AwsEnvironment, OFFLINE};
+use hookgate_settings::aws_environment::{AwsEnvironment, OFFLINE_ERROR};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
 use hookgate_telemetry::{SharedTelemetry, Telemetry};
@@ -95,7 +95,7 @@ impl ProblemPolicy for CheckPolicy {
 
 /// Adds problems to `all`. A secret that was not read because of `--offline` is only a note.
 fn add_problems(all: &mut Problems, mut found: Problems) {
-    let is_skipped_offline = |problem: &Problem| problem.what.ends_with(OFFLINE);
+    let is_skipped_offline = |problem: &Problem| problem.what.ends_with(OFFLINE_ERROR);
     for unasked in found.iter().filter(|problem| is_skipped_offline(problem)) {
         let note = Problem {
             severity: Severity::Note,
@@ -109,19 +109,19 @@ fn add_problems(all: &mut Problems, mut found: Problems) {
     all.extend_new(found);
 }
 
-/// Returns every problem with a configuration. Runs the startup stages, and then queries the backends unless `reach` is
+/// Returns every problem with a configuration. Runs the startup stages, and then queries the backends unless `scope` is
 /// [`CheckScope::Offline`].
 ///
 /// # Panics
 ///
 /// Panics if called from an asynchronous task with another scope or with a configuration in S3, because it then
 /// blocks on its own Tokio runtime.
-pub fn check(file: &Path, reach: CheckScope) -> Problems {
-    check_role(file, reach, Role::All)
+pub fn check(file: &Path, scope: CheckScope) -> Problems {
+    check_role(file, scope, Role::All)
 }
 
 /// Like [`check`], for a process that runs only one part of the configuration.
-pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
+pub fn check_role(file: &Path, scope: CheckScope, role: Role) -> Problems {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
     let inputs = StartInputs {
@@ -131,42 +131,50 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         telemetry: &telemetry,
         running: None,
     };
-    let mut collect = CheckPolicy {
+    let mut policy = CheckPolicy {
         problems: Problems::of(file),
         lacks_plugins: false,
     };
-    let mut fetched = AwsEnvironment::with_config_text(file);
-    if reach == CheckScope::Offline {
-        fetched.go_offline();
+    let mut aws_environment = AwsEnvironment::with_config_text(file);
+    if scope == CheckScope::Offline {
+        aws_environment.go_offline();
     }
-    let parts = match start::assemble(file, &inputs, &mut fetched, &mut collect) {
+    let parts = match start::assemble(file, &inputs, &mut aws_environment, &mut policy) {
         Ok(parts) => parts,
         Err(problems) => return problems,
     };
     let loaded = &parts.loaded;
-    let mut problems = collect.problems;
+    let mut problems = policy.problems;
     problems.extend(loaded.with_line_numbers(deduplication_notes(loaded, &parts.tenants)));
-    let mut found = problems.none();
-    found.add_all(loaded.settings.ignored_proxies());
-    found.add_all(Vec::from_iter(
+    let mut extra_problems = problems.none();
+    extra_problems.add_all(loaded.settings.ignored_proxies());
+    extra_problems.add_all(Vec::from_iter(
         hookgate_trace::problem().map(|message| Problem::warning(KeyPath::new(&[]), message)),
     ));
-    found.add_all(stores::unshared_store_warnings(&loaded.settings));
-    found.add_all(payloads::unprotected_sources(
+    extra_problems.add_all(stores::unshared_store_warnings(&loaded.settings));
+    extra_problems.add_all(payloads::unprotected_sources(
         &loaded.settings,
         &parts.tenants,
     ));
 
-    problems.extend(loaded.with_line_numbers(found));
+    problems.extend(loaded.with_line_numbers(extra_problems));
     if !problems.has_errors_in(&["store", "queue"]) {
         problems.extend(loaded.check_embedded_limits());
     }
-    let history = loaded.history(&fetched).unwrap_or_else(|found| {
-        add_problems(&mut problems, found);
-        None
-    });
-    if reach != CheckScope::Offline {
-        check_online(&parts, history.as_ref(), reach, &mut fetched, &mut problems);
+    let history = loaded
+        .history(&aws_environment)
+        .unwrap_or_else(|history_problems| {
+            add_problems(&mut problems, history_problems);
+            None
+        });
+    if scope != CheckScope::Offline {
+        check_online(
+            &parts,
+            history.as_ref(),
+            scope,
+            &mut aws_environment,
+            &mut problems,
+        );
     }
     problems
 }
@@ -175,7 +183,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
 fn check_online(
     parts: &GatewayParts,
     history: Option<&HistorySettings>,
-    reach: CheckScope,
+    scope: CheckScope,
     fetched: &mut AwsEnvironment,
     problems: &mut Problems,
 ) {
@@ -209,7 +217,7 @@ fn check_online(
         problems.extend_new(inspect_worker_backends(loaded, worker));
     }
     problems.extend(unstable_id_problems(loaded, fetched));
-    if reach == CheckScope::Live && knows_backends {
+    if scope == CheckScope::Live && knows_backends {
         let control = parts.control.as_ref();
         let stores = [
             ("history", history.map(|history| &history.location)),
@@ -285,7 +293,7 @@ fn inspect_worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Probl
         database_queue,
     } = worker;
     let mut problems = loaded.problems.none();
-    let policy = database_queue
+    let queue_policy = database_queue
         .as_ref()
         .map_or(&loaded.settings.backend.policy, |queue| &queue.policy);
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -297,15 +305,17 @@ fn inspect_worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Probl
         }
         (Ok(runtime), None) => {
             let queue = Redrive {
-                max_receives: policy.max_receives.into(),
-                retention: policy.retention,
+                max_receives: queue_policy.max_receives.into(),
+                retention: queue_policy.retention,
             };
             if let Some(queue) = database_queue {
                 problems.extend(
                     runtime.block_on(Box::pin(postgres_queue::problems(loaded, plan, queue))),
                 );
             }
-            runtime.block_on(Box::pin(plan.check_local(queue, policy.dead_retention)))
+            runtime.block_on(Box::pin(
+                plan.check_local(queue, queue_policy.dead_retention),
+            ))
         }
         (Err(error), _) => vec![Problem::error(KeyPath::new(&["worker"]), error.to_string())],
     };

@@ -98,10 +98,10 @@ impl BoundListener {
         limits: ConnectionLimits,
         telemetry: SharedTelemetry,
     ) -> RunningListener {
-        let receives = self.handler.stop();
+        let stop_receives = self.handler.stop();
         let (connections, mut stopped) = watch::channel(());
         let stop = async move { while stopped.changed().await.is_ok() {} };
-        let served = hookgate_listeners::serve(
+        let serve_future = hookgate_listeners::serve(
             self.listener,
             self.tls,
             self.handler,
@@ -110,9 +110,9 @@ impl BoundListener {
             stop,
         );
         RunningListener {
-            receives,
+            receives: stop_receives,
             connections,
-            served: tokio::spawn(served),
+            served: tokio::spawn(serve_future),
         }
     }
 }

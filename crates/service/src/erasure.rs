@@ -9,7 +9,7 @@ use std::time::Duration;
 use hookgate_backend::queue::TenantId;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::spill::DAMAGED_SUFFIX;
-use hookgate_payloads::SPILL;
+use hookgate_payloads::SPILL_PREFIX;
 use hookgate_settings::Role;
 use hookgate_telemetry::target;
 use tokio::time::sleep;
@@ -32,13 +32,13 @@ pub(super) async fn watch(service: &Service) {
     else {
         return std::future::pending().await;
     };
-    let mut erased = HashSet::new();
+    let mut erased_deletions = HashSet::new();
     loop {
         sleep(POLL_INTERVAL).await;
         let mut deletions = api.follower.deletions(gateway.clock.wall_ms());
         deletions.retain(|deletion| {
             deletion.is_finished
-                && !erased.contains(&(deletion.tenant.clone(), deletion.reserved_until))
+                && !erased_deletions.contains(&(deletion.tenant.clone(), deletion.reserved_until))
         });
         // Consumers of SQS that are not workers still get the tenant's messages, and need their bodies.
         let can_erase = gateway.backend.embedded_queues().is_some()
@@ -51,14 +51,14 @@ pub(super) async fn watch(service: &Service) {
                 .sections
                 .delivers();
         deletions.retain(|deletion| can_erase && is_unused(gateway, &deletion.tenant));
-        let mut failure = None;
+        let mut last_failure = None;
         for deletion in deletions {
             match erase(gateway, &deletion.tenant).await {
-                Ok(()) => _ = erased.insert((deletion.tenant, deletion.reserved_until)),
-                Err(error) => failure = Some((deletion.tenant, error)),
+                Ok(()) => _ = erased_deletions.insert((deletion.tenant, deletion.reserved_until)),
+                Err(error) => last_failure = Some((deletion.tenant, error)),
             }
         }
-        if let Some((tenant, error)) = failure {
+        if let Some((tenant, error)) = last_failure {
             tracing::warn!(target: target::MONITOR, tenant, %error, "the data of a deleted tenant cannot be removed yet");
             sleep(RETRY_DELAY).await;
         }
@@ -81,15 +81,15 @@ async fn erase(
     tenant: &str,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     if let Some(store) = &gateway.messages.payloads {
-        for object in store.list(&format!("{SPILL}{tenant}/")).await? {
+        for object in store.list(&format!("{SPILL_PREFIX}{tenant}/")).await? {
             if object.key.ends_with(DAMAGED_SUFFIX) {
                 store.delete(&object.key).await?;
             }
         }
-        let deleted = store.delete_large(tenant).await;
+        let delete_result = store.delete_large(tenant).await;
         // A gateway need not be allowed to delete these in S3, where the lifecycle rule then removes them.
         if store.location().directory().is_some() {
-            deleted?;
+            delete_result?;
         }
     }
     if let Some(queue) = gateway.backend.embedded_queues() {

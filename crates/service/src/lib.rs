@@ -199,24 +199,24 @@ fn assemble_initial_parts(
     inputs: &StartInputs<'_>,
     fetched: &mut AwsEnvironment,
 ) -> Result<(GatewayParts, Option<String>), ServiceError> {
-    let new = start::assemble(file, inputs, fetched, &mut ServePolicy);
+    let new_parts = start::assemble(file, inputs, fetched, &mut ServePolicy);
     let text = fetched.text().map(<[u8]>::to_vec);
-    let rejection_reason = |before: &GatewayParts| match &new {
-        Ok(new) => {
-            let database_error = new
+    let rejection_reason = |before: &GatewayParts| match &new_parts {
+        Ok(new_parts) => {
+            let database_error = new_parts
                 .control_database_error
                 .clone()
                 .filter(|_| before.control_database_error.is_none());
-            change::validate_sources(&new.tenants, &before.tenants, text.as_deref())
+            change::validate_sources(&new_parts.tenants, &before.tenants, text.as_deref())
                 .err()
                 .or(database_error)
         }
         Err(error) => Some(error.to_string()),
     };
-    let is_valid = new.as_ref().is_ok_and(|new| {
-        new.tenants.unavailable_count() == 0
-            && new.tenants.sources().next().is_some()
-            && new.control_database_error.is_none()
+    let is_valid = new_parts.as_ref().is_ok_and(|new_parts| {
+        new_parts.tenants.unavailable_count() == 0
+            && new_parts.tenants.sources().next().is_some()
+            && new_parts.control_database_error.is_none()
     });
     if !is_valid
         && let Some(copy) = LastGoodCopy::for_file(file)
@@ -233,7 +233,7 @@ fn assemble_initial_parts(
             );
             return Ok((old, text.and(Some(reason))));
         }
-        if let (Ok(_), Some(text)) = (&new, text) {
+        if let (Ok(_), Some(text)) = (&new_parts, text) {
             // Assemble the new configuration again, because trying the copy may have fetched newer secrets.
             fetched.set_text(text);
             return Ok((
@@ -242,7 +242,7 @@ fn assemble_initial_parts(
             ));
         }
     }
-    Ok((new?, None))
+    Ok((new_parts?, None))
 }
 
 /// Opens and inspects the claim store and the queue.
@@ -338,12 +338,12 @@ impl Service {
             telemetry: &telemetry,
             running: None,
         };
-        let mut fetched = AwsEnvironment::with_config_text(file);
-        let (parts, refused) = assemble_initial_parts(file, &inputs, &mut fetched)?;
+        let mut aws = AwsEnvironment::with_config_text(file);
+        let (parts, refused) = assemble_initial_parts(file, &inputs, &mut aws)?;
         expect_finished(&parts.loaded.settings)
             .map_err(|error| ServiceError::from_error(&error))?;
-        let parking = backlog_limit::remote_store(&parts.loaded, &mut fetched);
-        fetched.secrets.keep(parts.loaded.settings.secrets());
+        let parking_settings = backlog_limit::remote_store(&parts.loaded, &mut aws);
+        aws.secrets.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
         telemetry.set_source_problems(tenants.unavailable_count(), tenants.forgeable_count());
         let settings = &parts.loaded.settings;
@@ -352,18 +352,18 @@ impl Service {
             hosts: settings.admin_hosts.clone(),
             token: parts.admin_token,
         };
-        let runtime = Runtime::new();
-        let runtime = runtime.map_err(|error| ServiceError::from_error(&error))?;
+        let runtime = Runtime::new().map_err(|error| ServiceError::from_error(&error))?;
         let (backends, backend_findings) =
-            runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
+            runtime.block_on(open_backends(&parts.loaded, &aws, &clock))?;
         let timing = settings.timing.clone();
         let builder = GatewayBuilder::new(Arc::new(backends), clock, telemetry, timing);
         let proxy = settings.secrets_at.proxy.clone();
-        let remote_parking = parking
-            .map(|parking| runtime.block_on(Box::pin(ParkingHandle::open(&parking?, proxy))));
-        let pair = stores::guarded_pair(settings, &fetched, parts.control.as_ref());
-        let shared = remote_parking.clone().unwrap_or_default();
-        let worker = open_worker(parts.worker, &builder, pair, shared, &runtime)?;
+        let remote_parking = parking_settings.map(|parking_settings| {
+            runtime.block_on(Box::pin(ParkingHandle::open(&parking_settings?, proxy)))
+        });
+        let pair = stores::guarded_pair(settings, &aws, parts.control.as_ref());
+        let shared_parking = remote_parking.clone().unwrap_or_default();
+        let worker = open_worker(parts.worker, &builder, pair, shared_parking, &runtime)?;
         let gateway = Arc::new(build_gateway(builder, &parts.loaded));
         gateway.tenants.store(Arc::new(tenants));
         let live_config = Arc::new(ArcSwap::from_pointee(ActiveConfig {
@@ -385,10 +385,10 @@ impl Service {
             api.report(&gateway, &readiness);
         }
         // The report has decided whether the history may be created.
-        history::configure(&gateway.log.history, &live_config.load().loaded, &fetched);
+        history::configure(&gateway.log.history, &live_config.load().loaded, &aws);
         let reload = Reloader::new(
             file,
-            fetched,
+            aws,
             parts.sandbox,
             Arc::clone(&live_config),
             (Arc::clone(&gateway), Arc::clone(&worker), api.clone()),
@@ -418,9 +418,9 @@ impl Service {
         let consumers = std::mem::take(&mut self.consumers);
         self.runtime
             .block_on(self.gateway.log.history.wait_until_open());
-        let served = self.serve_all(access, consumers, on_listening);
-        let served = self.runtime.block_on(served);
+        let serve_result = self.serve_all(access, consumers, on_listening);
+        let serve_result = self.runtime.block_on(serve_result);
         self.runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-        served
+        serve_result
     }
 }

@@ -32,17 +32,19 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 const SKEW_WARNING_THRESHOLD: Duration = Duration::from_secs(2);
 
 /// Converts backend findings into problems located in the configuration file. An error finding stays an error if
-/// `refuses` returns true for it, and otherwise becomes a warning.
+/// `is_fatal` returns true for it, and otherwise becomes a warning.
 pub(super) fn problems(
     loaded: &LoadedConfig,
     backend_findings: &BackendFindings,
-    refuses: impl Fn(&Finding) -> bool,
+    is_fatal: impl Fn(&Finding) -> bool,
 ) -> Problems {
     let mut problems = loaded.problems.none();
     for (section, found) in &backend_findings.findings {
         let path = KeyPath::new(&[section]);
         let problem = match found.severity {
-            FindingSeverity::Error if refuses(found) => Problem::error(path, found.message.clone()),
+            FindingSeverity::Error if is_fatal(found) => {
+                Problem::error(path, found.message.clone())
+            }
             FindingSeverity::Error | FindingSeverity::Warning => {
                 Problem::warning(path, found.message.clone())
             }
@@ -86,7 +88,7 @@ impl Monitor {
         gateway: Arc<Gateway<Backends>>,
         readiness: Arc<Readiness>,
     ) -> Self {
-        let limits = {
+        let queue_limits = {
             let settings = &live.load().loaded.settings;
             QueueLimits {
                 max_message: settings.max_message,
@@ -94,7 +96,7 @@ impl Monitor {
                 claims_live: retention::fallback_auto_claim_ttl(&settings.backend.queue),
             }
         };
-        gateway.messages.queue_limits.store(Arc::new(limits));
+        gateway.messages.queue_limits.store(Arc::new(queue_limits));
         Self {
             live,
             gateway,
@@ -120,18 +122,18 @@ impl Monitor {
                 tracing::error!(target: target::MONITOR, "{problem}");
             }
         }
-        let unreachable: Vec<_> = backend_findings
+        let backend_errors: Vec<_> = backend_findings
             .findings
             .iter()
             .filter(|(_, found)| found.is_error())
             .map(|(section, found)| format!("{section}: {}", found.message))
             .collect();
-        let is_usable = unreachable.is_empty();
+        let is_usable = backend_errors.is_empty();
         self.was_usable.fetch_or(is_usable, Ordering::SeqCst);
         *self
             .unreachable
             .lock()
-            .unwrap_or_else(PoisonError::into_inner) = unreachable;
+            .unwrap_or_else(PoisonError::into_inner) = backend_errors;
         self.report_readiness();
         is_usable
     }
@@ -142,22 +144,23 @@ impl Monitor {
     /// configured to forward events without a claim. If a source spills, the gateway is also ready when it starts during
     /// an outage, because that source's provider may not retry.
     fn report_readiness(&self) {
-        let skewed = self.clock_skew_problems();
+        let skew_problems = self.clock_skew_problems();
         self.gateway
             .authenticator
             .clock_is_wrong
-            .store(!skewed.is_empty(), Ordering::Relaxed);
-        let spills = || {
+            .store(!skew_problems.is_empty(), Ordering::Relaxed);
+        let any_source_spills = || {
             self.gateway
                 .tenants
                 .load()
                 .sources()
                 .any(|source| source.policy.spills)
         };
-        let is_severe = !skewed.is_empty() || !(self.was_usable.load(Ordering::SeqCst) || spills());
+        let is_severe = !skew_problems.is_empty()
+            || !(self.was_usable.load(Ordering::SeqCst) || any_source_spills());
         let unreachable = self.unreachable.lock();
         let mut problems = unreachable.unwrap_or_else(PoisonError::into_inner).clone();
-        problems.extend(skewed);
+        problems.extend(skew_problems);
         self.readiness.set_problems(HealthProblems {
             all: problems,
             is_severe,
@@ -170,21 +173,21 @@ impl Monitor {
         let mut problems = Vec::new();
         for skew in &self.gateway.backend.skews {
             let backend = skew.backend();
-            let difference = skew.magnitude();
+            let clock_difference = skew.magnitude();
             self.gateway
                 .telemetry
                 .set_clock_skew(backend, skew.ahead_seconds());
             let text = format!(
                 "the clocks of this machine and of {backend} are {:.1} s apart",
-                difference.as_secs_f64()
+                clock_difference.as_secs_f64()
             );
-            if difference >= self.gateway.timing.skew {
+            if clock_difference >= self.gateway.timing.skew {
                 tracing::error!(
                     target: target::MONITOR,
                     "{text}: the gateway is not ready until the clocks agree"
                 );
                 problems.push(text);
-            } else if difference >= SKEW_WARNING_THRESHOLD {
+            } else if clock_difference >= SKEW_WARNING_THRESHOLD {
                 tracing::warn!(target: target::MONITOR, "{text}");
             }
         }
@@ -194,31 +197,31 @@ impl Monitor {
     /// Runs the monitoring loop. Never returns.
     pub(super) async fn watch(&self) {
         let pressure = &self.gateway.pressure;
-        let mut polls = interval(pressure.interval());
+        let mut poll_ticks = interval(pressure.interval());
         let mut checks = interval(RECHECK_INTERVAL);
-        for ticks in [&mut polls, &mut checks] {
+        for ticks in [&mut poll_ticks, &mut checks] {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         }
-        let mut reported = BTreeSet::new();
+        let mut reported_problems = BTreeSet::new();
         let mut is_usable = self.was_usable.load(Ordering::SeqCst);
-        let mut since = Duration::ZERO;
+        let mut since_inspection = Duration::ZERO;
         checks.tick().await;
         loop {
             tokio::select! {
-                _ = polls.tick() => {
+                _ = poll_ticks.tick() => {
                     self.poll_depths().await;
                     self.gateway.backend.report_state(&self.gateway.telemetry);
                     self.gateway.backend.request_maintenance();
                 }
                 _ = checks.tick() => {
-                    since += RECHECK_INTERVAL;
-                    if is_usable && since < INSPECTION_INTERVAL {
+                    since_inspection += RECHECK_INTERVAL;
+                    if is_usable && since_inspection < INSPECTION_INTERVAL {
                         self.report_readiness();
                         continue;
                     }
-                    since = Duration::ZERO;
+                    since_inspection = Duration::ZERO;
                     let findings = self.gateway.backend.inspect().await;
-                    Self::report_problems(&findings, &mut reported);
+                    Self::report_problems(&findings, &mut reported_problems);
                     is_usable = self.apply_inspection(&findings);
                 }
             }

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use hookgate_backend::inspect::Retention;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::Tenants;
-use hookgate_payloads::{Directory, SPILL};
+use hookgate_payloads::{Directory, SPILL_PREFIX};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{Problem, Role, Settings};
 use hookgate_telemetry::target;
@@ -50,20 +50,20 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
 }
 
 fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Result<()> {
-    let time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
+    let to_system_time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
     let now = gateway.clock.wall_ms();
     let retention = gateway.messages.queue_limits.load().retention;
     // The embedded queue's retention does not run while the gateway is stopped, or before the first consumer.
-    let earliest = LazyCell::new(|| {
+    let earliest_sent_at = LazyCell::new(|| {
         gateway
             .backend
             .embedded_queues()
             .map_or(now, |queue| queue.earliest_sent_at(now).unwrap_or(0))
     });
-    directory.clean_up(time(now), |written| {
-        retention
-            .is_some_and(|retention| written + retention.total() + RETENTION_MARGIN < time(now))
-            && written + RETENTION_MARGIN < time(*earliest)
+    directory.clean_up(to_system_time(now), |written| {
+        retention.is_some_and(|retention| {
+            written + retention.total() + RETENTION_MARGIN < to_system_time(now)
+        }) && written + RETENTION_MARGIN < to_system_time(*earliest_sent_at)
     })
 }
 
@@ -118,7 +118,7 @@ pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<P
         .or(backend.policy.effective_retention());
     let warnings = async {
         location
-            .check(SPILL)
+            .check(SPILL_PREFIX)
             .await
             .map_err(|error| error.to_string())?;
         Ok(location

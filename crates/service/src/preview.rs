@@ -13,8 +13,8 @@ pub fn describe(
     max_body: usize,
 ) -> EventPreview {
     let routes = preview.routes.into_iter().map(|route| {
-        let owner = config.filter(|_| route.is_owned);
-        let name = owner.and_then(|config| config.route_names.get(route.index).cloned());
+        let owner_config = config.filter(|_| route.is_owned);
+        let name = owner_config.and_then(|config| config.route_names.get(route.index).cloned());
         RoutePreview {
             name: name.unwrap_or_else(|| (route.index + 1).to_string()),
             global: !route.is_owned,

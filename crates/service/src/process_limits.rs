@@ -29,12 +29,14 @@ pub(super) fn protect_process_memory() {
 }
 
 /// The file descriptors reserved for the database, the listeners and the runtime.
-const OTHER_FILES: u64 = 64;
+const RESERVED_DESCRIPTORS: u64 = 64;
 
 /// Raises the limit on open files. Returns `max_connections`, reduced if the limit does not allow that many.
 pub(super) fn raise_file_limit(max_connections: usize) -> usize {
     let file_limit = hookgate_process::limits::raise_open_files();
-    let Some(have) = file_limit.filter(|have| *have < max_connections as u64 + OTHER_FILES) else {
+    let Some(have) =
+        file_limit.filter(|have| *have < max_connections as u64 + RESERVED_DESCRIPTORS)
+    else {
         return max_connections;
     };
     tracing::warn!(
@@ -42,5 +44,5 @@ pub(super) fn raise_file_limit(max_connections: usize) -> usize {
         "this process can open only {have} files, fewer than `server.max_connections` = {max_connections}; \
          raise the hard limit (ulimit -Hn)"
     );
-    usize::try_from(have.saturating_sub(OTHER_FILES).max(1)).unwrap_or(max_connections)
+    usize::try_from(have.saturating_sub(RESERVED_DESCRIPTORS).max(1)).unwrap_or(max_connections)
 }

@@ -45,20 +45,20 @@ impl<'a> RateSharing<'a> {
 
     /// Returns the parking store, if other processes can use it too.
     fn store(&self) -> Option<Arc<dyn BacklogStore>> {
-        let local = self
+        let local_parking = self
             .service
             .worker
             .slot
             .get()
             .map(ParkingHandle::from_worker);
         let remote = self.service.remote_parking.iter().flatten().next();
-        Some(local.as_ref().or(remote)?.store()).filter(|store| store.is_shared())
+        Some(local_parking.as_ref().or(remote)?.store()).filter(|store| store.is_shared())
     }
 
     async fn exchange(&mut self) {
         let gateway = &self.service.gateway;
-        let active = self.service.live.load_full();
-        let settings = &active.loaded.settings;
+        let active_config = self.service.live.load_full();
+        let settings = &active_config.loaded.settings;
         let should_share = settings.role != Role::Worker
             && settings.worker.sections.limit_scope() == LimitScope::Fleet;
         let store = self.store().filter(|_| should_share);

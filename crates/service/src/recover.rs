@@ -53,7 +53,7 @@ async fn forget_removed(
                 || record
                     .value
                     .as_ref()
-                    .is_none_or(|state| state.is_unattended(now))
+                    .is_none_or(|state| state.is_overdue(now))
             {
                 record.replace(None).await?;
             }
@@ -80,8 +80,8 @@ pub(super) async fn watch(
                     continue;
                 };
                 let name = format!("{}/{}", source.tenant, source.name);
-                let running = old_tasks.remove(&name).filter(|(old, _)| old == recovery);
-                let running = running.unwrap_or_else(|| {
+                let running_task = old_tasks.remove(&name).filter(|(old, _)| old == recovery);
+                let running_task = running_task.unwrap_or_else(|| {
                     let task = SourceTask::new(gateway, &store, source, recovery, fetch());
                     delay += STAGGER_DELAY;
                     (
@@ -89,14 +89,15 @@ pub(super) async fn watch(
                         AbortOnDropHandle::new(tokio::spawn(task.run(delay))),
                     )
                 });
-                tasks.insert(name, running);
+                tasks.insert(name, running_task);
             }
             let is_first =
                 known_tenants.sources().next().is_none() && tenants.sources().next().is_some();
             if is_first || !old_tasks.is_empty() {
-                let stopped = old_tasks.into_keys().collect();
+                let stopped_names = old_tasks.into_keys().collect();
                 // A gateway that recovers no source need not have access to the store.
-                let _ = forget_removed(&store, &tenants, &stopped, gateway.clock.wall_ms()).await;
+                let _ =
+                    forget_removed(&store, &tenants, &stopped_names, gateway.clock.wall_ms()).await;
             }
             known_tenants = tenants;
         }

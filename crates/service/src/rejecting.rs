@@ -55,11 +55,11 @@ pub(super) async fn watch(
     let mut is_failing = false;
     loop {
         sleep(POLL_INTERVAL).await;
-        let local = worker
+        let local_parking = worker
             .get()
             .filter(|worker| worker.has_subscribers())
             .map(ParkingHandle::from_worker);
-        let Some(store) = local.as_ref().or(remote) else {
+        let Some(store) = local_parking.as_ref().or(remote) else {
             continue;
         };
         let sources: Vec<_> = gateway.tenants.load().sources().cloned().collect();
@@ -73,22 +73,22 @@ pub(super) async fn watch(
                 count(OutcomeLabel::Rejected),
             );
             if counts.is_report_due(is_rejecting) {
-                let reported = store
+                let report_result = store
                     .report_source(key.0.as_str(), key.1.as_str(), is_rejecting)
                     .await;
                 // A gateway without access to the store has left no incident open.
-                let reported = reported.or_else(|error| {
+                let report_result = report_result.or_else(|error| {
                     (counts.is_reported.is_none() && !is_rejecting)
                         .then_some(true)
                         .ok_or(error)
                 });
                 if let (Err(error), false) = (
-                    &reported,
-                    std::mem::replace(&mut is_failing, reported.is_err()),
+                    &report_result,
+                    std::mem::replace(&mut is_failing, report_result.is_err()),
                 ) {
                     tracing::warn!(target: target::MONITOR, %error, "`hookgate.source.rejecting` cannot be written to the parking store");
                 }
-                match reported {
+                match report_result {
                     Ok(true) => counts.is_reported = Some(is_rejecting),
                     _ => counts.retry_at = Some(Instant::now() + RETRY_DELAY),
                 }
@@ -112,8 +112,8 @@ mod tests {
     #[test]
     fn rejections_alongside_genuine_deliveries_are_not_an_incident() {
         let mut counts = SourceCounts::default();
-        let results = [(1, 100), (1, 104), (1, 105), (2, 200)]
+        let incident_flags = [(1, 100), (1, 104), (1, 105), (2, 200)]
             .map(|(genuine, rejected)| counts.observe(genuine, rejected));
-        assert_eq!(results, [false, false, true, false]);
+        assert_eq!(incident_flags, [false, false, true, false]);
     }
 }

@@ -108,7 +108,7 @@ impl Reloader {
         if readiness.reload_error().is_none() {
             attempt.files = attempt.applied.clone();
         }
-        let reload = Self {
+        let reloader = Self {
             file: file.to_owned(),
             pending: worker.follow_file(file),
             sandbox,
@@ -121,8 +121,8 @@ impl Reloader {
             api,
             last_attempt: Mutex::new(attempt),
         };
-        reload.last_attempt().remote.report_problems(&reload);
-        Arc::new(reload)
+        reloader.last_attempt().remote.report_problems(&reloader);
+        Arc::new(reloader)
     }
 
     fn last_attempt(&self) -> MutexGuard<'_, LastAttempt> {
@@ -138,70 +138,74 @@ impl Reloader {
         loaded: LoadedConfig,
         fetched: &mut AwsEnvironment,
     ) -> Result<usize, String> {
-        let old = self.live.load_full();
+        let old_config = self.live.load_full();
         let tenants = self.gateway.tenants.load().only_file_tenants();
         let telemetry = &self.gateway.telemetry;
         let inputs = StartInputs {
-            role: old.loaded.settings.role,
+            role: old_config.loaded.settings.role,
             has_worker: self.worker.slot.get().is_some(),
             clock: &self.gateway.clock,
             telemetry,
-            running: Some((&self.sandbox, &old, &tenants)),
+            running: Some((&self.sandbox, &old_config, &tenants)),
         };
-        let mut change = ReloadPolicy {
-            before: &old.registry,
+        let mut policy = ReloadPolicy {
+            before: &old_config.registry,
             sources_before: &tenants,
-            problems_before: &old.loaded.problems,
+            problems_before: &old_config.loaded.problems,
             worker: self.worker.slot.get(),
             object: fetched.text().map(<[u8]>::to_vec),
-            warnings: old.loaded.problems.none(),
+            warnings: old_config.loaded.problems.none(),
         };
-        let parts = start::assemble_from(loaded, &inputs, fetched, &mut change)?;
-        self.certificates.check_added(&parts.certificates)?;
-        change::validate_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
+        let gateway_parts = start::assemble_from(loaded, &inputs, fetched, &mut policy)?;
+        self.certificates.check_added(&gateway_parts.certificates)?;
+        change::validate_routes(
+            &gateway_parts.loaded,
+            &old_config.loaded,
+            policy.object.as_deref(),
+        )?;
         if let Some(retention) = self.gateway.messages.queue_limits.load().retention {
-            let (short, _) = parts.loaded.check_claim_ttls(retention);
+            let (short, _) = gateway_parts.loaded.check_claim_ttls(retention);
             if short.has_errors() {
                 return Err(short.to_string());
             }
         }
-        if let Some((api, control)) = self.api.as_ref().zip(parts.control.as_ref()) {
+        if let Some((api, control)) = self.api.as_ref().zip(gateway_parts.control.as_ref()) {
             api.validate(control)?;
         }
         // This is the last step that can fail. It precedes the sources, so that a new source's events find their routes.
-        if let Some(worker) = parts.worker {
+        if let Some(worker) = gateway_parts.worker {
             self.worker.apply(worker)?;
         }
-        history::configure(&self.gateway.log.history, &parts.loaded, fetched);
-        for problem in change.warnings.iter() {
+        history::configure(&self.gateway.log.history, &gateway_parts.loaded, fetched);
+        for problem in policy.warnings.iter() {
             tracing::warn!(target: target::RELOAD, "{problem}");
         }
-        for name in parts.registry.names() {
-            if let Some(file) = old.registry.file(name)
-                && parts.registry.file(name).is_none()
+        for name in gateway_parts.registry.names() {
+            if let Some(file) = old_config.registry.file(name)
+                && gateway_parts.registry.file(name).is_none()
             {
                 let file = file.display();
                 tracing::warn!(target: target::RELOAD, "the built-in plugin `{name}` is now used instead of {file}");
             }
         }
-        if !parts.fixed.is_empty() {
-            let sections = parts.fixed.join(", ");
+        if !gateway_parts.fixed.is_empty() {
+            let sections = gateway_parts.fixed.join(", ");
             tracing::warn!(target: target::RELOAD, "changes in {sections} take effect at the next start");
         }
         for (tenant, name) in tenants.sources().map(|source| source.names()) {
-            if parts.tenants.find(tenant, name).is_none() {
+            if gateway_parts.tenants.find(tenant, name).is_none() {
                 tracing::warn!(target: target::RELOAD, "/{tenant}/{name} was removed, and now responds with 404");
             }
         }
-        let count = parts.tenants.sources().count();
-        self.replace_file_sources(&parts.tenants);
-        parts.consumers.publish_keys(&self.access_keys);
+        let count = gateway_parts.tenants.sources().count();
+        self.replace_file_sources(&gateway_parts.tenants);
+        gateway_parts.consumers.publish_keys(&self.access_keys);
         self.live.store(Arc::new(ActiveConfig {
-            loaded: parts.loaded,
-            registry: parts.registry,
-            keys: parts.keys,
+            loaded: gateway_parts.loaded,
+            registry: gateway_parts.registry,
+            keys: gateway_parts.keys,
         }));
-        if let Some((api, control)) = self.api.as_ref().zip(parts.control) {
+        if let Some((api, control)) = self.api.as_ref().zip(gateway_parts.control) {
             self.configure_api(api, control);
         }
         Ok(count)
@@ -265,7 +269,7 @@ impl Reload for Reloader {
         let settings = &self.live.load_full().loaded.settings;
         let all_secrets = settings.secrets().chain(attempt.settings.secrets());
         attempt.remote.fetched.fetch_secrets(settings, all_secrets);
-        if attempt.remote.rotate(self) && self.readiness.reload_error().is_some() {
+        if attempt.remote.apply_changed_secrets(self) && self.readiness.reload_error().is_some() {
             attempt.files = WatchedFiles::default();
         }
     }
@@ -294,7 +298,7 @@ impl Reload for Reloader {
         let attempt = &mut *self.last_attempt();
         // Record the files' state before loading them, so that the next poll detects a change made during the reload.
         // The configuration names the other files, so it is recorded first, and they are recorded after it is parsed.
-        let config_files = files::configuration(&self.file, &attempt.files);
+        let config_files = files::config_snapshot(&self.file, &attempt.files);
         let read_result = hookgate_settings::read(&self.file, &attempt.remote.fetched);
         let is_valid = read_result
             .as_ref()
@@ -303,8 +307,9 @@ impl Reload for Reloader {
         if is_valid && let Ok(loaded) = &read_result {
             attempt.settings = loaded.settings.clone();
         }
-        attempt.files = files::with_referenced(config_files, &attempt.settings, &attempt.files)
-            .with_object(&self.file, attempt.remote.fetched.text());
+        attempt.files =
+            files::with_referenced_files(config_files, &attempt.settings, &attempt.files)
+                .with_object(&self.file, attempt.remote.fetched.text());
         let remote = &mut attempt.remote;
         let outcome = match read_result {
             Ok(loaded) => compile(|| self.validate_and_apply(loaded, &mut remote.fetched)),
@@ -313,7 +318,7 @@ impl Reload for Reloader {
         if outcome.is_ok() {
             remote.mark_applied(self);
         } else {
-            remote.rotate(self);
+            remote.apply_changed_secrets(self);
         }
         let settings = &self.live.load_full().loaded.settings;
         if outcome.is_ok() {

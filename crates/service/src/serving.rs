@@ -68,10 +68,10 @@ impl Service {
         let admin = admin.map_err(|error| ServiceError::from_error(&error))?;
         let clock = &self.gateway.clock;
         let telemetry = &self.gateway.telemetry;
-        let consumed = self.gateway.backend.embedded_queues();
+        let embedded_queues = self.gateway.backend.embedded_queues();
         let consumers = consumers.open(
             self.certificates.for_listener(TlsListener::Queue),
-            consumed,
+            embedded_queues,
             self.gateway.messages.payloads.clone(),
             clock,
             telemetry,
@@ -119,11 +119,11 @@ impl Service {
         };
         reload.abort();
         // After a second signal, exit without waiting for consumers.
-        let waits = !matches!(served, Err(ServiceError::ForcedShutdown));
-        if waits {
+        let is_graceful = !matches!(served, Err(ServiceError::ForcedShutdown));
+        if is_graceful {
             rates.leave().await;
         }
-        if let Some(consumers) = consumers.filter(|_| waits) {
+        if let Some(consumers) = consumers.filter(|_| is_graceful) {
             consumers.stop().await;
         }
         served
@@ -258,7 +258,7 @@ impl Service {
             settings.worker.sections.parking_directory(),
             admin_stopped.clone(),
         ));
-        let operators = tokio::spawn(hookgate_listeners::serve(
+        let admin_task = tokio::spawn(hookgate_listeners::serve(
             admin,
             None,
             Arc::new(handler),
@@ -296,7 +296,7 @@ impl Service {
             }
         };
         drop(stop_admin);
-        let _ = operators.await;
+        let _ = admin_task.await;
         tracing::info!(target: target::SERVE, settled = drained, "stopped");
         result
     }

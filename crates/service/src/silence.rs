@@ -85,19 +85,23 @@ impl WatchedSource {
         let Some(known) = self.activity else {
             return true;
         };
-        let next = SourceActivity::after(Some(known), self.observation(now));
+        let next_activity = SourceActivity::after(Some(known), self.observation(now));
         let interval = (self.expect_every() / 10).min(MAX_INTERVAL);
-        let has_new_event = next.last_event_at != known.last_event_at;
-        next.is_silent != known.is_silent
+        let has_new_event = next_activity.last_event_at != known.last_event_at;
+        next_activity.is_silent != known.is_silent
             || (has_new_event && (is_stopping || now.abs_diff(known.last_event_at) >= interval))
             || (known.is_silent && now.abs_diff(self.checked_at) >= interval)
     }
 
     async fn check(&mut self, store: Option<&ParkingHandle>, now: u64) -> Result<(), Failure> {
-        let observed = self.observation(now);
+        let observation = self.observation(now);
         let activity = match store {
-            Some(store) => store.record_activity(self.source.names(), observed).await?,
-            None => Some(SourceActivity::after(self.activity, observed)),
+            Some(store) => {
+                store
+                    .record_activity(self.source.names(), observation)
+                    .await?
+            }
+            None => Some(SourceActivity::after(self.activity, observation)),
         };
         let Some(activity) = activity else {
             return Ok(());
@@ -121,11 +125,11 @@ impl WatchedSource {
 
     /// A source whose `expect_every` has been raised is not shown as silent, although its incident lasts until the next event.
     fn silence(&self, now: u64) -> Option<SilentSource> {
-        let since = self.activity.filter(|known| known.is_silent)?.last_event_at;
-        (now.saturating_sub(since) >= self.expect_every()).then(|| SilentSource {
+        let last_event_at = self.activity.filter(|known| known.is_silent)?.last_event_at;
+        (now.saturating_sub(last_event_at) >= self.expect_every()).then(|| SilentSource {
             tenant: self.source.tenant.clone(),
             name: self.source.name.clone(),
-            since,
+            since: last_event_at,
         })
     }
 }
@@ -187,8 +191,9 @@ impl SilenceWatcher<'_> {
                 let (tenant, source) = name.split_once('/').unwrap_or_default();
                 self.tenants.is_in_file(tenant) || self.tenants.find(tenant, source).is_some()
             };
-            let recorded = store.watched_sources().await?;
-            self.unwatched.extend(recorded.into_iter().filter(is_known));
+            let recorded_sources = store.watched_sources().await?;
+            self.unwatched
+                .extend(recorded_sources.into_iter().filter(is_known));
         }
         while let Some(name) = self.unwatched.last() {
             if !self.watched.contains_key(name) {
@@ -222,16 +227,16 @@ impl SilenceWatcher<'_> {
 
     fn publish(&self) {
         let now = self.gateway.clock.wall_ms();
-        let mut silent = Vec::new();
+        let mut silent_sources = Vec::new();
         for watched in self.watched.values() {
             let silence = watched.silence(now);
             self.gateway
                 .telemetry
                 .set_source_silent(&watched.source.metrics, Some(silence.is_some()));
-            silent.extend(silence);
+            silent_sources.extend(silence);
         }
-        silent.sort_unstable();
-        self.gateway.silent_sources.store(Arc::new(silent));
+        silent_sources.sort_unstable();
+        self.gateway.silent_sources.store(Arc::new(silent_sources));
     }
 
     /// Never returns.

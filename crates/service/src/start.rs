@@ -136,9 +136,9 @@ pub(super) fn assemble<P: ProblemPolicy>(
     fetched: &mut AwsEnvironment,
     policy: &mut P,
 ) -> Result<GatewayParts, P::Refusal> {
-    let loaded = hookgate_settings::read(file, fetched)
+    let loaded_config = hookgate_settings::read(file, fetched)
         .map_err(|found| policy.unreadable_config_error(found))?;
-    assemble_from(loaded.for_role(inputs.role), inputs, fetched, policy)
+    assemble_from(loaded_config.for_role(inputs.role), inputs, fetched, policy)
 }
 
 /// Like [`assemble`], for a configuration that has already been read and reduced to the role.
@@ -160,7 +160,9 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
     let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
     policy.validate(StartStage::Consumers, found)?;
     let (sandbox, fixed) = if let Some((sandbox, live, _)) = inputs.running {
-        let fixed_settings = loaded.settings.keep_fixed(&live.loaded.settings);
+        let fixed_settings = loaded
+            .settings
+            .restore_fixed_settings(&live.loaded.settings);
         (Arc::clone(sandbox), fixed_settings)
     } else {
         let sandbox = Sandbox::new(loaded.settings.plugin.clone());
@@ -183,15 +185,19 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
         None => loaded.keys(inputs.clock, inputs.telemetry),
     };
     policy.validate(StartStage::Keys, found)?;
-    let previous = inputs
+    let previous_sources = inputs
         .running
         .map(|(_, live, tenants)| PreviousSources::new(&live.loaded.settings.sources, tenants));
     let context = SourceContext {
         keys: keys.as_ref(),
         telemetry: inputs.telemetry,
     };
-    let (tenants, found) =
-        loaded.tenants_after(&previous.unwrap_or_default(), &registry, fetched, &context);
+    let (tenants, found) = loaded.tenants_after(
+        &previous_sources.unwrap_or_default(),
+        &registry,
+        fetched,
+        &context,
+    );
     policy.validate(StartStage::Sources, found)?;
     policy.validate_sources(&tenants)?;
     let mut worker = None;
@@ -256,9 +262,9 @@ mod tests {
         let text = "[api]\nencryption_keys = ['file:key']\ndatabase = 'main'\n\
             [databases.main]\nurl = 'postgres://user@127.0.0.1:1/main'\npassword = 'file:password'\n";
         fs::write(&file, text).unwrap();
-        let fetched = AwsEnvironment::with_config_text(&file);
-        let loaded = hookgate_settings::read(&file, &fetched).unwrap();
-        let start = || control_settings(&loaded, &fetched, &mut ServePolicy).ok();
+        let aws_environment = AwsEnvironment::with_config_text(&file);
+        let loaded = hookgate_settings::read(&file, &aws_environment).unwrap();
+        let start = || control_settings(&loaded, &aws_environment, &mut ServePolicy).ok();
         assert!(start().is_none());
 
         fs::write(
@@ -268,8 +274,8 @@ mod tests {
         .unwrap();
         let (control, reason) = start().unwrap();
         assert!(reason.unwrap().contains("databases.main.password"));
-        let unreachable = control.unwrap().location;
-        assert!(ControlStore::open_existing(&unreachable).is_err());
+        let unreachable_location = control.unwrap().location;
+        assert!(ControlStore::open_existing(&unreachable_location).is_err());
 
         fs::write(path("password"), "secret").unwrap();
         let (control, reason) = start().unwrap();
@@ -277,7 +283,7 @@ mod tests {
         // A running process rejects settings that move the store.
         assert_eq!(
             control.unwrap().location.to_string(),
-            unreachable.to_string()
+            unreachable_location.to_string()
         );
     }
 }

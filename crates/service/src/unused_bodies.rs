@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 
 use super::backends::Backends;
 
-const INTERVAL: Duration = Duration::from_secs(3);
+const MIN_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The longest pause between passes, and the pause after a failure.
 const MAX_INTERVAL: Duration = Duration::from_mins(1);
@@ -69,7 +69,7 @@ impl BodyCollector {
             tracing::warn!(target: target::MONITOR, %error, "unused objects cannot be removed from the payload store");
             return MAX_INTERVAL;
         }
-        (started_at.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL)
+        (started_at.elapsed() * PAUSE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL)
     }
 
     /// Follows the path of a reference, from the upload through the queue to the history, so that none is missed as it moves.
@@ -96,16 +96,19 @@ impl BodyCollector {
         };
         used.extend(self.gateway.log.history.pending_bodies());
         bodies.retain(|body| {
-            !used.contains(&body.sha256) && uploads.unless_recent(&body.sha256, || ()).is_some()
+            !used.contains(&body.sha256)
+                && uploads
+                    .unless_recently_uploaded(&body.sha256, || ())
+                    .is_some()
         });
-        let unused = bodies.iter().map(|body| body.sha256.clone()).collect();
-        let unused_before = std::mem::replace(&mut self.unused, unused);
+        let unused_digests = bodies.iter().map(|body| body.sha256.clone()).collect();
+        let unused_before = std::mem::replace(&mut self.unused, unused_digests);
         for body in bodies
             .iter()
             .filter(|body| unused_before.contains(&body.sha256))
         {
             uploads
-                .unless_recent(&body.sha256, || self.directory.remove_body(body))
+                .unless_recently_uploaded(&body.sha256, || self.directory.remove_body(body))
                 .transpose()?;
         }
         Ok(())

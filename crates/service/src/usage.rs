@@ -29,8 +29,9 @@ struct RunningTenants {
 
 impl TenantFacts for RunningTenants {
     fn fan_out(&self, tenant: &str) -> u64 {
-        let slot = self.worker.upgrade();
-        slot.as_deref()
+        let worker_slot = self.worker.upgrade();
+        worker_slot
+            .as_deref()
             .and_then(OnceLock::get)
             .map_or(1, |worker| worker.fan_out(tenant) as u64)
     }
@@ -117,11 +118,14 @@ pub(super) fn start(service: &Service, settings: &Settings) -> JoinSet<()> {
         tasks.spawn(measure::record_start(sources));
         return tasks;
     }
-    let facts = RunningTenants {
+    let running_tenants = RunningTenants {
         gateway: Arc::downgrade(&sources.gateway),
         worker: Arc::downgrade(&sources.worker),
     };
-    sources.ledger().facts.get_or_init(|| Box::new(facts));
+    sources
+        .ledger()
+        .facts
+        .get_or_init(|| Box::new(running_tenants));
     sources
         .ledger()
         .is_incomplete

@@ -108,11 +108,11 @@ impl WorkerHost {
             Some(self.history.clone()),
         ));
         let worker = open_result.map_err(|error| error.to_string())?;
-        let attached = self
+        let attach_future = self
             .stores
             .attach(&parking, ParkingHandle::from_worker(&worker));
         self.runtime
-            .block_on(attached)
+            .block_on(attach_future)
             .map_err(|error| error.to_string())?;
         let _ = self.slot.set(worker);
         if let Some(queues) = queues {

@@ -28,9 +28,9 @@ const MAX_ALLOCATIONS: usize = 445;
 const MAX_BYTES: usize = 102_500;
 
 /// One commit accepts and receives the message, and one deletes it.
-const COMMITS: u64 = 2;
+const COMMITS_PER_EVENT: u64 = 2;
 
-const EVENTS: u64 = 60;
+const EVENT_COUNT: u64 = 60;
 const SECRET: &str = "3f9a1c7e5b2d48609e7c1a5f3b8d2046";
 const TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -91,7 +91,7 @@ fn run_application(listener: &TcpListener) {
     }
 }
 
-fn commits(sequence_file: &File) -> u64 {
+fn commit_count(sequence_file: &File) -> u64 {
     let mut number = [0; 8];
     sequence_file.read_exact_at(&mut number, 8).unwrap();
     u64::from_be_bytes(number)
@@ -108,9 +108,9 @@ fn a_delivered_event_stays_within_its_budgets() {
     let sequence_file = File::open(directory.path().join("data/SEQUENCE")).unwrap();
 
     let mut costs = Vec::new();
-    let first_commit = commits(&sequence_file);
-    for request in (1000..1000 + EVENTS).map(request) {
-        let commits_before = commits(&sequence_file);
+    let first_commit = commit_count(&sequence_file);
+    for request in (1000..1000 + EVENT_COUNT).map(request) {
+        let commits_before = commit_count(&sequence_file);
         let started = Instant::now();
         let region = Region::new(ALLOCATOR);
         provider.write_all(request.as_bytes()).unwrap();
@@ -123,7 +123,7 @@ fn a_delivered_event_stays_within_its_budgets() {
             );
             is_complete
         });
-        while commits(&sequence_file) < commits_before + COMMITS {
+        while commit_count(&sequence_file) < commits_before + COMMITS_PER_EVENT {
             assert!(started.elapsed() < TIMEOUT, "the message was not deleted");
             #[expect(
                 clippy::disallowed_methods,
@@ -131,15 +131,18 @@ fn a_delivered_event_stays_within_its_budgets() {
             )]
             thread::sleep(Duration::from_millis(1));
         }
-        let cost = region.change();
-        costs.push((cost.allocations + cost.reallocations, cost.bytes_allocated));
+        let allocation_stats = region.change();
+        costs.push((
+            allocation_stats.allocations + allocation_stats.reallocations,
+            allocation_stats.bytes_allocated,
+        ));
     }
 
     // The margin is for the worker's first receive and for maintenance.
-    let commits = commits(&sequence_file) - first_commit;
+    let commits = commit_count(&sequence_file) - first_commit;
     assert!(
-        commits < COMMITS * EVENTS + EVENTS / 2,
-        "{EVENTS} events took {commits} commits"
+        commits < COMMITS_PER_EVENT * EVENT_COUNT + EVENT_COUNT / 2,
+        "{EVENT_COUNT} events took {commits} commits"
     );
     // The lower quartile leaves out the first events, and those during which a periodic task has run.
     costs.sort_unstable();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use hookgate_backend::delivery::Name;
-use hookgate_config::problem::{KeyPath, nearest};
+use hookgate_config::problem::{KeyPath, nearest_name_hint};
 use hookgate_ingest::tenants::{AccountRule, Bindings, TenantAccounts, Tenants};
 use hookgate_plugin_host::manifest::{Manifest, SecretKind};
 use hookgate_plugin_host::ordering::KeyLocator;
@@ -32,8 +32,9 @@ pub(super) fn shared_name(source: &str) -> Option<Name> {
 
 /// Converts the accounts of a tenant of the management API, which has validated them.
 pub(super) fn convert_api_accounts(accounts: &BoundAccounts) -> TenantAccounts {
-    let convert = |(source, ids): (&String, &_)| Some((shared_name(source)?, Clone::clone(ids)));
-    accounts.iter().filter_map(convert).collect()
+    let to_shared_entry =
+        |(source, ids): (&String, &_)| Some((shared_name(source)?, Clone::clone(ids)));
+    accounts.iter().filter_map(to_shared_entry).collect()
 }
 
 /// Validates the accounts of the file's tenants.
@@ -83,14 +84,15 @@ pub(super) fn validate_file_accounts(
 
 /// Returns the shared name of a key of `accounts`. The error is a message for the operator.
 fn check_source(config: &Config, source: &str) -> Result<Name, String> {
-    let parsed = shared_name(source).zip(source.split_once('/'));
-    let Some((shared, (owner, name))) = parsed else {
+    let parsed_names = shared_name(source).zip(source.split_once('/'));
+    let Some((shared, (owner, name))) = parsed_names else {
         return Err("the key must name a source\nhint: write it as \"TENANT/SOURCE\", in quotes and in lower case".into());
     };
     let Some(section) = config.tenants.get(owner) else {
         // The management API may define the owner.
         return config.api.as_ref().map(|_| shared).ok_or_else(|| {
-            let hint = nearest(owner, "tenants", config.tenants.keys().map(String::as_str));
+            let hint =
+                nearest_name_hint(owner, "tenants", config.tenants.keys().map(String::as_str));
             format!("there is no tenant `{owner}`\nhint: {hint}")
         });
     };
@@ -104,7 +106,7 @@ fn check_source(config: &Config, source: &str) -> Result<Name, String> {
             "the source is not shared\nhint: set `account` in [tenants.{owner}.sources.{name}]"
         )),
         None => {
-            let hint = nearest(
+            let hint = nearest_name_hint(
                 name,
                 "its sources",
                 section.sources.keys().map(String::as_str),
@@ -144,11 +146,11 @@ fn has_signature_in_body(manifest: &Manifest, options: &BTreeMap<String, String>
         && !has_only_tokens
 }
 
-/// Checks a source's `account` against its provider. `spills` is the source's policy.
+/// Checks a source's `account` against its provider. `is_spill_enabled` is the source's policy.
 pub(super) fn check(
     source: &SourceSettings,
     (manifest, options): (&Manifest, &BTreeMap<String, String>),
-    spills: bool,
+    is_spill_enabled: bool,
     settings: &Settings,
 ) -> Vec<Problem> {
     if source.account.is_none() {
@@ -181,7 +183,7 @@ pub(super) fn check(
         let hint = "accept deliveries only over HTTPS, and keep their signatures out of the logs of proxies";
         problems.push(Problem::warning(key_path(), message).hint(hint));
     }
-    if !spills {
+    if !is_spill_enabled {
         let message = "the source has no spill, so one tenant's limits cause 429 responses, after which the provider may disable the URL for all tenants";
         problems.push(
             Problem::warning(source.path().then("overload"), message).hint(

@@ -11,9 +11,9 @@ use super::secret::Environment;
 use super::settings::{BackendSettings, Settings};
 use super::tls_sections::Acme;
 
-const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
+const LETS_ENCRYPT_URL: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
-fn section() -> KeyPath {
+fn section_path() -> KeyPath {
     KeyPath::new(&["server", "acme"])
 }
 
@@ -25,7 +25,7 @@ impl Acme {
         problems: &mut Problems,
     ) -> AcmeSettings {
         let mut error = |key, message: &str, hint| {
-            problems.add_new(Problem::error(section().then(key), message).hint(hint));
+            problems.add_new(Problem::error(section_path().then(key), message).hint(hint));
         };
         let domains: BTreeSet<_> = self
             .domains
@@ -57,7 +57,7 @@ impl Acme {
         let url = self
             .directory_url
             .as_deref()
-            .map_or(LETS_ENCRYPT, str::trim);
+            .map_or(LETS_ENCRYPT_URL, str::trim);
         if !url
             .parse::<http::Uri>()
             .is_ok_and(|url| url.scheme_str() == Some("https"))
@@ -79,7 +79,7 @@ impl Acme {
             .external_account_key
             .as_ref()
             .map(|key| key.below(directory));
-        let data = backend
+        let data_path = backend
             .store
             .directory()
             .or(backend.queue.directory())
@@ -96,7 +96,7 @@ impl Acme {
             path: self
                 .path
                 .as_ref()
-                .map_or_else(|| data.join("acme"), |path| directory.join(path)),
+                .map_or_else(|| data_path.join("acme"), |path| directory.join(path)),
         }
     }
 }
@@ -110,20 +110,19 @@ pub(super) fn problems(
     let Some(acme) = &settings.acme else {
         return Vec::new();
     };
-    let mut problems = Vec::from_iter(
-        acme.roots()
-            .err()
-            .map(|message| Problem::error(section().then("certificate_authorities"), message)),
-    );
+    let mut problems =
+        Vec::from_iter(acme.roots().err().map(|message| {
+            Problem::error(section_path().then("certificate_authorities"), message)
+        }));
     if let Err(message) = acme.external_account_key() {
         problems.push(Problem::error(
-            section().then("external_account_key"),
+            section_path().then("external_account_key"),
             message,
         ));
     }
     if settings.listen.port() != 443 || settings.listen.ip().is_loopback() {
         problems.push(Problem::note(
-            section(),
+            section_path(),
             format!(
                 "the certificate authority connects to port 443, which must be forwarded to {}",
                 settings.listen
@@ -132,7 +131,7 @@ pub(super) fn problems(
     }
     if settings.backend.queue.is_remote() {
         let problem = Problem::warning(
-            section(),
+            section_path(),
             "automatic certificates work only if one machine receives all connections",
         );
         problems.push(problem.hint("for several gateways, terminate TLS at the load balancer, or set `server.tls_certificate`"));
@@ -144,7 +143,7 @@ pub(super) fn problems(
         .and_then(|stored| stored.warning(now))
     {
         problems.push(
-            Problem::warning(section(), message)
+            Problem::warning(section_path(), message)
                 .hint("a running gateway renews it, or logs why it cannot"),
         );
     }

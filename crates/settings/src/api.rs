@@ -164,8 +164,8 @@ impl Api {
             ));
         }
         let url = self.ingress_url.as_deref()?.trim().trim_end_matches('/');
-        let parsed = url.parse::<http::Uri>().unwrap_or_default();
-        if !matches!(parsed.scheme_str(), Some("http" | "https")) || url.contains(['?', '#']) {
+        let uri = url.parse::<http::Uri>().unwrap_or_default();
+        if !matches!(uri.scheme_str(), Some("http" | "https")) || url.contains(['?', '#']) {
             let problem = Problem::error(
                 key_path("ingress_url"),
                 "the value is not an http:// or https:// URL without a query",

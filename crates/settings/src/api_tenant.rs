@@ -92,12 +92,12 @@ impl LoadedConfig {
         let Some(api) = &self.settings.api else {
             return Ok(None);
         };
-        let fetched = AwsEnvironment::with_secrets(&self.settings, &api.database_secrets);
+        let aws_environment = AwsEnvironment::with_secrets(&self.settings, &api.database_secrets);
         let database = self
             .settings
             .worker
             .sections
-            .control_location(&fetched)
+            .control_location(&aws_environment)
             .map_err(|found| {
                 let mut problems = self.problems.none();
                 problems.add_all(found);

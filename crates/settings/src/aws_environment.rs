@@ -20,7 +20,7 @@ use super::secret::{Environment, ProcessEnvironment, SecretRef, SecretValue};
 use super::{Settings, s3_cache};
 
 /// The error for a secret in AWS that was not fetched because of `--offline`.
-pub const OFFLINE: &str = "AWS is not contacted with `--offline`";
+pub const OFFLINE_ERROR: &str = "AWS is not contacted with `--offline`";
 
 /// The process's environment variables and files, plus the values fetched from AWS.
 #[derive(Default)]
@@ -37,9 +37,9 @@ pub struct AwsEnvironment {
 impl AwsEnvironment {
     /// Creates an environment, and fetches the configuration's text if `file` is an S3 URL.
     pub fn with_config_text(file: &Path) -> Self {
-        let mut fetched = Self::default();
-        fetched.fetch_text(file);
-        fetched
+        let mut environment = Self::default();
+        environment.fetch_text(file);
+        environment
     }
 
     /// Creates an environment, and fetches the secrets in `references` that are stored in AWS.
@@ -130,6 +130,6 @@ impl Environment for AwsEnvironment {
     }
 
     fn aws_secret(&self, secret: &AwsSecret) -> Result<SecretValue, String> {
-        self.secrets.get(secret).ok_or(OFFLINE)?
+        self.secrets.get(secret).ok_or(OFFLINE_ERROR)?
     }
 }

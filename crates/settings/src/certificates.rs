@@ -15,12 +15,12 @@ impl Settings {
         &self,
         listener: TlsListener,
     ) -> Result<Option<CertificateDer<'static>>, CertificateError> {
-        let configured = self
+        let configured_files = self
             .certificates
             .iter()
             .find(|certificate| certificate.listener == listener)
             .map(|certificate| certificate.files.clone());
-        let automatic = || {
+        let acme_files = || {
             Some(
                 self.acme
                     .as_ref()
@@ -28,7 +28,7 @@ impl Settings {
                     .files(),
             )
         };
-        let Some(files) = configured.or_else(automatic) else {
+        let Some(files) = configured_files.or_else(acme_files) else {
             return Ok(None);
         };
         Ok(files

@@ -13,13 +13,13 @@ use super::settings::{Role, Settings};
 use super::units::EventRate;
 
 /// The default of `max_backlog`.
-const MAX_BACKLOG: u64 = 1_000_000;
+const DEFAULT_MAX_BACKLOG: u64 = 1_000_000;
 
 /// The default of `max_spill`.
-const MAX_SPILL: usize = 1 << 30;
+const DEFAULT_MAX_SPILL: usize = 1 << 30;
 
 /// The longest time in which a tenant may be left to regain its burst. The rate limiter counts nanoseconds in 64 bits.
-const MAX_REFILL: Duration = Duration::from_hours(24 * 366);
+const MAX_REFILL_TIME: Duration = Duration::from_hours(24 * 366);
 
 /// Returns `None` for a rate of zero.
 fn with_burst(rate: EventRate, burst: Option<u32>) -> Option<RateLimit> {
@@ -46,7 +46,7 @@ pub(super) fn effective_limits(overrides: &LimitsTable, defaults: &LimitsTable) 
     let max_backlog = overrides
         .max_backlog
         .or(defaults.max_backlog)
-        .unwrap_or(MAX_BACKLOG);
+        .unwrap_or(DEFAULT_MAX_BACKLOG);
     TenantLimits {
         rate: overrides
             .rate
@@ -63,7 +63,7 @@ pub(super) fn effective_limits(overrides: &LimitsTable, defaults: &LimitsTable) 
             overrides
                 .max_spill
                 .or(defaults.max_spill)
-                .map_or(MAX_SPILL, |size| size.0) as u64,
+                .map_or(DEFAULT_MAX_SPILL, |size| size.0) as u64,
         ),
     }
 }
@@ -124,7 +124,9 @@ pub(super) fn validate<'a>(
             ));
         }
         if (limits.rate.is_some() || limits.burst.is_some())
-            && rate.is_some_and(|rate| rate.interval.saturating_mul(rate.burst.get()) > MAX_REFILL)
+            && rate.is_some_and(|rate| {
+                rate.interval.saturating_mul(rate.burst.get()) > MAX_REFILL_TIME
+            })
         {
             let problem = Problem::error(
                 at.clone(),
@@ -240,11 +242,14 @@ pub(super) fn validate_retention(
 
 /// Returns the `history_retention` of each tenant of the file to which one applies.
 pub(super) fn retentions(config: &crate::Config) -> Vec<(String, Duration)> {
-    let default = config.limits.history_retention;
+    let default_retention = config.limits.history_retention;
     let tenants = config.tenants.iter();
     tenants
         .filter_map(|(name, tenant)| {
-            Some((name.clone(), tenant.limits.history_retention.or(default)?.0))
+            Some((
+                name.clone(),
+                tenant.limits.history_retention.or(default_retention)?.0,
+            ))
         })
         .collect()
 }

@@ -13,7 +13,7 @@ use hookgate_listeners::sqs::{AccessKeys, key_id};
 
 use super::problem::{KeyPath, Problem, Problems};
 use super::queue::Listen;
-use super::queue::policy::{WORKER_RECEIVES, validate_policy};
+use super::queue::policy::{WORKER_MAX_RECEIVES, validate_policy};
 use super::secret::{Environment, SecretRef};
 use super::{Config, LoadedConfig};
 
@@ -83,24 +83,24 @@ fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
     })
 }
 
-/// Validates `[queue.embedded]` and returns the retention and visibility settings. `delivers` says whether the file
+/// Validates `[queue.embedded]` and returns the retention and visibility settings. `has_worker` says whether the file
 /// configures a worker.
 pub(super) fn queue_policy(
     config: &Config,
-    delivers: bool,
+    has_worker: bool,
     problems: &mut Problems,
 ) -> QueuePolicy {
     let embedded = &config.queue.embedded;
     let policy = QueuePolicy {
         retention: embedded.retention.0,
         dead_retention: embedded.dead_letter_retention.0,
-        max_receives: embedded.max_receives.unwrap_or(if delivers {
-            WORKER_RECEIVES
+        max_receives: embedded.max_receives.unwrap_or(if has_worker {
+            WORKER_MAX_RECEIVES
         } else {
             QueuePolicy::default().max_receives
         }),
         visibility: embedded.visibility.0,
-        is_consumed: delivers || config.queue.listen.is_some(),
+        is_consumed: has_worker || config.queue.listen.is_some(),
         // An embedded store that is now used with another kind of queue may still contain old messages.
         limits_from: if config.queue.kind.is_embedded() {
             embedded.limits_from

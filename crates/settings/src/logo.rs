@@ -8,7 +8,7 @@ use super::problem::{KeyPath, Problem, Problems};
 use super::secret::Environment;
 
 /// The maximum size of the file, in bytes.
-const MAX_SIZE: usize = 256 << 10;
+const MAX_LOGO_BYTES: usize = 256 << 10;
 
 fn load(path: &Path, environment: &impl Environment) -> Result<Logo, String> {
     // Reading a pipe or a device might never end.
@@ -18,8 +18,8 @@ fn load(path: &Path, environment: &impl Environment) -> Result<Logo, String> {
     let content = environment
         .file(path)
         .map_err(|error| format!("cannot be read: {error}"))?;
-    if content.len() > MAX_SIZE {
-        return Err(format!("is larger than {} KiB", MAX_SIZE >> 10));
+    if content.len() > MAX_LOGO_BYTES {
+        return Err(format!("is larger than {} KiB", MAX_LOGO_BYTES >> 10));
     }
     Logo::new(content).ok_or_else(|| "is not a PNG, JPEG, WebP or SVG image".into())
 }

@@ -36,7 +36,7 @@ pub(super) fn loop_warnings<'a>(
     sources: &[SourceSettings],
     destinations: impl Iterator<Item = (KeyPath, &'a str)>,
 ) -> Vec<Problem> {
-    let ingress = settings
+    let ingress_url = settings
         .api
         .as_ref()
         .and_then(|api| api.ingress_url.as_deref());
@@ -45,7 +45,7 @@ pub(super) fn loop_warnings<'a>(
         .filter_map(|source| source.public_url.as_deref());
     let public_urls: HashSet<_> = public_urls.map(without_query).collect();
     let is_own_source = |url: &str| {
-        let path = ingress.and_then(|ingress| url.strip_prefix(ingress));
+        let path = ingress_url.and_then(|ingress_url| url.strip_prefix(ingress_url));
         path.is_some_and(|path| path.starts_with("/in/"))
             || public_urls.contains(without_query(url))
             || url

@@ -32,7 +32,7 @@ pub const AUTO_TTL: Duration = Duration::from_secs(15 * DAY);
 const DAY: u64 = 24 * 60 * 60;
 
 /// The default for `redelivery_after`, unless the provider retries for longer.
-const REDELIVERY_AFTER: Duration = Duration::from_mins(10);
+const DEFAULT_REDELIVERY_AFTER: Duration = Duration::from_mins(10);
 
 const TTL_HINT: &str =
     "use \"auto\" or a longer time, here or in `store.claim_ttl` if the source inherits that value";
@@ -139,12 +139,12 @@ fn has_default(manifest: &Manifest, option: &str) -> bool {
 }
 
 fn contains_timestamp(sample: &Sample) -> bool {
-    let mut parts = sample
+    let mut sample_texts = sample
         .headers
         .iter()
         .map(|(_, value)| value)
         .chain([&sample.target, &sample.body]);
-    parts.any(|part| part.contains("{timestamp"))
+    sample_texts.any(|part| part.contains("{timestamp"))
 }
 
 /// Builds the source's policy. Configured values take precedence over defaults derived from the manifest.
@@ -155,7 +155,7 @@ pub(super) fn policy(
 ) -> SourcePolicy {
     let floor = timing.lease_floor();
     let lease = provider.lease(floor);
-    let minimum = timing.window + lease;
+    let min_ttl = timing.window + lease;
     let same_id = if provider.body_stable {
         SameIdPolicy::Distinct
     } else {
@@ -166,7 +166,7 @@ pub(super) fn policy(
     } else {
         RepeatPolicy::Duplicate
     };
-    let redelivery_after = REDELIVERY_AFTER.max(provider.retry_window.unwrap_or_default());
+    let redelivery_after = DEFAULT_REDELIVERY_AFTER.max(provider.retry_window.unwrap_or_default());
     SourcePolicy {
         ordering: source.ordering,
         max_age: source
@@ -183,7 +183,7 @@ pub(super) fn policy(
         claim_ttl_follows_queue: source.claim_ttl.is_none(),
         content_ttl: source
             .content_ttl
-            .unwrap_or_else(|| provider.retry_period().max(minimum)),
+            .unwrap_or_else(|| provider.retry_period().max(min_ttl)),
         lease,
         answer_deadline: provider.response_deadline(),
         in_flight: source
@@ -370,8 +370,8 @@ pub(super) fn identity_rules(
         .into_iter()
         .chain(query_locator.map(|_| "timestamp"))
         .filter_map(|name| options.get(name));
-    let hidden = locations.flat_map(|locations| locations.split('|'));
-    let hidden = hidden.filter_map(|location| location.strip_prefix("query:"));
+    let hidden_names = locations.flat_map(|locations| locations.split('|'));
+    let hidden_names = hidden_names.filter_map(|location| location.strip_prefix("query:"));
     let account = crate::accounts::account_rule(source, manifest);
     // Unless the provider's ids are known to tell them apart, equal bodies from two accounts would count as one event.
     let account_headers = account
@@ -395,7 +395,7 @@ pub(super) fn identity_rules(
         unsigned: unsigned.into_iter().collect(),
         varying: manifest.varying.clone(),
         content_headers: headers.filter_map(|name| name.parse().ok()).collect(),
-        hidden_parameters: hidden.map(str::to_owned).collect(),
+        hidden_parameters: hidden_names.map(str::to_owned).collect(),
         public_url_query: public_url.and_then(|url| Url::parse(url).query.map(str::to_owned)),
         account,
     }
@@ -404,10 +404,10 @@ pub(super) fn identity_rules(
 /// Describes for the operator how the source's events are identified, and why. Returns `None` if the source is
 /// unavailable.
 pub fn describe_identity_rule(source: &Source) -> Option<String> {
-    let ready = source.state.as_ref().ok()?;
-    let rules = &ready.identity;
+    let ready_source = source.state.as_ref().ok()?;
+    let rules = &ready_source.identity;
     let policy = &source.policy;
-    let manifest = ready.plugin.manifest();
+    let manifest = ready_source.plugin.manifest();
     if policy.repeat == RepeatPolicy::Deliver {
         return Some(
             "each delivery is a separate event, flagged `possible-duplicate` (`repeat`)".into(),

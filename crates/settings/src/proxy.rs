@@ -40,22 +40,22 @@ impl Settings {
         let uses_aws = matches!(self.backend.store, StoreSettings::DynamoDb(_))
             || matches!(self.backend.queue, QueueSettings::Sqs(_))
             || secrets.any(|reference| reference.at_aws().is_some());
-        let fetches = self
+        let makes_requests = self
             .sources
             .iter()
             .any(|source| !source.key_hosts.is_empty() || source.recovery.is_some());
         let sections = [
             ("aws", uses_aws && self.secrets_at.proxy.is_none()),
-            ("fetch", fetches && self.fetch.proxy.is_none()),
+            ("fetch", makes_requests && self.fetch.proxy.is_none()),
         ];
         let direct_sections = sections.into_iter().filter(|(_, is_direct)| *is_direct);
-        let note = |(section, _)| {
+        let note_for_section = |(section, _)| {
             proxy::ignored_variables(KeyPath::new(&[section, "proxy"]), &ProcessEnvironment)
         };
         let worker_problem =
             (self.role != Role::Gateway).then(|| self.worker.sections.ignored_proxy());
         direct_sections
-            .filter_map(note)
+            .filter_map(note_for_section)
             .chain(worker_problem.flatten())
             .collect()
     }

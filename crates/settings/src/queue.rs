@@ -30,10 +30,10 @@ use super::store::StoreKind;
 use super::units::{Size, Time};
 
 /// The default address of the consumers' listener.
-pub const QUEUE_LISTEN: &str = "127.0.0.1:9324";
+pub const DEFAULT_QUEUE_LISTEN: &str = "127.0.0.1:9324";
 
 /// The deduplication window of SQS FIFO (SQS developer guide, "Exactly-once processing").
-const SQS_WINDOW: Duration = Duration::from_secs(300);
+const SQS_DEDUPLICATION_WINDOW: Duration = Duration::from_secs(300);
 
 /// The number of messages that an SQS FIFO queue scans for available message groups (SQS developer guide, "FIFO queue
 /// quotas").
@@ -155,7 +155,7 @@ pub(crate) struct Listen {
 impl Default for Listen {
     fn default() -> Self {
         Self {
-            address: QUEUE_LISTEN.into(),
+            address: DEFAULT_QUEUE_LISTEN.into(),
             tls_certificate: None,
             tls_key: None,
             access_keys: BTreeMap::new(),
@@ -439,7 +439,7 @@ fn sqs_settings(
         let path = KeyPath::new(&["queue", "sqs", "batches"]);
         problems.add_new(Problem::error(path, "the value must be greater than zero"));
     }
-    if queue.window.0 != SQS_WINDOW {
+    if queue.window.0 != SQS_DEDUPLICATION_WINDOW {
         let path = KeyPath::new(&["queue", "window"]);
         let problem = Problem::error(
             path,

@@ -89,9 +89,8 @@ fn stripe_webhook(table: &RecoverTable, source: &Source) -> Result<ProviderWebho
 
 fn api_url(url: &str, allow_private: bool) -> Result<String, &'static str> {
     let url = url.trim().trim_end_matches('/');
-    let parsed = url.parse::<Uri>().unwrap_or_default();
-    let (Some(scheme @ ("http" | "https")), Some(host)) = (parsed.scheme_str(), parsed.host())
-    else {
+    let uri = url.parse::<Uri>().unwrap_or_default();
+    let (Some(scheme @ ("http" | "https")), Some(host)) = (uri.scheme_str(), uri.host()) else {
         return Err("the value is not an https:// URL");
     };
     if url.contains(['?', '#', '@']) {
@@ -167,11 +166,11 @@ impl UnreadRecovery {
         problems: &mut Problems,
     ) -> Option<Self> {
         let report = |(key, message): Invalid| {
-            let table = path.then("recover");
+            let table_path = path.then("recover");
             let key_path = if key.is_empty() {
-                table
+                table_path
             } else {
-                table.then(key)
+                table_path.then(key)
             };
             if !problems.has_error_at(&key_path) {
                 problems.add_new(Problem::error(key_path, message));

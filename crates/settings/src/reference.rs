@@ -5,7 +5,7 @@ use std::path::Path;
 
 use hookgate_config::reference::{self, Key, Section};
 
-const SOURCE: &str = concat!(
+const GATEWAY_SOURCE_CODE: &str = concat!(
     include_str!("file.rs"),
     include_str!("store.rs"),
     include_str!("queue.rs"),
@@ -19,7 +19,7 @@ const SOURCE: &str = concat!(
     include_str!("tls_sections.rs")
 );
 
-const WORKER_SOURCE: &str = concat!(
+const WORKER_SOURCE_CODE: &str = concat!(
     include_str!("../../worker/src/config/file.rs"),
     include_str!("../../schema/src/credentials.rs"),
     include_str!("../../schema/src/destination.rs"),
@@ -31,7 +31,7 @@ const WORKER_SOURCE: &str = concat!(
     include_str!("../../worker/src/config/file/payloads.rs")
 );
 
-/// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE`].
+/// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE_CODE`].
 const WORKER_TABLES: [(&str, &str); 16] = [
     ("[destinations.NAME]", "Destination"),
     ("[destinations.NAME.basic_auth]", "BasicAuthTable"),
@@ -107,7 +107,7 @@ to = [\"billing\"]
 ";
 
 /// The types that are written as strings.
-const ENUMS: [&str; 14] = [
+const STRING_ENUMS: [&str; 14] = [
     "LimitScope",
     "ForwardedHeader",
     "StoreKind",
@@ -125,9 +125,9 @@ const ENUMS: [&str; 14] = [
 ];
 
 /// Appends the section that the struct `name` represents, and then its subsections.
-fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name: &str) {
+fn append_section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name: &str) {
     let this_section = &all[name];
-    let subsection = |key: &Key| {
+    let subsection_of = |key: &Key| {
         let values = key.rust_type.strip_prefix("BTreeMap<String, ");
         let values = values.map(|values| values.trim_start_matches("Box<").trim_end_matches('>'));
         let placeholder = values.map_or(String::new(), |values| {
@@ -140,9 +140,9 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
     let keys: Vec<_> = this_section
         .keys
         .iter()
-        // The worker's tables are written by `worker_part`.
+        // The worker's tables are written by `worker_sections`.
         .filter(|key| !key.rust_type.contains("tables::") && !key.rust_type.contains("schema::"))
-        .filter(|key| subsection(key).is_none())
+        .filter(|key| subsection_of(key).is_none())
         .collect();
     if !keys.is_empty() {
         reference::write_section(
@@ -150,17 +150,17 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
             &format!("[{path}]"),
             &this_section.documentation,
             keys,
-            &ENUMS,
+            &STRING_ENUMS,
         );
     }
-    for (key, name) in this_section.keys.iter().filter_map(subsection) {
+    for (key, name) in this_section.keys.iter().filter_map(subsection_of) {
         let dot = if path.is_empty() { "" } else { "." };
-        section(page, all, &format!("{path}{dot}{key}"), &name);
+        append_section(page, all, &format!("{path}{dot}{key}"), &name);
     }
 }
 
 /// Returns the sections of the given tables of the worker.
-fn worker_part(headings: &[(&str, &str)]) -> String {
+fn worker_sections(headings: &[(&str, &str)]) -> String {
     // These tables are listed as keys and also have separate sections.
     let tables = [
         "Option<Merge>",
@@ -173,17 +173,17 @@ fn worker_part(headings: &[(&str, &str)]) -> String {
         "BTreeMap<String, Destination>",
         "BTreeMap<String, SeparateQueue>",
     ];
-    let lists = WORKER_SOURCE
+    let source_without_lists = WORKER_SOURCE_CODE
         .replace("Vec<StatusEntry>", "Vec<toml::Value>")
         .replace("Vec<Route>", "Vec<toml::Value>");
-    let source = tables
-        .iter()
-        .fold(lists, |source, name| source.replace(name, "toml::Table"));
+    let source = tables.iter().fold(source_without_lists, |source, name| {
+        source.replace(name, "toml::Table")
+    });
     let all_sections = reference::sections(&source);
-    let mut part = String::new();
+    let mut markdown = String::new();
     for &(heading, name) in headings {
         reference::write_section(
-            &mut part,
+            &mut markdown,
             heading,
             &all_sections[name].documentation,
             &all_sections[name].keys,
@@ -195,11 +195,11 @@ fn worker_part(headings: &[(&str, &str)]) -> String {
             ],
         );
     }
-    part
+    markdown
 }
 
 /// Returns links to the sections of `part`, without their subsections.
-fn index(part: &str) -> String {
+fn section_links(part: &str) -> String {
     let mut links = Vec::new();
     let mut parent: Option<String> = None;
     for heading in part.lines().filter_map(|line| line.strip_prefix("## ")) {
@@ -218,18 +218,23 @@ fn index(part: &str) -> String {
 
 #[test]
 fn the_stored_reference_is_current() {
-    let mut receiving = String::new();
-    section(&mut receiving, &reference::sections(SOURCE), "", "Config");
-    let worker_reference = worker_part(&WORKER_TABLES);
-    let worker_file = worker_part(&WORKER_FILE_TABLES).replace("\n## ", "\n### ");
+    let mut gateway_reference = String::new();
+    append_section(
+        &mut gateway_reference,
+        &reference::sections(GATEWAY_SOURCE_CODE),
+        "",
+        "Config",
+    );
+    let worker_reference = worker_sections(&WORKER_TABLES);
+    let worker_file = worker_sections(&WORKER_FILE_TABLES).replace("\n## ", "\n### ");
     let page = format!(
         "{INTRO}\n\
          - Receiving and queueing: {}\n\
          - Delivering and storing: {}\n\
          - [Keys of `worker.toml` only](#keys-of-workertoml-only)\n\
-         {receiving}{worker_reference}{WORKER_FILE_INTRO}{worker_file}",
-        index(&receiving),
-        index(&worker_reference),
+         {gateway_reference}{worker_reference}{WORKER_FILE_INTRO}{worker_file}",
+        section_links(&gateway_reference),
+        section_links(&worker_reference),
     );
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     reference::assert_current(&path, &page);
@@ -237,17 +242,20 @@ fn the_stored_reference_is_current() {
 
 #[test]
 fn every_table_of_the_worker_is_in_the_reference() {
-    let mut unlisted = reference::sections(WORKER_SOURCE);
+    let mut unlisted_sections = reference::sections(WORKER_SOURCE_CODE);
     for (_, name) in WORKER_TABLES.into_iter().chain(WORKER_FILE_TABLES) {
-        unlisted.remove(name);
+        unlisted_sections.remove(name);
     }
     let non_table_types = ["ApiUse", "DeclaredDestination<'a>", "File"];
-    assert_eq!(unlisted.into_keys().collect::<Vec<_>>(), non_table_types);
+    assert_eq!(
+        unlisted_sections.into_keys().collect::<Vec<_>>(),
+        non_table_types
+    );
 }
 
 #[test]
 fn every_key_is_in_the_reference_and_documented() {
-    let all_sections = reference::sections(SOURCE);
+    let all_sections = reference::sections(GATEWAY_SOURCE_CODE);
     let keys = || all_sections.values().flat_map(|section| &section.keys);
     for key in keys() {
         assert!(

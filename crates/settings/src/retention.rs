@@ -56,9 +56,9 @@ impl LoadedConfig {
             LimitsFrom::Start => "the gateway starts",
         };
         let retention_text = format_duration(retention.queue);
-        let max = self.settings.pressure.high_water;
+        let high_water = self.settings.pressure.high_water;
         let message = format!(
-            "once {start_text}, messages are deleted after {retention_text}, and new events get 429 while {max} messages are \
+            "once {start_text}, messages are deleted after {retention_text}, and new events get 429 while {high_water} messages are \
              queued; earlier messages{so_far} are kept for {retention_text} from that moment and do not count towards this \
              limit"
         );
@@ -86,23 +86,24 @@ Problem::warning(key_path, message)
     ) -> (Problems, Duration) {
         let required_ttl = retention.total() + DAY;
         let mut problems = self.problems.none();
-        let mut shortfall = Duration::ZERO;
-        let mut check = |path: KeyPath, ttl: Option<Duration>| {
+        let mut ttl_shortfall = Duration::ZERO;
+        let mut check_ttl = |path: KeyPath, ttl: Option<Duration>| {
             let Some(ttl) = ttl.filter(|ttl| *ttl <= required_ttl) else {
                 return;
             };
-            shortfall = shortfall.max(required_ttl.saturating_sub(ttl).max(Duration::from_secs(1)));
+            ttl_shortfall =
+                ttl_shortfall.max(required_ttl.saturating_sub(ttl).max(Duration::from_secs(1)));
             problems.add(short_ttl_problem(path, ttl, retention));
         };
         let store_ttl = self.settings.claim_ttl;
-        check(KeyPath::new(&["store", "claim_ttl"]), store_ttl);
+        check_ttl(KeyPath::new(&["store", "claim_ttl"]), store_ttl);
         for source in sources {
             // A TTL equal to `store.claim_ttl` was already checked above.
             let source_ttl = source.claim_ttl.filter(|ttl| Some(*ttl) != store_ttl);
-            check(source.path().then("claim_ttl"), source_ttl);
+            check_ttl(source.path().then("claim_ttl"), source_ttl);
         }
         self.document.locate(&mut problems);
-        (problems, shortfall)
+        (problems, ttl_shortfall)
     }
 }
 

@@ -15,18 +15,18 @@ impl LoadedConfig {
     /// Removes the settings that `role` does not use, and adds the problems that depend on the role.
     #[must_use]
     pub fn for_role(mut self, role: Role) -> Self {
-        let mut found = self.problems.none();
-        found.add_all(problem(&self.settings, role).into_iter().collect());
+        let mut role_problems = self.problems.none();
+        role_problems.add_all(role_problem(&self.settings, role).into_iter().collect());
         self.settings.role = role;
         let mut limits = self.parking_limits.clone();
         // The limits of the API's tenants are not in the file.
         limits.extend(self.settings.api.as_ref().map(|_| KeyPath::new(&["api"])));
-        warn_of_separate_file(&self.settings, &limits, &mut found);
+        warn_of_separate_file(&self.settings, &limits, &mut role_problems);
         if lacks_disk_shares(&self.settings) {
-            found.add(LocalStores::missing_disk_shares());
+            role_problems.add(LocalStores::missing_disk_shares());
         }
-        let found = self.with_line_numbers(found);
-        self.problems.extend_new(found);
+        let role_problems = self.with_line_numbers(role_problems);
+        self.problems.extend_new(role_problems);
         match role {
             Role::All => {}
             Role::Gateway => self.settings.worker.secrets.clear(),
@@ -54,7 +54,7 @@ fn lacks_disk_shares(settings: &Settings) -> bool {
         && settings.worker.sections.parking_directory().is_some()
 }
 
-fn problem(settings: &Settings, role: Role) -> Option<Problem> {
+fn role_problem(settings: &Settings, role: Role) -> Option<Problem> {
     let has_delivery = settings.worker.sections.delivers();
     let is_embedded = settings.backend.queue_directory().is_some();
     let key_path = KeyPath::new(&["queue", "listen"]);
@@ -96,7 +96,7 @@ fn remove_gateway(settings: &mut Settings) {
     if let Some(queue) = settings
         .consumers
         .take()
-        .and_then(|consumers| listener(consumers, directory))
+        .and_then(|consumers| queue_via_listener(consumers, directory))
     {
         settings.worker_queue = queue;
     }
@@ -127,7 +127,10 @@ fn remove_gateway(settings: &mut Settings) {
 }
 
 /// Returns how to reach the embedded queue's listener, with the access key named `worker` or else the first.
-fn listener(mut consumers: ConsumerSettings, directory: Option<&Path>) -> Option<WorkerQueue> {
+fn queue_via_listener(
+    mut consumers: ConsumerSettings,
+    directory: Option<&Path>,
+) -> Option<WorkerQueue> {
     let keys = &mut consumers.access_keys;
     let (key_id, secret) = keys.remove_entry("worker").or_else(|| keys.pop_first())?;
     let scheme = if consumers.is_tls { "https" } else { "http" };

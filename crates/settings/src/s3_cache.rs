@@ -16,7 +16,7 @@ use super::problem::io_reason;
 const DIRECTORY_VARIABLE: &str = "HOOKGATE_CONFIG_CACHE";
 
 /// Returns whether the first line is `# begin`, which requires the last line to be `# end`.
-pub fn is_marked(text: &[u8]) -> bool {
+pub fn has_begin_marker(text: &[u8]) -> bool {
     is_comment(non_blank_lines(text).next(), "begin")
 }
 
@@ -25,7 +25,7 @@ pub fn is_marked(text: &[u8]) -> bool {
 pub(super) fn check_not_truncated(text: &[u8]) -> Result<(), &'static str> {
     match non_blank_lines(text).next_back() {
         None => Err("the S3 object is empty\nhint: upload the whole configuration"),
-        last if is_marked(text) && !is_comment(last, "end") => Err(
+        last if has_begin_marker(text) && !is_comment(last, "end") => Err(
             "the S3 object is truncated: its first line is `# begin`, but its last is not `# end`\n\
              hint: upload the whole configuration",
         ),
@@ -69,19 +69,20 @@ impl LastGoodCopy {
     /// Replaces the copy atomically.
     pub fn write(&self, text: &[u8]) -> Result<(), String> {
         // The temporary file has a random name, because several gateways may share the directory.
-        let new = self.path.with_extension(fastrand::u64(..).to_string());
-        self.write_through(&new, text).map_err(|error| {
-            let _ = fs::remove_file(&new);
-            let path = self.path.display();
-            let reason = io_reason(&error);
-            format!(
-                "cannot save the configuration's last good copy as {path}: {reason}\n\
+        let temporary_path = self.path.with_extension(fastrand::u64(..).to_string());
+        self.write_via_temporary(&temporary_path, text)
+            .map_err(|error| {
+                let _ = fs::remove_file(&temporary_path);
+                let path = self.path.display();
+                let reason = io_reason(&error);
+                format!(
+                    "cannot save the configuration's last good copy as {path}: {reason}\n\
                  hint: set {DIRECTORY_VARIABLE} to a directory that the gateway can write to"
-            )
-        })
+                )
+            })
     }
 
-    fn write_through(&self, new: &Path, text: &[u8]) -> io::Result<()> {
+    fn write_via_temporary(&self, new: &Path, text: &[u8]) -> io::Result<()> {
         let directory = self.path.parent().unwrap_or(Path::new("."));
         let mut builder = DirBuilder::new();
         let mut options = File::options();

@@ -15,11 +15,11 @@ use super::secret::{Environment, SecretRef, SecretValue};
 use super::tls::{is_pem, reference};
 
 fn parse_ranges(texts: &[String], at: &KeyPath, problems: &mut Problems) -> Vec<IpNet> {
-    let parsed: Result<_, _> = texts
+    let parse_result: Result<_, _> = texts
         .iter()
         .map(|text| AddressRanges::parse_range(text).ok_or(text))
         .collect();
-    parsed.unwrap_or_else(|text| {
+    parse_result.unwrap_or_else(|text| {
         let problem = Problem::error(
             at.clone(),
             format!("{text:?} is not an IP address or a CIDR range"),
@@ -138,7 +138,7 @@ impl SenderSettings {
         is_tls: bool,
         environment: &impl Environment,
     ) -> Result<SenderRules, Problem> {
-        let rule = |written: &ClientCertificateTable| {
+        let read_rule = |written: &ClientCertificateTable| {
             let key_path = path.then("client_certificate");
             if !is_tls {
                 let problem = Problem::error(
@@ -148,7 +148,7 @@ impl SenderSettings {
                 return Err(problem.hint("set `server.tls_certificate` or `server.acme` and restart, and let any proxy pass TLS through"));
             }
             // Text in the configuration is often indented.
-            let inline = || {
+            let inline_authority = || {
                 Ok(SecretValue::new(
                     written
                         .authority
@@ -161,18 +161,19 @@ impl SenderSettings {
             let text = self
                 .authority
                 .as_ref()
-                .map_or_else(inline, |reference| reference.read(environment));
-            let rule = text.and_then(|text| {
+                .map_or_else(inline_authority, |reference| reference.read(environment));
+            let rule_result = text.and_then(|text| {
                 ClientCertificateRule::new(text.expose(), written.names.clone())
                     .map(|rule| rule.with_server_auth(written.allow_server_auth))
                     .ok_or("the authority must be certificates in PEM format".into())
             });
-            rule.map(Arc::new)
+            rule_result
+                .map(Arc::new)
                 .map_err(|message| Problem::error(key_path.then("authority"), message))
         };
         Ok(SenderRules {
             addresses: self.addresses.clone(),
-            certificate: self.certificate.as_ref().map(rule).transpose()?,
+            certificate: self.certificate.as_ref().map(read_rule).transpose()?,
         })
     }
 }

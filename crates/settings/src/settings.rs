@@ -33,7 +33,7 @@ use hookgate_worker::hosted::WorkerSections;
 use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
-pub use super::queue::{PostgresQueueSettings, QUEUE_LISTEN, QueueSettings};
+pub use super::queue::{DEFAULT_QUEUE_LISTEN, PostgresQueueSettings, QueueSettings};
 use super::secret::{SecretMap, SecretRef};
 use super::senders::SenderSettings;
 pub use super::store::{RedisServers, StoreSettings};
@@ -189,9 +189,10 @@ impl PluginDirectory {
 
     /// Returns the path to read, or `None` if it is the default and does not exist. A dangling symbolic link counts as
     /// existing.
-    pub fn to_read(&self) -> Option<&Path> {
-        let found = self.path.symlink_metadata();
-        let is_absent = found.is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
+    pub fn path_to_read(&self) -> Option<&Path> {
+        let metadata_result = self.path.symlink_metadata();
+        let is_absent =
+            metadata_result.is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
         (self.is_named || !is_absent).then_some(&self.path)
     }
 }
@@ -279,7 +280,7 @@ impl Settings {
 
     /// Restores from `before` the settings that cannot change without a restart. Returns the names of the sections in
     /// which such settings differed.
-    pub fn keep_fixed(&mut self, before: &Self) -> Vec<&'static str> {
+    pub fn restore_fixed_settings(&mut self, before: &Self) -> Vec<&'static str> {
         // Access keys can be reloaded, although the rest of `[queue.listen]` cannot.
         let mut before = before.clone();
         if let (Some(before), Some(now)) = (&mut before.consumers, &self.consumers) {
@@ -397,14 +398,14 @@ impl BackendSettings {
     /// Returns a copy in which a local store or queue is replaced by an in-memory one.
     #[must_use]
     pub fn remote_only(&self) -> Self {
-        let mut remote = self.clone();
-        if !remote.store.is_remote() {
-            remote.store = StoreSettings::Memory;
+        let mut remote_settings = self.clone();
+        if !remote_settings.store.is_remote() {
+            remote_settings.store = StoreSettings::Memory;
         }
-        if !remote.queue.is_remote() {
-            remote.queue = QueueSettings::Memory;
+        if !remote_settings.queue.is_remote() {
+            remote_settings.queue = QueueSettings::Memory;
         }
-        remote
+        remote_settings
     }
 }
 

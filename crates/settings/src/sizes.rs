@@ -21,11 +21,11 @@ pub(super) fn size_limit_conflict(config: &Config) -> Option<Problem> {
     }
     let text = message.saturating_sub(MAX_ATTRIBUTE_BYTES);
     // Binary bodies are base64-encoded, which uses four characters for every three bytes.
-    let binary = text / 4 * 3;
+    let max_binary_body = text / 4 * 3;
     let key_path = || KeyPath::new(&["server", "max_body"]);
     let capacity_text = format!(
         "attributes use up to {MAX_ATTRIBUTE_BYTES} bytes of `queue.max_message` ({message} bytes), which leaves {text} \
-         bytes for a text body and {binary} for a binary body, which is sent in base64"
+         bytes for a text body and {max_binary_body} for a binary body, which is sent in base64"
     );
     if body > text {
         let description = format!(
@@ -39,7 +39,7 @@ pub(super) fn size_limit_conflict(config: &Config) -> Option<Problem> {
             None => Problem::note(key_path(), description),
         });
     }
-    (body > binary).then(|| {
+    (body > max_binary_body).then(|| {
         let description =
             format!("binary bodies may get 413 even below {body} bytes: {capacity_text}");
         Problem::note(key_path(), description)
@@ -74,8 +74,8 @@ mod tests {
         assert_eq!(problem_for(700_000, 1 << 20), None, "any body fits");
         let problem = problem_for(2 << 20, 256 << 10).unwrap();
         assert_eq!(problem.severity, Severity::Warning);
-        let numbers = ["2097152", "262144", "12288", "249856", "187392"];
-        for number in numbers {
+        let expected_numbers = ["2097152", "262144", "12288", "249856", "187392"];
+        for number in expected_numbers {
             assert!(problem.what.contains(number), "{number}: {}", problem.what);
         }
         let problem = problem_for(1_000_000, 1 << 20).unwrap();

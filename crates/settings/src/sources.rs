@@ -28,7 +28,7 @@ use hookgate_telemetry::Telemetry;
 use super::LoadedConfig;
 use super::Role;
 use super::policy::{self, ProviderFacts};
-use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
+use super::problem::{KeyPath, Problem, Problems, Severity, nearest_name_hint};
 use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
 use secrets::SourceSecrets;
@@ -60,16 +60,20 @@ impl LoadedConfig {
         context: &SourceContext<'_>,
     ) -> (Tenants, Problems) {
         let mut sources = Vec::new();
-        let mut changed = Vec::new();
+        let mut changed_sources = Vec::new();
         for settings in self.settings.sources.iter() {
             match previous.find_unchanged_source(settings, plugins, environment) {
                 Some(source) => sources.push(source),
-                None => changed.push(settings),
+                None => changed_sources.push(settings),
             }
         }
-        let (built, problems) =
-            self.build_sources(changed.iter().copied(), plugins, environment, context);
-        for (mut source, settings) in built.into_iter().zip(changed) {
+        let (built, problems) = self.build_sources(
+            changed_sources.iter().copied(),
+            plugins,
+            environment,
+            context,
+        );
+        for (mut source, settings) in built.into_iter().zip(changed_sources) {
             source.quota = previous.quota(settings).unwrap_or(source.quota);
             sources.push(Arc::new(source));
         }
@@ -93,7 +97,7 @@ impl LoadedConfig {
         let mut quotas = BTreeMap::new();
         let own_trials = PassedTrials::default();
         let trials = plugins.passed_trials().unwrap_or(&own_trials);
-        let mut build = |settings: &SourceSettings| {
+        let mut build_source = |settings: &SourceSettings| {
             let (mut state, mut policy, mut found) = prepare(
                 settings,
                 &self.settings,
@@ -125,7 +129,7 @@ impl LoadedConfig {
                 tenant_version: 0.into(),
             }
         };
-        let sources = sources.into_iter().map(&mut build).collect();
+        let sources = sources.into_iter().map(&mut build_source).collect();
         (sources, problems)
     }
 }
@@ -226,9 +230,11 @@ fn parking_store_problems(source: &SourceSettings, settings: &Settings) -> Vec<P
         }
         _ => return Vec::new(),
     };
-    let silence = "it sends no notification, counts only its own events, and starts the time again at a restart";
+    let silence_limitation = "it sends no notification, counts only its own events, and starts the time again at a restart";
     let keys = [
-        source.expect_every.map(|_| ("expect_every", silence)),
+        source
+            .expect_every
+            .map(|_| ("expect_every", silence_limitation)),
         source
             .recovery
             .as_ref()
@@ -276,19 +282,19 @@ fn ready_source(
     let unset_guards = unset_guards.collect();
     let does_sign = source.sign_challenges && signs_challenges(plugin.manifest(), &options);
     let challenge = plugin.manifest().challenge.clone().filter(|_| does_sign);
-    let approved = source.key_hosts.clone();
+    let approved_hosts = source.key_hosts.clone();
     let certificates = plugin.manifest().certificates.clone();
     let manifest_hosts = plugin.manifest().key_hosts.iter();
     let manifest_hosts = manifest_hosts
         .filter_map(|host| HostPattern::new(host))
         .collect();
-    let remote = context.keys.filter(|_| !approved.is_empty());
+    let remote_keys = context.keys.filter(|_| !approved_hosts.is_empty());
     let label = format!("/{}/{}", source.tenant, source.name);
-    let remote = remote.map(|keys| {
+    let remote_keys = remote_keys.map(|keys| {
         RemoteKeys::new(
             Arc::clone(keys),
             &label,
-            approved,
+            approved_hosts,
             manifest_hosts,
             certificates,
         )
@@ -299,7 +305,7 @@ fn ready_source(
         odd_secrets: secrets.oddities,
         options,
         public_url: source.public_url.clone(),
-        remote,
+        remote: remote_keys,
         signed_body: source.signed_body.unwrap_or(plugin.manifest().signed_body),
         challenge,
         // This limits decompression before authentication, so the provider's default does not raise it.
@@ -326,15 +332,15 @@ pub(super) fn with_defaults(
     manifest: &Manifest,
     source: &SourceSettings,
 ) -> BTreeMap<String, String> {
-    let configured = &source.options;
+    let configured_options = &source.options;
     let defaults = manifest.options.iter().filter_map(|option| {
         let default = option.default.clone()?;
         Some((option.name.clone(), default))
     });
-    let configured = configured
+    let configured_options = configured_options
         .iter()
         .map(|(name, value)| (name.clone(), value.clone()));
-    defaults.chain(configured).collect()
+    defaults.chain(configured_options).collect()
 }
 
 /// Computes the options that the manifest declares with `names_of`, unless they are already set. Each lists the key
@@ -346,14 +352,14 @@ fn key_names(
     environment: &impl Environment,
 ) -> BTreeMap<String, String> {
     let names = |secret: &str| {
-        let form = manifest
+        let key_form = manifest
             .secret(secret)
             .map(|spec| spec.form)
             .unwrap_or_default();
-        let form = source.key_forms.get(secret).copied().unwrap_or(form);
+        let key_form = source.key_forms.get(secret).copied().unwrap_or(key_form);
         let values = source.secrets.get(secret).into_iter().flatten();
         let values = values.filter_map(|at| at.read(environment).ok());
-        let names = values.filter_map(|value| form.name_of(value.expose()).map(str::to_owned));
+        let names = values.filter_map(|value| key_form.name_of(value.expose()).map(str::to_owned));
         names.collect::<Vec<_>>().join(" ")
     };
     let options = manifest.options.iter();
@@ -431,7 +437,7 @@ fn check_manifest(
     {
         let message = format!("the plugin `{plugin}` has no secret of that name");
         let problem = Problem::error(path.then("secrets").then(name), message);
-        problems.push(problem.hint(nearest(name, "its secrets", known_secrets())));
+        problems.push(problem.hint(nearest_name_hint(name, "its secrets", known_secrets())));
     }
     problems
 }

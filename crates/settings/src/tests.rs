@@ -89,9 +89,9 @@ impl Environment for World {
     }
 
     fn file(&self, path: &Path) -> io::Result<Vec<u8>> {
-        let found = path.to_str().and_then(|path| self.files.get(path));
+        let contents = path.to_str().and_then(|path| self.files.get(path));
         // Use a real OS error (ENOENT), whose message includes the error number.
-        found
+        contents
             .cloned()
             .ok_or_else(|| io::Error::from_raw_os_error(2))
     }
@@ -144,7 +144,7 @@ impl PluginCatalog for Catalogue {
 }
 
 /// Returns a configuration with one GitHub source, followed by `lines`.
-fn github(lines: &str) -> World {
+fn github_world(lines: &str) -> World {
     World::with_config(&format!(
         "[tenants.acme.sources.gh]\nplugin = \"github\"\nsecrets.secret = [\"env:GOOD\"]\n{lines}\n"
     ))

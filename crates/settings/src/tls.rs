@@ -52,7 +52,10 @@ pub(super) fn certificates(
 ) -> Vec<CertificateSettings> {
     let mut all_certificates = Vec::new();
     let server = &config.server;
-    let mut add = |listener, section: &[&str], keys: [&str; 2], values: [&Option<String>; 2]| {
+    let mut add_certificate = |listener,
+                               section: &[&str],
+                               keys: [&str; 2],
+                               values: [&Option<String>; 2]| {
         let name = section.join(".");
         let setting_paths = keys.map(|key| KeyPath::new(section).then(key));
         let (index, message) = match values {
@@ -75,14 +78,14 @@ pub(super) fn certificates(
         ));
     };
     let keys = ["tls_certificate", "tls_key"];
-    add(
+    add_certificate(
         TlsListener::Ingress,
         &["server"],
         keys,
         [&server.tls_certificate, &server.tls_key],
     );
     for (name, named) in &server.certificates {
-        add(
+        add_certificate(
             TlsListener::Ingress,
             &["server", "certificates", name],
             ["certificate", "key"],
@@ -90,7 +93,7 @@ pub(super) fn certificates(
         );
     }
     if let Some(api) = &config.api {
-        add(
+        add_certificate(
             TlsListener::Api,
             &["api"],
             keys,
@@ -98,7 +101,7 @@ pub(super) fn certificates(
         );
     }
     if let Some(listen) = &config.queue.listen {
-        add(
+        add_certificate(
             TlsListener::Queue,
             &["queue", "listen"],
             keys,

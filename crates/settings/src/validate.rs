@@ -16,7 +16,7 @@ use hookgate_aws::AwsSettings;
 use hookgate_plugin_host::SandboxLimits;
 use hookgate_providers::registry::PinnedDigests;
 
-use super::problem::{KeyPath, Problem, Problems, nearest};
+use super::problem::{KeyPath, Problem, Problems, nearest_name_hint};
 use super::settings::{
     FetchSettings, PluginDirectory, Role, Settings, SourceSettings, WorkerQueue, WorkerSettings,
 };
@@ -177,7 +177,8 @@ fn check_queue_tenants(config: &Config, problems: &mut Problems) {
             .filter(|tenant| !config.tenants.contains_key(*tenant))
         {
             let key_path = KeyPath::new(&["queue", "sqs", "separate", name, "tenants"]);
-            let hint = nearest(tenant, "tenants", config.tenants.keys().map(String::as_str));
+            let hint =
+                nearest_name_hint(tenant, "tenants", config.tenants.keys().map(String::as_str));
             problems.add_new(
                 Problem::warning(key_path, format!("there is no tenant {tenant:?}")).hint(hint),
             );
@@ -238,7 +239,7 @@ fn fetch_settings(config: &Config, directory: &Path, problems: &mut Problems) ->
 fn check_limits_not_zero(config: &Config, problems: &mut Problems) {
     let server = &config.server;
     let plugins = &config.plugins;
-    let zero = [
+    let zero_checks = [
         ("server", "max_body", server.max_body() == 0),
         ("server", "max_header_bytes", server.max_header_bytes.0 == 0),
         ("server", "max_headers", server.max_headers == 0),
@@ -262,7 +263,7 @@ fn check_limits_not_zero(config: &Config, problems: &mut Problems) {
         ("plugins", "output", plugins.output.0 == 0),
         ("queue", "max_message", config.queue.max_message.0 == 0),
     ];
-    for (section, key, _) in zero.iter().filter(|(_, _, zero)| *zero) {
+    for (section, key, _) in zero_checks.iter().filter(|(_, _, is_zero)| *is_zero) {
         let path = KeyPath::new(&[section, key]);
         problems.add_new(Problem::error(path, "the value must be greater than zero"));
     }

@@ -191,25 +191,29 @@ impl<'a> ReceivedSource<'a> {
 
 /// Returns the shared sources of the file at which its tenants have accounts.
 fn received_sources(settings: &Settings) -> Vec<ReceivedSource<'_>> {
-    let shared = settings
+    let shared_sources = settings
         .sources
         .iter()
         .filter(|source| source.account.is_some());
-    let shared: HashMap<_, _> = shared
+    let shared_sources: HashMap<_, _> = shared_sources
         .map(|source| (Name::shared(&source.tenant, &source.name), source))
         .collect();
-    let mut received = Vec::new();
+    let mut sources = Vec::new();
     for holder in settings.accounts.iter() {
-        for source in holder.accounts.keys().filter_map(|name| shared.get(name)) {
+        for source in holder
+            .accounts
+            .keys()
+            .filter_map(|name| shared_sources.get(name))
+        {
             let path = format!("{}/{}", source.tenant, source.name);
-            received.extend(ReceivedSource::new(
+            sources.extend(ReceivedSource::new(
                 holder.tenant.as_str(),
                 path,
                 &source.plugin,
             ));
         }
     }
-    received
+    sources
 }
 
 /// Warns of each source that has `search` although there is no history.
@@ -234,30 +238,31 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
     let sections = &settings.worker.sections;
     let received = received_sources(settings);
     let sources = routed_sources(&settings.sources, &received, problems);
-    let mut found = problems.none();
-    found.add_all(sections.validate(&sources));
+    let mut worker_problems = problems.none();
+    worker_problems.add_all(sections.validate(&sources));
     // A queue whose database is not defined has been reported, and is replaced by one in memory.
-    let is_defined = !problems.has_errors_in(&["queue"]) && !found.has_errors_in(&["queue"]);
+    let is_defined =
+        !problems.has_errors_in(&["queue"]) && !worker_problems.has_errors_in(&["queue"]);
     if sections.delivers() && settings.backend.queue == QueueSettings::Memory && is_defined {
         let message = "the worker cannot read an in-memory queue\nhint: remove this key to use the embedded queue";
-        found.add(Problem::error(KeyPath::new(&["queue", "kind"]), message));
+        worker_problems.add(Problem::error(KeyPath::new(&["queue", "kind"]), message));
     }
     if sections.dead_letters().is_some() && !matches!(settings.backend.queue, QueueSettings::Sqs(_))
     {
         let message =
             "this key is ignored, because the dead letters of this kind of queue are always parked";
-        found.add(Problem::warning(
+        worker_problems.add(Problem::warning(
             KeyPath::new(&["worker", "dead_letters"]),
             message,
         ));
     }
-    found.add_all(crate::loops::loop_warnings(
+    worker_problems.add_all(crate::loops::loop_warnings(
         settings,
         &settings.sources,
         sections.destination_urls(),
     ));
-    found.add_all(unsearchable_warnings(&settings.sources, sections).collect());
-    problems.extend_new(found);
+    worker_problems.add_all(unsearchable_warnings(&settings.sources, sections).collect());
+    problems.extend_new(worker_problems);
 }
 
 /// A worker's plan, and its queues unless it reads the embedded queue directly.
@@ -315,7 +320,7 @@ impl LoadedConfig {
         let (plan, found) = self.settings.worker.sections.plan(environment);
         let mut problems = self.problems.none();
         problems.add_all(found);
-        let parts = plan.and_then(|plan| {
+        let worker_parts = plan.and_then(|plan| {
             let queues = self.remote_queues(plan.visibility(), environment);
             let queues = queues.map_err(|problem| problems.add(problem)).ok()?;
             let database_queue = self.database_queue(environment);
@@ -327,7 +332,7 @@ impl LoadedConfig {
                 queues,
             })
         });
-        (parts, self.with_line_numbers(problems))
+        (worker_parts, self.with_line_numbers(problems))
     }
 
     fn database_queue(

@@ -37,18 +37,18 @@ impl<T: Send + 'static> IdleSlot<T> {
         }));
         let (stop, stopped) = mpsc::channel::<()>();
         let weak_state = Arc::downgrade(&state);
-        let watch = move || {
+        let close_when_idle = move || {
             while stopped.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout) {
                 let Some(shared) = weak_state.upgrade() else {
                     return;
                 };
-                let mut locked = shared.lock().unwrap_or_else(PoisonError::into_inner);
-                locked.close_if_idle(timeout);
+                let mut slot_state = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                slot_state.close_if_idle(timeout);
             }
         };
         std::thread::Builder::new()
             .name("sql-idle".into())
-            .spawn(watch)?;
+            .spawn(close_when_idle)?;
         Ok(Self { state, _stop: stop })
     }
 
@@ -79,26 +79,30 @@ impl<T: Send + 'static> IdleSlot<T> {
 mod tests {
     use super::*;
 
-    const LONG: Duration = Duration::from_mins(1);
+    const LONG_TIMEOUT: Duration = Duration::from_mins(1);
 
     #[test]
     fn an_idle_connection_is_closed_without_a_further_call() {
         let (connection, peer) = mpsc::channel::<()>();
         let _slot = IdleSlot::new(connection, Duration::from_millis(1)).unwrap();
-        assert_eq!(peer.recv_timeout(LONG), Err(RecvTimeoutError::Disconnected));
+        assert_eq!(
+            peer.recv_timeout(LONG_TIMEOUT),
+            Err(RecvTimeoutError::Disconnected)
+        );
     }
 
     #[test]
     fn a_connection_is_replaced_only_when_idle_outside_a_transaction() {
-        let slot = IdleSlot::new("first", LONG).unwrap();
-        let current = || slot.with_connection(|| Ok::<_, ()>("second"), |name| Ok(*name));
-        slot.lock().close_if_idle(LONG);
-        assert_eq!(current(), Ok("first"));
+        let slot = IdleSlot::new("first", LONG_TIMEOUT).unwrap();
+        let current_connection =
+            || slot.with_connection(|| Ok::<_, ()>("second"), |name| Ok(*name));
+        slot.lock().close_if_idle(LONG_TIMEOUT);
+        assert_eq!(current_connection(), Ok("first"));
         slot.set_in_transaction(true);
         slot.lock().close_if_idle(Duration::ZERO);
-        assert_eq!(current(), Ok("first"));
+        assert_eq!(current_connection(), Ok("first"));
         slot.set_in_transaction(false);
         slot.lock().close_if_idle(Duration::ZERO);
-        assert_eq!(current(), Ok("second"));
+        assert_eq!(current_connection(), Ok("second"));
     }
 }

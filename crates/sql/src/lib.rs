@@ -17,11 +17,11 @@ pub use value::{Row, Value};
 /// Replaces each `{placeholder}` in a statement with the result of `replacement`.
 pub fn expand(sql: &str, replacement: impl Fn(&str) -> String) -> String {
     let mut parts = sql.split('{');
-    let mut expanded = parts.next().unwrap_or_default().to_owned();
+    let mut expanded_sql = parts.next().unwrap_or_default().to_owned();
     for (name, rest) in parts.filter_map(|part| part.split_once('}')) {
-        expanded.extend([&replacement(name), rest]);
+        expanded_sql.extend([&replacement(name), rest]);
     }
-    expanded
+    expanded_sql
 }
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ impl Drop for BackgroundRuntime {
     }
 }
 
-fn scalar(value: &Value) -> Parameter<'_> {
+fn scalar_parameter(value: &Value) -> Parameter<'_> {
     match value {
         Value::Int(number) => (Box::new(number), Type::INT8),
         Value::Text(text) => (Box::new(text), Type::TEXT),
@@ -73,7 +73,7 @@ fn scalar(value: &Value) -> Parameter<'_> {
 
 /// Converts rows to one array for each column.
 pub fn to_column_arrays(rows: &[Row]) -> Result<Vec<Parameter<'_>>> {
-    fn array<'a, T: ToSql + Sync + 'a>(
+    fn array_parameter<'a, T: ToSql + Sync + 'a>(
         values: impl Iterator<Item = Result<T>>,
         sql_type: Type,
     ) -> Result<Parameter<'a>> {
@@ -81,14 +81,18 @@ pub fn to_column_arrays(rows: &[Row]) -> Result<Vec<Parameter<'_>>> {
     }
     let first = rows.first().map_or(&[][..], |row| &row.0);
     let columns = first.iter().enumerate().map(|(column, value)| match value {
-        Value::Int(_) => array(rows.iter().map(|row| row.int(column)), Type::INT8_ARRAY),
-        Value::Text(_) => array(rows.iter().map(|row| row.text(column)), Type::TEXT_ARRAY),
-        Value::Bytes(_) => array(rows.iter().map(|row| row.bytes(column)), Type::BYTEA_ARRAY),
+        Value::Int(_) => array_parameter(rows.iter().map(|row| row.int(column)), Type::INT8_ARRAY),
+        Value::Text(_) => {
+            array_parameter(rows.iter().map(|row| row.text(column)), Type::TEXT_ARRAY)
+        }
+        Value::Bytes(_) => {
+            array_parameter(rows.iter().map(|row| row.bytes(column)), Type::BYTEA_ARRAY)
+        }
     });
     columns.collect()
 }
 
-fn convert(row: &tokio_postgres::Row) -> Result<Row> {
+fn convert_row(row: &tokio_postgres::Row) -> Result<Row> {
     let values = row
         .columns()
         .iter()
@@ -142,7 +146,7 @@ impl Session {
         self.wait(try_join_all(queries))?
             .iter()
             .flatten()
-            .map(convert)
+            .map(convert_row)
             .collect()
     }
 }
@@ -185,7 +189,7 @@ impl PostgresConnection {
 
     /// Runs a statement, and returns its rows.
     pub fn query(&self, sql: String, parameters: &[Value]) -> Result<Vec<Row>> {
-        self.run(&[(sql, parameters.iter().map(scalar).collect())])
+        self.run(&[(sql, parameters.iter().map(scalar_parameter).collect())])
     }
 
     /// Sends statements in one round trip, and returns all of their rows.

@@ -32,16 +32,16 @@ impl PostgresConnection {
             WHERE nspname = $1 AND relkind IN ('r', 'p') AND NOT has_table_privilege(pg_class.oid, privilege)
             GROUP BY privilege";
         let rows = self.query(sql.into(), &[schema.into()])?;
-        let missing = rows
+        let missing_privileges = rows
             .iter()
             .map(|row| row.text(0))
             .collect::<Result<Vec<_>>>()?;
-        if missing.is_empty() {
+        if missing_privileges.is_empty() {
             return Ok(());
         }
         Err(SqlError::no_response(format!(
             "the role needs {}\nhint: connect to the primary as the owner of the schema `{schema}` and its tables",
-            missing.join("; ")
+            missing_privileges.join("; ")
         )))
     }
 }

@@ -52,7 +52,7 @@ pub fn open(path: &Path, lock_timeout: Duration) -> Result<Connection> {
 pub fn query(connection: &Connection, sql: &str, parameters: &[Value]) -> Result<Vec<Row>> {
     let mut statement = connection.prepare_cached(sql)?;
     let columns = statement.column_count();
-    let mut found = Vec::new();
+    let mut result_rows = Vec::new();
     let mut rows = statement.query(params_from_iter(parameters))?;
     while let Some(row) = rows.next()? {
         let values = (0..columns).map(|column| match row.get_ref(column)? {
@@ -61,7 +61,7 @@ pub fn query(connection: &Connection, sql: &str, parameters: &[Value]) -> Result
             ValueRef::Blob(bytes) => Ok(Value::Bytes(bytes.into())),
             ValueRef::Null | ValueRef::Real(_) => Err(SqlError::UnexpectedValue),
         });
-        found.push(Row(values.collect::<Result<_>>()?));
+        result_rows.push(Row(values.collect::<Result<_>>()?));
     }
-    Ok(found)
+    Ok(result_rows)
 }

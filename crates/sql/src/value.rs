@@ -5,7 +5,7 @@ use uuid::Uuid;
 use crate::error::{Result, SqlError};
 
 /// The maximum length of a text value in bytes. PostgreSQL cannot index much more.
-const MAX_TEXT: usize = 1024;
+const MAX_TEXT_BYTES: usize = 1024;
 
 /// A parameter or a column's value. No column is ever null.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl From<u64> for Value {
 /// Makes the text acceptable to PostgreSQL, so that one value cannot fail a batch.
 impl From<&str> for Value {
     fn from(text: &str) -> Self {
-        Self::Text(text[..text.floor_char_boundary(MAX_TEXT)].replace('\0', "\u{fffd}"))
+        Self::Text(text[..text.floor_char_boundary(MAX_TEXT_BYTES)].replace('\0', "\u{fffd}"))
     }
 }
 

@@ -144,12 +144,12 @@ impl Telemetry {
 
     /// Records the number of messages in the queue.
     pub fn set_queue_depth(&self, depth: QueueDepth) {
-        let states = [
+        let depth_by_state = [
             ("visible", depth.visible),
             ("in-flight", depth.in_flight),
             ("delayed", depth.delayed),
         ];
-        for (state, messages) in states {
+        for (state, messages) in depth_by_state {
             let messages = i64::try_from(messages).unwrap_or(i64::MAX);
             self.depth
                 .get_or_create(&DepthLabels { state })
@@ -407,9 +407,9 @@ impl Telemetry {
 
     /// Records the number of events in flight and the bytes of memory that deliveries use.
     pub fn set_in_flight(&self, running: usize, bytes: usize) {
-        let signed = |count| i64::try_from(count).unwrap_or(i64::MAX);
-        self.running.set(signed(running));
-        self.bytes.set(signed(bytes));
+        let saturating_i64 = |count| i64::try_from(count).unwrap_or(i64::MAX);
+        self.running.set(saturating_i64(running));
+        self.bytes.set(saturating_i64(bytes));
     }
 
     /// Returns the gauge of open connections.
@@ -425,9 +425,9 @@ impl Telemetry {
     /// Records how many sources are unavailable, and how many lack an option that is needed to reject forged
     /// deliveries.
     pub fn set_source_problems(&self, unavailable: usize, forgeable: usize) {
-        let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        self.sources_unavailable.set(gauge(unavailable));
-        self.sources_forgeable.set(gauge(forgeable));
+        let saturating_i64 = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        self.sources_unavailable.set(saturating_i64(unavailable));
+        self.sources_forgeable.set(saturating_i64(forgeable));
     }
 
     /// Encodes all metrics in the OpenMetrics text format, which Prometheus reads.

@@ -219,7 +219,7 @@ mod tests {
         let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone());
         let _guard = tracing::subscriber::set_default(subscriber.with_ansi(false).finish());
         let lines = LogBudget::default();
-        let minutes = async {
+        let simulate_traffic = async {
             lines.record_outcome(OutcomeLabel::Accepted);
             tokio::time::sleep(MINUTE * 5 / 2).await;
             lines.record_outcome(OutcomeLabel::Rejected);
@@ -227,7 +227,7 @@ mod tests {
         };
         tokio::select! {
             () = summarize(&lines) => {}
-            () = minutes => {}
+            () = simulate_traffic => {}
         }
         let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
         let lines: Vec<_> = log.lines().collect();
@@ -263,13 +263,13 @@ mod tests {
     #[test]
     fn a_log_flood_does_not_suppress_lines_of_other_kinds_or_sources() {
         let lines = Arc::new(LogBudget::default());
-        let flooded: Vec<_> = (0..50).map(|_| RejectionLimiters::new(&lines)).collect();
-        for source in &flooded {
+        let flooded_sources: Vec<_> = (0..50).map(|_| RejectionLimiters::new(&lines)).collect();
+        for source in &flooded_sources {
             let permits = (0..100).filter_map(|_| source.permit_for_kind("bad-signature"));
             assert!((1..20).contains(&permits.count()));
         }
         let first_permit = Some(LogPermit { suppressed: None });
-        assert_eq!(flooded[0].permit_for_kind("stale"), first_permit);
+        assert_eq!(flooded_sources[0].permit_for_kind("stale"), first_permit);
         assert_eq!(
             RejectionLimiters::new(&lines).permit_for_kind("bad-signature"),
             first_permit
@@ -291,8 +291,8 @@ mod tests {
         }
         lines.record_outcome(OutcomeLabel::Duplicate);
         lines.count_unroutable();
-        let sum = "3 accepted, 1 duplicate, 1 to unknown sources";
-        assert_eq!(lines.summarize().as_deref(), Some(sum));
+        let expected_summary = "3 accepted, 1 duplicate, 1 to unknown sources";
+        assert_eq!(lines.summarize().as_deref(), Some(expected_summary));
         assert_eq!(lines.summarize(), None);
     }
 }

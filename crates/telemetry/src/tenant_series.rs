@@ -30,12 +30,12 @@ impl Telemetry {
         let previous_count = family.get_or_create(&labels).inc();
         if previous_count == 0 {
             let family = family.clone();
-            let removal = Box::new(move || _ = family.remove(&labels));
+            let remove_series = Box::new(move || _ = family.remove(&labels));
             self.series()
                 .entry(tenant.to_owned())
                 .or_default()
                 .removals
-                .push(removal);
+                .push(remove_series);
         }
     }
 

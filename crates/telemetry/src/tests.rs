@@ -146,9 +146,11 @@ fn metric_label_values_are_lower_case_words() {
 #[test]
 fn the_unstable_id_series_of_a_source_is_found_in_the_encoded_metrics() {
     let name = |name| Name::new(name).unwrap();
-    let encoded = populated_telemetry().encode();
+    let metrics_text = populated_telemetry().encode();
     let prefix = unstable_ids_series(&name("t"), &name("s"));
-    let count = encoded.lines().find_map(|line| line.strip_prefix(&prefix));
+    let count = metrics_text
+        .lines()
+        .find_map(|line| line.strip_prefix(&prefix));
     assert_eq!(count, Some("1"));
 }
 
@@ -165,14 +167,14 @@ fn a_response_is_slow_above_a_second() {
 fn a_hidden_idle_source_exports_all_outcome_series_after_its_first_delivery() {
     let name = |name| Name::new(name).unwrap();
     let telemetry = Telemetry::default();
-    let series = || telemetry.encode().matches("deliveries_total{").count();
+    let series_count = || telemetry.encode().matches("deliveries_total{").count();
     telemetry.set_show_idle_sources(false);
     let source = telemetry.source(&name("t"), &name("s"));
     assert_eq!(source.count(OutcomeLabel::Accepted), 0);
-    assert_eq!(series(), 0);
+    assert_eq!(series_count(), 0);
 
     source.record_outcome(OutcomeLabel::Accepted);
-    assert_eq!(series(), OutcomeLabel::ALL.len());
-    let reloaded = telemetry.source(&name("t"), &name("s"));
-    assert_eq!(reloaded.count(OutcomeLabel::Accepted), 1);
+    assert_eq!(series_count(), OutcomeLabel::ALL.len());
+    let reloaded_metrics = telemetry.source(&name("t"), &name("s"));
+    assert_eq!(reloaded_metrics.count(OutcomeLabel::Accepted), 1);
 }

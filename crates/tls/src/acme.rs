@@ -32,7 +32,7 @@ use super::{CertificateFiles, LOG_TARGET, ListenerTls, ServerCertificate};
 const CERTIFICATE_NAME: &str = "server.acme";
 
 /// A certificate with a shorter lifetime is renewed after half of it, as Let's Encrypt recommends.
-const SHORT_LIFETIME: u64 = 10 * DAY;
+const SHORT_LIFETIME_SECONDS: u64 = 10 * DAY;
 
 const ORDER_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -76,12 +76,12 @@ impl AcmeSettings {
             return Ok(None);
         };
         let text = reference.read(&ProcessEnvironment)?;
-        let digits = text
+        let unpadded_base64 = text
             .expose()
             .trim_ascii()
             .split(|byte| *byte == b'=')
             .next();
-        let key = BASE64URL_NOPAD.decode(digits.unwrap_or_default());
+        let key = BASE64URL_NOPAD.decode(unpadded_base64.unwrap_or_default());
         let key = Zeroizing::new(key.map_err(|_| "the key is not in base64url format")?);
         Ok(Some(ExternalAccountKey::new(id.clone(), &key)))
     }
@@ -123,8 +123,8 @@ struct RenewalState {
 impl AcmeRenewer {
     /// Installs the stored certificate, if there is one. Returns the task that renews it, which never ends.
     pub fn start(self) -> impl Future<Output = ()> {
-        let stored = self.settings.files().load(&ProcessEnvironment);
-        if let Err(error) = &stored
+        let stored_certificate = self.settings.files().load(&ProcessEnvironment);
+        if let Err(error) = &stored_certificate
             && storage::certificate_path(&self.settings).exists()
         {
             tracing::warn!(target: LOG_TARGET, certificate = CERTIFICATE_NAME, %error, "the stored certificate cannot be used");
@@ -132,7 +132,7 @@ impl AcmeRenewer {
         self.listener
             .certificates
             .automatic
-            .store(stored.ok().map(Arc::new));
+            .store(stored_certificate.ok().map(Arc::new));
         self.telemetry
             .certificates
             .set_failing(CERTIFICATE_NAME, false);
@@ -192,7 +192,7 @@ impl AcmeRenewer {
         if self.is_renewal_due(advice) || now < advice.refresh_at {
             return;
         }
-        advice.refresh_at = now + RenewalAdvice::INTERVAL;
+        advice.refresh_at = now + RenewalAdvice::DEFAULT_INTERVAL_SECONDS;
         let query = async {
             let client = AcmeClient::new(&self.settings, self.proxy.clone(), now).ok()?;
             RenewalAdvice::fetch(
@@ -238,12 +238,12 @@ impl AcmeRenewer {
                 current.not_after,
                 current.is_expiring(now),
             );
-            let divisor = if current.lifetime() < SHORT_LIFETIME {
+            let lifetime_divisor = if current.lifetime() < SHORT_LIFETIME_SECONDS {
                 2
             } else {
                 3
             };
-            now + current.lifetime() / divisor >= current.not_after
+            now + current.lifetime() / lifetime_divisor >= current.not_after
                 || advice.renew_at.is_some_and(|time| time <= now)
                 || current.names.len() != domains.len()
                 || domains.iter().any(|domain| !current.names.contains(domain))
@@ -277,22 +277,22 @@ impl AcmeRenewer {
         tracing::info!(target: LOG_TARGET, certificate = CERTIFICATE_NAME, domains = settings.domains.join(" "), "ordering a certificate");
         let client = AcmeClient::new(settings, self.proxy.clone(), self.now())?;
         // A server may reject a second order that names the same certificate.
-        let replaced = self
+        let replaced_id = self
             .identifier()
             .filter(|_| state.advice.renew_at.is_some() && state.backoff.attempts == 0);
-        let ordered = timeout(
+        let order_result = timeout(
             ORDER_TIMEOUT,
             Box::pin(order::order_certificate(
                 settings,
                 &client,
-                replaced,
+                replaced_id,
                 certificates,
             )),
         )
         .await;
         certificates.challenges.clear();
         state.retry_at = client.retry_at();
-        let text = ordered??;
+        let text = order_result??;
         let key = CertifiedKey::from_der(
             pem::certificates(text.as_bytes())?,
             pem::private_key(text.as_bytes())?,

@@ -12,7 +12,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 
 /// How long before its end a certificate counts as expiring, in seconds, unless a quarter of its lifetime is shorter.
-const EXPIRY_WARNING: u64 = 14 * 24 * 60 * 60;
+const EXPIRY_WARNING_SECONDS: u64 = 14 * 24 * 60 * 60;
 
 /// The end of the year 9999, which RFC 5280 uses for a certificate that does not expire.
 const MAX_UNIX_SECONDS: u64 = 253_402_300_799;
@@ -129,11 +129,11 @@ fn format_date(seconds: u64) -> String {
 
 impl ServerCertificate {
     pub(super) fn new(key: CertifiedKey) -> Self {
-        let parsed = key
+        let leaf_certificate = key
             .cert
             .first()
             .and_then(|der| Some(x509_parser::parse_x509_certificate(der).ok()?.1));
-        let names = parsed
+        let names = leaf_certificate
             .iter()
             .flat_map(alternative_names)
             .filter_map(|name| match name {
@@ -141,10 +141,14 @@ impl ServerCertificate {
                 _ => None,
             });
         let names = names.collect();
-        let [not_before, not_after] = parsed.map_or([0, MAX_UNIX_SECONDS], |parsed| {
-            [parsed.validity.not_before, parsed.validity.not_after]
+        let [not_before, not_after] =
+            leaf_certificate.map_or([0, MAX_UNIX_SECONDS], |leaf_certificate| {
+                [
+                    leaf_certificate.validity.not_before,
+                    leaf_certificate.validity.not_after,
+                ]
                 .map(|time| time.timestamp().try_into().unwrap_or(0))
-        });
+            });
         Self {
             key: key.into(),
             names,
@@ -183,7 +187,7 @@ impl ServerCertificate {
 
     /// Returns whether the certificate expires soon or has expired.
     pub fn is_expiring(&self, now: u64) -> bool {
-        now + EXPIRY_WARNING.min(self.lifetime() / 4) > self.not_after
+        now + EXPIRY_WARNING_SECONDS.min(self.lifetime() / 4) > self.not_after
     }
 
     /// Returns a warning if the certificate is not valid, or expires soon.

@@ -28,7 +28,7 @@ const MAX_CHAIN_LENGTH: usize = 6;
 const MAX_CACHED_RESULTS: usize = 16;
 
 /// How long a connection remembers a result, in seconds.
-const RESULT_LIFETIME: u64 = 60;
+const RESULT_LIFETIME_SECONDS: u64 = 60;
 
 /// Asks for an optional certificate, and verifies only the handshake's signature.
 #[derive(Debug)]
@@ -161,10 +161,10 @@ impl ClientCertificateRule {
         let (leaf, intermediates) = chain
             .split_first()
             .ok_or("the sender presented no client certificate")?;
-        let parsed = x509_parser::parse_x509_certificate(leaf)
+        let parsed_leaf = x509_parser::parse_x509_certificate(leaf)
             .ok()
             .filter(|_| is_supported(leaf));
-        let (_, parsed) = parsed.ok_or(
+        let (_, parsed_leaf) = parsed_leaf.ok_or(
             "the client certificate is not of version 3, or has an unknown critical extension",
         )?;
         match self.verify_path(leaf, intermediates, now) {
@@ -182,7 +182,7 @@ impl ClientCertificateRule {
             }
             Err(error) => return Err(error.to_string()),
         }
-        let mut names: Vec<_> = alternative_names(&parsed)
+        let mut names: Vec<_> = alternative_names(&parsed_leaf)
             .filter_map(|name| match name {
                 GeneralName::DNSName(name) | GeneralName::URI(name) => Some(*name),
                 _ => None,
@@ -190,7 +190,7 @@ impl ClientCertificateRule {
             .collect();
         if names.is_empty() {
             names.extend(
-                parsed
+                parsed_leaf
                     .subject
                     .iter_common_name()
                     .filter_map(|name| name.as_str().ok()),
@@ -245,7 +245,7 @@ impl ClientChain {
     /// Fails with the reason unless the certificate satisfies `rule`. `now` is in seconds since the Unix epoch.
     pub fn verify(&self, rule: &Arc<ClientCertificateRule>, now: u64) -> Result<(), String> {
         let mut results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
-        results.retain(|known| known.at.abs_diff(now) < RESULT_LIFETIME);
+        results.retain(|known| known.at.abs_diff(now) < RESULT_LIFETIME_SECONDS);
         if let Some(known) = results.iter().find(|known| Arc::ptr_eq(&known.rule, rule)) {
             return known.result.clone();
         }
@@ -270,7 +270,7 @@ mod tests {
 
     use super::*;
 
-    const NAME: &str = "webhooks.provider.test";
+    const DNS_NAME: &str = "webhooks.provider.test";
     const NOW: u64 = 1_700_000_000;
 
     fn authority() -> CertifiedIssuer<'static, KeyPair> {
@@ -284,22 +284,25 @@ mod tests {
 
     #[test]
     fn a_server_certificate_authenticates_a_client_only_if_allowed_trusted_and_named() {
-        let trusted = authority();
+        let trusted_authority = authority();
         let other_authority = authority();
         // The results are those without and with `allow_server_auth`.
         for (issuer, name, usage, expected) in [
-            (&trusted, NAME, ClientAuth, [true, true]),
-            (&trusted, NAME, ServerAuth, [false, true]),
-            (&trusted, NAME, CodeSigning, [false, false]),
-            (&trusted, "other.test", ServerAuth, [false, false]),
-            (&other_authority, NAME, ServerAuth, [false, false]),
+            (&trusted_authority, DNS_NAME, ClientAuth, [true, true]),
+            (&trusted_authority, DNS_NAME, ServerAuth, [false, true]),
+            (&trusted_authority, DNS_NAME, CodeSigning, [false, false]),
+            (&trusted_authority, "other.test", ServerAuth, [false, false]),
+            (&other_authority, DNS_NAME, ServerAuth, [false, false]),
         ] {
             let mut params = CertificateParams::new([name.to_owned()]).unwrap();
             params.extended_key_usages = vec![usage];
             let key = KeyPair::generate().unwrap();
             let chain = [params.signed_by(&key, issuer).unwrap().der().clone()];
             let results = [false, true].map(|is_allowed| {
-                let rule = ClientCertificateRule::new(trusted.pem().as_bytes(), vec![NAME.into()]);
+                let rule = ClientCertificateRule::new(
+                    trusted_authority.pem().as_bytes(),
+                    vec![DNS_NAME.into()],
+                );
                 rule.unwrap()
                     .with_server_auth(is_allowed)
                     .verify(&chain, NOW)

@@ -21,7 +21,7 @@ use super::client_auth::DeferredVerifier;
 const ACME_PROTOCOL: &[u8] = b"acme-tls/1";
 
 /// The protocols offered through ALPN (RFC 7301), in order of preference.
-const PROTOCOLS: [&[u8]; 3] = [b"h2", b"http/1.1", ACME_PROTOCOL];
+const ALPN_PROTOCOLS: [&[u8]; 3] = [b"h2", b"http/1.1", ACME_PROTOCOL];
 
 /// The certificates that a listener can present.
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl ResolvesServerCert for CertificateSet {
         let configured_certificates = self.configured.load();
         let acme_certificate = self.automatic.load();
         // The automatic certificate is first, so that it takes over from a configured one for the same name.
-        let find = |matches: &dyn Fn(&String) -> bool| {
+        let find_certificate = |matches: &dyn Fn(&String) -> bool| {
             acme_certificate
                 .as_deref()
                 .into_iter()
@@ -64,12 +64,14 @@ impl ResolvesServerCert for CertificateSet {
                             .is_some()
                 })
         };
-        let wildcard = || {
+        let find_wildcard = || {
             let (_, parent) = name.split_once('.')?;
-            find(&|certificate_name| certificate_name.strip_prefix("*.") == Some(parent))
+            find_certificate(&|certificate_name| {
+                certificate_name.strip_prefix("*.") == Some(parent)
+            })
         };
-        let certificate = find(&|certificate_name| certificate_name == name)
-            .or_else(wildcard)
+        let certificate = find_certificate(&|certificate_name| certificate_name == name)
+            .or_else(find_wildcard)
             .or(configured_certificates.first())
             .or(acme_certificate.as_deref());
         certificate.map(|chosen| Arc::clone(&chosen.key))
@@ -94,7 +96,7 @@ impl Default for ListenerTls {
                 .expect("ring supports the default protocol versions")
                 .with_client_cert_verifier(verifier)
                 .with_cert_resolver(certificates.clone());
-            config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
+            config.alpn_protocols = ALPN_PROTOCOLS.map(<[u8]>::to_vec).to_vec();
             TlsAcceptor::from(Arc::new(config))
         };
         Self {

@@ -32,7 +32,7 @@ pub(crate) const LOG_TARGET: &str = "hookgate::trace";
 /// The maximum size of the collector's response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-pub(crate) fn processor(
+pub(crate) fn span_processor(
     settings: &TraceSettings,
     service: &'static str,
 ) -> Result<BatchSpanProcessor, HttpError> {
@@ -45,9 +45,9 @@ pub(crate) fn processor(
         user_timeout: None,
         proxy: None,
     };
-    let rejected = Arc::default();
+    let rejected_count = Arc::default();
     let client = CollectorClient {
-        rejected: Arc::clone(&rejected),
+        rejected: Arc::clone(&rejected_count),
         runtime: tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?,
@@ -62,7 +62,7 @@ pub(crate) fn processor(
         .with_timeout(settings.timeout);
     let mut processor = BatchSpanProcessor::builder(CountingExporter {
         inner: exporter.build()?,
-        rejected,
+        rejected: rejected_count,
     })
     .build();
     processor.set_resource(&resource(service));
@@ -76,13 +76,13 @@ fn resource(service: &'static str) -> Resource {
         ("service.name", service),
         ("service.version", env!("CARGO_PKG_VERSION")),
     ];
-    let missing = defaults.into_iter().filter(|(key, _)| {
+    let missing_attributes = defaults.into_iter().filter(|(key, _)| {
         detected_resource
             .get(&Key::new(*key))
             .is_none_or(|value| value.as_str().starts_with("unknown_service"))
     });
     Resource::builder()
-        .with_attributes(missing.map(|(key, value)| KeyValue::new(key, value)))
+        .with_attributes(missing_attributes.map(|(key, value)| KeyValue::new(key, value)))
         .build()
 }
 

@@ -57,7 +57,7 @@ fn ignored_values(settings: &TraceSettings) -> Option<String> {
 /// Turns tracing on if the environment asks for it. `service` is the default service name. A failure is only logged.
 pub fn start(service: &'static str) -> FlushGuard {
     match settings() {
-        Ok(Some(settings)) => match export::processor(&settings, service) {
+        Ok(Some(settings)) => match export::span_processor(&settings, service) {
             Ok(processor) => {
                 tracing::info!(target: export::LOG_TARGET, ratio = settings.sampler.ratio, "tracing is on");
                 if let Some(warning) = ignored_values(&settings) {

@@ -126,18 +126,18 @@ impl TraceSettings {
         let timeout = parse_option(variables, "TIMEOUT", "a number of milliseconds", |text| {
             text.parse::<u32>().ok()
         });
-        let mut ignored = Vec::from_iter(timeout.clone().err());
+        let mut ignored_reasons = Vec::from_iter(timeout.clone().err());
         let timeout = match timeout.unwrap_or_default() {
             // Zero means no limit, but a dead connection must not stop the export for good.
             Some(0) => Duration::from_hours(1),
             millis => Duration::from_millis(millis.unwrap_or(10_000).into()),
         };
         Ok(Some(Self {
-            sampler: Sampler::read(variables, &mut ignored),
+            sampler: Sampler::read(variables, &mut ignored_reasons),
             url: url(variables)?,
             timeout,
             tls: client_config(variables)?,
-            ignored,
+            ignored: ignored_reasons,
         }))
     }
 }
@@ -161,7 +161,7 @@ fn url(variables: Variables<'_>) -> Result<String, String> {
 }
 
 fn client_config(variables: Variables<'_>) -> Result<ClientConfig, String> {
-    let certificates = |name| {
+    let read_certificates = |name| {
         parse_option(
             variables,
             name,
@@ -176,11 +176,11 @@ fn client_config(variables: Variables<'_>) -> Result<ClientConfig, String> {
         |path| pem::private_key(&std::fs::read(path).ok()?).ok(),
     )?;
     let builder = tls::client_builder().with_root_certificates(
-        certificates("CERTIFICATE")?.map_or_else(tls::shared_system_roots, |custom_roots| {
+        read_certificates("CERTIFICATE")?.map_or_else(tls::shared_system_roots, |custom_roots| {
             tls::roots(custom_roots).into()
         }),
     );
-    match (certificates("CLIENT_CERTIFICATE")?, key) {
+    match (read_certificates("CLIENT_CERTIFICATE")?, key) {
         (None, None) => Ok(builder.with_no_client_auth()),
         (chain, key) => chain
             .zip(key)
@@ -195,13 +195,13 @@ mod tests {
 
     /// Returns the collector's URL, followed by any warnings. `_` at the start of a name stands for `EXPORTER_OTLP_`.
     fn read(pairs: &str) -> Result<Option<String>, String> {
-        let variables = |name: &str| {
+        let read_variable = |name: &str| {
             let prefix = name.replace("OTEL_", "").replace("EXPORTER_OTLP", "") + "=";
             pairs
                 .split(' ')
                 .find_map(|pair| Some(pair.strip_prefix(&prefix)?.to_owned()))
         };
-        Ok(TraceSettings::read(&variables)?
+        Ok(TraceSettings::read(&read_variable)?
             .map(|settings| settings.url + &settings.ignored.concat()))
     }
 

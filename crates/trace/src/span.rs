@@ -38,16 +38,16 @@ impl SpanIds {
 
     pub fn traceparent(self) -> String {
         // Every message needs this text, and the encoder of `Uuid` is much faster than `format!`.
-        let mut trace = [0; 32];
-        let mut span = [0; 32];
-        let span = &Uuid::from_u64_pair(0, self.span)
+        let mut trace_id_buffer = [0; 32];
+        let mut span_id_buffer = [0; 32];
+        let span_id_hex = &Uuid::from_u64_pair(0, self.span)
             .simple()
-            .encode_lower(&mut span)[16..];
+            .encode_lower(&mut span_id_buffer)[16..];
         [
             "00-",
-            self.trace.simple().encode_lower(&mut trace),
+            self.trace.simple().encode_lower(&mut trace_id_buffer),
             "-",
-            span,
+            span_id_hex,
             if self.is_sampled { "-01" } else { "-00" },
         ]
         .concat()

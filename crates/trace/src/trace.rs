@@ -80,8 +80,8 @@ impl Trace {
     }
 
     /// Records a step that has just ended.
-    pub fn step(self, name: &'static str, took: Duration) {
-        self.child(name, SpanKind::Internal, took);
+    pub fn step(self, name: &'static str, elapsed: Duration) {
+        self.child(name, SpanKind::Internal, elapsed);
     }
 
     fn child(self, name: &'static str, kind: SpanKind, elapsed: Duration) -> Option<Span> {

@@ -167,7 +167,7 @@ impl Sqs {
             Client::from_conf(settings.client_config(&calls.config_with_proxy(proxy).await));
         let sqs = client.clone();
         let url = settings.url.clone();
-        let deletions =
+        let delete_batcher =
             BatchedOperation::start(move |entries| delete(sqs.clone(), url.clone(), entries));
         let sqs = client.clone();
         let url = settings.url.clone();
@@ -175,7 +175,7 @@ impl Sqs {
             change_visibility(sqs.clone(), url.clone(), entries)
         });
         Self {
-            deletions,
+            deletions: delete_batcher,
             visibility_changes,
             last_pull_succeeded: AtomicBool::new(false),
             long_poll: Semaphore::new(1),
@@ -205,7 +205,7 @@ impl Sqs {
 
     /// Checks that the queue is accessible, and returns its redrive policy if it has one.
     pub async fn check(&self) -> Result<Option<Redrive>, BrokerError> {
-        Ok(redrive(&self.attributes().await?))
+        Ok(parse_redrive(&self.attributes().await?))
     }
 }
 
@@ -214,7 +214,7 @@ fn retention(attributes: &HashMap<QueueAttributeName, String>) -> Option<Duratio
     seconds.parse().ok().map(Duration::from_secs)
 }
 
-fn redrive(attributes: &HashMap<QueueAttributeName, String>) -> Option<Redrive> {
+fn parse_redrive(attributes: &HashMap<QueueAttributeName, String>) -> Option<Redrive> {
     let policy = attributes.get(&QueueAttributeName::RedrivePolicy)?;
     let policy: serde_json::Value = policy.parse().ok()?;
     let count = &policy["maxReceiveCount"];
@@ -225,7 +225,7 @@ fn redrive(attributes: &HashMap<QueueAttributeName, String>) -> Option<Redrive> 
 }
 
 /// Converts a duration to seconds. Rounds up, so that a message stays invisible at least as long as the engine assumes.
-fn seconds(hidden: Duration) -> i32 {
+fn seconds_rounded_up(hidden: Duration) -> i32 {
     i32::try_from(hidden.as_millis().div_ceil(1_000)).unwrap_or(i32::MAX)
 }
 
@@ -261,7 +261,7 @@ async fn change_visibility(
             let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id(n.to_string());
             entry
                 .receipt_handle(receipt)
-                .visibility_timeout(seconds(hidden))
+                .visibility_timeout(seconds_rounded_up(hidden))
                 .build()
         });
     let request = sqs.change_message_visibility_batch().queue_url(url);
@@ -321,8 +321,8 @@ where
 
 fn read(message: SqsMessage) -> Option<Pulled> {
     let receipt = message.receipt_handle?;
-    let system = message.attributes.unwrap_or_default();
-    let text = |name: System| system.get(&name).cloned().unwrap_or_default();
+    let system_attributes = message.attributes.unwrap_or_default();
+    let text = |name: System| system_attributes.get(&name).cloned().unwrap_or_default();
     let attributes = message.message_attributes.unwrap_or_default();
     let attributes = attributes.into_iter().filter_map(|(name, value)| {
         // The gateway never writes binary attributes, but a message from another producer must be parked with all of
@@ -334,7 +334,7 @@ fn read(message: SqsMessage) -> Option<Pulled> {
     });
     let body = message.body.unwrap_or_default();
     let group = text(System::MessageGroupId);
-    let parsed = Message {
+    let message_without_body = Message {
         deduplication_id: text(System::MessageDeduplicationId),
         group_id: group,
         attributes: attributes.collect(),
@@ -343,7 +343,7 @@ fn read(message: SqsMessage) -> Option<Pulled> {
     let receives = text(System::ApproximateReceiveCount).parse().unwrap_or(1);
     let sequence = text(System::SequenceNumber);
     Some(Pulled {
-        event: Event::new(parsed, body, &sequence, receives),
+        event: Event::new(message_without_body, body, &sequence, receives),
         receipt,
     })
 }
@@ -357,7 +357,7 @@ impl Broker for Sqs {
             .receive_message()
             .queue_url(&self.settings.url)
             .max_number_of_messages(i32::try_from(max.clamp(1, BATCH_SIZE)).unwrap_or(1))
-            .visibility_timeout(seconds(self.settings.visibility))
+            .visibility_timeout(seconds_rounded_up(self.settings.visibility))
             .wait_time_seconds(if may_wait { LONG_POLL_SECONDS } else { 0 })
             .message_attribute_names("All")
             .message_system_attribute_names(System::All);
@@ -404,18 +404,18 @@ mod tests {
 
     #[test]
     fn only_a_batch_entry_that_sqs_confirms_succeeds() {
-        let rejected = [
+        let failed_entries = [
             ("3", "InternalError"),
             ("0", "AWS.SimpleQueueService.MessageNotInflight"),
         ];
-        let rejected = rejected.map(|(id, code)| {
+        let failed_entries = failed_entries.map(|(id, code)| {
             BatchResultErrorEntry::builder()
                 .id(id)
                 .code(code)
                 .build()
                 .unwrap()
         });
-        let results = entry_results(4, ["2".to_owned()].iter(), &rejected);
+        let results = entry_results(4, ["2".to_owned()].iter(), &failed_entries);
         assert!(matches!(
             results[..],
             [
@@ -441,8 +441,8 @@ mod tests {
             let queue = QueueSettings::at(&format!("https://{host}/1/a.fifo"), Duration::ZERO);
             assert_eq!(queue.region.as_deref(), Some(region), "{host}");
             assert_eq!(queue.has_derived_aws_endpoint(), is_derived, "{host}");
-            let custom = queue.with(None, Some("https://own.example".into()));
-            assert!(!custom.has_derived_aws_endpoint(), "{host}");
+            let custom_settings = queue.with(None, Some("https://own.example".into()));
+            assert!(!custom_settings.has_derived_aws_endpoint(), "{host}");
         }
     }
 }

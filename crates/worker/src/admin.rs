@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use hookgate_config::problem::nearest;
+use hookgate_config::problem::nearest_name_hint;
 use hookgate_delivery::breaker::{Breaker, state_name};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::{Deliver, Destinations};
@@ -74,14 +74,14 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
     }
 }
 
-/// Binds a listener and passes the bound address to `listens`.
+/// Binds a listener and passes the bound address to `on_listening`.
 pub(crate) async fn listen(
     at: SocketAddr,
-    listens: impl FnOnce(SocketAddr),
+    on_listening: impl FnOnce(SocketAddr),
 ) -> Result<TcpListener, StartError> {
     let to_error = |error| StartError::Listen(at, error);
     let listener = TcpListener::bind(at).await.map_err(to_error)?;
-    listens(listener.local_addr().map_err(to_error)?);
+    on_listening(listener.local_addr().map_err(to_error)?);
     Ok(listener)
 }
 
@@ -182,7 +182,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
         };
         match (&head.method, head.uri.path()) {
             (&Method::GET, "/healthz") => admin::healthy(),
-            (&Method::GET, "/readyz") => self.readiness(is_authorized),
+            (&Method::GET, "/readyz") => self.readiness_response(is_authorized),
             (&Method::GET, "/metrics") => admin::metrics(self.metrics()),
             _ => self.handle_command(&head, body).await,
         }
@@ -238,7 +238,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
         }
     }
 
-    fn readiness(&self, is_authorized: bool) -> AdminResponse {
+    fn readiness_response(&self, is_authorized: bool) -> AdminResponse {
         let reason = match (self.stop.is_cancelled(), self.telemetry.is_ready()) {
             (false, true) => return text(StatusCode::OK, "ready\n"),
             _ if !is_authorized => "not ready\n".into(),
@@ -273,7 +273,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
     async fn set_paused(&self, name: &str, is_paused: bool) -> AdminResponse {
         let all_destinations = &self.destinations;
         let Some(destination) = all_destinations.iter().find(|listed| listed.name == name) else {
-            let hint = nearest(
+            let hint = nearest_name_hint(
                 name,
                 "destinations",
                 all_destinations.iter().map(|listed| listed.name),
@@ -286,7 +286,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
         let breaker = destination.breaker;
         match (self.backlog.zip(destination.stored_pause), is_paused) {
             (Some((backlog, stored)), _) => {
-                let change = async {
+                let apply_change = async {
                     if is_paused {
                         BacklogSettings::pause_as_operator(
                             &*backlog.backlog.store,
@@ -297,7 +297,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
                     }
                     backlog.set_paused(name, is_paused, (stored, breaker)).await
                 };
-                if let Err(error) = change.await {
+                if let Err(error) = apply_change.await {
                     return text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n"));
                 }
             }

@@ -39,7 +39,7 @@ use crate::store_directories::StoreDirectories;
 const LOG_TARGET: &str = "hookgate_consumer::worker";
 
 /// The default directory of the parking store.
-pub const PARKING: &str = "parking";
+pub const DEFAULT_PARKING_DIRECTORY: &str = "parking";
 
 /// The settings and destinations of a worker. Call [`Self::run`] to start it.
 pub struct Worker<D> {
@@ -95,14 +95,14 @@ pub struct StandaloneWorker<D> {
 }
 
 impl<D: Deliver> Worker<D> {
-    /// Processes events until `stop` is cancelled, then drains. Calls `listens` with the admin listener's address.
+    /// Processes events until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
     pub async fn run(
         self,
         stop: CancellationToken,
-        listens: impl FnOnce(SocketAddr),
+        on_listening: impl FnOnce(SocketAddr),
     ) -> Result<(), StartError> {
         let worker = self.with_options(WorkerOptions::default());
-        Box::pin(worker.run(stop, listens, |_| async {})).await
+        Box::pin(worker.run(stop, on_listening, |_| async {})).await
     }
 
     /// Adds the settings that this type has no fields for.
@@ -204,7 +204,7 @@ impl<D: Deliver> StandaloneWorker<D> {
     pub async fn run<F: Future<Output = ()> + Send + 'static>(
         self,
         stop: CancellationToken,
-        listens: impl FnOnce(SocketAddr),
+        on_listening: impl FnOnce(SocketAddr),
         reload: impl FnOnce(Arc<WorkerInstance<D>>) -> F,
     ) -> Result<(), StartError> {
         for problem in [
@@ -228,7 +228,7 @@ impl<D: Deliver> StandaloneWorker<D> {
         if let Some(at) = self.admin {
             let listener = admin::listen(at, |at| {
                 worker.record_admin_address(at);
-                listens(at);
+                on_listening(at);
             });
             let listener = listener.await?;
             let worker = Arc::clone(&worker);

@@ -24,7 +24,7 @@ impl WorkerPlan {
         let mut problems = Vec::new();
         let (has_backlog, parking) = Box::pin(self.check_parking()).await;
         let key_path = KeyPath::new(&["queue"]);
-        let unreachable = |settings: &QueueSettings, error| {
+        let unreachable_problem = |settings: &QueueSettings, error| {
             Problem::error(key_path.clone(), format!("{}: {error}", settings.url))
                 .hint("check the URL and the access key; an embedded queue needs `hookgate serve`")
         };
@@ -60,14 +60,14 @@ impl WorkerPlan {
                         );
                     }
                 }
-                Err(error) => problems.push(unreachable(settings, error)),
+                Err(error) => problems.push(unreachable_problem(settings, error)),
             }
             if let Some((settings, dead)) = dead_settings.zip(dead.as_ref()) {
                 problems.extend(
                     dead.check()
                         .await
                         .err()
-                        .map(|error| unreachable(settings, error)),
+                        .map(|error| unreachable_problem(settings, error)),
                 );
             }
         }
@@ -116,8 +116,9 @@ impl WorkerPlan {
 
     /// Warns if the parking store has recorded only other queues than those with these URLs or names.
     pub async fn check_recorded_queues(&self, urls: &[String]) -> Option<Problem> {
-        let read = async |store: AnyParking| store.identity().await;
-        let inspection = AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read).await;
+        let read_identity = async |store: AnyParking| store.identity().await;
+        let inspection =
+            AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read_identity).await;
         let message = inspection.ok()?.ok()?.changed_queue(urls)?;
         Some(Problem::warning(KeyPath::new(&["parking"]), message))
     }

@@ -231,8 +231,9 @@ fn runtime() -> Result<Runtime, CommandError> {
 }
 
 fn print_statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
-    let loaded = config::load_worker(path).map_err(|problems| (CONFIG, problems.to_string()))?;
-    destinations::statements(&loaded.settings.plan, name, out)
+    let loaded_config =
+        config::load_worker(path).map_err(|problems| (CONFIG, problems.to_string()))?;
+    destinations::statements(&loaded_config.settings.plan, name, out)
 }
 
 /// Installs the handler for SIGHUP, which otherwise ends the process.
@@ -249,7 +250,7 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let _traces = hookgate_trace::start("hookgate-worker");
     let worker = loaded.settings;
     let stop = CancellationToken::new();
-    warn_of(&loaded.problems);
+    log_problems(&loaded.problems);
     if source.to.is_some() {
         // `--to` is meant for development, so migrate automatically instead of requiring a separate command.
         for postgres in
@@ -262,10 +263,10 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
                     _ => None,
                 })
         {
-            let migrated = runtime
+            let migration_outcome = runtime
                 .block_on(postgres.database.settings().migrate())
                 .map_err(command_failure)?;
-            tracing::info!(target: LOG_TARGET, "the schema `hookgate` {migrated}");
+            tracing::info!(target: LOG_TARGET, "the schema `hookgate` {migration_outcome}");
         }
     }
     let queue = worker.queues.events.url.clone();
@@ -288,7 +289,7 @@ fn run_relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
         "a relay",
     ));
     let loaded = config::load_relay(path).map_err(|problems| (CONFIG, problems.to_string()))?;
-    warn_of(&loaded.problems);
+    log_problems(&loaded.problems);
     let stop = loaded.settings.stop.clone();
     let relay_future = loaded.settings.run(|at| {
         tracing::info!(target: LOG_TARGET, "publishing the outbox");
@@ -297,7 +298,7 @@ fn run_relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     run_until_signal(runtime, &stop, relay_future)
 }
 
-fn warn_of(problems: &Problems) {
+fn log_problems(problems: &Problems) {
     for problem in problems.iter() {
         tracing::warn!(target: LOG_TARGET, %problem, hint = problem.hint, "the configuration has a problem");
     }

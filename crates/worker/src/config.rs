@@ -178,7 +178,7 @@ fn read_queue_pair(
 ) -> [Option<QueueSettings>; 2] {
     [("url", url), ("dead_letters", dead_letters)].map(|(key, url)| {
         let url = url.as_deref()?;
-        loader.reject(at.then(key), bounds::queue_url(url));
+        loader.reject(at.then(key), bounds::check_queue_url(url));
         Some(
             QueueSettings::at(url, queue.visibility)
                 .with(queue.region.clone(), queue.endpoint.clone()),
@@ -191,7 +191,7 @@ fn read_separate_queues(
     loader: &mut Loader<'_>,
 ) -> BTreeMap<String, (QueueSettings, Option<QueueSettings>)> {
     let mut urls = HashSet::from([&queue.url]);
-    let all = queue.separate.iter().filter_map(|(name, section)| {
+    let separate_queues = queue.separate.iter().filter_map(|(name, section)| {
         let key_path = KeyPath::new(&["queue", "separate", name]);
         let message = match section.url {
             Some(_) => (!urls.insert(&section.url)).then_some("this queue is already configured"),
@@ -206,7 +206,7 @@ fn read_separate_queues(
         );
         Some((name.clone(), (events?, dead_letters)))
     });
-    all.collect()
+    separate_queues.collect()
 }
 
 /// Adds a note for each kind of request that ignores a proxy in the environment.
@@ -252,11 +252,11 @@ fn read_worker_only(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWork
 /// Reads a relay's configuration file.
 pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
     load_file(path, |file, loader| {
-        let missing = "this section is required for a relay\n\
+        let missing_message = "this section is required for a relay\n\
             hint: give the relay a separate file that has an [outbox] section with `database`";
         let outbox = loader.ok_or_report(
             &KeyPath::new(&["outbox"]),
-            file.outbox.as_ref().ok_or(missing),
+            file.outbox.as_ref().ok_or(missing_message),
         )?;
         relay::read(&file, outbox, loader)
     })
@@ -340,11 +340,11 @@ fn read_limits(queue: &Queue, at: &KeyPath, loader: &mut Loader<'_>) -> Limits {
 fn read_backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
     loader.reject(
         KeyPath::new(&["retry", "attempts"]),
-        bounds::not_zero(&retry.attempts()),
+        bounds::check_not_zero(&retry.attempts()),
     );
     loader.reject(
         KeyPath::new(&["retry", "max_age"]),
-        retry.max_age.as_ref().and_then(bounds::not_zero),
+        retry.max_age.as_ref().and_then(bounds::check_not_zero),
     );
     Backoff {
         attempts: retry.attempts(),
@@ -355,7 +355,7 @@ fn read_backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
 
 /// Reads only the parking settings and `aws.proxy`. No secrets are resolved except those of the parking database.
 pub(crate) fn load_parking(path: &Path) -> Result<(ParkingSettings, Option<Proxy>), Problems> {
-    let loaded = load_file(path, |file, loader| {
+    let load_result = load_file(path, |file, loader| {
         let message = "a relay has no parking store\nhint: query the table `outbox` for rows whose `due_at` is null";
         loader.reject(
             KeyPath::new(&["outbox"]),
@@ -363,7 +363,7 @@ pub(crate) fn load_parking(path: &Path) -> Result<(ParkingSettings, Option<Proxy
         );
         Some((read_parking(&file, loader)?, loader.aws.proxy.clone()))
     });
-    Ok(loaded?.settings)
+    Ok(load_result?.settings)
 }
 
 /// Reads only the names of the destinations.
@@ -437,8 +437,8 @@ fn read_databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, Database
 
 /// Returns the names of the databases in which the schema of `migrate` is used.
 fn databases_with_schema(file: &File) -> impl Iterator<Item = &String> {
-    let users = file.all_destinations().map(|to| &to.section.database);
-    users
+    let destination_databases = file.all_destinations().map(|to| &to.section.database);
+    destination_databases
         .chain([
             &file.parking.database,
             &file.claims_database,
@@ -465,13 +465,20 @@ fn reject_unused(file: &File, loader: &mut Loader<'_>) {
         .as_ref()
         .and_then(|history| history.database.as_ref());
     let api_database = file.api.as_ref().and_then(|api| api.database.as_ref());
-    let used: HashSet<_> = databases_with_schema(file)
+    let used_databases: HashSet<_> = databases_with_schema(file)
         .chain(history_database)
         .chain(api_database)
         .collect();
     // If a database name is misspelled, do not also report the intended database as unused.
-    if used.iter().all(|name| file.databases.contains_key(*name)) {
-        for name in file.databases.keys().filter(|name| !used.contains(name)) {
+    if used_databases
+        .iter()
+        .all(|name| file.databases.contains_key(*name))
+    {
+        for name in file
+            .databases
+            .keys()
+            .filter(|name| !used_databases.contains(name))
+        {
             let message = "this database is not used\n\
                 hint: refer to it with `database` in a destination, [parking] or [history], or remove it";
             loader.error(KeyPath::new(&["databases", name]), message);

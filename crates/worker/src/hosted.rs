@@ -53,7 +53,7 @@ pub mod commands {
     pub use crate::cli::destinations::{list, set_paused, statements};
     pub use crate::cli::migrate::MigrateOptions;
     pub use crate::cli::parked::credentials::mask as mask_credentials;
-    pub use crate::cli::parked::payload::readable;
+    pub use crate::cli::parked::payload::format_payload;
     pub use crate::cli::parked::{ParkedCommand, ReplayCommand, operator, parse_note};
     pub use crate::cli::source::{RemoteParking, WorkerLocator};
     pub use crate::cli::test_destination::test_destination;
@@ -167,10 +167,13 @@ impl WorkerInstance {
     /// Describes each destination whose secrets cannot be used.
     pub fn unavailable(&self) -> Vec<DestinationStatus> {
         let routing = self.work.routing.load();
-        let all = routing
+        let unavailable_destinations = routing
             .iter()
             .filter(|(_, active)| active.declaration.error.is_some());
-        all.map(|(name, active)| DestinationStatus::new(name, active, self.work.backlog.as_deref()))
+        unavailable_destinations
+            .map(|(name, active)| {
+                DestinationStatus::new(name, active, self.work.backlog.as_deref())
+            })
             .collect()
     }
 

@@ -3,7 +3,7 @@
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_history::Location;
 use hookgate_parking::any::AnyParking;
-use hookgate_payloads::{AreaAccess, KEPT_PREFIX, LARGE};
+use hookgate_payloads::{AreaAccess, KEPT_PREFIX, LARGE_PREFIX};
 
 use crate::assembly::plan::{RemoteQueues, WorkerPlan};
 
@@ -30,7 +30,10 @@ impl WorkerPlan {
         }
         if let Some(payloads) = &self.payloads {
             let key_path = KeyPath::new(&["payloads"]);
-            for (area, access) in [(LARGE, AreaAccess::Read), (KEPT_PREFIX, AreaAccess::Manage)] {
+            for (area, access) in [
+                (LARGE_PREFIX, AreaAccess::Read),
+                (KEPT_PREFIX, AreaAccess::Manage),
+            ] {
                 problems.extend(payloads.probe(area, access).await.problems(&key_path));
             }
         }

@@ -289,10 +289,10 @@ impl PreviewedDestination {
                 .render(&items, &item, cache)
                 .await
                 .map_err(locate)?;
-            let mut masked = rendered.event(&item);
-            mask_query(&mut masked, kept_names);
+            let mut masked_event = rendered.event(&item);
+            mask_query(&mut masked_event, kept_names);
             let request = self
-                .preview_request(&masked, &rendered.head)
+                .preview_request(&masked_event, &rendered.head)
                 .await
                 .map_err(locate)?;
             bytes += request.body.len();

@@ -69,9 +69,9 @@ pub(crate) struct DestinationLimits {
 }
 
 impl Relay {
-    /// Publishes rows until `stop` is cancelled, then drains. Calls `listens` with the admin listener's address.
-    pub async fn run(self, listens: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
-        let listener = admin::listen(self.admin, listens).await?;
+    /// Publishes rows until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
+    pub async fn run(self, on_listening: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
+        let listener = admin::listen(self.admin, on_listening).await?;
         let relay = Arc::new(self);
         let mut tasks = JoinSet::new();
         let admin_relay = Arc::clone(&relay);
@@ -90,7 +90,7 @@ impl Relay {
                 routes.respond(&relay.access, request).await
             }
         }));
-        tasks.spawn(Arc::clone(&relay).count());
+        tasks.spawn(Arc::clone(&relay).monitor_backlogs());
         tasks.spawn(Arc::clone(&relay).prune());
         let too_late = async {
             relay.stop.cancelled().await;
@@ -111,7 +111,7 @@ impl Relay {
             while tasks.try_join_next().is_some() {}
             let capacity = lane.max_concurrent - tasks.len();
             if capacity > 0 {
-                let leased = self
+                let lease_result = self
                     .outbox
                     .take(
                         &lane.name,
@@ -121,23 +121,23 @@ impl Relay {
                         self.backoff.most,
                     )
                     .await;
-                self.telemetry.pulled(leased.is_ok());
-                let Ok(rows) = leased.inspect_err(
+                self.telemetry.pulled(lease_result.is_ok());
+                let Ok(rows) = lease_result.inspect_err(
                     |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be read"),
                 ) else {
                     self.stop.run_until_cancelled(sleep(RETRY_DELAY)).await;
                     continue;
                 };
-                let last = rows
+                let last_key = rows
                     .iter()
                     .map(|row| &row.key)
                     .max()
                     .filter(|_| rows.len() == capacity);
-                let wraps_around = last.is_none() && !cursor.is_empty();
-                cursor = last.cloned().unwrap_or_default();
-                let latest = Instant::now() + LEASE_SLACK;
+                let wraps_around = last_key.is_none() && !cursor.is_empty();
+                cursor = last_key.cloned().unwrap_or_default();
+                let start_by = Instant::now() + LEASE_SLACK;
                 for row in rows {
-                    tasks.spawn(Arc::clone(self).send(Arc::clone(&lane.name), row, latest));
+                    tasks.spawn(Arc::clone(self).send(Arc::clone(&lane.name), row, start_by));
                 }
                 if wraps_around {
                     continue;
@@ -152,9 +152,9 @@ impl Relay {
         while tasks.join_next().await.is_some() {}
     }
 
-    /// Makes one attempt to send a leased row and records the result. If the attempt cannot start by `latest`, releases
+    /// Makes one attempt to send a leased row and records the result. If the attempt cannot start by `start_by`, releases
     /// the row instead.
-    async fn send(self: Arc<Self>, name: Arc<str>, row: LeasedRow, latest: Instant) {
+    async fn send(self: Arc<Self>, name: Arc<str>, row: LeasedRow, start_by: Instant) {
         let destination = &self.destinations[&*name];
         let retries = self.failing.take(row.position);
         let mut retries = retries.unwrap_or_else(|| Retries::new(&destination.breaker, false));
@@ -162,12 +162,12 @@ impl Relay {
         let order = retries.probe_order(self.outbox.schema(), &row.key);
         let turn = self
             .stop
-            .run_until_cancelled(timeout_at(latest, destination.turn(order)))
+            .run_until_cancelled(timeout_at(start_by, destination.turn(order)))
             .await;
         // Check the time again. After the process was suspended, the permit can arrive before the expired timer fires.
         let update_result = match turn
             .and_then(Result::ok)
-            .filter(|_| Instant::now() <= latest)
+            .filter(|_| Instant::now() <= start_by)
         {
             None => {
                 self.failing.store_retries(row.position, retries);
@@ -214,15 +214,15 @@ impl Relay {
         mut retries: Retries,
         failed: &FailedAttempt,
     ) -> Result<(), Failure> {
-        let next = retries.record(failed, destination, &self.backoff);
+        let next_step = retries.record(failed, destination, &self.backoff);
         let position = row.position;
         let key = &row.key;
         let attempts = retries.counted;
         let mut error = failed.failure.to_string();
-        let mut wait = None;
-        match next {
+        let mut retry_delay = None;
+        match next_step {
             NextStep::Retry(delay) => {
-                wait = Some(delay);
+                retry_delay = Some(delay);
                 self.failing.store_retries(position, retries);
             }
             NextStep::Park => {}
@@ -231,7 +231,7 @@ impl Relay {
                 error = expiry_message(destination, &error);
             }
         }
-        if wait.is_none() {
+        if retry_delay.is_none() {
             self.telemetry.event("parked");
             tracing::error!(
                 target: LOG_TARGET,
@@ -260,18 +260,18 @@ impl Relay {
             );
         }
         self.outbox
-            .record_failure(row, attempts, &error, wait)
+            .record_failure(row, attempts, &error, retry_delay)
             .await
     }
 
     /// Periodically updates the outbox metrics, and logs a warning about rows for unknown destinations.
-    async fn count(self: Arc<Self>) {
-        let mut reported = Vec::new();
+    async fn monitor_backlogs(self: Arc<Self>) {
+        let mut reported_destinations = Vec::new();
         loop {
             self.failing.forget_old();
             let started_at = Instant::now();
-            let counted = self.outbox.backlogs().await;
-            if let Ok(backlogs) = counted.inspect_err(
+            let backlogs_result = self.outbox.backlogs().await;
+            if let Ok(backlogs) = backlogs_result.inspect_err(
                 |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be counted"),
             ) {
                 self.telemetry.outbox(self.destinations.keys(), &backlogs);
@@ -279,7 +279,7 @@ impl Relay {
                 unknown_destinations.retain(|name| !self.destinations.contains_key(name));
                 for destination in unknown_destinations
                     .iter()
-                    .filter(|name| !reported.contains(*name))
+                    .filter(|name| !reported_destinations.contains(*name))
                 {
                     tracing::warn!(
                         target: LOG_TARGET,
@@ -287,7 +287,7 @@ impl Relay {
                         "the outbox has rows for a destination that this relay does not have"
                     );
                 }
-                reported = unknown_destinations;
+                reported_destinations = unknown_destinations;
             }
             // Sleep longer after a slow count, so that counting a large outbox does not keep the database busy.
             sleep((started_at.elapsed() * 20).clamp(RETRY_DELAY, Duration::from_mins(1))).await;
@@ -297,11 +297,11 @@ impl Relay {
     /// Periodically deletes expired counters from `processed_events`. Each counter numbers an event's outbox rows, so
     /// that every row gets its own idempotency key.
     async fn prune(self: Arc<Self>) {
-        let counts: Vec<_> = self
+        let processed_tables: Vec<_> = self
             .destinations
             .keys()
             .map(|name| self.outbox.processed_events(name))
             .collect();
-        prune::run_periodically(|| prune::tables(&counts, &Horizon::ZERO)).await;
+        prune::run_periodically(|| prune::tables(&processed_tables, &Horizon::ZERO)).await;
     }
 }

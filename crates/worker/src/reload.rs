@@ -138,7 +138,7 @@ impl Reload for Reloader {
 
     fn refresh(&self) {
         let mut file = lock(&self.file);
-        if let Some((plan, problems)) = file.refresh() {
+        if let Some((plan, problems)) = file.refresh_secrets() {
             for problem in problems {
                 tracing::error!(target: LOG_TARGET, %problem, hint = problem.hint, "a rotated secret has a problem");
             }
@@ -148,11 +148,14 @@ impl Reload for Reloader {
             }
         }
         let failures = file.failures();
-        let mut logged = lock(&self.failures);
-        for failure in failures.iter().filter(|failure| !logged.contains(failure)) {
+        let mut logged_failures = lock(&self.failures);
+        for failure in failures
+            .iter()
+            .filter(|failure| !logged_failures.contains(failure))
+        {
             tracing::error!(target: LOG_TARGET, "{failure}");
         }
-        *logged = failures;
+        *logged_failures = failures;
     }
 }
 

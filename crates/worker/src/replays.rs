@@ -168,23 +168,24 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 .filter_map(|job| Some((job.id, previous_runs.remove(&job.id)?))),
         );
         unfinished.sort_by_key(|job| self.previous_runs.get(&job.id).map(|(at, _)| *at));
-        let mut waiting = 0;
-        for seen in unfinished {
-            if let Some(renewal) = seen.renewal {
-                let unchanged = old_renewals
-                    .get(&seen.id)
+        let mut waiting_jobs = 0;
+        for unfinished_job in unfinished {
+            if let Some(renewal) = unfinished_job.renewal {
+                let unchanged_renewal = old_renewals
+                    .get(&unfinished_job.id)
                     .filter(|(known, _)| *known == renewal);
-                let unchanged_since = unchanged.map_or(now, |(_, since)| *since);
-                self.renewals.insert(seen.id, (renewal, unchanged_since));
+                let unchanged_since = unchanged_renewal.map_or(now, |(_, since)| *since);
+                self.renewals
+                    .insert(unfinished_job.id, (renewal, unchanged_since));
                 if now - unchanged_since < lease_duration() {
                     continue;
                 }
             }
-            if !self.can_run(&seen) {
+            if !self.can_run(&unfinished_job) {
                 continue;
             }
             if self.running.len() >= MAX_JOBS {
-                waiting += 1;
+                waiting_jobs += 1;
                 continue;
             }
             if !self.work.routing.has_current_tenants().await {
@@ -192,7 +193,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
             }
             let started_at = Instant::now();
             if let Some((lease, replay)) = store
-                .call(move |store| store.take_replay(&seen, wall_ms()))
+                .call(move |store| store.take_replay(&unfinished_job, wall_ms()))
                 .await?
             {
                 let running_job = RunningJob {
@@ -218,7 +219,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                     .insert(self.tasks.spawn(run_job(job)).id(), running_job);
             }
         }
-        self.preempt_jobs(waiting);
+        self.preempt_jobs(waiting_jobs);
         Ok(())
     }
 

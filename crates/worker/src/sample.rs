@@ -7,7 +7,7 @@ use hookgate_delivery::event::synthetic_context;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, FailureCause, ResponseCapture};
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::http::Http;
-use hookgate_destinations::unavailable::UNUSABLE;
+use hookgate_destinations::unavailable::UNUSABLE_ERROR;
 use hookgate_engine::reshape::Reshaper;
 use hookgate_engine::reshape::input::InputCache;
 use hookgate_engine::routing::ActiveDestination;
@@ -53,7 +53,7 @@ pub(crate) async fn send_sample(
             status: None,
             elapsed: Duration::ZERO,
             failure: Some(SampleFailure {
-                message: UNUSABLE.into(),
+                message: UNUSABLE_ERROR.into(),
                 hint: "the worker's log has the cause",
                 consequence: "retry the event",
             }),
@@ -94,11 +94,13 @@ pub(crate) async fn send(http: &Http, reshaper: Option<&Reshaper>, id: &str) -> 
     SampleResult {
         status: send_request.as_ref().ok().copied().or(response.status),
         elapsed: started.elapsed(),
-        failure: send_request.err().map(|attempt| explain(&attempt, http)),
+        failure: send_request
+            .err()
+            .map(|attempt| explain_failure(&attempt, http)),
     }
 }
 
-fn explain(attempt: &FailedAttempt, http: &Http) -> SampleFailure {
+fn explain_failure(attempt: &FailedAttempt, http: &Http) -> SampleFailure {
     let (step, hint) = diagnose(
         attempt.cause.unwrap_or(FailureCause::Request),
         http.is_signed(),

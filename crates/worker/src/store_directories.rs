@@ -9,7 +9,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::{KeyPath, Problem};
-use hookgate_process::directory::{STORE_ID, create_private_directory};
+use hookgate_process::directory::{STORE_ID_FILE, create_private_directory};
 use uuid::Uuid;
 
 /// The name of the file with the record.
@@ -32,16 +32,16 @@ fn is_missing_or<T>(found: io::Result<T>, is_empty: impl FnOnce(T) -> bool) -> b
 
 impl StoreDirectory {
     fn id(&self) -> Option<String> {
-        let id = fs::read_to_string(self.path.join(STORE_ID)).ok();
+        let id = fs::read_to_string(self.path.join(STORE_ID_FILE)).ok();
         id.filter(|id| !id.is_empty())
     }
 
     /// A directory with contents but without an id was restored from a backup.
     fn loss_warning(&self, ids: &DirectoryIds) -> Option<Problem> {
-        let recorded = ids.get(self.section)?;
+        let recorded_id = ids.get(self.section)?;
         let state = if self.is_empty {
             "is missing or empty, although it was used before"
-        } else if self.id()? != *recorded {
+        } else if self.id()? != *recorded_id {
             "is not the one that was used before"
         } else {
             return None;
@@ -65,7 +65,7 @@ impl StoreDirectory {
         let mut file = File::options()
             .append(true)
             .create(true)
-            .open(self.path.join(STORE_ID))?;
+            .open(self.path.join(STORE_ID_FILE))?;
         // Several queues can share a history.
         file.lock()?;
         if let Some(id) = self.id() {
@@ -83,8 +83,8 @@ impl StoreDirectory {
 
 /// A damaged record counts as missing.
 fn read_record(holder: &Path) -> DirectoryIds {
-    let stored = fs::read(holder.join(RECORD_FILE)).unwrap_or_default();
-    serde_json::from_slice(&stored).unwrap_or_default()
+    let record_bytes = fs::read(holder.join(RECORD_FILE)).unwrap_or_default();
+    serde_json::from_slice(&record_bytes).unwrap_or_default()
 }
 
 /// The history and payload directories of a process.
@@ -96,9 +96,10 @@ impl StoreDirectories {
         let history = history.map(|path| StoreDirectory {
             section: "history",
             path: path.to_owned(),
-            is_empty: is_missing_or(path.join(hookgate_history::CATALOG).metadata(), |file| {
-                file.len() == 0
-            }),
+            is_empty: is_missing_or(
+                path.join(hookgate_history::CATALOG_FILE).metadata(),
+                |file| file.len() == 0,
+            ),
             consequence: "earlier events cannot be searched or replayed",
         });
         let payloads = payloads.map(|path| StoreDirectory {
@@ -160,7 +161,7 @@ mod tests {
                 StoreDirectories::inspect(Some(history.as_path()), Some(payloads.as_path()));
             let losses = directories.losses_recorded_in(&holder);
             directories.record_in(&holder).unwrap();
-            fs::write(history.join(hookgate_history::CATALOG), "events").unwrap();
+            fs::write(history.join(hookgate_history::CATALOG_FILE), "events").unwrap();
             losses.len()
         };
         assert_eq!([start(), start()], [0, 0]);
@@ -168,7 +169,7 @@ mod tests {
             fs::remove_dir_all(lost).unwrap();
             assert_eq!([start(), start()], [1, 0]);
         }
-        fs::write(payloads.join(STORE_ID), "another").unwrap();
+        fs::write(payloads.join(STORE_ID_FILE), "another").unwrap();
         assert_eq!([start(), start()], [1, 0]);
     }
 }

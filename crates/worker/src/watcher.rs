@@ -52,7 +52,7 @@ pub async fn watch<R: Reload>(program: Arc<R>, pending: Arc<PendingReload>, mut 
     let mut changed_files = None;
     let mut stamp = None;
     let mut polled_at = Instant::now();
-    let mut refreshed = Instant::now();
+    let mut refreshed_at = Instant::now();
     loop {
         let mut intervals = program.intervals();
         if changed_files.is_some() {
@@ -77,9 +77,9 @@ pub async fn watch<R: Reload>(program: Arc<R>, pending: Arc<PendingReload>, mut 
                 }
                 polled_at = Instant::now();
             }
-            () = after(intervals.refresh, refreshed) => {
+            () = after(intervals.refresh, refreshed_at) => {
                 let _ = run_step(&program, R::refresh).await;
-                refreshed = Instant::now();
+                refreshed_at = Instant::now();
             }
             () = after(intervals.idle, Instant::now()) => {
                 let _ = run_step(&program, |_| ()).await;

@@ -208,12 +208,12 @@ impl AdminAddress {
 /// Returns the environment from which to load the configuration of a running process. For a configuration in S3, this
 /// prefers the local last good copy, because the process runs on that copy even if the object has changed since.
 fn running_environment(config: &Path) -> AwsEnvironment {
-    let mut fetched = AwsEnvironment::default();
+    let mut aws_environment = AwsEnvironment::default();
     match LastGoodCopy::for_file(config).and_then(|copy| copy.read()) {
-        Some(text) => fetched.set_text(text),
-        None => fetched.fetch_text(config),
+        Some(text) => aws_environment.set_text(text),
+        None => aws_environment.fetch_text(config),
     }
-    fetched
+    aws_environment
 }
 
 /// Loads the configuration of a running process. Errors in tenants, destinations and routes are ignored, because an

@@ -28,13 +28,13 @@ use sources::BackupSource;
 pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The name of the history's directory in a backup.
-const HISTORY: &str = "history";
+const HISTORY_DIRECTORY: &str = "history";
 
 /// The name of the control store's directory in a backup.
-const CONTROL: &str = "control";
+const CONTROL_DIRECTORY: &str = "control";
 
 /// The name of the payload store's directory in a backup.
-const PAYLOADS: &str = "payloads";
+const PAYLOADS_DIRECTORY: &str = "payloads";
 
 /// The arguments of `backup`.
 #[derive(Debug, clap::Args)]
@@ -100,21 +100,26 @@ fn back_up(
     let root = target.staging();
     let mut copied_stores = copy_all(sources, root, err)?;
     objects += copy_payloads(payloads.zip(Some(&target)), err)?;
-    copied_stores.extend(payloads.map(|_| (PAYLOADS, count_with_noun(objects, "object"))));
+    copied_stores
+        .extend(payloads.map(|_| (PAYLOADS_DIRECTORY, count_with_noun(objects, "object"))));
     // The tenants are copied after the events, so that each event's tenant is in the backup.
     if let Some(directory) = control {
-        copied_stores.extend(copy_control(&directory, root)?.map(|contents| (CONTROL, contents)));
+        copied_stores
+            .extend(copy_control(&directory, root)?.map(|contents| (CONTROL_DIRECTORY, contents)));
     }
     // The history is last, so that it has all events of the other stores.
     let mut history_error = None;
     match history.map(|directory| copy_history(&directory, root, err)) {
-        Some(Ok(events)) => copied_stores.push((HISTORY, count_with_noun(events, "event"))),
+        Some(Ok(events)) => {
+            copied_stores.push((HISTORY_DIRECTORY, count_with_noun(events, "event")));
+        }
         None | Some(Err(HistoryError::Missing(_))) => {}
         Some(Err(error)) => history_error = Some(error),
     }
-    let verify =
-        || manifest::write(root).and_then(|()| damage::damaged_objects(&root.join(PAYLOADS)));
-    let damaged = with_progress([verify], root, err)?.concat();
+    let finish_and_verify = || {
+        manifest::write(root).and_then(|()| damage::damaged_objects(&root.join(PAYLOADS_DIRECTORY)))
+    };
+    let damaged_payloads = with_progress([finish_and_verify], root, err)?.concat();
     target.publish()?;
     report["stores"] = describe_stores(&copied_stores, directory);
     print_stores(
@@ -127,8 +132,11 @@ fn back_up(
     if let Some(error) = history_error {
         return Err(BackupError::History(error).into());
     }
-    if !damaged.is_empty() {
-        let keys: Vec<_> = damaged.iter().map(|key| key.to_string_lossy()).collect();
+    if !damaged_payloads.is_empty() {
+        let keys: Vec<_> = damaged_payloads
+            .iter()
+            .map(|key| key.to_string_lossy())
+            .collect();
         return Err(BackupError::Payloads(keys.join(", ")).into());
     }
     let total = format_disk_usage(directory);
@@ -203,10 +211,10 @@ fn omission_reason(store: LocalStore, settings: Option<&Settings>) -> &'static s
 
 /// Describes the copy, or returns `None` if there is no store.
 fn copy_control(directory: &Path, root: &Path) -> Result<Option<String>, AdminClientError> {
-    let copy = root.join(CONTROL);
-    let copy_result = hookgate_control::back_up(directory, &copy);
+    let copy_directory = root.join(CONTROL_DIRECTORY);
+    let copy_result = hookgate_control::back_up(directory, &copy_directory);
     if let Some(found) = damage::find_in_control_store(if copy_result.is_ok() {
-        &copy
+        &copy_directory
     } else {
         directory
     })? {
@@ -224,7 +232,7 @@ fn copy_payloads(
     let Some((directory, target)) = payloads else {
         return Ok(0);
     };
-    let job = || Directory::new(directory).copy_new(&target.staging().join(PAYLOADS));
+    let job = || Directory::new(directory).copy_new(&target.staging().join(PAYLOADS_DIRECTORY));
     Ok(with_progress([job], target.staging(), err)
         .map_err(BackupError::at(directory))?
         .iter()
@@ -245,10 +253,10 @@ fn copy_all(
 
 /// Returns the number of events in the copy.
 fn copy_history(directory: &Path, root: &Path, err: &mut dyn Write) -> Result<u64, HistoryError> {
-    let job = || hookgate_history::back_up(directory, &root.join(HISTORY));
+    let job = || hookgate_history::back_up(directory, &root.join(HISTORY_DIRECTORY));
     // The other stores are worth keeping without it.
     let copy_result = with_progress([job], root, err)
-        .inspect_err(|_| drop(fs::remove_dir_all(root.join(HISTORY))));
+        .inspect_err(|_| drop(fs::remove_dir_all(root.join(HISTORY_DIRECTORY))));
     Ok(copy_result?.iter().sum())
 }
 

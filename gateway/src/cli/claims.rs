@@ -161,24 +161,25 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
 fn execute(
     events: &[String],
     options: &ClaimOptions,
-    forgets: bool,
+    should_forget: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<u8, ClaimsError> {
     if let Some(api) = options.api.connect(&options.config)? {
-        let find =
-            |event: &str, key: &str, _: &mut dyn Write| remote::find(&api, event, key, forgets);
+        let find = |event: &str, key: &str, _: &mut dyn Write| {
+            remote::find(&api, event, key, should_forget)
+        };
         return report_each(
             events,
-            &keys_of(events)?,
-            (options.json, forgets),
+            &parse_claim_keys(events)?,
+            (options.json, should_forget),
             find,
             out,
             err,
         );
     }
     let loaded = hookgate_settings::open(&options.config).map_err(ClaimsError::Config)?;
-    let keys = keys_of(events)?;
+    let keys = parse_claim_keys(events)?;
     let runtime = runtime()?;
     let settings = &loaded.settings;
     let secrets = AwsEnvironment::with_secrets(settings, settings.fixed_secrets());
@@ -193,12 +194,12 @@ fn execute(
         settings, &secrets, token,
     ))))?;
     let find = |event: &str, key: &str, err: &mut dyn Write| {
-        runtime.block_on(access.find(event, key, forgets, &mut search, err))
+        runtime.block_on(access.find(event, key, should_forget, &mut search, err))
     };
-    report_each(events, &keys, (options.json, forgets), find, out, err)
+    report_each(events, &keys, (options.json, should_forget), find, out, err)
 }
 
-fn keys_of(events: &[String]) -> Result<Vec<String>, ClaimsError> {
+fn parse_claim_keys(events: &[String]) -> Result<Vec<String>, ClaimsError> {
     let key =
         |event: &String| parse_claim_key(event).ok_or_else(|| ClaimsError::Event(event.clone()));
     events.iter().map(key).collect()
@@ -275,12 +276,12 @@ impl ClaimAccess {
         &self,
         event: &str,
         key: &str,
-        forgets: bool,
+        should_forget: bool,
         search: &mut ClaimSearch<'_>,
         err: &mut dyn Write,
     ) -> Result<FoundClaim, ClaimsError> {
         let mut found_claim = FoundClaim {
-            report: with_timeout(self.inspect(key, forgets)).await?,
+            report: with_timeout(self.inspect(key, should_forget)).await?,
             unsearched: None,
         };
         let (None, Some(named)) = (&found_claim.report.claim, claims::parse_event(event)) else {
@@ -304,22 +305,22 @@ impl ClaimAccess {
             Some([id]) => {
                 let event = format!("{}/{}/{id}", named.tenant(), named.source());
                 let key = parse_claim_key(&event).ok_or(ClaimsError::Event(event))?;
-                found_claim.report = with_timeout(self.inspect(&key, forgets)).await?;
+                found_claim.report = with_timeout(self.inspect(&key, should_forget)).await?;
             }
             Some(ids) => return Err(ClaimsError::Ambiguous(ids.to_vec())),
         }
         Ok(found_claim)
     }
 
-    async fn inspect(&self, key: &str, forgets: bool) -> Result<ClaimReport, ClaimsError> {
+    async fn inspect(&self, key: &str, should_forget: bool) -> Result<ClaimReport, ClaimsError> {
         match self {
             Self::Direct(backends) => {
-                let inspect_result = claims::inspect(backends.store(), key, forgets).await;
+                let inspect_result = claims::inspect(backends.store(), key, should_forget).await;
                 inspect_result.map_err(|error| ClaimsError::Store(error.to_string()))
             }
             Self::Gateway(admin, token) => {
                 let target = format!("/claims/{}", utf8_percent_encode(key, NON_ALPHANUMERIC));
-                query_gateway(*admin, token.as_deref(), &target, forgets).await
+                query_gateway(*admin, token.as_deref(), &target, should_forget).await
             }
         }
     }
@@ -356,9 +357,9 @@ async fn query_gateway<T: DeserializeOwned>(
     admin: SocketAddr,
     token: Option<&AdminToken>,
     target: &str,
-    forgets: bool,
+    should_forget: bool,
 ) -> Result<T, ClaimsError> {
-    let (status, body) = if forgets {
+    let (status, body) = if should_forget {
         client::post_as(token, admin, target, FORGET_HEADER).await?
     } else {
         client::get_as(token, admin, target).await?
@@ -376,7 +377,7 @@ async fn query_gateway<T: DeserializeOwned>(
 fn print_report(
     label: Option<&str>,
     is_json: bool,
-    forgets: bool,
+    should_forget: bool,
     found: &FoundClaim,
     out: &mut dyn Write,
 ) -> Result<(), ClaimsError> {
@@ -395,7 +396,7 @@ fn print_report(
         Some(reason) => ClaimsError::Inconclusive(reason),
         None => ClaimsError::Unknown,
     })?;
-    if forgets && !claim_report.forgotten {
+    if should_forget && !claim_report.forgotten {
         return Err(ClaimsError::InFlight(claim.generation));
     }
     if is_json {

@@ -19,12 +19,12 @@ pub(super) fn accept_loss(loaded: &LoadedConfig) -> Result<Vec<String>, AdminCli
     let move_notice = store
         .damaged_file
         .map(|path| format!("the damaged file was moved to {}", path.display()));
-    let accepted = format!(
+    let acceptance_notice = format!(
         "all processes now use the control store in {location} (tenants: {})\n\
          the sources of lost tenants respond with 404, and their events wait until you define them again",
         store.tenants
     );
-    Ok(move_notice.into_iter().chain([accepted]).collect())
+    Ok(move_notice.into_iter().chain([acceptance_notice]).collect())
 }
 
 /// Returns the loss of a store in PostgreSQL, if one is known. New tables would make the restore of its database fail.

@@ -57,8 +57,8 @@ mod tests {
         loop {
             let mut page = queue.to_vec();
             page.retain(|(sequence, _)| *sequence > cursor.after);
-            let next = page.last().map_or(cursor.after, |last| last.0);
-            if cursor.advance(Some(Uuid::from_u128(run)), next) {
+            let last_sequence = page.last().map_or(cursor.after, |last| last.0);
+            if cursor.advance(Some(Uuid::from_u128(run)), last_sequence) {
                 page.retain(|&(sequence, sent_at)| cursor.mark_shown(sequence, sent_at));
                 return page.iter().map(|event| event.0).collect();
             }

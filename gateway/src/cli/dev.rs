@@ -91,8 +91,8 @@ async fn create_backends(
             let _ = writeln!(out, "the table exists");
         }
         AnyStore::Postgres(store) => {
-            let migrated = store.migrate().await.map_err(|error| error.to_string())?;
-            let _ = writeln!(out, "the claim store's schema {migrated}");
+            let migration_outcome = store.migrate().await.map_err(|error| error.to_string())?;
+            let _ = writeln!(out, "the claim store's schema {migration_outcome}");
         }
         AnyStore::Embedded(_) | AnyStore::Memory(_) | AnyStore::Redis(_) => {}
     }
@@ -107,8 +107,8 @@ async fn create_backends(
             let _ = writeln!(out, "the queue and its dead-letter queue exist");
         }
         AnyQueue::Postgres(queue) => {
-            let migrated = queue.migrate().await.map_err(|error| error.to_string())?;
-            let _ = writeln!(out, "the queue's schema {migrated}");
+            let migration_outcome = queue.migrate().await.map_err(|error| error.to_string())?;
+            let _ = writeln!(out, "the queue's schema {migration_outcome}");
         }
         AnyQueue::Embedded(_) | AnyQueue::Memory(_) => {}
     }

@@ -225,7 +225,7 @@ fn list(
         writeln!(out, "{}", escape::line(&document.to_string()))?;
         return Ok(());
     }
-    let rows: Vec<_> = events.iter().map(row).collect();
+    let rows: Vec<_> = events.iter().map(event_row).collect();
     let titles = ["SEQUENCE", "SENT", "SOURCE", "TYPE", "ID", "GROUP", "BYTES"].map(str::to_owned);
     table::write(&titles, &rows, out)?;
     let plural = if rows.len() == 1 { "" } else { "s" };
@@ -246,7 +246,7 @@ fn list(
     writeln!(out, "{line}")?;
     // The limits are off when there is no listener for consumers. The summary would then add nothing.
     if let Some(queue) = queue.filter(|queue| queue.limits != LimitsStatus::Off) {
-        writeln!(out, "{}", summary(&queue))?;
+        writeln!(out, "{}", format_queue_summary(&queue))?;
     }
     if rows.is_empty() {
         writeln!(
@@ -257,7 +257,7 @@ fn list(
     Ok(())
 }
 
-fn summary(queue: &QueueSummary) -> String {
+fn format_queue_summary(queue: &QueueSummary) -> String {
     let QueueSummary {
         visible,
         in_flight,
@@ -303,7 +303,7 @@ fn tail(
                 if json {
                     writeln!(out, "{}", escape::line(&event.to_string()))?;
                 } else {
-                    writeln!(out, "{}", row(event).join("  "))?;
+                    writeln!(out, "{}", event_row(event).join("  "))?;
                 }
             }
             out.flush()?;
@@ -314,7 +314,7 @@ fn tail(
     })
 }
 
-fn row(event: &Value) -> [String; 7] {
+fn event_row(event: &Value) -> [String; 7] {
     let value = |name: &str| escape::line(event["attributes"][name].as_str().unwrap_or("-"));
     let sent = Duration::from_millis(event["sent_at"].as_u64().unwrap_or(0));
     [

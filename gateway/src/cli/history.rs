@@ -211,8 +211,12 @@ pub(super) fn stored_message(
         .messages(&[event.delivery])?
         .into_values()
         .next();
-    let missing = "the event's payload is not stored\nhint: check the source's `store_bodies`";
-    Ok((event.source, message.ok_or_else(|| absent_error(missing))?))
+    let missing_message =
+        "the event's payload is not stored\nhint: check the source's `store_bodies`";
+    Ok((
+        event.source,
+        message.ok_or_else(|| absent_error(missing_message))?,
+    ))
 }
 
 fn show(

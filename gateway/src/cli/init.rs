@@ -5,7 +5,7 @@ mod template;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use hookgate_config::problem::nearest;
+use hookgate_config::problem::nearest_name_hint;
 use hookgate_config::starter::{self, FileOutcome};
 use hookgate_listeners::sqs::access_secret::new_secret;
 use hookgate_message::Name;
@@ -80,7 +80,7 @@ impl InitCommand {
         let provider_name = self.provider.trim().to_ascii_lowercase();
         let Some(manifest) = registry.manifest(&provider_name) else {
             let manifests = registry.manifests();
-            let hint = Some(nearest(
+            let hint = Some(nearest_name_hint(
                 &provider_name,
                 "providers",
                 manifests.iter().map(|manifest| manifest.name.as_str()),
@@ -92,10 +92,10 @@ impl InitCommand {
             ));
         };
         let is_given = |name: &str| self.options.iter().any(|(key, _)| key == name);
-        let missing = manifest.options.iter().filter(|option| {
+        let missing_options = manifest.options.iter().filter(|option| {
             option.required && option.default.is_none() && !is_given(&option.name)
         });
-        let mut hints: Vec<_> = missing
+        let mut hints: Vec<_> = missing_options
             .map(|option| {
                 format!(
                     "add `--option {}=VALUE`. {}",
@@ -153,7 +153,7 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
             });
         return Err(errors.collect::<Vec<_>>().join("\n"));
     }
-    let shared = template
+    let shared_secrets = template
         .secrets()
         .filter(|(secret, _)| secret.kind != SecretKind::PublicKey);
     let extra_secret = match (&template.init.to, &template.init.database) {
@@ -162,7 +162,7 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
         (None, Some(_)) => None,
     };
     let mut secrets = Vec::new();
-    for (file, prefix) in shared.map(|(_, file)| (file, "")).chain(
+    for (file, prefix) in shared_secrets.map(|(_, file)| (file, "")).chain(
         extra_secret
             .into_iter()
             .chain([("admin.key", "hgt_"), ("encryption.key", "")])
@@ -174,8 +174,8 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
     }
     if let Some(url) = template.secret_database_url() {
         let file = template.init.config.with_file_name(DATABASE_FILE);
-        let existing = std::fs::read_to_string(&file).map(Zeroizing::new);
-        if existing.is_ok_and(|existing| existing.trim() != url) {
+        let existing_url = std::fs::read_to_string(&file).map(Zeroizing::new);
+        if existing_url.is_ok_and(|existing_url| existing_url.trim() != url) {
             let file = file.display();
             return Err(format!(
                 "{file} already has another URL\nhint: remove that file, or use another directory"

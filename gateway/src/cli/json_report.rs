@@ -48,7 +48,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// The commands that report nothing, each with its actual job.
-    const WITHOUT_JSON: [(&str, &str); 10] = [
+    const COMMANDS_WITHOUT_JSON: [(&str, &str); 10] = [
         ("completions", "prints a shell script"),
         ("destinations statements", "prints SQL"),
         ("history export", "always writes JSON"),
@@ -79,7 +79,10 @@ mod tests {
         let mut commands_without_json = Vec::new();
         collect_without_json(&Cli::command(), "", &mut commands_without_json);
         commands_without_json.sort();
-        assert_eq!(commands_without_json, WITHOUT_JSON.map(|(path, _)| path));
+        assert_eq!(
+            commands_without_json,
+            COMMANDS_WITHOUT_JSON.map(|(path, _)| path)
+        );
     }
 
     #[test]

@@ -98,13 +98,13 @@ impl ListenCommand {
                     Err(error) => forwarder.warn(&format!("the history cannot be read: {error}")),
                 }
             }
-            let mut shared = loaded
+            let mut shared_sources = loaded
                 .settings
                 .sources
                 .iter()
                 .filter(|source| source.account.is_some());
             if let Some(named) = &self.source
-                && shared.any(|source| source::full_name(source) == *named)
+                && shared_sources.any(|source| source::full_name(source) == *named)
             {
                 forwarder.warn_of_bound_accounts(named);
             }

@@ -17,11 +17,11 @@ impl<'a> IgnoreBrokenPipe<'a> {
         }
     }
 
-    fn ignore_broken_pipe<T>(&mut self, result: io::Result<T>, instead: T) -> io::Result<T> {
+    fn ignore_broken_pipe<T>(&mut self, result: io::Result<T>, fallback: T) -> io::Result<T> {
         match result {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
                 self.is_closed = true;
-                Ok(instead)
+                Ok(fallback)
             }
             other => other,
         }

@@ -1,6 +1,6 @@
 //! The help of `hookgate` itself, which groups the commands by task. clap can only print them as one list.
 
-pub(super) const TEMPLATE: &str = "\
+pub(super) const HELP_TEMPLATE: &str = "\
 {about}
 
 {usage-heading} {usage}
@@ -58,7 +58,7 @@ Options:
 mod tests {
     use clap::CommandFactory as _;
 
-    use super::TEMPLATE;
+    use super::HELP_TEMPLATE;
     use crate::cli::Cli;
 
     #[test]
@@ -70,7 +70,9 @@ mod tests {
             .filter(|command| !command.is_hide_set())
             .map(clap::Command::get_name)
             .collect();
-        let lines = TEMPLATE.lines().filter_map(|line| line.strip_prefix("  "));
+        let lines = HELP_TEMPLATE
+            .lines()
+            .filter_map(|line| line.strip_prefix("  "));
         let mut listed_commands: Vec<_> = lines.filter_map(|line| line.split(' ').next()).collect();
         commands.sort_unstable();
         listed_commands.sort_unstable();

@@ -324,7 +324,7 @@ fn inspect_file(
 ) -> Result<CommandOutcome, PluginCommandError> {
     let plugin_file = PluginFile::read(file)?;
     let digest = HEXLOWER.encode(&crypto::sha256(&plugin_file.bytes));
-    let finding = inspect(
+    let outcome = inspect(
         &plugin_file.load_plugin_or_preset(base, limits)?,
         report,
         out,
@@ -332,7 +332,7 @@ fn inspect_file(
     )?;
     writeln!(out, "{:18}{digest}", "SHA-256")?;
     report["digest"] = digest.into();
-    Ok(finding)
+    Ok(outcome)
 }
 
 fn create(

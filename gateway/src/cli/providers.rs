@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::admin_client::AdminClientError;
 
 /// Maximum width to which a column is padded. A longer cell shifts the rest of its own row only.
-const MAX_WIDTH: usize = 75;
+const MAX_COLUMN_WIDTH: usize = 75;
 
 /// The arguments of `providers`.
 #[derive(Debug, clap::Args)]
@@ -33,8 +33,8 @@ pub struct ProvidersCommand {
 
 /// Lists the providers.
 pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write) -> Result<(), AdminClientError> {
-    let default = Some(Path::new("hookgate.toml")).filter(|file| file.exists());
-    let file = command.config.as_deref().or(default);
+    let default_config = Some(Path::new("hookgate.toml")).filter(|file| file.exists());
+    let file = command.config.as_deref().or(default_config);
     let (directory, limits) = match file.filter(|_| command.plugins.is_none()) {
         None => {
             let directory = PluginDirectory::new(Path::new(""), command.plugins.as_deref());
@@ -60,7 +60,7 @@ fn list(
         pins: &PinnedDigests::new(),
         before: &Registry::default(),
     };
-    let registry = Registry::load(loader, directory.to_read(), []).map_err(|error| {
+    let registry = Registry::load(loader, directory.path_to_read(), []).map_err(|error| {
         format!(
             "cannot read the plugins in {}: {error}\n\
              hint: specify the directory of your own plugins, or omit it to list only the built-in providers",
@@ -106,7 +106,7 @@ fn provider_to_json(manifest: &Manifest, file: Option<&Path>) -> Value {
         "event": manifest.describe_event_id(),
         "identity": manifest.identity(),
         "not_signed": manifest.unsigned_part_names(),
-        "ordering_key": manifest.default_key(),
+        "ordering_key": manifest.default_ordering_key(),
         "notes": manifest.notes,
         "schemes": manifest.schemes,
         "scheme": manifest.scheme(),
@@ -129,7 +129,7 @@ fn write_table(
     registry: &Registry,
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
-    let rows = manifests.iter().map(row);
+    let rows = manifests.iter().map(provider_row);
     let head = [
         "PROVIDER",
         "KNOWN BY",
@@ -145,7 +145,7 @@ fn write_table(
     let rows: Vec<_> = std::iter::once(head).chain(rows).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let widths: Vec<_> = (0..rows[0].len())
-        .map(|at| width(at).min(MAX_WIDTH))
+        .map(|at| width(at).min(MAX_COLUMN_WIDTH))
         .collect();
     for row in &rows {
         let cells = row
@@ -164,7 +164,7 @@ fn write_table(
 /// Returns a provider's table row: name, evidence, whether events have an id, retry period, response timeout, whether
 /// there is a handshake, signature scheme, event identity and unsigned parts. Scripts parse these columns, so add new
 /// columns at the end.
-fn row(manifest: &Manifest) -> [String; 9] {
+fn provider_row(manifest: &Manifest) -> [String; 9] {
     let format_duration = |time: Duration| humantime::format_duration(time).to_string();
     let retries = manifest
         .describe_retries()

@@ -16,7 +16,7 @@ use hookgate_net::address::connectable;
 use hookgate_settings::Settings;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::secret::SecretRef;
-use hookgate_settings::settings::QUEUE_LISTEN;
+use hookgate_settings::settings::DEFAULT_QUEUE_LISTEN;
 
 use super::admin_client::exit_code;
 use super::{ConfigFile, EXIT_CONFIG, EXIT_OK, help, report_result};
@@ -98,15 +98,15 @@ fn new_key(
             .cloned()
             .unwrap_or_else(default_key_file)
     };
-    let fetched = AwsEnvironment::with_secrets(settings, settings.access_keys());
+    let aws_environment = AwsEnvironment::with_secrets(settings, settings.access_keys());
     let id = id.map(str::to_owned).or_else(|| {
         let configured_ids = configured_keys.keys().filter_map(|id| key_id(id).ok());
         let mut ids = configured_ids.chain((1..u32::MAX).map(|n| format!("consumer-{n}")));
-        ids.find(|id| !secret_exists(&reference_for(id), &fetched))
+        ids.find(|id| !secret_exists(&reference_for(id), &aws_environment))
     });
     let id = id.unwrap_or_default();
     let reference = reference_for(&id);
-    if secret_exists(&reference, &fetched) {
+    if secret_exists(&reference, &aws_environment) {
         return Err(KeysError::Exists(id, reference));
     }
     let secret = new_secret().ok_or(KeysError::Random)?;
@@ -145,11 +145,11 @@ fn new_key(
     Ok(print_env_exports(&id, &secret, settings, out)?)
 }
 
-fn secret_exists(reference: &SecretRef, fetched: &AwsEnvironment) -> bool {
+fn secret_exists(reference: &SecretRef, aws_environment: &AwsEnvironment) -> bool {
     match reference {
         SecretRef::File(path) => path.exists(),
         SecretRef::Env(_) | SecretRef::Aws(_) | SecretRef::Stored(_) => {
-            reference.read(fetched).is_ok()
+            reference.read(aws_environment).is_ok()
         }
     }
 }
@@ -167,7 +167,7 @@ fn print_env_exports(
             format!("https://{}", connectable(listener.listen))
         }
         Some(listener) => format!("http://{}", connectable(listener.listen)),
-        None => format!("http://{QUEUE_LISTEN}"),
+        None => format!("http://{DEFAULT_QUEUE_LISTEN}"),
     };
     for (name, value) in [
         ("AWS_ACCESS_KEY_ID", id),

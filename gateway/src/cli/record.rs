@@ -22,7 +22,7 @@ use super::source::{self, SourceError};
 use super::{ConfigFile, EXIT_FAILED, help, stored_tenants};
 
 /// The default port, which is also that of the management API.
-const PORT: u16 = 8082;
+const DEFAULT_PORT: u16 = 8082;
 
 /// The arguments of `record`.
 #[derive(Debug, clap::Args)]
@@ -107,10 +107,10 @@ impl RecordCommand {
         let is_port_taken = settings
             .api
             .as_ref()
-            .is_some_and(|api| api.listen.port() == PORT);
+            .is_some_and(|api| api.listen.port() == DEFAULT_PORT);
         let listen = self
             .listen
-            .unwrap_or(([127, 0, 0, 1], PORT + u16::from(is_port_taken)).into());
+            .unwrap_or(([127, 0, 0, 1], DEFAULT_PORT + u16::from(is_port_taken)).into());
         if gateway_endpoint.addresses.contains(&connectable(listen)) {
             return Err(RecordError::Round(listen));
         }
@@ -162,10 +162,10 @@ impl RecordCommand {
             .source
             .as_deref()
             .map(|named| source::resolve_name(Some(named), loaded));
-        let only = selected_source
+        let only_source = selected_source
             .transpose()
             .map_err(AdminClientError::other)?;
-        let api_sources = match only.as_deref().and_then(|name| name.split_once('/')) {
+        let api_sources = match only_source.as_deref().and_then(|name| name.split_once('/')) {
             Some((tenant, _)) => stored_tenants::sources_of(loaded, tenant)?,
             None => stored_tenants::all_sources(loaded).unwrap_or_else(|error| {
                 let _ = writeln!(
@@ -178,7 +178,11 @@ impl RecordCommand {
         let sources = loaded.settings.sources.iter().chain(&api_sources);
         let plugins_by_source =
             sources.map(|source| (source::full_name(source), source.plugin.clone()));
-        let is_selected = |name: &String| only.as_ref().is_none_or(|only| only == name);
+        let is_selected = |name: &String| {
+            only_source
+                .as_ref()
+                .is_none_or(|only_source| only_source == name)
+        };
         Ok(plugins_by_source
             .filter(|(name, _)| is_selected(name))
             .collect())
@@ -221,8 +225,8 @@ impl RecordingWriter {
             .map_err(|error| format!("cannot write the file: {}", io_reason(&error)))?;
         self.remaining = remaining;
         let mut headers = exchange.headers.iter();
-        let changed = headers.find(|(_, it)| std::str::from_utf8(it.as_bytes()).is_err());
-        let note = changed
+        let non_utf8_header = headers.find(|(_, it)| std::str::from_utf8(it.as_bytes()).is_err());
+        let note = non_utf8_header
             .map(|(name, _)| format!(", with `{name}` changed because its value is not UTF-8"));
         Ok(format!("{}{}", path.display(), note.unwrap_or_default()))
     }

@@ -16,7 +16,7 @@ This is the short help of each command. `--help` can have more details.
 ";
 
 /// Returns the sections of a command and its subcommands.
-fn sections(command: &clap::Command, name: &str) -> String {
+fn command_sections(command: &clap::Command, name: &str) -> String {
     let help = command
         .clone()
         .bin_name(name)
@@ -29,7 +29,7 @@ fn sections(command: &clap::Command, name: &str) -> String {
     let mut text = format!("\n## `{name}`\n\n```text\n{}\n```\n", lines.join("\n"));
     for child in command.get_subcommands() {
         if !child.is_hide_set() {
-            text += &sections(child, &format!("{name} {}", child.get_name()));
+            text += &command_sections(child, &format!("{name} {}", child.get_name()));
         }
     }
     text
@@ -37,7 +37,7 @@ fn sections(command: &clap::Command, name: &str) -> String {
 
 #[test]
 fn the_command_reference_is_current() {
-    let page = INTRO.to_owned() + &sections(&Cli::command(), "hookgate");
+    let page = INTRO.to_owned() + &command_sections(&Cli::command(), "hookgate");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/commands.md");
     assert_current(&path, &page);
 }

@@ -192,8 +192,8 @@ fn print(
     };
     let mut page = find(admin, &filter, limit, err)?;
     if let RejectsCommand::Show { .. } = command {
-        let newest = page["rejects"].get(0).cloned();
-        page = newest.ok_or_else(|| {
+        let newest_rejection = page["rejects"].get(0).cloned();
+        page = newest_rejection.ok_or_else(|| {
             AdminClientError::Absent("the gateway has no record of a matching rejection".into())
         })?;
     }
@@ -206,7 +206,7 @@ fn print(
 }
 
 fn list(page: &Value, out: &mut dyn Write) -> io::Result<()> {
-    let rows: Vec<_> = items(&page["rejects"]).map(row).collect();
+    let rows: Vec<_> = items(&page["rejects"]).map(rejection_row).collect();
     if !rows.is_empty() {
         let titles = ["TIME", "DELIVERY", "SOURCE", "STATUS", "KIND", "REASON"];
         table::write(&titles.map(str::to_owned), &rows, out)?;
@@ -224,15 +224,15 @@ fn list(page: &Value, out: &mut dyn Write) -> io::Result<()> {
     }
 }
 
-fn row(reject: &Value) -> [String; 6] {
-    let mut reason = text(&reject["reason"]);
+fn rejection_row(reject: &Value) -> [String; 6] {
+    let mut reason = escaped_text(&reject["reason"]);
     if reject["source"].is_null() {
-        let _ = write!(reason, ": {}", text(&reject["request"]["path"]));
+        let _ = write!(reason, ": {}", escaped_text(&reject["request"]["path"]));
     }
     for (name, clue) in explanation_fields(reject) {
         let _ = write!(reason, "; {name}: {clue}");
     }
-    let field = |name: &str| text(&reject[name]);
+    let field = |name: &str| escaped_text(&reject[name]);
     [
         format_received_at(reject),
         field("delivery"),
@@ -247,7 +247,7 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     let mut line = |name: &str, value: &str| writeln!(out, "{name:<13}{value}");
     line("time", &format_received_at(reject))?;
     for name in ["delivery", "source", "sender", "status", "kind", "reason"] {
-        line(name, &text(&reject[name]))?;
+        line(name, &escaped_text(&reject[name]))?;
     }
     for (name, clue) in explanation_fields(reject) {
         line(&name, &clue)?;
@@ -269,8 +269,8 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
         };
         return line("request", reason);
     }
-    let method = text(&request["method"]);
-    let path = text(&request["path"]);
+    let method = escaped_text(&request["method"]);
+    let path = escaped_text(&request["path"]);
     line("request", &format!("{method} {path}"))?;
     let digest = request["body_sha256"].as_str();
     let digest = digest.map_or("no digest".into(), |hex| format!("SHA-256 {hex}"));
@@ -281,7 +281,10 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     line("body", &escape::line(&body))?;
     for (index, header) in items(&request["headers"]).enumerate() {
         let title = if index == 0 { "headers" } else { "" };
-        line(title, &[text(&header[0]), text(&header[1])].join(": "))?;
+        line(
+            title,
+            &[escaped_text(&header[0]), escaped_text(&header[1])].join(": "),
+        )?;
     }
     match request["headers_left_out"].as_u64() {
         Some(extra @ 1..) => line("", &format!("and {extra} more")),
@@ -292,7 +295,8 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
 /// Returns the fields of a rejection's explanation as name and value pairs, with spaces for underscores in the names.
 fn explanation_fields(reject: &Value) -> impl Iterator<Item = (String, String)> {
     let explanation_fields = reject["explanation"].as_object().into_iter().flatten();
-    explanation_fields.map(|(name, clue)| (escape::line(&name.replace('_', " ")), text(clue)))
+    explanation_fields
+        .map(|(name, clue)| (escape::line(&name.replace('_', " ")), escaped_text(clue)))
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -305,7 +309,7 @@ fn format_received_at(reject: &Value) -> String {
 }
 
 /// Formats a value with control characters escaped, so that it is safe to print to a terminal.
-fn text(value: &Value) -> String {
+fn escaped_text(value: &Value) -> String {
     match value {
         Value::Null => "-".into(),
         Value::String(text) => escape::line(text),

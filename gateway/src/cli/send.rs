@@ -175,19 +175,19 @@ impl SendCommand {
             hookgate_settings::open(&self.config.config).map_err(SourceError::Config)?;
         let name = source::resolve_name(self.source.as_deref(), &loaded)?;
         // Drop the other sources, so that their secrets are not fetched.
-        let all = Arc::make_mut(&mut loaded.settings.sources);
-        all.retain(|source| source::full_name(source) == name);
+        let all_sources = Arc::make_mut(&mut loaded.settings.sources);
+        all_sources.retain(|source| source::full_name(source) == name);
         let sources = ConfiguredSources::new(&loaded)?;
         let source = sources.get(&name)?;
         let gateway_endpoint = source::gateway_endpoint(self.to.as_deref(), &loaded.settings)?;
         let runtime = runtime()?;
         self.repeat(&gateway_endpoint.to_string(), out, || {
-            let draft = self.sample_values(&name, body.cloned());
-            let request = sample::sign(&source.plugin, &source.setup, &draft)?;
+            let values = self.sample_values(&name, body.cloned());
+            let request = sample::sign(&source.plugin, &source.setup, &values)?;
             Ok(TestDelivery {
                 method: request.method.to_string(),
                 target: request.shown_target(),
-                ..summary(&runtime.block_on(post(&gateway_endpoint, request))?)
+                ..delivery_from_response(&runtime.block_on(post(&gateway_endpoint, request))?)
             })
         })
     }
@@ -227,7 +227,7 @@ pub(super) async fn post(
 }
 
 /// Returns the parts of a delivery that its response has.
-fn summary(reply: &BufferedResponse) -> TestDelivery {
+fn delivery_from_response(reply: &BufferedResponse) -> TestDelivery {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let delivery = reply.headers.get("hookgate-delivery");
     TestDelivery {
@@ -243,7 +243,7 @@ fn summary(reply: &BufferedResponse) -> TestDelivery {
 
 /// Prints the response's status, its `hookgate-*` and `retry-after` headers, and its body.
 pub(super) fn show(reply: &BufferedResponse, out: &mut dyn Write) -> io::Result<()> {
-    print_response(&summary(reply), out)
+    print_response(&delivery_from_response(reply), out)
 }
 
 fn print_response(delivery: &TestDelivery, out: &mut dyn Write) -> io::Result<()> {

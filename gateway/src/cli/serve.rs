@@ -20,7 +20,7 @@ pub struct ServeCommand {
 
 /// Runs the gateway until a signal stops it, and returns the exit code.
 pub(super) fn run(serve: &ServeCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let served = Service::start_role(&serve.file.config, serve.role).and_then(|service| {
+    let serve_result = Service::start_role(&serve.file.config, serve.role).and_then(|service| {
         service.serve(|at| {
             let scheme = if at.is_tls { "https" } else { "http" };
             let queue = at
@@ -39,7 +39,7 @@ pub(super) fn run(serve: &ServeCommand, out: &mut dyn Write, err: &mut dyn Write
             announce_ready(&addresses, out);
         })
     });
-    let (code, message) = match served {
+    let (code, message) = match serve_result {
         Ok(()) => return EXIT_OK,
         Err(ServiceError::Configuration(problems)) => (EXIT_CONFIG, problems.to_string()),
         Err(ServiceError::Failed(reason)) => (EXIT_FAILED, format!("error: {reason}")),

@@ -6,7 +6,7 @@ use hookgate_message::Name;
 use hookgate_net::address::connectable;
 use hookgate_net::client::endpoint::Endpoint;
 use hookgate_plugin_host::SandboxError;
-use hookgate_settings::problem::nearest;
+use hookgate_settings::problem::nearest_name_hint;
 use hookgate_settings::settings::SourceSettings;
 use hookgate_settings::tls::TlsListener;
 use hookgate_settings::{LoadedConfig, Problems, Settings};
@@ -16,7 +16,7 @@ use super::admin_client::AdminClientError;
 use super::stored_tenants;
 
 /// Maximum number of sources listed in the hint for an unknown source.
-const MAX_LISTED: usize = 20;
+const MAX_LISTED_SOURCES: usize = 20;
 
 /// An error in selecting or loading a source, or in locating its gateway.
 #[derive(Debug, thiserror::Error)]
@@ -100,14 +100,14 @@ pub(super) fn resolve_name(
 /// Returns a hint that suggests a source with a similar name, or lists the sources if none is similar.
 fn known_sources_hint(named: &str, mut all: Vec<String>) -> String {
     all.sort_unstable();
-    let hint = nearest(named, "sources", all.iter().map(String::as_str));
-    if all.len() <= MAX_LISTED || !hint.starts_with("sources: ") {
+    let hint = nearest_name_hint(named, "sources", all.iter().map(String::as_str));
+    if all.len() <= MAX_LISTED_SOURCES || !hint.starts_with("sources: ") {
         return hint;
     }
-    let omitted = all.len() - MAX_LISTED;
+    let omitted = all.len() - MAX_LISTED_SOURCES;
     format!(
         "sources: {}, and {omitted} more",
-        all[..MAX_LISTED].join(", ")
+        all[..MAX_LISTED_SOURCES].join(", ")
     )
 }
 

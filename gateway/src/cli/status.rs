@@ -44,7 +44,7 @@ pub struct StatusCommand {
 }
 
 pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let mut show = || -> Result<(), AdminClientError> {
+    let mut show_status = || -> Result<(), AdminClientError> {
         let api = &command.api.address;
         let is_fleet =
             |config: &&Path| command.fleet || command.tenant.is_some() || api.is_requested(config);
@@ -65,7 +65,7 @@ pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Wr
             print(report, out)
         }?)
     };
-    let result = show();
+    let result = show_status();
     exit_code(result, err)
 }
 
@@ -75,7 +75,7 @@ pub(super) fn print_destinations(
     config: &Path,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let list = if options.address.is_requested(config) {
+    let destination_list = if options.address.is_requested(config) {
         let status = FleetStatus::read_destinations(&options.connect_unless_local(config)?)?;
         if !options.is_json() {
             return Ok(status.print_all_destinations(out)?);
@@ -91,7 +91,7 @@ pub(super) fn print_destinations(
         };
         serde_json::json!({ "items": report.worker.ok_or_else(no_worker)?.destinations })
     };
-    Ok(write_json(&list, out)?)
+    Ok(write_json(&destination_list, out)?)
 }
 
 fn print(report: StatusReport, out: &mut dyn Write) -> io::Result<()> {
@@ -165,7 +165,7 @@ fn print_queue(queue: &QueueStatus, out: &mut dyn Write) -> io::Result<()> {
         .oldest_seconds
         .filter(|_| queue.visible + queue.in_flight > 0)
     {
-        write!(out, ", the oldest for {}", age(oldest))?;
+        write!(out, ", the oldest for {}", format_seconds(oldest))?;
     }
     if let Some(count @ 1..) = queue.dead_letters {
         write!(out, ", {count} in the dead-letter queue")?;
@@ -181,7 +181,7 @@ fn print_spill(spill: SpillStatus, out: &mut dyn Write) -> io::Result<()> {
             "Spill:   {events} event{} ({} KiB), the oldest for {}",
             if events == 1 { "" } else { "s" },
             spill.bytes >> 10,
-            age(spill.oldest_seconds)
+            format_seconds(spill.oldest_seconds)
         )?,
     }
     match spill.damaged {
@@ -206,7 +206,7 @@ fn print_worker(
             to.backlog.events.to_string(),
             match to.backlog.events {
                 0 => "-".to_owned(),
-                _ => age(to.backlog.oldest_seconds).to_string(),
+                _ => format_seconds(to.backlog.oldest_seconds).to_string(),
             },
             truncate_error(to.error.as_deref()),
         ]
@@ -234,7 +234,7 @@ fn print_parked(
             "\nParked:  {qualifier}{keys} key{} with {events} event{}, the oldest for {} (see `hookgate parked list`)",
             plural(keys),
             plural(events),
-            age(oldest_seconds)
+            format_seconds(oldest_seconds)
         ),
     }
 }
@@ -272,6 +272,6 @@ fn truncate_error(error: Option<&str>) -> String {
     }
 }
 
-fn age(seconds: u64) -> humantime::FormattedDuration {
+fn format_seconds(seconds: u64) -> humantime::FormattedDuration {
     humantime::format_duration(Duration::from_secs(seconds))
 }

@@ -107,8 +107,11 @@ fn config_error_with_locations(loaded: &LoadedConfig, found: Vec<Problem>) -> Co
 }
 
 /// Fails if the parking store is known to be lost.
-fn expect_parking(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Result<(), CommandError> {
-    StorePair::from_settings(&loaded.settings, fetched)
+fn expect_parking(
+    loaded: &LoadedConfig,
+    aws_environment: &AwsEnvironment,
+) -> Result<(), CommandError> {
+    StorePair::from_settings(&loaded.settings, aws_environment)
         .map_or(Ok(()), |pair| pair.expect_parking())
         .map_err(|error| (EXIT_FAILED, format!("error: {error}")))
 }
@@ -140,11 +143,11 @@ impl ConfigFile {
 
     /// Builds the destinations. One whose secrets are unusable reports that when it is used.
     fn plan(&self) -> Result<WorkerPlan, CommandError> {
-        let mut fetched = AwsEnvironment::with_config_text(&self.config);
-        let loaded = hookgate_settings::load(&self.config, &fetched)
+        let mut aws_environment = AwsEnvironment::with_config_text(&self.config);
+        let loaded = hookgate_settings::load(&self.config, &aws_environment)
             .map_err(|problems| config_error(&problems))?;
-        fetched.fetch_secrets(&loaded.settings, &loaded.settings.worker.secrets);
-        let (plan, found) = loaded.settings.worker.sections.plan(&fetched);
+        aws_environment.fetch_secrets(&loaded.settings, &loaded.settings.worker.secrets);
+        let (plan, found) = loaded.settings.worker.sections.plan(&aws_environment);
         plan.ok_or_else(|| config_error_with_locations(&loaded, found))
     }
 }
@@ -301,7 +304,7 @@ pub(super) fn run_destinations(
     let NamedDestination { name, file } = named;
     if !api::destinations::is_requested(name, options, &file.config) {
         // A worker on this machine knows the API's destinations too, and needs no token of the API.
-        let run = |out: &mut dyn Write| match command {
+        let run_command = |out: &mut dyn Write| match command {
             DestinationsCommand::Test(_) => file
                 .plan()
                 .and_then(|plan| commands::test_destination(&plan, name, out)),
@@ -313,9 +316,9 @@ pub(super) fn run_destinations(
             ),
         };
         if options.is_json() {
-            return json_report::run(true, out, |out, _| exit_code(run(out), err));
+            return json_report::run(true, out, |out, _| exit_code(run_command(out), err));
         }
-        let result = run(out);
+        let result = run_command(out);
         if result.is_ok() || !api::destinations::may_be_in_api(name, &file.config) {
             return exit_code(result, err);
         }

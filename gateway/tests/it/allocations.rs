@@ -20,16 +20,16 @@ use crate::plugins::{delivery, hmac_sha256_hex, load, setup};
 
 /// The budgets for one delivery of 2 KiB. The bytes reveal a further copy of the body.
 const MAX_ALLOCATIONS: u64 = 145;
-const MAX_BYTES: u64 = 25_500;
+const MAX_ALLOCATED_BYTES: u64 = 25_500;
 
-const DELIVERIES: usize = 101;
-const SIGNATURE: &str = "x-hub-signature-256";
+const DELIVERY_COUNT: usize = 101;
+const SIGNATURE_HEADER: &str = "x-hub-signature-256";
 /// A time limit that even a busy machine does not reach.
 const GENEROUS_TIMEOUT: Duration = Duration::from_mins(1);
 
-fn github(sandbox: &Sandbox, telemetry: &Telemetry) -> Arc<Source> {
-    let mut shared = world::source(telemetry, "github", InFlightPolicy::Wait);
-    let source = Arc::get_mut(&mut shared).unwrap();
+fn github_source(sandbox: &Sandbox, telemetry: &Telemetry) -> Arc<Source> {
+    let mut shared_source = world::source(telemetry, "github", InFlightPolicy::Wait);
+    let source = Arc::get_mut(&mut shared_source).unwrap();
     source.policy.lease = GENEROUS_TIMEOUT;
     source.policy.answer_deadline = GENEROUS_TIMEOUT;
     let Ok(ready) = &mut source.state else {
@@ -37,8 +37,8 @@ fn github(sandbox: &Sandbox, telemetry: &Telemetry) -> Arc<Source> {
     };
     ready.plugin = Arc::new(load(sandbox, "github"));
     ready.setup = setup(&[]);
-    ready.signature_headers = vec![SIGNATURE.parse().unwrap()];
-    shared
+    ready.signature_headers = vec![SIGNATURE_HEADER.parse().unwrap()];
+    shared_source
 }
 
 /// Covers the pipeline with the real GitHub plugin and the backends in memory, but not the HTTP server.
@@ -58,16 +58,16 @@ fn an_accepted_delivery_stays_within_its_allocation_budget() {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry = Arc::new(Telemetry::default());
     let timing = Timing::default();
-    let source = github(&sandbox, &telemetry);
+    let source = github_source(&sandbox, &telemetry);
     let backend = MemoryPair::new(&clock, timing.window);
     let gateway = Arc::new(Gateway::new(backend, clock, telemetry, timing));
 
     let text = "x".repeat(1990);
     let mut costs = Vec::new();
-    for n in 1000..1000 + DELIVERIES {
+    for n in 1000..1000 + DELIVERY_COUNT {
         let body = format!(r#"{{"action":"opened","repository":{{"id":{n}}},"text":"{text}"}}"#);
         let signature = format!("sha256={}", hmac_sha256_hex(body.as_bytes()));
-        let mut request = delivery(SIGNATURE, &signature, body.as_bytes());
+        let mut request = delivery(SIGNATURE_HEADER, &signature, body.as_bytes());
         request.id = uuid::Uuid::now_v7();
         request.received_at = gateway.clock.wall_ms();
         request.headers.insert("x-github-delivery", n.into());
@@ -84,10 +84,10 @@ fn an_accepted_delivery_stays_within_its_allocation_budget() {
     }
     // The median leaves out the first delivery, and those during which a table grows.
     costs.sort_unstable();
-    let (allocations, bytes) = costs[DELIVERIES / 2];
+    let (allocations, bytes) = costs[DELIVERY_COUNT / 2];
     assert!(
-        allocations <= MAX_ALLOCATIONS && bytes <= MAX_BYTES,
-        "a delivery makes {allocations} allocations of {bytes} bytes; the budgets are {MAX_ALLOCATIONS} and {MAX_BYTES}\n\
+        allocations <= MAX_ALLOCATIONS && bytes <= MAX_ALLOCATED_BYTES,
+        "a delivery makes {allocations} allocations of {bytes} bytes; the budgets are {MAX_ALLOCATIONS} and {MAX_ALLOCATED_BYTES}\n\
          hint: if the increase is intended, check it with `make bench-compare`, and raise the budget"
     );
 }

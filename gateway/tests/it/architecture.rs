@@ -14,7 +14,7 @@ struct Module {
 /// Returns the directory of each product crate, by the crate's name.
 fn crates() -> BTreeMap<String, PathBuf> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let shared = fs::read_dir(workspace.join("crates"))
+    let library_crates = fs::read_dir(workspace.join("crates"))
         .unwrap()
         .map(|entry| {
             let entry = entry.unwrap();
@@ -23,7 +23,7 @@ fn crates() -> BTreeMap<String, PathBuf> {
         });
     let programs = [("hookgate", "gateway"), ("hookgate_consumer", "consumer")];
     let programs = programs.map(|(name, folder)| (name.to_owned(), workspace.join(folder)));
-    shared.chain(programs).collect()
+    library_crates.chain(programs).collect()
 }
 
 fn modules(directory: &Path) -> Vec<Module> {
@@ -60,16 +60,16 @@ fn modules(directory: &Path) -> Vec<Module> {
 }
 
 /// Returns the paths in a module that start with `crate::` or `super::`, relative to the crate root.
-fn paths(module: &Module) -> Vec<String> {
+fn referenced_paths(module: &Module) -> Vec<String> {
     let parent = module.path.trim_end_matches(|c| c != ':');
     let code = &module.code;
     // Within an inline module, `super` is the file's own module.
     let is_inline = |line: &&str| line.contains("mod ") && line.ends_with(" {");
-    let inline = code
+    let inline_module_start = code
         .lines()
         .find(is_inline)
         .and_then(|line| code.find(line));
-    let (outer, inner) = code.split_at(inline.unwrap_or(code.len()));
+    let (outer, inner) = code.split_at(inline_module_start.unwrap_or(code.len()));
     let code = outer.replace("super::", &format!("crate::{parent}")) + inner;
     let is_path_end = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
     let mut paths = Vec::new();
@@ -110,7 +110,7 @@ fn imports(modules: &[Module]) -> BTreeSet<(String, String)> {
     let reexports = reexports(modules);
     let mut imports = BTreeSet::new();
     for module in modules {
-        for path in paths(module) {
+        for path in referenced_paths(module) {
             let path = reexports.get(&path).unwrap_or(&path).clone();
             let [from, to] = [&module.path, &path].map(|path| path.split("::").collect::<Vec<_>>());
             if let Some(fork) = from.iter().zip(&to).position(|(from, to)| from != to) {
@@ -142,7 +142,7 @@ fn dependencies(name: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_engine_depends_on_no_io_library_and_the_plugin_host_not_on_aws() {
-    let uses = |name, library| {
+    let depends_on = |name, library| {
         dependencies(name)
             .iter()
             .any(|dependency| dependency.contains(library))
@@ -150,10 +150,10 @@ fn the_engine_depends_on_no_io_library_and_the_plugin_host_not_on_aws() {
     for library in [
         "aws", "hyper", "kafka", "postgres", "redb", "redis", "rustls", "sqlite",
     ] {
-        assert!(uses("hookgate", library), "{library}");
-        assert!(!uses("hookgate_engine", library), "{library}");
+        assert!(depends_on("hookgate", library), "{library}");
+        assert!(!depends_on("hookgate_engine", library), "{library}");
     }
-    assert!(!uses("hookgate_plugin_host", "aws"));
+    assert!(!depends_on("hookgate_plugin_host", "aws"));
 }
 
 #[test]
@@ -225,8 +225,8 @@ fn no_type_name_is_defined_more_than_twice_in_a_crate() {
 fn logs_with_default_target(module: &Module) -> bool {
     let levels = ["trace", "debug", "info", "warn", "error"];
     levels.iter().any(|level| {
-        let call = format!("tracing::{level}!(");
-        let mut calls = module.code.split(&call).skip(1);
+        let macro_call = format!("tracing::{level}!(");
+        let mut calls = module.code.split(&macro_call).skip(1);
         calls.any(|arguments| !arguments.trim_start().starts_with("target:"))
     })
 }
@@ -253,10 +253,10 @@ fn every_released_log_target_still_exists() {
             }
         }
     }
-    let released = include_str!("architecture/log-targets.txt").lines();
+    let released_targets = include_str!("architecture/log-targets.txt").lines();
     assert_eq!(
         targets,
-        released.map(str::to_owned).collect(),
+        released_targets.map(str::to_owned).collect(),
         "hint: give a moved module a `LOG_TARGET` constant, and add a new target to log-targets.txt"
     );
 }

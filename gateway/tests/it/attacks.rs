@@ -63,7 +63,11 @@ fn delivery(
 
 /// Makes the gateway sign a challenge that the attacker chose, then sends the challenge as an event with that
 /// signature. Returns both verdicts.
-fn forge(plugin: &WasmPlugin, signs_challenges: bool, token: &str) -> (Verdict, Verdict) {
+fn forge_via_challenge(
+    plugin: &WasmPlugin,
+    signs_challenges: bool,
+    token: &str,
+) -> (Verdict, Verdict) {
     let setup = setup(plugin, true);
     let challenge = delivery(
         Method::GET,
@@ -78,9 +82,12 @@ fn forge(plugin: &WasmPlugin, signs_challenges: bool, token: &str) -> (Verdict, 
     let response_json: Value = serde_json::from_slice(&response.body).unwrap();
     let signature = response_json["response_token"].as_str().unwrap();
     let header = Some(("x-twitter-webhooks-signature", signature));
-    let forged = delivery(Method::POST, "/in/acme/s", header, token);
+    let forged_delivery = delivery(Method::POST, "/in/acme/s", header, token);
     let setup = self::setup(plugin, signs_challenges);
-    (verdict, plugin.handle(&forged, &setup).unwrap().verdict)
+    (
+        verdict,
+        plugin.handle(&forged_delivery, &setup).unwrap().verdict,
+    )
 }
 
 #[test]
@@ -93,7 +100,7 @@ fn a_signed_challenge_is_not_accepted_as_an_event() {
     assert!(characters.contains("A-Z"), "{characters}");
     for length in [longest, longest.div_ceil(2)] {
         let token = "Ab1".repeat(length)[..length].to_owned();
-        let (verdict, forged) = forge(plugin, true, &token);
+        let (verdict, forged) = forge_via_challenge(plugin, true, &token);
         assert!(
             matches!(verdict, Verdict::Respond(_)),
             "the provider gets its answer: {verdict:?}"
@@ -101,12 +108,12 @@ fn a_signed_challenge_is_not_accepted_as_an_event() {
         assert!(matches!(forged, Verdict::Reject(_)), "{forged:?}");
         // A source that never signs challenges accepts the same signature, so the rejection above is due to the
         // challenge rule.
-        let (_, good) = forge(plugin, false, &token);
+        let (_, good) = forge_via_challenge(plugin, false, &token);
         assert!(matches!(good, Verdict::Accept(_)), "{good:?}");
     }
     // The gateway never signs a value that could also be an event body.
     for token in ["%7B%22id%22%3A1%7D", &"a".repeat(longest + 1), "a.b"] {
-        let (verdict, _) = forge(plugin, true, token);
+        let (verdict, _) = forge_via_challenge(plugin, true, token);
         assert!(
             matches!(verdict, Verdict::Reject(_)),
             "{token}: {verdict:?}"
@@ -117,7 +124,7 @@ fn a_signed_challenge_is_not_accepted_as_an_event() {
 /// Builds the provider's handshake request with `text` as the challenge.
 fn challenge(name: &str, text: &str) -> Arc<Delivery> {
     let encoded: String = text.bytes().map(|byte| format!("%{byte:02x}")).collect();
-    let get = |parameter| {
+    let get_request = |parameter| {
         delivery(
             Method::GET,
             &format!("/in/acme/s?{parameter}={encoded}"),
@@ -127,10 +134,10 @@ fn challenge(name: &str, text: &str) -> Arc<Delivery> {
     };
     let post = |body: Value| delivery(Method::POST, "/in/acme/s", None, &body.to_string());
     match name {
-        "braintree" => get("bt_challenge"),
-        "linkedin" => get("challengeCode"),
+        "braintree" => get_request("bt_challenge"),
+        "linkedin" => get_request("challengeCode"),
         "smartcar" => post(json!({"eventType": "VERIFY", "data": {"challenge": text}})),
-        "x-twitter" => get("crc_token"),
+        "x-twitter" => get_request("crc_token"),
         "zoom" => {
             post(json!({"event": "endpoint.url_validation", "payload": {"plainToken": text}}))
         }
@@ -256,14 +263,14 @@ fn a_control_character_in_a_signed_field_is_rejected_whoever_signed_it() {
 #[test]
 fn the_sender_does_not_print_a_token_in_a_url() {
     let plugin = shipped_plugin("mailchimp");
-    let draft = sample::SampleValues {
+    let sample_values = sample::SampleValues {
         path: "/in/acme/s".into(),
         id: "e".into(),
         now_ms: 1_760_000_000_000,
         headers: Vec::new(),
         body: None,
     };
-    let request = sample::sign(plugin, &setup(plugin, false), &draft).unwrap();
+    let request = sample::sign(plugin, &setup(plugin, false), &sample_values).unwrap();
     let secret = std::str::from_utf8(SECRET).unwrap();
     assert!(request.target.contains(secret), "{}", request.target);
     let displayed_request = format!("{} {:?}", request.shown_target(), request.tokens);

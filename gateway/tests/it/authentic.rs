@@ -116,9 +116,9 @@ pub(crate) fn jwt_with_app_member(member: &str, name: &str) -> Signed {
             option("claims", "/resourceId=r");
             let body = r#"{"id":"e","eventType":"T","resourceId":"r"}"#;
             let ([head, _], signature) = sign(body);
-            let detached = format!("{head}..{signature}");
+            let detached_jws = format!("{head}..{signature}");
             (
-                Some(("fireblocks-webhook-signature", detached)),
+                Some(("fireblocks-webhook-signature", detached_jws)),
                 body.into(),
             )
         }

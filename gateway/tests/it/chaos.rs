@@ -9,10 +9,10 @@
 //!
 //! `CHAOS_SEEDS` sets the number of schedules, and `CHAOS_FROM` sets the first seed.
 
-mod alike;
 mod faulty;
 mod provider;
-mod stories;
+mod similar_events;
+mod without_faults;
 pub(crate) mod world;
 
 use std::collections::HashMap;
@@ -26,25 +26,25 @@ use provider::Story;
 use world::{Tally, WINDOW, World};
 
 /// The default number of schedules.
-const SEEDS: u64 = 400;
+const DEFAULT_SEED_COUNT: u64 = 400;
 /// The number of events in each schedule.
-const EVENTS: usize = 6;
+const EVENTS_PER_SEED: usize = 6;
 
 fn env_number(name: &str, default: u64) -> u64 {
-    let set = std::env::var(name).ok();
-    set.map_or(default, |text| text.parse().unwrap())
+    let env_value = std::env::var(name).ok();
+    env_value.map_or(default, |text| text.parse().unwrap())
 }
 
 #[test]
 fn no_failure_loses_duplicates_or_reorders_an_event() {
-    let first = env_number("CHAOS_FROM", 0);
-    let seeds = env_number("CHAOS_SEEDS", SEEDS);
+    let first_seed = env_number("CHAOS_FROM", 0);
+    let seeds = env_number("CHAOS_SEEDS", DEFAULT_SEED_COUNT);
     let mut total_tally = Tally::default();
-    for seed in first..first + seeds {
+    for seed in first_seed..first_seed + seeds {
         total_tally.add(&run_seed(seed));
     }
     println!("{seeds} schedules: {total_tally:?}");
-    if seeds >= SEEDS {
+    if seeds >= DEFAULT_SEED_COUNT {
         total_tally.assert_all_counters_nonzero();
     }
 }
@@ -61,7 +61,7 @@ fn run_seed(seed: u64) -> Tally {
         fastrand::seed(seed);
         let world = World::new(seed);
         let monkey = tokio::spawn(World::run_chaos_monkey(world.clone()));
-        let events: Vec<_> = (0..EVENTS)
+        let events: Vec<_> = (0..EVENTS_PER_SEED)
             .map(|n| tokio::spawn(provider::deliver_event(world.clone(), n)))
             .collect();
         let mut stories = Vec::new();
@@ -150,7 +150,7 @@ fn check_order(
     Ok(())
 }
 
-fn policy(world: &World) -> InFlightPolicy {
+fn random_policy(world: &World) -> InFlightPolicy {
     if world.dice.one_in(2) {
         InFlightPolicy::TakeOver
     } else {

@@ -104,7 +104,7 @@ fn mac(algorithm: hmac::Algorithm, key: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
         .to_vec()
 }
 
-fn sha256(key: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
+fn hmac_sha256(key: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
     mac(hmac::HMAC_SHA256, key, pieces)
 }
 
@@ -133,7 +133,7 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
                 no_options(),
                 vec![(
                     "x-hub-signature-256",
-                    format!("sha256={}", HEXLOWER.encode(&sha256(key, &[body]))),
+                    format!("sha256={}", HEXLOWER.encode(&hmac_sha256(key, &[body]))),
                 )],
             ),
         ),
@@ -143,12 +143,13 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
                 no_options(),
                 vec![(
                     "x-shopify-hmac-sha256",
-                    BASE64.encode(&sha256(key, &[body])),
+                    BASE64.encode(&hmac_sha256(key, &[body])),
                 )],
             ),
         ),
         2 => {
-            let signature = HEXLOWER.encode(&sha256(key, &[timestamp_prefix.as_bytes(), body]));
+            let signature =
+                HEXLOWER.encode(&hmac_sha256(key, &[timestamp_prefix.as_bytes(), body]));
             (
                 &STRIPE,
                 (
@@ -158,7 +159,8 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
             )
         }
         3 => {
-            let signature = HEXLOWER.encode(&sha256(key, &[format!("v0:{NOW}:").as_bytes(), body]));
+            let signature =
+                HEXLOWER.encode(&hmac_sha256(key, &[format!("v0:{NOW}:").as_bytes(), body]));
             let headers = vec![
                 ("x-slack-signature", format!("v0={signature}")),
                 ("x-slack-request-timestamp", NOW.into()),
@@ -166,8 +168,10 @@ fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin
             (&SLACK, (no_options(), headers))
         }
         _ => {
-            let signature =
-                BASE64.encode(&sha256(key, &[format!("msg_1.{NOW}.").as_bytes(), body]));
+            let signature = BASE64.encode(&hmac_sha256(
+                key,
+                &[format!("msg_1.{NOW}.").as_bytes(), body],
+            ));
             let headers = vec![
                 ("webhook-id", "msg_1".into()),
                 ("webhook-timestamp", NOW.into()),
@@ -205,7 +209,7 @@ fn other_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin,
         }
         7 => {
             let millis = NOW_MS.to_string();
-            let signature = sha256(key, &[b"POST", URL.as_bytes(), body, millis.as_bytes()]);
+            let signature = hmac_sha256(key, &[b"POST", URL.as_bytes(), body, millis.as_bytes()]);
             let headers = vec![
                 ("x-hubspot-signature-v3", BASE64.encode(&signature)),
                 ("x-hubspot-request-timestamp", millis),
@@ -214,7 +218,7 @@ fn other_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin,
         }
         _ => {
             let timestamp = "2025-10-09T08:53:20Z";
-            let signature = BASE64.encode(&sha256(key, &[body, timestamp.as_bytes()]));
+            let signature = BASE64.encode(&hmac_sha256(key, &[body, timestamp.as_bytes()]));
             let headers = vec![
                 ("box-signature-primary", signature),
                 ("box-signature-version", "1".into()),
@@ -271,12 +275,12 @@ fn generic_hmac_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin,
 const SCHEME_COUNT: usize = 9 + 4 * 4 * 3;
 
 /// Returns the number of cases, which `make chaos` raises.
-fn cases() -> u32 {
+fn case_count() -> u32 {
     std::env::var("DIFFERENTIAL_CASES").map_or(1_000, |cases| cases.parse().unwrap())
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(cases()))]
+    #![proptest_config(ProptestConfig::with_cases(case_count()))]
     #[test]
     fn every_hmac_family_agrees_with_an_independent_computation(
         n in 0..SCHEME_COUNT,

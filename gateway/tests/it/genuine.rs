@@ -5,12 +5,12 @@
 //! The signatures are computed here with `ring`, following the providers' documentation and without using the code
 //! under test.
 
-mod answers;
-mod everybody;
 mod handshakes;
-mod particulars;
-mod places;
+mod in_transit;
+mod provider_details;
+mod responses;
 mod schemes;
+mod signature_locations;
 
 use std::sync::Arc;
 
@@ -33,11 +33,11 @@ fn mac(algorithm: hmac::Algorithm, key: &[u8], message: &str) -> Vec<u8> {
 }
 
 /// Returns the hexadecimal HMAC-SHA256 of `message`, using the text of the secret as the key.
-fn hex(message: &str) -> String {
+fn hex_signature(message: &str) -> String {
     HEXLOWER.encode(&mac(hmac::HMAC_SHA256, SECRET.as_bytes(), message))
 }
 
-fn base64(message: &str) -> String {
+fn base64_signature(message: &str) -> String {
     BASE64.encode(&mac(hmac::HMAC_SHA256, SECRET.as_bytes(), message))
 }
 
@@ -105,12 +105,15 @@ fn an_unreadable_id_is_distinguished_from_a_missing_one() {
         (r#"{"id":""}"#, None),
         (r#"{"type":"x"}"#, None),
     ] {
-        let signature = format!("t=1760000000,v1={}", hex(&format!("1760000000.{body}")));
+        let signature = format!(
+            "t=1760000000,v1={}",
+            hex_signature(&format!("1760000000.{body}"))
+        );
         let event_id = id_of("stripe", &[("stripe-signature", &signature)], body);
         assert_eq!(event_id.as_deref(), id, "stripe: {body}");
     }
     // Two different delivery headers yield no event id, because an intermediary must have merged two requests.
-    let signature = format!("sha256={}", hex("{}"));
+    let signature = format!("sha256={}", hex_signature("{}"));
     for (second, id) in [("d1", Some("d1")), ("d2", None)] {
         let ids = [("x-github-delivery", "d1"), ("x-github-delivery", second)];
         let headers = [ids[0], ids[1], ("x-hub-signature-256", &signature)];
@@ -121,10 +124,10 @@ fn an_unreadable_id_is_distinguished_from_a_missing_one() {
 #[test]
 fn times_are_read_in_the_units_that_providers_sign() {
     let body = r#"{"type":"inbound","payload":{"id":"msg_1"}}"#;
-    let signature = base64(&format!("{NOW_MS}:{body}"));
-    let time = NOW_MS.to_string();
+    let signature = base64_signature(&format!("{NOW_MS}:{body}"));
+    let timestamp = NOW_MS.to_string();
     let headers = [
-        ("X-Front-Request-Timestamp", time.as_str()),
+        ("X-Front-Request-Timestamp", timestamp.as_str()),
         ("X-Front-Signature", &signature),
     ];
     assert_eq!(event("front", &headers, body).signed_at, Some(NOW_MS));
@@ -132,7 +135,7 @@ fn times_are_read_in_the_units_that_providers_sign() {
     let date = "Thu, 09 Oct 2025 08:53:20 GMT";
     let body =
         r#"{"data":[{"external_id":"e1","topic":"event:klaviyo.sent_sms"},{"external_id":"e2"}]}"#;
-    let signature = hex(&format!("{body}{date}"));
+    let signature = hex_signature(&format!("{body}{date}"));
     let headers = [
         ("Klaviyo-Timestamp", date),
         ("Klaviyo-Signature", &signature),
@@ -143,7 +146,7 @@ fn times_are_read_in_the_units_that_providers_sign() {
 
     // This timestamp is not in the format that the header requires.
     let date = "Fri, 09 Oct 2025 08:53:20 GMT";
-    let signature = hex(&format!("{body}{date}"));
+    let signature = hex_signature(&format!("{body}{date}"));
     assert_rejected(
         "klaviyo",
         &[
@@ -172,7 +175,7 @@ fn front_rules_and_applications_use_different_signature_schemes() {
 #[test]
 fn every_header_that_may_hold_the_signature_is_read() {
     let body = r#"{"event_id":"e1","event":"tracking_update","ts":1760000000}"#;
-    let signature = base64(body);
+    let signature = base64_signature(body);
     for header in [
         "aftership-hmac-sha256",
         "as-signature-hmac-sha256",
@@ -182,7 +185,7 @@ fn every_header_that_may_hold_the_signature_is_read() {
         assert_eq!(event.id.as_deref(), Some("e1"), "{header}");
     }
     // During secret rotation, either header may contain the matching signature.
-    let wrong_signature = base64("another secret's");
+    let wrong_signature = base64_signature("another secret's");
     let names = ["x-hookdeck-signature", "x-hookdeck-signature-2"];
     for [first, second] in [
         [&signature, &wrong_signature],
@@ -201,11 +204,14 @@ fn every_header_that_may_hold_the_signature_is_read() {
 #[test]
 fn any_signature_set_in_a_list_may_match() {
     let body = r#"{"data":{"id":"evt_1"}}"#;
-    let valid_signature = format!("t=1760000000,v1={}", hex(&format!("1760000000.{body}")));
-    let old = format!("t=1760000000,v1={}", hex("of another secret"));
+    let valid_signature = format!(
+        "t=1760000000,v1={}",
+        hex_signature(&format!("1760000000.{body}"))
+    );
+    let old_signature = format!("t=1760000000,v1={}", hex_signature("of another secret"));
     for header in [
-        format!("{valid_signature} {old}"),
-        format!("{old} {valid_signature}"),
+        format!("{valid_signature} {old_signature}"),
+        format!("{old_signature} {valid_signature}"),
         valid_signature.clone(),
     ] {
         let event = event("persona", &[("Persona-Signature", &header)], body);
@@ -213,15 +219,15 @@ fn any_signature_set_in_a_list_may_match() {
     }
     // A signature is valid only with the timestamp from its own set.
     let mismatched_header = format!(
-        "t=1760000001,v1={} {old}",
-        hex(&format!("1760000000.{body}"))
+        "t=1760000001,v1={} {old_signature}",
+        hex_signature(&format!("1760000000.{body}"))
     );
     assert_rejected(
         "persona",
         &[("Persona-Signature", &mismatched_header)],
         body,
     );
-    let overlong_header = format!("{}{valid_signature}", format!("{old} ").repeat(8));
+    let overlong_header = format!("{}{valid_signature}", format!("{old_signature} ").repeat(8));
     assert_rejected("persona", &[("Persona-Signature", &overlong_header)], body);
 }
 
@@ -262,7 +268,7 @@ fn signatures_of_supabase_are_joined_by_comma_and_space() {
 #[test]
 fn test_mode_and_live_mode_of_paymongo_sign_in_their_own_elements() {
     let body = r#"{"data":{"id":"evt_1","attributes":{"type":"payment.paid"}}}"#;
-    let signature = hex(&format!("1760000000.{body}"));
+    let signature = hex_signature(&format!("1760000000.{body}"));
     for header in [
         format!("t=1760000000,te={signature},li="),
         format!("t=1760000000,te=,li={signature}"),
@@ -300,17 +306,17 @@ fn an_easypost_key_is_unicode_normalized() {
 #[test]
 fn mail_with_an_attachment_has_its_signature_in_a_form_with_files() {
     let token = "b".repeat(50);
-    let signature = hex(&format!("1760000000{token}"));
-    let part = |head: &str, value: &str| {
+    let signature = hex_signature(&format!("1760000000{token}"));
+    let form_part = |head: &str, value: &str| {
         format!("--x1\r\nContent-Disposition: form-data; name={head}\r\n\r\n{value}\r\n")
     };
     let fields = |signature: &str| {
         [
-            part("\"timestamp\"", "1760000000"),
-            part("\"token\"", &token),
-            part("\"signature\"", signature),
-            part("\"Message-Id\"", "<m@example.test>"),
-            part("\"attachment-1\"; filename=\"a.png\"", "\u{0}--x"),
+            form_part("\"timestamp\"", "1760000000"),
+            form_part("\"token\"", &token),
+            form_part("\"signature\"", signature),
+            form_part("\"Message-Id\"", "<m@example.test>"),
+            form_part("\"attachment-1\"; filename=\"a.png\"", "\u{0}--x"),
         ]
         .concat()
     };
@@ -318,12 +324,16 @@ fn mail_with_an_attachment_has_its_signature_in_a_form_with_files() {
     let valid_body = fields(&signature) + "--x1--\r\n";
     let event = event("mailgun", &headers, &valid_body);
     assert_eq!(event.ordering_key.as_deref(), Some("<m@example.test>"));
-    assert_rejected("mailgun", &headers, fields(&hex("other")) + "--x1--\r\n");
+    assert_rejected(
+        "mailgun",
+        &headers,
+        fields(&hex_signature("other")) + "--x1--\r\n",
+    );
     // Reject a duplicated field name, a truncated form, and a form with a different boundary.
     assert_rejected(
         "mailgun",
         &headers,
-        part("\"token\"", "other") + &valid_body,
+        form_part("\"token\"", "other") + &valid_body,
     );
     assert_rejected("mailgun", &headers, fields(&signature));
     let wrong_boundary = [("Content-Type", "multipart/form-data; boundary=y")];
@@ -338,12 +348,12 @@ fn a_cloudevents_handshake_is_detected_by_method_and_not_by_header() {
     let origin = ("WebHook-Request-Origin", "eventgrid.azure.net");
     let options = delivery(Method::OPTIONS, &target, &[origin], b"");
     let response = expect_response(verdict_of(plugin, &source, options));
-    let allowed = response
+    let allowed_origin = response
         .headers
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case("webhook-allowed-origin"));
     assert_eq!(
-        allowed.map(|(_, value)| value.as_str()),
+        allowed_origin.map(|(_, value)| value.as_str()),
         Some("eventgrid.azure.net")
     );
     let body = br#"{"id":"e1","source":"/s","type":"blob.created","specversion":"1.0"}"#;
@@ -367,7 +377,7 @@ fn the_validation_of_event_grid_gets_a_response_with_its_code() {
 #[test]
 fn a_byte_order_mark_before_json_is_ignored() {
     let body = "\u{feff}{\"id\":\"evt_1\",\"type\":\"a.b\"}";
-    let header = format!("hmac-sha256-hex={}", hex(body));
+    let header = format!("hmac-sha256-hex={}", hex_signature(body));
     let event = event("easypost", &[("X-Hmac-Signature", &header)], body);
     assert_eq!(event.id.as_deref(), Some("evt_1"));
 }
@@ -375,14 +385,14 @@ fn a_byte_order_mark_before_json_is_ignored() {
 #[test]
 fn event_ids_are_read_from_each_providers_location() {
     let body = r#"[{"id":"a","type":"qbo.invoice.created.v1","intuitaccountid":"9"},{"id":"b"}]"#;
-    let signature = base64(body);
+    let signature = base64_signature(body);
     let batch_event = event("quickbooks", &[("intuit-signature", &signature)], body);
     assert!(
         batch_event.id.is_some() && batch_event.ordering_key.as_deref() == Some("9"),
         "{batch_event:?}"
     );
     let legacy_body = r#"{"eventNotifications":[{"realmId":"7"}]}"#;
-    let signature = base64(legacy_body);
+    let signature = base64_signature(legacy_body);
     let legacy_event = event(
         "quickbooks",
         &[("intuit-signature", &signature)],
@@ -394,7 +404,7 @@ fn event_ids_are_read_from_each_providers_location() {
     );
 
     let body = r#"{"webhook_id":"w1","type":"charge.completed"}"#;
-    let signature = base64(body);
+    let signature = base64_signature(body);
     let event_id = |name: &str, headers: &[(&str, &str)], body: &str| event(name, headers, body).id;
     let id = event_id(
         "flutterwave",
@@ -437,8 +447,8 @@ fn a_compressed_body_is_verified_as_signed_and_parsed_decompressed() {
         let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
         HEXLOWER.encode(hmac::sign(&key, bytes).as_ref())
     };
-    let wire = sign(&compressed);
-    let decoded = sign(json);
+    let wire_signature = sign(&compressed);
+    let decoded_signature = sign(json);
     let verdict_with = |signature: &str, signed_body| {
         let mut source = Arc::into_inner(setup(shipped_plugin("nylas"))).unwrap();
         source.signed_body = signed_body;
@@ -452,12 +462,18 @@ fn a_compressed_body_is_verified_as_signed_and_parsed_decompressed() {
             delivery(Method::POST, "/in/acme/orders", &headers, &compressed),
         )
     };
-    for (signature, signed_body) in [(&wire, SignedBody::Wire), (&decoded, SignedBody::Decoded)] {
+    for (signature, signed_body) in [
+        (&wire_signature, SignedBody::Wire),
+        (&decoded_signature, SignedBody::Decoded),
+    ] {
         let event = expect_accepted(verdict_with(signature, signed_body));
         assert_eq!(event.id.as_deref(), Some("ny-1"));
         assert_eq!(event.ordering_key.as_deref(), Some("g1"));
     }
-    for (signature, signed_body) in [(&decoded, SignedBody::Wire), (&wire, SignedBody::Decoded)] {
+    for (signature, signed_body) in [
+        (&decoded_signature, SignedBody::Wire),
+        (&wire_signature, SignedBody::Decoded),
+    ] {
         assert!(matches!(
             verdict_with(signature, signed_body),
             Verdict::Reject(_)
@@ -501,11 +517,11 @@ fn a_body_of_contradictory_or_unknown_codings_is_rejected_where_it_would_be_deco
 #[test]
 fn a_megabyte_of_empty_blocks_is_read_quickly_and_costs_fuel() {
     // Repeat four empty fixed-Huffman blocks (RFC 1951, 3.2.6) between the header and the end of an empty gzip member.
-    let blocks = [0x02, 0x08, 0x20, 0x80, 0x00].repeat(200_000);
-    let empty = gzip(b"");
-    let body = [&empty[..10], &blocks, &empty[10..]].concat();
+    let deflate_blocks = [0x02, 0x08, 0x20, 0x80, 0x00].repeat(200_000);
+    let empty_gzip = gzip(b"");
+    let body = [&empty_gzip[..10], &deflate_blocks, &empty_gzip[10..]].concat();
     let plugin = shipped_plugin("scrapfly");
-    let signature = hex("");
+    let signature = hex_signature("");
     let headers = [
         ("Content-Encoding", "gzip"),
         ("X-Scrapfly-Webhook-Signature", &signature),

@@ -10,7 +10,7 @@
 //! | the lease and takeover policy for each provider | `crates/settings/src/policy/tests.rs` |
 //! | event ids | `crates/backend/src/delivery/identity/tests.rs` |
 //! | the response to a duplicate | `crates/ingest/src/outcome/tests.rs` |
-//! | copies of an event sent to two instances | `chaos/stories.rs` |
+//! | copies of an event sent to two instances | `chaos/without_faults.rs` |
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]
 
@@ -21,9 +21,7 @@ mod authentic;
 mod aws;
 mod chaos;
 mod contract;
-mod cuts;
 mod differential;
-mod facts;
 mod genuine;
 mod model;
 mod plugins;
@@ -34,5 +32,7 @@ mod redis;
 mod samples;
 mod schema;
 mod service;
+mod signed_boundaries;
+mod signed_fields;
 mod sizes;
 mod templates;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use hookgate_backend::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Grant,
-    IMPOSSIBLE_LEASE, Release,
+    MAX_PLAUSIBLE_LEASE, Release,
 };
 use hookgate_process::clock::{Deadline, ManualClock, SharedClock};
 use proptest::prelude::*;
@@ -30,9 +30,9 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// The claim keys of a new event and of an event that an operator reopened with `forget`.
 const KEYS: [&str; 2] = ["t.s.new", "t.s.forgotten"];
 /// The different contents that deliveries with the same key can have.
-const CONTENTS: [&str; 2] = ["00", "11"];
-const OWNERS: usize = 4;
-const INSTANCES: usize = 3;
+const CONTENT_VARIANTS: [&str; 2] = ["00", "11"];
+const OWNER_COUNT: usize = 4;
+const INSTANCE_COUNT: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
 enum Course {
@@ -67,18 +67,18 @@ fn any_outcome() -> impl Strategy<Value = Course> {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let times = [1, 50, 100, 200, 201, 1000, 2700, 2950, 2999, 3000, 5000];
+    let durations_ms = [1, 50, 100, 200, 201, 1000, 2700, 2950, 2999, 3000, 5000];
     prop_oneof![
-        6 => (0..OWNERS, 0..KEYS.len(), prop::sample::select(vec![0, 0, 0, 1]), any::<bool>())
+        6 => (0..OWNER_COUNT, 0..KEYS.len(), prop::sample::select(vec![0, 0, 0, 1]), any::<bool>())
             .prop_map(|(owner, key, content, forced)| Step::Claim { owner, key, content, forced }),
-        6 => (0..OWNERS, any_outcome()).prop_map(|(owner, course)| Step::Send(owner, course)),
-        3 => (0..OWNERS, any_outcome()).prop_map(|(owner, course)| Step::Settle(owner, course)),
-        2 => (0..OWNERS).prop_map(Step::Release),
-        1 => (0..OWNERS).prop_map(Step::Crash),
-        4 => prop::sample::select(times.to_vec()).prop_map(Step::Pass),
+        6 => (0..OWNER_COUNT, any_outcome()).prop_map(|(owner, course)| Step::Send(owner, course)),
+        3 => (0..OWNER_COUNT, any_outcome()).prop_map(|(owner, course)| Step::Settle(owner, course)),
+        2 => (0..OWNER_COUNT).prop_map(Step::Release),
+        1 => (0..OWNER_COUNT).prop_map(Step::Crash),
+        4 => prop::sample::select(durations_ms.to_vec()).prop_map(Step::Pass),
         // A clock lags by no more than the tolerance of the possible-duplicate flag, but may jump far ahead, as after a
         // machine has slept.
-        1 => (0..INSTANCES, -50..10_000i64).prop_map(|(instance, off)| Step::Skew(instance, off)),
+        1 => (0..INSTANCE_COUNT, -50..10_000i64).prop_map(|(instance, off)| Step::Skew(instance, off)),
     ]
 }
 
@@ -112,7 +112,7 @@ struct Owner {
 struct Run<B> {
     bench: B,
     instances: Vec<Arc<ManualClock>>,
-    owners: [Option<Owner>; OWNERS],
+    owners: [Option<Owner>; OWNER_COUNT],
     seen: [Option<ClaimToken>; KEYS.len()],
     model: HashMap<usize, Known>,
     /// The digest of each record's content.
@@ -143,11 +143,11 @@ impl<B: StoreBench + QueueBench> Run<B> {
             generation: 1,
         };
         Self {
-            instances: (0..INSTANCES).map(|_| ManualClock::at(now)).collect(),
+            instances: (0..INSTANCE_COUNT).map(|_| ManualClock::at(now)).collect(),
             owners: Default::default(),
             seen: Default::default(),
             model: HashMap::from([(1, reopened_state)]),
-            contents: HashMap::from([(1, CONTENTS[0].repeat(32))]),
+            contents: HashMap::from([(1, CONTENT_VARIANTS[0].repeat(32))]),
             acknowledged: Vec::new(),
             copies: HashMap::new(),
             bench,
@@ -166,7 +166,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
                     ttl: DAY,
                     ..request(KEYS[key])
                 };
-                request.content.digest = CONTENTS[content].repeat(32);
+                request.content.digest = CONTENT_VARIANTS[content].repeat(32);
                 self.claim(owner, request, forced).await;
             }
             Step::Send(owner, outcome) => self.send(owner, outcome).await,
@@ -174,13 +174,15 @@ impl<B: StoreBench + QueueBench> Run<B> {
             Step::Release(owner) => self.release(owner).await,
             Step::Crash(owner) => self.owners[owner] = None,
             Step::Pass(ms) => {
-                let time = Duration::from_millis(ms);
-                self.bench.advance_time(time).await;
-                self.instances.iter().for_each(|clock| clock.advance(time));
+                let duration = Duration::from_millis(ms);
+                self.bench.advance_time(duration).await;
+                self.instances
+                    .iter()
+                    .for_each(|clock| clock.advance(duration));
             }
             Step::Skew(instance, off) => {
-                let wall = self.bench.now().checked_add_signed(off).unwrap();
-                self.instances[instance].set_wall(wall);
+                let wall_ms = self.bench.now().checked_add_signed(off).unwrap();
+                self.instances[instance].set_wall(wall_ms);
             }
         }
         self.assert_invariants().await;
@@ -188,7 +190,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
 
     /// Returns the clock of the instance on which an owner runs.
     fn clock(&self, owner: usize) -> SharedClock {
-        Arc::<ManualClock>::clone(&self.instances[owner % INSTANCES])
+        Arc::<ManualClock>::clone(&self.instances[owner % INSTANCE_COUNT])
     }
 
     #[allow(
@@ -205,17 +207,17 @@ impl<B: StoreBench + QueueBench> Run<B> {
         request.take_over = self.seen[key].filter(|_| forced);
         let span = Deadline::start(&self.clock(index), LEASE);
         let now = self.bench.now();
-        let claimed = self.bench.claim(&request).await;
+        let claim_result = self.bench.claim(&request).await;
         let definite = self.owners[index].take().is_none_or(|owner| owner.definite);
         let content = &request.content.digest;
         let is_other_content = self
             .contents
             .get(&key)
             .is_some_and(|stored| stored != content);
-        match (self.model.get(&key), claimed) {
+        match (self.model.get(&key), claim_result) {
             (Some(_), ClaimResult::OtherEvent) => assert!(is_other_content, "the same content"),
-            (Some(known), claimed) if is_other_content => {
-                panic!("{known:?} is another event's: {claimed:?}")
+            (Some(known), claim_result) if is_other_content => {
+                panic!("{known:?} is another event's: {claim_result:?}")
             }
             (Some(Known::Accepted { response_body, .. }), ClaimResult::Duplicate(claim)) => {
                 assert_eq!(response_body.as_bytes(), response_body_of(&claim));
@@ -241,7 +243,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
                         let lease_remaining =
                             Duration::from_millis(lease_until.saturating_sub(now));
                         let is_free =
-                            lease_remaining.is_zero() || lease_remaining > IMPOSSIBLE_LEASE;
+                            lease_remaining.is_zero() || lease_remaining > MAX_PLAUSIBLE_LEASE;
                         let is_token_match =
                             *token == request.token || request.take_over == Some(*token);
                         assert!(
@@ -305,8 +307,8 @@ impl<B: StoreBench + QueueBench> Run<B> {
             0 => key.clone(),
             later => format!("{key}~{later}"),
         };
-        let copy = message(&id, &owner.grant.group, "body");
-        match self.bench.queue().send(&copy, &owner.span).await {
+        let message_copy = message(&id, &owner.grant.group, "body");
+        match self.bench.queue().send(&message_copy, &owner.span).await {
             Err(QueueError::LeaseEnded) => return assert!(!owner.span.is_running()),
             Err(other) => panic!("{other}"),
             Ok(SendResult::Held) => panic!("it tells copies apart"),
@@ -473,16 +475,16 @@ fn run<B: StoreBench + QueueBench>(bench: impl Future<Output = B>, steps: Vec<St
     });
 }
 
-fn cases(default_cases: u32) -> ProptestConfig {
-    let set = std::env::var("MODEL_CASES").ok();
+fn config_with_cases(default_cases: u32) -> ProptestConfig {
+    let env_value = std::env::var("MODEL_CASES").ok();
     ProptestConfig {
         failure_persistence: None,
-        ..ProptestConfig::with_cases(set.map_or(default_cases, |text| text.parse().unwrap()))
+        ..ProptestConfig::with_cases(env_value.map_or(default_cases, |text| text.parse().unwrap()))
     }
 }
 
 proptest! {
-    #![proptest_config(cases(512))]
+    #![proptest_config(config_with_cases(512))]
     #[test]
     fn the_memory_backend_matches_the_model(steps in prop::collection::vec(step(), 1..80)) {
         run(bench::memory(), steps);
@@ -490,7 +492,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(cases(24))]
+    #![proptest_config(config_with_cases(24))]
     #[test]
     fn the_embedded_backend_matches_the_model(steps in prop::collection::vec(step(), 1..60)) {
         run(bench::embedded(), steps);

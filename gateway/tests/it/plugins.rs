@@ -148,7 +148,7 @@ const STRIPE_BODY: &[u8] = br#"{"id":"evt_1","created":1760000000,"type":"invoic
 
 /// Generates an element that may accompany a valid signature in a header: a wrong signature, another scheme version, or
 /// junk.
-fn other_element() -> impl Strategy<Value = String> {
+fn decoy_element() -> impl Strategy<Value = String> {
     prop_oneof![
         "v1=[0-9a-f]{64}",
         "v0=[0-9a-f]{64}",
@@ -162,7 +162,7 @@ fn other_element() -> impl Strategy<Value = String> {
 
 /// Generates a header in which the `good` elements appear in any position among others, with arbitrary spacing.
 fn header_with(good: Vec<String>) -> impl Strategy<Value = String> {
-    let other_elements = prop::collection::vec(other_element(), 0..6);
+    let other_elements = prop::collection::vec(decoy_element(), 0..6);
     let elements = other_elements.prop_map(move |others| [others, good.clone()].concat());
     let shuffled = elements.prop_shuffle();
     let elements_with_gaps = shuffled.prop_flat_map(|elements| {
@@ -206,7 +206,7 @@ proptest! {
 
     #[test]
     fn stripe_rejects_every_header_without_a_valid_signature(
-        others in prop::collection::vec(other_element(), 0..6)
+        others in prop::collection::vec(decoy_element(), 0..6)
     ) {
         let header = format!("t=1760000000,{}", others.join(","));
         let delivery = delivery("stripe-signature", &header, STRIPE_BODY);
@@ -235,13 +235,16 @@ fn every_json_formatting_of_a_body_verifies_as_sent() {
 
 #[test]
 fn a_verifier_that_reserializes_the_body_fails_on_three_of_four_formats() {
-    let verifies = |body: &&str| {
-        let sent = hmac_sha256_hex(body.as_bytes());
+    let survives_reserializing = |body: &&str| {
+        let original_signature = hmac_sha256_hex(body.as_bytes());
         let parsed: serde_json::Value = serde_json::from_str(body).unwrap();
-        sent == hmac_sha256_hex(parsed.to_string().as_bytes())
+        original_signature == hmac_sha256_hex(parsed.to_string().as_bytes())
     };
-    let verified: Vec<_> = BODY_FORMATS.into_iter().filter(verifies).collect();
-    assert_eq!(verified, [r#"{"a":1}"#]);
+    let verified_bodies: Vec<_> = BODY_FORMATS
+        .into_iter()
+        .filter(survives_reserializing)
+        .collect();
+    assert_eq!(verified_bodies, [r#"{"a":1}"#]);
 }
 
 /// Returns a Stripe delivery that was signed at [`NOW_MS`] and arrives `later_s` seconds later.
@@ -272,8 +275,8 @@ fn replayed_vector(later_s: u64) -> Vector {
 
 #[test]
 fn a_stripe_delivery_replayed_ten_minutes_later_is_stale() {
-    let outcomes = [0, 300, 301, 600].map(replayed_vector);
-    let report = vectors::run(&*STRIPE, &outcomes, &OptionsFile::default());
+    let replayed_vectors = [0, 300, 301, 600].map(replayed_vector);
+    let report = vectors::run(&*STRIPE, &replayed_vectors, &OptionsFile::default());
     let description: Vec<_> = report
         .lines
         .iter()

@@ -109,8 +109,8 @@ async fn concurrent_claims_share_commits() {
         bench.spawn_claim(&mut tasks, long_lease_request(&format!("t.s.{n}")));
     }
     assert_eq!(count_grants(tasks).await, 200);
-    let commits = "SELECT count(DISTINCT xmin::text) <= 20 FROM hookgate.claims";
-    assert_eq!(sql.query(commits).await, "t");
+    let few_commits_sql = "SELECT count(DISTINCT xmin::text) <= 20 FROM hookgate.claims";
+    assert_eq!(sql.query(few_commits_sql).await, "t");
 }
 
 #[tokio::test]
@@ -119,11 +119,13 @@ async fn each_new_or_released_claim_has_one_owner_among_gateways() {
     let gateways = [(); 3].map(|()| PostgresBench::connect(&sql.url));
     let mut keys: Vec<_> = (0..100).map(|n| format!("t.s.{n}")).collect();
     for key in &keys[..50] {
-        let first = long_lease_request(key);
-        gateways[0].expect_grant(&first).await;
+        let first_request = long_lease_request(key);
+        gateways[0].expect_grant(&first_request).await;
         let store = gateways[0].store();
-        let released = store.release(key, first.token, Release::EndLease).await;
-        released.unwrap();
+        let release_result = store
+            .release(key, first_request.token, Release::EndLease)
+            .await;
+        release_result.unwrap();
     }
     let mut tasks = JoinSet::new();
     for gateway in &gateways {
@@ -146,10 +148,10 @@ async fn a_slow_release_completes_after_its_caller_has_given_up() {
     blocker
         .query("BEGIN; SELECT FROM hookgate.claims FOR UPDATE")
         .await;
-    let waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    let lock_waiters_sql = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
     tokio::select! {
         result = bench.store.release(&request.key, request.token, Release::Delete) => panic!("{result:?}"),
-        () = until(&sql, waiting, "1") => {}
+        () = until(&sql, lock_waiters_sql, "1") => {}
     }
     // A cancellation would be sent in the meantime.
     assert!(bench.lookup(&request.key).await.is_some());
@@ -176,8 +178,8 @@ async fn a_gateway_deletes_only_expired_claims() {
     let bench = PostgresBench::connect(&sql.url);
     insert_many(&sql, "t.s.", bench.now() / 1000 - 7200).await;
     bench.expect_grant(&long_lease_request("t.s.new")).await;
-    let remaining = "SELECT count(*), min(key) FROM hookgate.claims";
-    until(&sql, remaining, "1|t.s.new").await;
+    let remaining_claims_sql = "SELECT count(*), min(key) FROM hookgate.claims";
+    until(&sql, remaining_claims_sql, "1|t.s.new").await;
 }
 
 #[tokio::test]
@@ -188,8 +190,8 @@ async fn a_search_continues_past_the_first_page() {
     insert_many(&sql, "~!", bench.now() / 1000 + 60).await;
     let claim = accepted_claim(bench.now(), ClaimToken::new(), 0, "");
     let id = format!("id~{}", claim.body_sha256);
-    let distinct = event(&format!("t/s/{id}"));
-    bench.insert_record(distinct.claim_key(), claim).await;
+    let distinct_event = event(&format!("t/s/{id}"));
+    bench.insert_record(distinct_event.claim_key(), claim).await;
     assert_eq!(bench.search(&event("t/s/id")).await, [id]);
 }
 
@@ -202,10 +204,10 @@ async fn an_inspection_names_a_missing_migration_a_missing_privilege_and_unsafe_
     ))
     .await;
     let bench = PostgresBench::connect(&sql.url.replace("postgres@", &format!("{role}@")));
-    let found = bench.findings().await;
+    let findings = bench.findings().await;
     assert!(
-        found.contains("the claim store needs 5\nhint: run `"),
-        "{found}"
+        findings.contains("the claim store needs 5\nhint: run `"),
+        "{findings}"
     );
 
     PostgresBench::connect(&sql.url)
@@ -219,16 +221,16 @@ async fn an_inspection_names_a_missing_migration_a_missing_privilege_and_unsafe_
         )
     };
     sql.query(&grant("SELECT, UPDATE, DELETE")).await;
-    let found = bench.findings().await;
-    assert!(found.contains("lacks INSERT on claims"), "{found}");
+    let findings = bench.findings().await;
+    assert!(findings.contains("lacks INSERT on claims"), "{findings}");
     let result = bench.store.claim(&long_lease_request("t.s.a")).await;
     assert!(matches!(result, Err(StoreError::Refused(_))), "{result:?}");
 
     sql.query(&grant("INSERT")).await;
-    let found = bench.findings().await;
+    let findings = bench.findings().await;
     assert!(
-        found.contains("`fsync = off`") && found.contains("stricter than READ COMMITTED"),
-        "{found}"
+        findings.contains("`fsync = off`") && findings.contains("stricter than READ COMMITTED"),
+        "{findings}"
     );
     bench.expect_grant(&long_lease_request("t.s.a")).await;
 }
@@ -257,10 +259,15 @@ async fn a_settled_claim_survives_a_failover_to_a_synchronous_standby() {
 
     primary.crash().unwrap();
     let retry = long_lease_request(&request.key);
-    let promoted = standby.connect(&sql.name).await.unwrap();
-    until(&promoted, "SELECT count(*) FROM pg_stat_wal_receiver", "0").await;
+    let standby_connection = standby.connect(&sql.name).await.unwrap();
+    until(
+        &standby_connection,
+        "SELECT count(*) FROM pg_stat_wal_receiver",
+        "0",
+    )
+    .await;
     assert!(bench.store.claim(&retry).await.is_err());
-    assert_eq!(promoted.query("SELECT pg_promote()").await, "t");
+    assert_eq!(standby_connection.query("SELECT pg_promote()").await, "t");
     assert_eq!(
         bench.claim(&retry).await,
         ClaimResult::Duplicate(Box::new(claim))

@@ -160,8 +160,8 @@ fn covers_body(base_plugin: &str, setup: &SourceSetup) -> bool {
 
 #[test]
 fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_rejected() {
-    let mut accepted = 0;
-    let mut unsigned = BTreeSet::new();
+    let mut accepted_count = 0;
+    let mut unsigned_plugins = BTreeSet::new();
     for (name, base_plugin) in presets() {
         let plugin = shipped_plugin(&name);
         let setup = setup(plugin);
@@ -172,43 +172,43 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_rejected() {
             Err(SampleError::PublicKey(key, _)) if key == "x5c" => continue,
             // Only the provider can sign this sample. It is tested below with published or self-made signatures.
             Err(SampleError::PublicKey(..) | SampleError::Token(_) | SampleError::NoSecret(_)) => {
-                unsigned.insert(name);
+                unsigned_plugins.insert(name);
                 continue;
             }
             // The public keys are fetched, and only the provider has the signing keys.
             Err(_) if !plugin.manifest().key_hosts.is_empty() => continue,
             Err(error) => panic!("{name}: {error}"),
         };
-        let mut changed = request.clone();
+        let mut changed_request = request.clone();
         let Verdict::Accept(event) = verdict(plugin, &setup, request) else {
             panic!("{name}: its own sample is refused")
         };
         let has_id = setup.options.contains_key("id") || plugin.manifest().every_delivery_has_id;
         assert!(!has_id || event.id.is_some(), "{name}: {event:?}");
         if covers_body(&base_plugin, &setup) {
-            let mut body = changed.body.to_vec();
+            let mut body = changed_request.body.to_vec();
             body.insert(1, b' ');
-            changed.body = body.into();
-            let rejected = verdict(plugin, &setup, changed);
+            changed_request.body = body.into();
+            let changed_verdict = verdict(plugin, &setup, changed_request);
             assert!(
-                matches!(rejected, Verdict::Reject(_)),
-                "{name}: {rejected:?}"
+                matches!(changed_verdict, Verdict::Reject(_)),
+                "{name}: {changed_verdict:?}"
             );
         } else {
             // The body is not signed, so check that the request is rejected by a source without this secret instead.
             let mut other_key_setup = Arc::into_inner(self::setup(plugin)).unwrap();
             other_key_setup.keys = plugin.manifest().keyring();
-            let rejected = verdict(plugin, &Arc::new(other_key_setup), changed);
+            let changed_verdict = verdict(plugin, &Arc::new(other_key_setup), changed_request);
             assert!(
-                matches!(rejected, Verdict::Reject(_)),
-                "{name}: {rejected:?}"
+                matches!(changed_verdict, Verdict::Reject(_)),
+                "{name}: {changed_verdict:?}"
             );
         }
-        accepted += 1;
+        accepted_count += 1;
     }
-    assert!(accepted >= 120, "{accepted}");
+    assert!(accepted_count >= 120, "{accepted_count}");
     let provider_vectors = vectors_by_name();
-    for name in unsigned {
+    for name in unsigned_plugins {
         let expected: BTreeSet<_> = provider_vectors
             .get(&name)
             .into_iter()
@@ -239,14 +239,17 @@ fn damaged_variants(
         }
         request
     };
-    let mut truncated = valid_signature.as_bytes().to_vec();
-    truncated.pop();
+    let mut truncated_signature = valid_signature.as_bytes().to_vec();
+    truncated_signature.pop();
     vec![
         ("missing", request_with(&[])),
         ("empty", request_with(&[b""])),
         ("junk", request_with(&[b"=,;v1= t=,,{}"])),
         ("not UTF-8", request_with(&[b"\xff\xfe\xfd"])),
-        ("without its last character", request_with(&[&truncated])),
+        (
+            "without its last character",
+            request_with(&[&truncated_signature]),
+        ),
         (
             "good, then another",
             request_with(&[valid_signature.as_bytes(), b"junk"]),
@@ -311,9 +314,9 @@ fn no_provider_fails_on_bodies_that_are_empty_deep_or_not_text() {
         let plugin = shipped_plugin(name);
         let setup = setup(plugin);
         for body in bodies {
-            let mut draft = sample_values();
-            draft.body = Some(body.to_vec().into());
-            if let Err(SampleError::Fault(fault)) = sample::sign(plugin, &setup, &draft) {
+            let mut values = sample_values();
+            values.body = Some(body.to_vec().into());
+            if let Err(SampleError::Fault(fault)) = sample::sign(plugin, &setup, &values) {
                 panic!("{name}, {} bytes: {fault}", body.len());
             }
         }
@@ -346,7 +349,7 @@ pub(crate) fn vectors_by_name() -> BTreeMap<String, Vec<Vector>> {
 
 #[test]
 fn published_signatures_verify_by_the_presets_options_alone() {
-    let mut verified = BTreeSet::new();
+    let mut verified_plugins = BTreeSet::new();
     let published = published_sources();
     // One Paddle vector is invalid only under the age limit of Paddle's libraries, which is stricter than the preset's.
     // TikTok Shop includes each source's own app key in the signed content.
@@ -368,7 +371,7 @@ fn published_signatures_verify_by_the_presets_options_alone() {
             "{name}: {lines:?}"
         );
         if published.contains(&vector.provider) {
-            verified.insert(name);
+            verified_plugins.insert(name);
         }
     }
     for name in names {
@@ -376,7 +379,7 @@ fn published_signatures_verify_by_the_presets_options_alone() {
             shipped_plugin(&name).manifest().evidence == Some(Evidence::PublishedSignatures);
         assert_eq!(
             declares_published,
-            verified.contains(&name),
+            verified_plugins.contains(&name),
             "{name}: what its evidence is"
         );
     }
@@ -388,8 +391,8 @@ fn published_sources() -> BTreeSet<String> {
         serde_json::from_slice(&std::fs::read(directory.join("vectors.json")).unwrap()).unwrap()
     };
     let vectors = plugins_with_presets().into_iter().flat_map(read_vectors);
-    let published = vectors.filter(|vector| vector["provenance"] != "self-made");
-    published
+    let published_vectors = vectors.filter(|vector| vector["provenance"] != "self-made");
+    published_vectors
         .map(|vector| vector["provider"].as_str().unwrap().to_owned())
         .collect()
 }
@@ -398,8 +401,8 @@ fn published_sources() -> BTreeSet<String> {
 #[test]
 fn the_provider_list_is_generated_from_the_manifests() {
     let path = workspace().join("docs/reference/providers.md");
-    let stored = std::fs::read_to_string(&path).unwrap();
-    let mut page = stored[..stored.find("| [`").unwrap()].to_owned();
+    let stored_page = std::fs::read_to_string(&path).unwrap();
+    let mut page = stored_page[..stored_page.find("| [`").unwrap()].to_owned();
     for name in SHIPPED.names() {
         let manifest = shipped_plugin(name).manifest();
         let evidence = manifest.evidence.map_or("set by options", Evidence::name);
@@ -438,7 +441,7 @@ fn the_provider_list_is_generated_from_the_manifests() {
             .unwrap_or_else(|| "unknown".into());
         let handshake = manifest.handshake.as_deref().unwrap_or_default();
         let key = manifest
-            .default_key()
+            .default_ordering_key()
             .unwrap_or_else(|| panic!("{name} does not declare its ordering key"));
         let key = if key.contains(':') || key.starts_with('/') {
             format!("`{}`", key.replace('|', "` or `"))
@@ -456,9 +459,9 @@ fn the_provider_list_is_generated_from_the_manifests() {
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &page).unwrap();
     }
-    let stored = std::fs::read_to_string(&path).unwrap();
+    let stored_page = std::fs::read_to_string(&path).unwrap();
     assert!(
-        stored == page,
+        stored_page == page,
         "docs/reference/providers.md is out of date: run this test with UPDATE=1"
     );
 }
@@ -602,8 +605,8 @@ fn public_keys() -> Vec<PublicKey> {
 /// A source that configures only its secrets must never be reported as misconfigured.
 #[test]
 fn the_trial_run_of_every_shipped_plugin_passes_or_is_inconclusive() {
-    let mut passed = 0;
-    let mut unknown = Vec::new();
+    let mut passed_count = 0;
+    let mut unknown_plugins = Vec::new();
     for name in SHIPPED.names() {
         let plugin = shipped_plugin(name);
         let mut setup = Arc::into_inner(setup(plugin)).unwrap();
@@ -625,13 +628,13 @@ fn the_trial_run_of_every_shipped_plugin_passes_or_is_inconclusive() {
             continue;
         }
         match plugin.run_trial(&Arc::new(setup)) {
-            TrialResult::Passed => passed += 1,
-            TrialResult::Unknown => unknown.push(name),
+            TrialResult::Passed => passed_count += 1,
+            TrialResult::Unknown => unknown_plugins.push(name),
             wrong => panic!("{name}: {wrong:?}"),
         }
     }
     assert!(
-        passed > 150,
-        "{passed} fit, and of these nothing is known: {unknown:?}"
+        passed_count > 150,
+        "{passed_count} fit, and of these nothing is known: {unknown_plugins:?}"
     );
 }

@@ -35,14 +35,14 @@ fn setup(plugin: &WasmPlugin) -> Arc<SourceSetup> {
 /// Returns the plugin's sample delivery with this body and these headers, correctly signed.
 fn delivery(plugin: &WasmPlugin, headers: &[(&str, &str)], body: &str) -> Delivery {
     let to_owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-    let draft = SampleValues {
+    let sample_values = SampleValues {
         path: "/in/acme/x".into(),
         id: "the-id".into(),
         now_ms: NOW_MS,
         headers: headers.iter().map(to_owned).collect(),
         body: Some(body.to_owned().into()),
     };
-    let request = sample::sign(plugin, &setup(plugin), &draft).unwrap();
+    let request = sample::sign(plugin, &setup(plugin), &sample_values).unwrap();
     Delivery {
         id: uuid::Uuid::nil(),
         received_at: NOW_MS,
@@ -82,9 +82,9 @@ fn a_shopify_resource_keeps_its_order_from_creation_to_deletion() {
         event_for("products/delete", r#"{"id":788032119674292922}"#),
         key
     );
-    let level = r#"{"inventory_item_id":271878346596884015,"location_id":24826418}"#;
+    let inventory_level = r#"{"inventory_item_id":271878346596884015,"location_id":24826418}"#;
     let key = Some("inventory_levels/271878346596884015".to_owned());
-    assert_eq!(event_for("inventory_levels/update", level), key);
+    assert_eq!(event_for("inventory_levels/update", inventory_level), key);
     assert_eq!(event_for("shop/redact", r#"{"shop_id":1}"#), None);
 }
 
@@ -205,7 +205,7 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
 
 /// Generates an element that may accompany a valid signature in a header: a wrong signature, another scheme version, or
 /// junk.
-fn other_element() -> impl Strategy<Value = String> {
+fn decoy_element() -> impl Strategy<Value = String> {
     prop_oneof![
         "v1,[0-9A-Za-z+/]{43}=",
         "v1a,[0-9A-Za-z+/]{86}==",
@@ -220,7 +220,7 @@ fn other_element() -> impl Strategy<Value = String> {
 proptest! {
     #[test]
     fn standard_webhooks_finds_the_valid_signature_at_any_position_in_the_header(
-        others in prop::collection::vec(other_element(), 0..6),
+        others in prop::collection::vec(decoy_element(), 0..6),
         place in any::<prop::sample::Index>(),
         gap in " {1,3}",
     ) {

@@ -3,10 +3,10 @@
 
 pub mod bench;
 mod chaos;
+mod connecting;
+mod expiry;
 mod failures;
-mod moments;
 mod placement;
-mod reach;
 mod rules;
 mod search;
 mod start;

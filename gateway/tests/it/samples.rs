@@ -65,7 +65,7 @@ fn required_options(name: &str) -> &'static [(&'static str, &'static str)] {
 }
 
 /// The plugins whose sample only the provider can sign, each with the reason.
-const UNSIGNED: [(&str, &str); 11] = [
+const UNSIGNABLE_PLUGINS: [(&str, &str); 11] = [
     ("aws-sns", "a certificate of Amazon's"),
     ("discord", "a public key"),
     ("ebay", "a public key"),
@@ -81,8 +81,8 @@ const UNSIGNED: [(&str, &str); 11] = [
 
 #[test]
 fn every_plugins_sample_can_be_signed_and_is_accepted() {
-    let mut rejected = Vec::new();
-    let mut signed = 0;
+    let mut sign_errors = Vec::new();
+    let mut signed_count = 0;
     for directory in plugins_with_vectors() {
         let name = directory.file_name().unwrap().to_str().unwrap();
         let plugin = plugin(name);
@@ -90,7 +90,7 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
         let request = match sample::sign(&plugin, &setup, &sample_values()) {
             Ok(request) => request,
             Err(error) => {
-                rejected.push((name.to_owned(), error.to_string()));
+                sign_errors.push((name.to_owned(), error.to_string()));
                 continue;
             }
         };
@@ -112,11 +112,11 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
             sends_token || !text.contains("00112233"),
             "{name} shows the secret"
         );
-        signed += 1;
+        signed_count += 1;
     }
-    rejected.retain(|(name, _)| !UNSIGNED.iter().any(|(known, _)| known == name));
-    assert!(rejected.is_empty(), "{rejected:#?}");
-    assert!(signed >= 28, "{signed}");
+    sign_errors.retain(|(name, _)| !UNSIGNABLE_PLUGINS.iter().any(|(known, _)| known == name));
+    assert!(sign_errors.is_empty(), "{sign_errors:#?}");
+    assert!(signed_count >= 28, "{signed_count}");
 }
 
 #[test]
@@ -164,10 +164,10 @@ fn custom_headers_and_body_replace_those_of_the_sample_before_signing() {
         matches!(rejected, SampleError::Rejected { .. }),
         "{rejected}"
     );
-    let mut draft = sample_values();
-    draft.headers = vec![("X-Orders-Timestamp".into(), "{timestamp}".into())];
-    draft.body = Some(b"{id} as it is".as_slice().into());
-    let request = sample::sign(&plugin, &setup, &draft).unwrap();
+    let mut values = sample_values();
+    values.headers = vec![("X-Orders-Timestamp".into(), "{timestamp}".into())];
+    values.body = Some(b"{id} as it is".as_slice().into());
+    let request = sample::sign(&plugin, &setup, &values).unwrap();
     assert_eq!(request.headers["x-orders-timestamp"], "1760000000");
     assert_eq!(&*request.body, b"{id} as it is");
 }

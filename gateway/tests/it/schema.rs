@@ -26,7 +26,7 @@ fn keys_missing_from_schema(preset: &Value, schema: &Value) -> Vec<String> {
         (&preset["sample"], &parts["sample"]["properties"]),
     ];
     objects_with_schemas.extend(secrets.map(|secret| (secret, &parts["secret"]["properties"])));
-    let unknown = objects_with_schemas
+    let unknown_keys = objects_with_schemas
         .into_iter()
         .flat_map(|(value, properties)| {
             let schema_keys = keys(properties);
@@ -34,7 +34,7 @@ fn keys_missing_from_schema(preset: &Value, schema: &Value) -> Vec<String> {
                 .into_iter()
                 .filter(move |key| !schema_keys.contains(key))
         });
-    unknown.collect()
+    unknown_keys.collect()
 }
 
 #[test]
@@ -78,10 +78,10 @@ fn the_manifest_schema_has_every_plugin_key_and_defers_to_the_preset_schema() {
         checked_count += 1;
     }
     assert!(checked_count >= 30, "{checked_count}");
-    let mut shared = keys(&preset_schema["properties"]);
-    shared.retain(|key| !["of", "required", "guards"].contains(&key.as_str()));
-    assert_eq!(keys(&schema["properties"]), shared);
-    for key in shared.into_iter().filter(|key| key != "options") {
+    let mut shared_keys = keys(&preset_schema["properties"]);
+    shared_keys.retain(|key| !["of", "required", "guards"].contains(&key.as_str()));
+    assert_eq!(keys(&schema["properties"]), shared_keys);
+    for key in shared_keys.into_iter().filter(|key| key != "options") {
         let expected_ref = format!("preset.schema.json#/properties/{key}");
         assert_eq!(schema["properties"][&key]["$ref"], expected_ref, "{key}");
     }

@@ -109,13 +109,13 @@ fn no_signed_body_within_the_limit_exhausts_a_plugin() {
         };
         [1, 5, 10].iter().filter(|size| is_accepted(size)).count()
     };
-    let accepted: usize = plugins().into_par_iter().map(check_plugin).sum();
-    assert!(accepted >= 3 * 15, "{accepted}");
+    let accepted_count: usize = plugins().into_par_iter().map(check_plugin).sum();
+    assert!(accepted_count >= 3 * 15, "{accepted_count}");
 }
 
 /// Returns pathological bodies that no provider sends but an attacker could.
 fn hostile_bodies(size: usize) -> Vec<(&'static str, String)> {
-    let times = |piece: &str| piece.repeat(size / piece.len());
+    let repeat_to_size = |piece: &str| piece.repeat(size / piece.len());
     // Generate as many distinct field names as a form may have or as fit in `size`. `factor` is coprime to that count,
     // so it only permutes the names.
     let names = |factor: usize| -> String {
@@ -127,19 +127,25 @@ fn hostile_bodies(size: usize) -> Vec<(&'static str, String)> {
         ("rising names", names(1)),
         ("falling names", names((size / 6).min(50_000) - 1)),
         ("mixed names", names(7_919)),
-        ("short pairs", times("a=&")),
-        ("long pairs", times(&format!("a={}&", "x".repeat(1000)))),
-        ("escaped pairs", times("%41%42=%43%44&")),
-        ("objects", format!("[{}0]", times("{},"))),
+        ("short pairs", repeat_to_size("a=&")),
+        (
+            "long pairs",
+            repeat_to_size(&format!("a={}&", "x".repeat(1000))),
+        ),
+        ("escaped pairs", repeat_to_size("%41%42=%43%44&")),
+        ("objects", format!("[{}0]", repeat_to_size("{},"))),
         (
             "items",
             format!(
                 "{{\"notificationItems\":[{}0]}}",
-                times("{\"NotificationRequestItem\":{}},")
+                repeat_to_size("{\"NotificationRequestItem\":{}},")
             ),
         ),
-        ("deep", times("[")),
-        ("strings", format!("{{{}\"a\":0}}", times("\"k\":\"v\","))),
+        ("deep", repeat_to_size("[")),
+        (
+            "strings",
+            format!("{{{}\"a\":0}}", repeat_to_size("\"k\":\"v\",")),
+        ),
     ]
 }
 
@@ -149,9 +155,9 @@ fn bodies_that_exhaust(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -
     let mut faults = Vec::new();
     for (description, body) in bodies {
         for media in ["application/json", "application/x-www-form-urlencoded"] {
-            let mut draft = sample_values(body.clone());
-            draft.headers = vec![("Content-Type".into(), media.into())];
-            match sample::sign(plugin, &setup, &draft) {
+            let mut values = sample_values(body.clone());
+            values.headers = vec![("Content-Type".into(), media.into())];
+            match sample::sign(plugin, &setup, &values) {
                 // The form has more fields than are allowed, so this rejection is expected.
                 Err(SampleError::Fault(PluginFault::TooCostly { .. })) => {}
                 Err(SampleError::Fault(fault)) => {

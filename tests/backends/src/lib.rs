@@ -26,8 +26,8 @@ fn assert_level_allows(program: &str) {
 /// Finds a path that `make backends` installed, by searching the directories above the running executable.
 pub fn installed_path(path: &str) -> Option<PathBuf> {
     assert_level_allows(path);
-    let running = std::env::current_exe().ok()?;
-    let mut candidates = running.ancestors().map(|above| above.join(path));
+    let current_exe = std::env::current_exe().ok()?;
+    let mut candidates = current_exe.ancestors().map(|above| above.join(path));
     candidates.find(|candidate| candidate.exists())
 }
 

@@ -36,11 +36,11 @@ pub struct Postgres {
 /// falls back to the `PATH`.
 pub fn program(name: &str) -> Result<PathBuf, StartError> {
     crate::assert_level_allows(name);
-    let debian = (13..30)
+    let debian_directories = (13..30)
         .rev()
         .map(|major| format!("/usr/lib/postgresql/{major}/bin").into());
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let directories = debian
+    let directories = debian_directories
         .chain(std::env::split_paths(&path))
         .chain(["/usr/sbin".into()]);
     let program_path = directories
@@ -66,14 +66,17 @@ fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, 
                     text.replace("$PORT", &port.to_string()),
                 )?;
             }
-            let user = if geteuid().is_root() {
+            let shell_command = if geteuid().is_root() {
                 "setpriv --reuid=65534 --regid=65534 --clear-groups sh -ec"
             } else {
                 "sh -ec"
             };
             let port = format!("PORT={port}");
-            let words = user.split(' ');
-            let arguments = ["LC_ALL=C", &port].into_iter().chain(words).chain([script]);
+            let shell_words = shell_command.split(' ');
+            let arguments = ["LC_ALL=C", &port]
+                .into_iter()
+                .chain(shell_words)
+                .chain([script]);
             Ok(arguments.map(str::to_owned).collect())
         })?;
         match process.wait_for_output(ready) {
@@ -116,8 +119,8 @@ impl Postgres {
     /// Starts a server with `settings` added to `postgresql.conf` and `files` added to its data directory. All such
     /// servers of a process have the same system identifier.
     pub fn start(settings: &str, files: &[(&str, &str)]) -> Result<Self, StartError> {
-        let copy = format!("cp -a '{}' data", template()?.display());
-        Self::run(&copy, settings, files, READY_MESSAGE)
+        let copy_command = format!("cp -a '{}' data", template()?.display());
+        Self::run(&copy_command, settings, files, READY_MESSAGE)
     }
 
     /// Starts a server with a system identifier of its own.

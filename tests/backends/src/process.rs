@@ -108,15 +108,15 @@ impl Process {
         };
         let directory = new_directory().map_err(system)?;
         let arguments = arguments(&directory).map_err(system)?;
-        let mut keeper = spawn_supervisor(program, &arguments, &directory).map_err(system)?;
-        let stdout = keeper
+        let mut supervisor = spawn_supervisor(program, &arguments, &directory).map_err(system)?;
+        let stdout = supervisor
             .stdout
             .take()
             .ok_or_else(|| system(io::Error::other("no output")))?;
         let mut stdout = BufReader::new(stdout);
         let pid = read_pid(&mut stdout).map_err(system)?;
         Ok(Self {
-            supervisor: keeper,
+            supervisor,
             pid,
             program: program.to_owned(),
             directory,
@@ -189,14 +189,14 @@ pub fn free_port() -> io::Result<u16> {
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let counter = File::from(rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?);
     counter.lock()?;
-    let mut stored = [0; 2];
-    let last = match counter.read_exact_at(&mut stored, 0) {
-        Ok(()) if PORTS.contains(&u16::from_be_bytes(stored)) => u16::from_be_bytes(stored),
+    let mut port_bytes = [0; 2];
+    let last_port = match counter.read_exact_at(&mut port_bytes, 0) {
+        Ok(()) if PORTS.contains(&u16::from_be_bytes(port_bytes)) => u16::from_be_bytes(port_bytes),
         _ => PORTS.start,
     };
-    let mut ports = (last + 1..PORTS.end).chain(PORTS.start..last);
-    let free = ports.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
-    let port = free.ok_or(io::ErrorKind::AddrInUse)?;
+    let mut ports = (last_port + 1..PORTS.end).chain(PORTS.start..last_port);
+    let available_port = ports.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
+    let port = available_port.ok_or(io::ErrorKind::AddrInUse)?;
     counter.write_all_at(&port.to_be_bytes(), 0)?;
     Ok(port)
 }

@@ -250,8 +250,8 @@ impl<'a> Connection<'a> {
                 return Ok(Go::Close);
             }
             Fault::Blackhole => {
-                let mut ignored = [0; 4096];
-                while self.client.read(&mut ignored).await? > 0 {}
+                let mut discard_buffer = [0; 4096];
+                while self.client.read(&mut discard_buffer).await? > 0 {}
                 return Ok(Go::Close);
             }
             Fault::Respond(bytes) => {

@@ -30,18 +30,18 @@ impl Redis {
     /// Starts a server with `options` in addition to the defaults, which disable snapshots and the append-only file and
     /// listen on localhost only. Each [`FREE_PORT`] in `options` is replaced with another free port.
     pub fn start(options: &[&str]) -> Result<Self, StartError> {
-        let mut last = None;
+        let mut last_output = None;
         for _ in 0..START_ATTEMPTS {
             match Self::try_start(options) {
                 Err(StartError::Late { said: output, .. })
                     if output.contains("Address already in use") =>
                 {
-                    last = Some(output);
+                    last_output = Some(output);
                 }
                 other => return other,
             }
         }
-        Err(rejection_error(last.unwrap_or_default()))
+        Err(rejection_error(last_output.unwrap_or_default()))
     }
 
     fn try_start(options: &[&str]) -> Result<Self, StartError> {

@@ -73,10 +73,10 @@ impl S3Server {
 
     /// Sends a signed request that must succeed. `target` follows the bucket's name, as in `/KEY` or `?lifecycle=`.
     pub fn request(&self, method: &str, target: &str, body: &str) -> Result<(), StartError> {
-        let user = format!("{}:{}", Self::ACCESS_KEY, Self::SECRET_KEY);
+        let credentials = format!("{}:{}", Self::ACCESS_KEY, Self::SECRET_KEY);
         let output = Command::new("curl")
             .args(CURL_ARGUMENTS.split(' '))
-            .args(["-u", user.as_str(), "-X", method, "--data-raw", body])
+            .args(["-u", credentials.as_str(), "-X", method, "--data-raw", body])
             .arg(format!("{}/{}{target}", self.endpoint(), Self::BUCKET))
             .output()
             .map_err(|reason| StartError::System {
@@ -104,8 +104,8 @@ impl Drop for S3Server {
 
 /// Returns the program that `make backends` installed, or else its name for a search of the `PATH`.
 fn program() -> String {
-    let running = std::env::current_exe().unwrap_or_default();
-    let mut paths = running
+    let current_exe = std::env::current_exe().unwrap_or_default();
+    let mut paths = current_exe
         .ancestors()
         .map(|above| above.join("seaweedfs/bin/weed"));
     let installed = paths.find(|path| path.is_file());

@@ -192,10 +192,10 @@ async fn a_delayed_request_goes_through_later() {
 
 #[tokio::test]
 async fn an_injected_response_keeps_the_connection_open() {
-    let throttled = Fault::aws(400, "ThrottlingException");
+    let throttling_fault = Fault::aws(400, "ThrottlingException");
     for (dialogue, fault) in PROTOCOL_CASES
         .iter()
-        .zip([Fault::redis("LOADING wait"), throttled])
+        .zip([Fault::redis("LOADING wait"), throttling_fault])
     {
         let Fault::Respond(injected) = fault.clone() else {
             panic!("no answer")

@@ -23,28 +23,30 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::{API, KEY, put};
-use crate::decision::{SIGNATURE, signature};
+use crate::api::{ADMIN_KEY, API_CONFIG, put};
+use crate::decision::{SIGNATURE_HEADER, signature};
 use crate::open_loop::{connect, send_for_status};
 use crate::program::{BASE_CONFIG, NO_BACKPRESSURE_CONFIG, Program, TEXT_LENGTH};
 use crate::queue::Result;
 use crate::report::Table;
 
-const ACCOUNTS: u32 = 100_000;
-const TENANTS: u32 = 10_000;
+const ACCOUNT_COUNT: u32 = 100_000;
+const TENANT_COUNT: u32 = 10_000;
 const CONNECTIONS: u32 = 32;
 const DURATION: Duration = Duration::from_secs(10);
 
 /// The source `plain`, and the shared source `app`.
-const SOURCES: &str = "payloads.directory = 'payloads'\nadmin.idle_metrics = false\n\
+const SOURCES_CONFIG: &str = "payloads.directory = 'payloads'\nadmin.idle_metrics = false\n\
     tenants.p.sources.plain = { plugin = 'github', secrets.secret = ['env:SECRET'] }\n\
     tenants.p.sources.app = { plugin = 'github', secrets.secret = ['env:SECRET'], account = 'auto' }\n";
 
 /// Returns a configuration in which the account `n` is bound to the tenant `t(n % TENANTS)`.
 fn config(sections: &str) -> String {
-    let mut text = format!("{BASE_CONFIG}{SOURCES}{sections}");
-    for tenant in 0..TENANTS {
-        let accounts: Vec<_> = (tenant..ACCOUNTS).step_by(TENANTS as usize).collect();
+    let mut text = format!("{BASE_CONFIG}{SOURCES_CONFIG}{sections}");
+    for tenant in 0..TENANT_COUNT {
+        let accounts: Vec<_> = (tenant..ACCOUNT_COUNT)
+            .step_by(TENANT_COUNT as usize)
+            .collect();
         let _ = writeln!(text, "tenants.t{tenant}.accounts.'p/app' = {accounts:?}");
     }
     text
@@ -59,7 +61,7 @@ fn event(source: &str, account: u32, id: u32) -> Request<Full<Bytes>> {
         .header("host", "ladder")
         .header("x-github-event", "issues")
         .header("x-github-delivery", id)
-        .header(SIGNATURE, signature(body.as_bytes()));
+        .header(SIGNATURE_HEADER, signature(body.as_bytes()));
     request.body(Full::from(body)).expect("a request")
 }
 
@@ -69,15 +71,15 @@ async fn measure_ingest_rate(
     source: &'static str,
     accounts: u32,
 ) -> Result<f64> {
-    let sent = Arc::new(AtomicU32::new(0));
+    let sent_count = Arc::new(AtomicU32::new(0));
     let started = Instant::now();
     let mut clients = JoinSet::new();
     for _ in 0..CONNECTIONS {
-        let sent = Arc::clone(&sent);
+        let sent_count = Arc::clone(&sent_count);
         clients.spawn(async move {
             let mut connection = connect(gateway).await?;
             while started.elapsed() < DURATION {
-                let id = sent.fetch_add(1, Relaxed);
+                let id = sent_count.fetch_add(1, Relaxed);
                 match send_for_status(&mut connection, event(source, id % accounts, id)).await {
                     Some(StatusCode::ACCEPTED) => {}
                     other => return Err(format!("an event got {other:?}").into()),
@@ -87,7 +89,7 @@ async fn measure_ingest_rate(
         });
     }
     crate::join_all(clients).await?;
-    Ok(f64::from(sent.load(Relaxed)) / started.elapsed().as_secs_f64())
+    Ok(f64::from(sent_count.load(Relaxed)) / started.elapsed().as_secs_f64())
 }
 
 async fn measure_ingest(program: &str, rounds: u32) -> Result<()> {
@@ -102,7 +104,7 @@ async fn measure_ingest(program: &str, rounds: u32) -> Result<()> {
                     &config(&format!("{NO_BACKPRESSURE_CONFIG}{section}")),
                 )?;
                 let cpu_before = gateway.cpu_time()?;
-                let rate = measure_ingest_rate(gateway.addresses[0], source, ACCOUNTS).await?;
+                let rate = measure_ingest_rate(gateway.addresses[0], source, ACCOUNT_COUNT).await?;
                 let cpu = gateway.cpu_time()?.saturating_sub(cpu_before).as_secs_f64();
                 let kind = if source == "app" { "shared" } else { source };
                 table.push(
@@ -182,7 +184,7 @@ async fn measure_flood(program: &str) -> Result<()> {
         let gateway = Program::serve(program, directory.path(), &text)?;
         let flood = tokio::spawn(measure_ingest_rate(gateway.addresses[0], "app", 1));
         let mut delays = Vec::new();
-        for account in (1..TENANTS).take_while(|_| !flood.is_finished()) {
+        for account in (1..TENANT_COUNT).take_while(|_| !flood.is_finished()) {
             let started = Instant::now();
             deliver(
                 gateway.addresses[0],
@@ -207,19 +209,19 @@ async fn measure_binding(program: &str) -> Result<()> {
     let (sections, mut arrivals) = start_application().await?;
     let url = server.url("postgres");
     let text = config(&format!(
-        "{API}api.database = 'main'\ndatabases.main.url = '{url}'\n{sections}"
+        "{API_CONFIG}api.database = 'main'\ndatabases.main.url = '{url}'\n{sections}"
     ));
     let directories = [tempfile::tempdir()?, tempfile::tempdir()?];
     let mut gateways = Vec::new();
     for directory in &directories {
-        std::fs::write(directory.path().join("key"), KEY)?;
+        std::fs::write(directory.path().join("key"), ADMIN_KEY)?;
         gateways.push(Program::serve(program, directory.path(), &text)?);
     }
     let mut api = connect(gateways[0].addresses[2]).await?;
     put(&mut api, "acme", json!({})).await?;
-    let mut times = Vec::new();
+    let mut durations = Vec::new();
     let mut ids = 0..;
-    for account in ACCOUNTS..ACCOUNTS + 20 {
+    for account in ACCOUNT_COUNT..ACCOUNT_COUNT + 20 {
         let started = Instant::now();
         put(
             &mut api,
@@ -233,10 +235,10 @@ async fn measure_binding(program: &str) -> Result<()> {
             }
             sleep(Duration::from_millis(5)).await;
         }
-        times.push(started.elapsed());
+        durations.push(started.elapsed());
     }
     let mut table = Table::new("binding", ["median ms", "longest ms"]);
-    table.push("at the other gateway", median_and_max_ms(times));
+    table.push("at the other gateway", median_and_max_ms(durations));
     table.print();
     Ok(())
 }

@@ -13,13 +13,13 @@ use tokio::task::JoinSet;
 use crate::open_loop::connect;
 use crate::queue::Result;
 
-const CLIENTS: u32 = 32;
+const CLIENT_COUNT: u32 = 32;
 
 /// The admin token, which is also the encryption key.
-pub const KEY: &str = "a-token-and-a-key-for-the-ladder-only";
+pub const ADMIN_KEY: &str = "a-token-and-a-key-for-the-ladder-only";
 
-/// The keys that turn the API on. The file `key` must contain [`KEY`].
-pub const API: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:key'\napi.encryption_keys = ['file:key']\n";
+/// The keys that turn the API on. The file `key` must contain [`ADMIN_KEY`].
+pub const API_CONFIG: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:key'\napi.encryption_keys = ['file:key']\n";
 
 pub type Connection = SendRequest<Full<Bytes>>;
 
@@ -44,7 +44,7 @@ pub async fn call(
         .uri(format!("/api/v1/tenants/{path}"));
     let request = request
         .header("host", "ladder")
-        .header("authorization", format!("Bearer {KEY}"));
+        .header("authorization", format!("Bearer {ADMIN_KEY}"));
     let response = send(connection, request.body(body.to_string().into())?).await?;
     if response.status().is_success() {
         Ok(response.into_body())
@@ -71,10 +71,13 @@ where
     F: Future<Output = Result<()>> + Send + 'static,
 {
     let mut clients = JoinSet::new();
-    for client in 0..CLIENTS {
+    for client in 0..CLIENT_COUNT {
         let task = work(
             connect(address).await?,
-            numbers.clone().filter(|n| n % CLIENTS == client).collect(),
+            numbers
+                .clone()
+                .filter(|n| n % CLIENT_COUNT == client)
+                .collect(),
         );
         clients.spawn(task);
     }

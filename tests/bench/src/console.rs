@@ -22,7 +22,9 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::api::{API, Connection, KEY, call, create_tenants, in_parallel, send, source};
+use crate::api::{
+    ADMIN_KEY, API_CONFIG, Connection, call, create_tenants, in_parallel, send, source,
+};
 use crate::decision::SECRET;
 use crate::history::search;
 use crate::median;
@@ -143,7 +145,7 @@ async fn until_all_attempted(gateway: &Program, tenants: u32) -> Result<()> {
     for _ in 0..600 {
         let request = Request::get("/api/v1/activity")
             .header("host", "ladder")
-            .header("authorization", format!("Bearer {KEY}"));
+            .header("authorization", format!("Bearer {ADMIN_KEY}"));
         let activity: Value =
             serde_json::from_slice(send(&mut api, request.body(Full::default())?).await?.body())?;
         let healthy = tenants - tenants / 10 - tenants / 100;
@@ -167,15 +169,15 @@ async fn time_pages(address: SocketAddr) -> Result<Vec<(Duration, Duration)>> {
         .header("origin", "http://ladder");
     let response = send(
         &mut connection,
-        sign_in.body(format!("token={KEY}").into())?,
+        sign_in.body(format!("token={ADMIN_KEY}").into())?,
     )
     .await?;
     let cookie = response.headers().get("set-cookie").ok_or("no session")?;
     // The gateway closes a connection after a redirect from a form.
     let mut connection = connect(address).await?;
-    let mut times = PAGES.map(|_| Vec::new());
+    let mut durations = PAGES.map(|_| Vec::new());
     for _ in 0..ROUNDS {
-        for ((page, expected), times) in PAGES.iter().zip(&mut times) {
+        for ((page, expected), durations) in PAGES.iter().zip(&mut durations) {
             let path = page
                 .replace('~', "/tenants/t1")
                 .replace("DELIVERY", delivery);
@@ -184,7 +186,7 @@ async fn time_pages(address: SocketAddr) -> Result<Vec<(Duration, Duration)>> {
                 .header("cookie", cookie);
             let started = Instant::now();
             let response = send(&mut connection, request.body(Full::default())?).await?;
-            times.push(started.elapsed());
+            durations.push(started.elapsed());
             let text = String::from_utf8_lossy(response.body());
             if response.status() != StatusCode::OK
                 || !text.contains(expected)
@@ -196,12 +198,12 @@ async fn time_pages(address: SocketAddr) -> Result<Vec<(Duration, Duration)>> {
         // The gateway keeps the backlogs for 2 seconds, so each round's first page reads them again.
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    Ok(times
+    Ok(durations
         .into_iter()
-        .map(|times| {
+        .map(|durations| {
             (
-                median(times.clone()),
-                times.into_iter().max().unwrap_or_default(),
+                median(durations.clone()),
+                durations.into_iter().max().unwrap_or_default(),
             )
         })
         .collect())
@@ -218,8 +220,8 @@ async fn measure_column(
     let config = directory.path().join("hookgate.toml");
     let address = listener.local_addr()?;
     let _application = AbortOnDropHandle::new(tokio::spawn(serve_application(listener)));
-    let text = format!("{BASE_CONFIG}{API}{sections}");
-    std::fs::write(directory.path().join("key"), KEY)?;
+    let text = format!("{BASE_CONFIG}{API_CONFIG}{sections}");
+    std::fs::write(directory.path().join("key"), ADMIN_KEY)?;
     std::fs::write(&config, &text)?;
     if sections.contains("databases") {
         Command::new(program)

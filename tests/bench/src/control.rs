@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use hookgate_backends::postgres::Postgres;
 use serde_json::json;
 
-use crate::api::{API, KEY, create_tenants, put, source};
+use crate::api::{ADMIN_KEY, API_CONFIG, create_tenants, put, source};
 use crate::decision::SECRET;
 use crate::median;
 use crate::open_loop::{connect, send_is_accepted};
@@ -21,10 +21,10 @@ use crate::queue::Result;
 const SMALL_TENANT_COUNT: u32 = 100;
 
 /// The numbers of changes for measuring the cost, and for measuring the time until one is live.
-const CHANGES: u32 = 1000;
+const CHANGE_COUNT: u32 = 1000;
 const ROUNDS: u32 = 20;
 
-async fn create(api: SocketAddr, tenants: Range<u32>) -> Result<()> {
+async fn populate_tenants(api: SocketAddr, tenants: Range<u32>) -> Result<()> {
     eprintln!("creating tenants up to {}", tenants.end);
     let objects = |_| {
         let sources = ["/sources/gh", "/sources/a", "/sources/b", "/sources/c"]
@@ -48,7 +48,7 @@ async fn create(api: SocketAddr, tenants: Range<u32>) -> Result<()> {
 /// Returns the cells of one row.
 async fn measure_row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
     let mut api = connect(first.addresses[2]).await?;
-    let accepts = async |round: u32, n| {
+    let is_event_accepted = async |round: u32, n| {
         Result::Ok(
             send_is_accepted(
                 &mut connect(second.addresses[0]).await?,
@@ -59,8 +59,8 @@ async fn measure_row([first, second]: &[Program; 2], tenants: u32) -> Result<Str
     };
     let cpu = || Result::Ok(first.cpu_time()? + second.cpu_time()?);
     let cpu_before = cpu()?;
-    let mut puts = Vec::new();
-    for n in 0..CHANGES {
+    let mut put_latencies = Vec::new();
+    for n in 0..CHANGE_COUNT {
         let started = Instant::now();
         put(
             &mut api,
@@ -68,10 +68,10 @@ async fn measure_row([first, second]: &[Program; 2], tenants: u32) -> Result<Str
             source(&format!("{SECRET} {tenants} {n}")),
         )
         .await?;
-        puts.push(started.elapsed());
+        put_latencies.push(started.elapsed());
     }
-    let cost = cpu()?.saturating_sub(cpu_before) / CHANGES;
-    let mut live = Vec::new();
+    let cpu_per_change = cpu()?.saturating_sub(cpu_before) / CHANGE_COUNT;
+    let mut propagation_delays = Vec::new();
     for n in 0..ROUNDS {
         put(
             &mut api,
@@ -80,29 +80,34 @@ async fn measure_row([first, second]: &[Program; 2], tenants: u32) -> Result<Str
         )
         .await?;
         for attempts in 0.. {
-            if !accepts(n, attempts).await? {
+            if !is_event_accepted(n, attempts).await? {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         let started = Instant::now();
         put(&mut api, "t0/sources/gh", source(SECRET)).await?;
-        while !accepts(n, u32::MAX).await? {
+        while !is_event_accepted(n, u32::MAX).await? {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        live.push(started.elapsed());
+        propagation_delays.push(started.elapsed());
     }
-    let slowest = live.iter().max().copied().unwrap_or_default();
-    let cells = [median(puts), cost, median(live), slowest];
+    let slowest = propagation_delays.iter().max().copied().unwrap_or_default();
+    let cells = [
+        median(put_latencies),
+        cpu_per_change,
+        median(propagation_delays),
+        slowest,
+    ];
     Ok(cells
         .map(|time| format!(" {:.1} |", time.as_secs_f64() * 1e3))
         .concat())
 }
 
 fn start(gateway: &str, directory: &Path, url: &str) -> Result<Program> {
-    std::fs::write(directory.join("key"), KEY)?;
+    std::fs::write(directory.join("key"), ADMIN_KEY)?;
     let sections = format!(
-        "{API}api.database = 'main'\ndatabases.main.url = '{url}'\nroutes = [{{ to = [] }}]\n"
+        "{API_CONFIG}api.database = 'main'\ndatabases.main.url = '{url}'\nroutes = [{{ to = [] }}]\n"
     );
     Program::serve(gateway, directory, &format!("{BASE_CONFIG}{sections}"))
 }
@@ -115,15 +120,15 @@ pub async fn measure(gateway: &str, many: u32) -> Result<()> {
     let start = |n: usize| start(gateway, directories[n].path(), &server.url("postgres"));
     let mut table = "| tenants | PUT ms | CPU per change ms | live after ms | slowest ms | start ms |\n|---|---|---|---|---|---|".to_owned();
     for tenants in [0..SMALL_TENANT_COUNT, SMALL_TENANT_COUNT..many] {
-        let first = start(0)?;
-        create(first.addresses[2], tenants.clone()).await?;
+        let first_gateway = start(0)?;
+        populate_tenants(first_gateway.addresses[2], tenants.clone()).await?;
         let started_at = Instant::now();
-        let second = start(1)?;
+        let second_gateway = start(1)?;
         let started = started_at.elapsed().as_millis();
         table.extend([format!(
             "\n| {} |{} {started} |",
             tenants.end,
-            measure_row(&[first, second], tenants.end).await?
+            measure_row(&[first_gateway, second_gateway], tenants.end).await?
         )]);
     }
     println!("{table}");

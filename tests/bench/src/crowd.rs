@@ -112,18 +112,18 @@ async fn trickle(to: SocketAddr, after: Duration) {
 /// Keeps the CPU busy at `thousandths` / 1000 of a core for the duration `duration`.
 pub fn burn_cpu(thousandths: u32, duration: Duration) {
     let threads = thousandths.div_ceil(1000).max(1);
-    let part = f64::from(thousandths) / f64::from(threads) / 1000.0;
+    let busy_fraction = f64::from(thousandths) / f64::from(threads) / 1000.0;
     let started = Instant::now();
     let compute = move || {
         let mut busy_time = Duration::ZERO;
         while started.elapsed() < duration {
-            if busy_time > started.elapsed().mul_f64(part) {
+            if busy_time > started.elapsed().mul_f64(busy_fraction) {
                 thread::park_timeout(Duration::from_micros(500));
                 continue;
             }
             // Like a server with a backlog, this loop makes up later for CPU time that it did not get immediately.
-            let piece = Instant::now();
-            while piece.elapsed() < Duration::from_micros(200) {
+            let slice_started = Instant::now();
+            while slice_started.elapsed() < Duration::from_micros(200) {
                 std::hint::spin_loop();
             }
             busy_time += Duration::from_micros(200);

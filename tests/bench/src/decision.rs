@@ -11,7 +11,7 @@ use http::{HeaderMap, Method};
 use ring::hmac;
 
 pub const SECRET: &str = "a secret for the ladder only";
-pub const SIGNATURE: &str = "x-hub-signature-256";
+pub const SIGNATURE_HEADER: &str = "x-hub-signature-256";
 
 pub fn native_key() -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes())
@@ -28,7 +28,7 @@ pub fn plugin(name: &str) -> Vec<u8> {
     std::fs::read(plugin_path.expect("run `make plugins` first")).expect("a file")
 }
 
-pub fn github() -> Box<WasmPlugin> {
+pub fn github_plugin() -> Box<WasmPlugin> {
     let sandbox = Sandbox::new(SandboxLimits::default()).expect("a sandbox");
     let plugin = sandbox.load(&plugin("github")).expect("a plugin");
     std::mem::forget(sandbox);
@@ -51,8 +51,8 @@ pub fn setup() -> Arc<SourceSetup> {
 pub fn body_frame(length: usize) -> (&'static str, String) {
     let head = r#"{"action":"opened","issue":{"id":"#;
     let middle = r#"},"text":""#;
-    let fill = length.saturating_sub(head.len() + 12 + middle.len() + 2);
-    (head, format!("{middle}{}\"}}", "x".repeat(fill)))
+    let padding_length = length.saturating_sub(head.len() + 12 + middle.len() + 2);
+    (head, format!("{middle}{}\"}}", "x".repeat(padding_length)))
 }
 
 /// Returns a GitHub-like body of `length` bytes. Each `number` gives a different body, because real events differ in
@@ -69,7 +69,9 @@ pub fn signature(body: &[u8]) -> String {
 
 /// Verifies a delivery in native code by decoding the signature header and checking the body's HMAC.
 pub fn verify(key: &hmac::Key, headers: &HeaderMap, body: &[u8]) -> bool {
-    let header = headers.get(SIGNATURE).and_then(|value| value.to_str().ok());
+    let header = headers
+        .get(SIGNATURE_HEADER)
+        .and_then(|value| value.to_str().ok());
     let hex = header.and_then(|value| value.strip_prefix("sha256="));
     let tag = hex.and_then(|hex| {
         data_encoding::HEXLOWER_PERMISSIVE
@@ -100,7 +102,7 @@ pub fn accepts(plugin: &WasmPlugin, delivery: &Arc<Delivery>, setup: &Arc<Source
 pub fn signed_delivery(length: usize) -> Arc<Delivery> {
     let body = Bytes::from(body(length, 1));
     let mut headers = HeaderMap::new();
-    headers.insert(SIGNATURE, signature(&body).parse().expect("a value"));
+    headers.insert(SIGNATURE_HEADER, signature(&body).parse().expect("a value"));
     headers.insert(
         "x-github-delivery",
         "72d3162e-cc78-11e3".parse().expect("a value"),

@@ -48,9 +48,9 @@ pub async fn redis(delay: Duration) {
 /// Runs the DynamoDB emulator and the fake SQS until the process is killed. Prints their addresses.
 #[tokio::main]
 pub async fn aws(delay: Duration) {
-    let dynamodb = dynamodb().await.expect("a port");
+    let dynamodb = start_dynamodb().await.expect("a port");
     let dynamodb = delay_proxy(dynamodb, delay).await.expect("a port");
-    let sqs = sqs(delay).await.expect("a port");
+    let sqs = start_fake_sqs(delay).await.expect("a port");
     println!("ready: http://{dynamodb} http://{sqs}");
     std::future::pending::<()>().await;
 }
@@ -91,24 +91,24 @@ async fn delay_proxy(upstream: SocketAddr, delay: Duration) -> io::Result<Socket
 async fn copy_delayed(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration) {
     let (send, mut in_transit) = mpsc::unbounded_channel::<(Instant, Bytes)>();
     tokio::spawn(async move {
-        let mut piece = vec![0; 64 << 10];
-        while let Ok(length @ 1..) = from.read(&mut piece).await {
-            let piece = Bytes::copy_from_slice(&piece[..length]);
-            if send.send((Instant::now() + delay, piece)).is_err() {
+        let mut chunk = vec![0; 64 << 10];
+        while let Ok(length @ 1..) = from.read(&mut chunk).await {
+            let chunk = Bytes::copy_from_slice(&chunk[..length]);
+            if send.send((Instant::now() + delay, chunk)).is_err() {
                 return;
             }
         }
     });
-    while let Some((due, piece)) = in_transit.recv().await {
+    while let Some((due, chunk)) = in_transit.recv().await {
         sleep_until(due).await;
-        if to.write_all(&piece).await.is_err() {
+        if to.write_all(&chunk).await.is_err() {
             return;
         }
     }
 }
 
 /// Starts an in-process DynamoDB emulator, creates the claims table, and returns the address.
-async fn dynamodb() -> io::Result<SocketAddr> {
+async fn start_dynamodb() -> io::Result<SocketAddr> {
     let database = dynoxide::Database::memory().map_err(io::Error::other)?;
     let (listener, address) = listen().await?;
     tokio::spawn(dynoxide::server::serve_on(listener, database));
@@ -118,7 +118,7 @@ async fn dynamodb() -> io::Result<SocketAddr> {
         endpoint: Some(format!("http://{address}")),
         proxy: None,
     };
-    let shared = aws::configuration(&aws_settings, timeout).await;
+    let sdk_config = aws::configuration(&aws_settings, timeout).await;
     let settings = DynamoSettings {
         aws: aws_settings,
         table: TABLE.into(),
@@ -128,7 +128,7 @@ async fn dynamodb() -> io::Result<SocketAddr> {
         Arc::new(ClockSkew::new("dynamodb")),
         Arc::new(SystemClock) as _,
     );
-    let store = DynamoStore::new(&shared, &settings, skew_monitor);
+    let store = DynamoStore::new(&sdk_config, &settings, skew_monitor);
     store.create_table().await.map_err(io::Error::other)?;
     Ok(address)
 }
@@ -147,7 +147,7 @@ struct Entry {
 }
 
 /// Starts a server that responds like an SQS FIFO queue, and returns its address.
-async fn sqs(delay: Duration) -> io::Result<SocketAddr> {
+async fn start_fake_sqs(delay: Duration) -> io::Result<SocketAddr> {
     let (listener, address) = listen().await?;
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -170,7 +170,7 @@ async fn respond(request: Request<Incoming>) -> Response<Full<Bytes>> {
     let target = target.as_ref().and_then(|target| target.to_str().ok());
     let (status, reply) = match target.and_then(|target| target.strip_prefix("AmazonSQS.")) {
         Some("SendMessageBatch") => batch_response(&body.unwrap_or_default()),
-        Some("GetQueueAttributes") => (200, attributes()),
+        Some("GetQueueAttributes") => (200, queue_attributes()),
         _ => (
             400,
             json!({ "__type": "com.amazonaws.sqs#UnsupportedOperation" }),
@@ -203,7 +203,7 @@ fn batch_response(body: &[u8]) -> (u16, Value) {
     (200, json!({ "Successful": entries, "Failed": [] }))
 }
 
-fn attributes() -> Value {
+fn queue_attributes() -> Value {
     json!({ "Attributes": {
         "FifoQueue": "true",
         "DeduplicationScope": "messageGroup",

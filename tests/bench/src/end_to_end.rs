@@ -28,10 +28,10 @@ use crate::provider::{
     BODY_LENGTH, CONNECTIONS, DISTINCT_KEYS, Events, OPEN_CONNECTIONS, Provider,
 };
 use crate::queue::Result;
-use crate::report::{self, MISSING, Table, medians, to_f64};
+use crate::report::{self, NOT_MEASURED, Table, medians, to_f64};
 
 /// The number of signed events. The closed loop leaves two thirds of them for the open loop.
-const SIGNED_EVENTS: u32 = 450_000;
+const SIGNED_EVENT_COUNT: u32 = 450_000;
 const SECOND: Duration = Duration::from_secs(1);
 const PACED_RATE: u32 = 500;
 
@@ -46,10 +46,10 @@ const COLUMNS: [&str; 9] = [
     "peak RSS MiB",
     "history records lost",
 ];
-const EVENT_RATE: usize = 0;
-const ACCEPT_RATE: usize = 1;
-const CPU: usize = 2;
-const MEMORY: usize = 7;
+const EVENT_RATE_COLUMN: usize = 0;
+const ACCEPT_RATE_COLUMN: usize = 1;
+const CPU_COLUMN: usize = 2;
+const MEMORY_COLUMN: usize = 7;
 type Figures = [f64; COLUMNS.len()];
 
 #[derive(Clone, Copy)]
@@ -93,7 +93,7 @@ impl Server<'_> {
         let application = Application::start(events).await?;
         let directory = tempfile::tempdir()?;
         let application_address = (work != Work::Accept).then_some(application.address);
-        let minimal = |program, stores: &str| {
+        let start_minimal = |program, stores: &str| {
             let routes = application_address.map_or_else(String::new, |to| {
                 destination_config(&format!("http://{to}"))
             });
@@ -107,14 +107,14 @@ impl Server<'_> {
             Self::Initialized(program) => {
                 Program::initialize(program, directory.path(), application.address)?
             }
-            Self::Minimal(program) => minimal(program, "")?,
+            Self::Minimal(program) => start_minimal(program, "")?,
             Self::Postgres(program, server) => {
                 let url = &database.insert(server.database().await?).url;
                 DatabaseSettings::from_url(url)?.migrate().await?;
-                minimal(program, &postgres::stores_config(url))?
+                start_minimal(program, &postgres::stores_config(url))?
             }
             Self::Qhook { program, journal } => {
-                let database = qhook::sqlite(journal, directory.path())?;
+                let database = qhook::create_sqlite(journal, directory.path())?;
                 qhook::start(program, database, directory.path(), application_address).await?
             }
             Self::QhookOnPostgres(program, server) => {
@@ -148,11 +148,11 @@ impl Server<'_> {
         } = &mut deployment;
         let cpu_before = program.cpu_time()?;
         let started = Instant::now();
-        let accepts = if work == Work::Paced {
+        let accept_rate = if work == Work::Paced {
             application
                 .latencies(provider, PACED_RATE, duration)
                 .await?;
-            MISSING
+            NOT_MEASURED
         } else {
             provider
                 .closed_loop(CONNECTIONS, duration, events.count() / 3)
@@ -160,7 +160,7 @@ impl Server<'_> {
         };
         let count = f64::from(provider.sent);
         let rate = if work == Work::Accept {
-            MISSING
+            NOT_MEASURED
         } else {
             application.wait_for(provider).await?;
             count / started.elapsed().as_secs_f64()
@@ -172,22 +172,22 @@ impl Server<'_> {
                     .latencies(provider, half_rate(rate), duration)
                     .await?
             }
-            Work::Accept | Work::Deliver | Work::Paced => [MISSING; 4],
+            Work::Accept | Work::Deliver | Work::Paced => [NOT_MEASURED; 4],
         };
-        let memory = program.status_mib("VmHWM:")?;
+        let peak_memory_mib = program.status_mib("VmHWM:")?;
         let lost_records = match self {
             Self::Initialized(_) => to_f64(program.metric("hookgate_history_lost_total ").await?),
-            _ => MISSING,
+            _ => NOT_MEASURED,
         };
         Ok([
             rate,
-            accepts,
+            accept_rate,
             cpu,
             p50,
             p99,
             arrival_p50,
             arrival_p99,
-            memory,
+            peak_memory_mib,
             lost_records,
         ])
     }
@@ -224,7 +224,7 @@ async fn measure_alternating<const N: usize>(
 /// Compares Hookgate with qhook and the relay. Prints Markdown, and writes JSON to the file `output`.
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> Result<()> {
-    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENTS, keys));
+    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENT_COUNT, keys));
     let minimal_server = Server::Minimal(program);
     let initialized = Server::Initialized(program);
     let [wal, rollback] = ["WAL", "DELETE"].map(|journal| Server::Qhook {
@@ -292,14 +292,14 @@ pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> R
 /// `results` has the order of the setups in [`measure`].
 fn ratios(results: &[Figures; 10]) -> Table<2> {
     let mut table = Table::new("ratio", ["measured", "target"]);
-    let [.., hookgate, wal, rollback] = results.map(|figures| figures[ACCEPT_RATE]);
+    let [.., hookgate, wal, rollback] = results.map(|figures| figures[ACCEPT_RATE_COLUMN]);
     table.push("P5: accepts, to qhook with WAL", [hookgate / wal, 12.0]);
     table.push(
         "P5: accepts, to qhook with its default journal",
         [hookgate / rollback, 12.0],
     );
     let [initialized, _, keyed, hookgate, limit, wal, rollback, ..] =
-        results.map(|figures| figures[EVENT_RATE]);
+        results.map(|figures| figures[EVENT_RATE_COLUMN]);
     table.push("P12: 100 keys, to distinct keys", [keyed / hookgate, 0.8]);
     table.push("P14: events, to qhook with WAL", [hookgate / wal, 20.0]);
     table.push(
@@ -311,7 +311,7 @@ fn ratios(results: &[Figures; 10]) -> Table<2> {
         "P16: events after init, to qhook with WAL",
         [initialized / wal, 12.0],
     );
-    let [initialized, _, _, _, _, wal, ..] = results.map(|figures| figures[MEMORY]);
+    let [initialized, _, _, _, _, wal, ..] = results.map(|figures| figures[MEMORY_COLUMN]);
     table.push(
         "P16: peak memory after init, to qhook with WAL (at most)",
         [initialized / wal, 2.5],
@@ -322,7 +322,7 @@ fn ratios(results: &[Figures; 10]) -> Table<2> {
 /// Compares two builds of `hookgate`. Each ratio is the median of the rounds' ratios.
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
-    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENTS, keys));
+    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENT_COUNT, keys));
     let minimal = programs.map(Server::Minimal);
     let initialized = programs.map(Server::Initialized);
     let mut table = Table::new(
@@ -351,9 +351,9 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
         ("minimal, accepting only", minimal, &distinct, Work::Accept),
     ] {
         let rate = if work == Work::Accept {
-            ACCEPT_RATE
+            ACCEPT_RATE_COLUMN
         } else {
-            EVENT_RATE
+            EVENT_RATE_COLUMN
         };
         let setups = servers.map(|server| (name, server, events, work));
         let [before, after] = measure_alternating(&setups, rounds, 2 * SECOND).await?;
@@ -362,11 +362,11 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
                 a[rate],
                 b[rate],
                 b[rate] / a[rate],
-                a[CPU],
-                b[CPU],
-                b[CPU] / a[CPU],
-                a[MEMORY],
-                b[MEMORY],
+                a[CPU_COLUMN],
+                b[CPU_COLUMN],
+                b[CPU_COLUMN] / a[CPU_COLUMN],
+                a[MEMORY_COLUMN],
+                b[MEMORY_COLUMN],
             ]
         });
         table.push(name, medians(&pairs.collect::<Vec<_>>()));

@@ -9,7 +9,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
-use crate::api::{API, Connection, KEY};
+use crate::api::{ADMIN_KEY, API_CONFIG, Connection};
 use crate::as_millis;
 use crate::open_loop::{connect, send_for_status};
 use crate::program::{BASE_CONFIG, Program, SOURCE, destination_config, github_event};
@@ -25,11 +25,11 @@ const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Compares the gateway alone with the worker, history, API, console, payload store, queue listener and tracing all on.
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure_idle(program: &str) -> Result<()> {
-    let unused = TcpListener::bind("127.0.0.1:0").await?;
-    let url = format!("https://{}", unused.local_addr()?);
+    let idle_listener = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("https://{}", idle_listener.local_addr()?);
     let ingress_only = format!("{BASE_CONFIG}{FAST_RESTART_CONFIG}[tenants.t]\n{SOURCE}");
     let all_features_config = format!(
-        "{API}history = {{}}\npayloads.directory = 'payloads'\n\
+        "{API_CONFIG}history = {{}}\npayloads.directory = 'payloads'\n\
          queue.listen = {{ address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }}\n{ingress_only}{}",
         destination_config(&url)
     );
@@ -43,7 +43,7 @@ pub async fn measure_idle(program: &str) -> Result<()> {
         ),
     ] {
         let directory = tempfile::tempdir()?;
-        std::fs::write(directory.path().join("key"), KEY)?;
+        std::fs::write(directory.path().join("key"), ADMIN_KEY)?;
         let config = directory.path().join("hookgate.toml");
         let start = || Program::start_with(program, "serve", &config, &text, &variables);
         // The first start fills the cache and creates the stores.
@@ -52,10 +52,10 @@ pub async fn measure_idle(program: &str) -> Result<()> {
         for _ in 0..5 {
             let started = Instant::now();
             let gateway = start()?;
-            let ready = as_millis(started.elapsed());
+            let ready_ms = as_millis(started.elapsed());
             sleep(SETTLE_TIME).await;
             rounds.push([
-                ready,
+                ready_ms,
                 gateway.status_mib("VmRSS:")?,
                 gateway.status_mib("RssAnon:")?,
             ]);
@@ -68,7 +68,7 @@ pub async fn measure_idle(program: &str) -> Result<()> {
 }
 
 /// Opens a connection and sends one delivery. The event is always the same, so that the stores do not grow.
-async fn used_connection(gateway: &Program) -> Result<Connection> {
+async fn connect_and_deliver(gateway: &Program) -> Result<Connection> {
     let mut connection = connect(gateway.addresses[0]).await?;
     match send_for_status(&mut connection, github_event("t", 0, 0)).await {
         Some(code) if code.is_success() => Ok(connection),
@@ -90,15 +90,15 @@ pub async fn measure_connections(program: &str, count: u32) -> Result<()> {
     // Otherwise the connections would reuse the memory that compiling the plugin has freed.
     Program::serve(program, directory.path(), &text)?.stop()?;
     let gateway = Program::serve(program, directory.path(), &text)?;
-    let mut open = vec![used_connection(&gateway).await?];
+    let mut open_connections = vec![connect_and_deliver(&gateway).await?];
     sleep(SETTLE_TIME).await;
     let rss_before = gateway.status_mib("VmRSS:")?;
     for _ in 0..count {
-        open.push(used_connection(&gateway).await?);
+        open_connections.push(connect_and_deliver(&gateway).await?);
     }
     sleep(SETTLE_TIME * 3).await;
     let rss_after = gateway.status_mib("VmRSS:")?;
-    if open.iter().any(Connection::is_closed) {
+    if open_connections.iter().any(Connection::is_closed) {
         return Err("the gateway closed an idle connection".into());
     }
     let mut table = Table::new(

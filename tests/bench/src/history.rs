@@ -54,11 +54,11 @@ async fn run_round(gateway: &str, history: &str) -> Result<Round> {
     let senders = senders.into_iter().map(async |(mut connection, requests)| {
         let mut slowest = Duration::ZERO;
         for request in requests {
-            let sent = Instant::now();
+            let sent_at = Instant::now();
             send_is_accepted(&mut connection, request)
                 .await
                 .then_some(())?;
-            slowest = slowest.max(sent.elapsed());
+            slowest = slowest.max(sent_at.elapsed());
         }
         Some(slowest)
     });
@@ -105,20 +105,20 @@ pub async fn measure_ingest(gateway: &str) -> Result<()> {
     let mut rounds = names.map(|_| Vec::new());
     for turn in 1..=ROUNDS {
         eprintln!("round {turn} of {ROUNDS}");
-        let whole = server.database().await?;
-        let small = server.database().await?;
+        let full_history_database = server.database().await?;
+        let small_history_database = server.database().await?;
         let setups = [
             String::new(),
             "history = {}\n".into(),
             SMALL_HISTORY_CONFIG.into(),
-            postgres_history_config(&whole.url),
-            postgres_history_config(&small.url) + SMALL_HISTORY_CONFIG,
+            postgres_history_config(&full_history_database.url),
+            postgres_history_config(&small_history_database.url) + SMALL_HISTORY_CONFIG,
         ];
         for (setup, rounds) in setups.iter().zip(&mut rounds) {
             rounds.push(run_round(gateway, setup).await?);
         }
         // Otherwise PostgreSQL would still be writing during the next round without a history.
-        whole
+        full_history_database
             .client
             .batch_execute("DROP SCHEMA hookgate_history CASCADE; CHECKPOINT")
             .await?;

@@ -27,10 +27,10 @@ struct Totals {
 }
 
 async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
-    let mut blocks = GUIDE
+    let mut sql_blocks = GUIDE
         .split("```sql\n")
         .filter_map(|block| block.split("```").next());
-    let documented = blocks
+    let documented_sql = sql_blocks
         .find(|block| block.starts_with("CREATE TABLE stock"))
         .ok_or("no such block")?;
     let lock = if is_locked { " FOR UPDATE" } else { "" };
@@ -38,7 +38,9 @@ async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
         0 => String::new(),
         ms => format!("PERFORM pg_sleep({ms} / 1000.0);"),
     };
-    let (before, after) = documented.split_once("'ticket';").ok_or("no such read")?;
+    let (before, after) = documented_sql
+        .split_once("'ticket';")
+        .ok_or("no such read")?;
     sql.query(&format!(
         "DROP FUNCTION IF EXISTS sell; DROP TABLE IF EXISTS stock; TRUNCATE hookgate.processed_events;
          {before}'ticket'{lock}; {work}{after} INSERT INTO stock VALUES ('ticket', 0, 0)"
@@ -56,21 +58,21 @@ async fn run_round(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals
     let worker = Worker::with_config(program, &queue, &destination_config)?;
     let started = Instant::now();
     let count = async |name: &str| worker.metric(name).await.unwrap_or(0);
-    let exit = async {
+    let until_processed = async {
         loop {
-            let parked = count("events_total{outcome=\"parked\"}").await;
-            if parked + count("events_total{outcome=\"done\"}").await == ROUND_EVENTS {
-                return parked;
+            let parked_count = count("events_total{outcome=\"parked\"}").await;
+            if parked_count + count("events_total{outcome=\"done\"}").await == ROUND_EVENTS {
+                return parked_count;
             }
             sleep(Duration::from_millis(10)).await;
         }
     };
-    let parked = timeout(Duration::from_mins(10), exit).await?;
+    let parked_count = timeout(Duration::from_mins(10), until_processed).await?;
     totals.times.push(started.elapsed());
-    totals.parked += parked;
+    totals.parked += parked_count;
     totals.conflicts += count("attempts_total{destination=\"a\",result=\"conflict\"}").await;
     match sql.query("SELECT sold FROM stock").await {
-        sold if sold == (ROUND_EVENTS - parked).to_string() => Ok(()),
+        sold if sold == (ROUND_EVENTS - parked_count).to_string() => Ok(()),
         sold => Err(format!("the row counts {sold} of {ROUND_EVENTS} events").into()),
     }
 }

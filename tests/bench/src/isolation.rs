@@ -33,7 +33,7 @@ const BURST_EVENTS: u32 = 10_000;
 const CONNECTIONS: u32 = 32;
 
 /// The time between the healthy tenant's events.
-const INTERVAL: Duration = Duration::from_millis(10);
+const EVENT_INTERVAL: Duration = Duration::from_millis(10);
 
 const ROUNDS: u32 = 3;
 
@@ -110,7 +110,7 @@ impl Application {
         let all_received = async {
             let mut seen_count = 0;
             while keys.len() < count {
-                sleep(INTERVAL).await;
+                sleep(EVENT_INTERVAL).await;
                 let accepted = self.accepted.lock().expect("no panic");
                 keys.extend(accepted[seen_count..].iter().map(|(key, _)| *key));
                 seen_count = accepted.len();
@@ -139,10 +139,10 @@ impl<'a> Instance<'a> {
     ) -> Result<Self> {
         let mut text = format!("{BASE_CONFIG}{extra_config}");
         let directory = tempfile::tempdir()?;
-        let idle = if failing == 1 { 0 } else { failing * 9 - 1 };
+        let idle_tenants = if failing == 1 { 0 } else { failing * 9 - 1 };
         let tenants = (0..failing)
             .map(|n| (format!("a{n}"), a))
-            .chain((0..idle).map(|n| (format!("idle-{n}"), b)));
+            .chain((0..idle_tenants).map(|n| (format!("idle-{n}"), b)));
         for (name, address) in tenants.chain([("b".to_owned(), b)]) {
             write!(
                 text,
@@ -160,10 +160,11 @@ impl<'a> Instance<'a> {
 
     /// Runs `destinations pause` or `destinations resume` for the tenant `a0`.
     fn pause_or_resume(&self, command: &str) -> Result<()> {
-        let mut run = Command::new(self.gateway);
-        run.args(["destinations", command, "a0/app"])
+        let mut process = Command::new(self.gateway);
+        process
+            .args(["destinations", command, "a0/app"])
             .current_dir(self.directory.path());
-        if run.stdout(Stdio::null()).status()?.success() {
+        if process.stdout(Stdio::null()).status()?.success() {
             Ok(())
         } else {
             Err(format!("`destinations {command}` failed").into())
@@ -184,7 +185,7 @@ impl<'a> Instance<'a> {
                     )
                     .await
                     {
-                        sleep(INTERVAL * 10).await;
+                        sleep(EVENT_INTERVAL * 10).await;
                     }
                 }
             });
@@ -200,8 +201,8 @@ async fn trickle(address: SocketAddr, is_done: &AtomicBool) -> Result<Vec<Instan
     let mut senders = JoinSet::new();
     let started = Instant::now();
     for key in (0..).take_while(|_| !is_done.load(Relaxed)) {
-        due_times.push(started + INTERVAL * key);
-        sleep_until(started + INTERVAL * key).await;
+        due_times.push(started + EVENT_INTERVAL * key);
+        sleep_until(started + EVENT_INTERVAL * key).await;
         senders.spawn(async move {
             let connection = connect(address).await;
             send_is_accepted(&mut connection.ok()?, github_event("b", key, 0))
@@ -232,26 +233,31 @@ async fn run_round(
         listener.local_addr()?,
     )?;
     let a = Arc::<Application>::default();
-    let b = Arc::<Application>::default();
+    let healthy_application = Arc::<Application>::default();
     let mut socket = Some(socket);
-    let mut servers = vec![b.serve(listener, Behavior::Healthy)];
+    let mut servers = vec![healthy_application.serve(listener, Behavior::Healthy)];
     if let Some(socket) = socket.take_if(|_| behavior != Behavior::Down) {
         servers.push(a.serve(socket.listen(4096)?, behavior));
     }
     let is_done = AtomicBool::new(false);
     let burst = async {
-        let sent = site
+        let send_result = site
             .send_burst(0..BURST_EVENTS, BURST_EVENTS / failing)
             .await;
         is_done.store(true, Relaxed);
-        sent
+        send_result
     };
     let ((), due) = tokio::try_join!(burst, trickle(site.program.addresses[0], &is_done))?;
-    b.until_keys_received(u32::try_from(due.len())?, Duration::from_secs(30))
+    healthy_application
+        .until_keys_received(u32::try_from(due.len())?, Duration::from_secs(30))
         .await?;
-    let arrived = b.accepted.lock().expect("no panic").clone();
+    let arrivals = healthy_application
+        .accepted
+        .lock()
+        .expect("no panic")
+        .clone();
 
-    let recovered = Instant::now();
+    let recovery_started = Instant::now();
     a.has_recovered.store(true, Relaxed);
     if let Some(socket) = socket {
         servers.push(a.serve(socket.listen(4096)?, behavior));
@@ -262,8 +268,11 @@ async fn run_round(
     a.until_keys_received(BURST_EVENTS, Duration::from_mins(5))
         .await?;
     Ok((
-        arrived.into_iter().map(|(key, at)| at - due[key]).collect(),
-        recovered.elapsed(),
+        arrivals
+            .into_iter()
+            .map(|(key, at)| at - due[key])
+            .collect(),
+        recovery_started.elapsed(),
     ))
 }
 
@@ -299,17 +308,17 @@ pub async fn measure_outages(gateway: &str) -> Result<()> {
 pub async fn measure_large_backlog(gateway: &str, events: u32) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let application = Arc::<Application>::default();
-    let live = events / 5;
+    let live_events = events / 5;
     let address = listener.local_addr()?;
     let site = Instance::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
     let _server = application.serve(listener, Behavior::Healthy);
     println!(
         "| phase | events | events/s | highest MiB | parking file MiB |\n|---|---|---|---|---|"
     );
-    let phase =
+    let measure_phase =
         async |name: &str, count: u32, work: &mut (dyn Future<Output = Result<()>> + Unpin)| {
             let started = Instant::now();
-            let mut highest = 0;
+            let mut peak_memory = 0;
             eprintln!("{name}");
             while timeout(Duration::from_secs(1), &mut *work)
                 .await
@@ -317,7 +326,7 @@ pub async fn measure_large_backlog(gateway: &str, events: u32) -> Result<()> {
                 .transpose()?
                 .is_none()
             {
-                highest = highest.max(site.program.memory()?);
+                peak_memory = peak_memory.max(site.program.memory()?);
             }
             let rate = f64::from(count) / started.elapsed().as_secs_f64();
             let file = site
@@ -327,34 +336,40 @@ pub async fn measure_large_backlog(gateway: &str, events: u32) -> Result<()> {
                 .metadata()?
                 .len()
                 >> 20;
-            println!("| {name} | {count} | {rate:.0} | {highest} | {file} |");
+            println!("| {name} | {count} | {rate:.0} | {peak_memory} | {file} |");
             Result::Ok(())
         };
     let hour = Duration::from_hours(1);
     let deliver = async {
-        site.send_burst(0..live, u32::MAX).await?;
-        application.until_keys_received(live, hour).await
+        site.send_burst(0..live_events, u32::MAX).await?;
+        application.until_keys_received(live_events, hour).await
     };
-    phase("provider to application", live, &mut Box::pin(deliver)).await?;
+    measure_phase(
+        "provider to application",
+        live_events,
+        &mut Box::pin(deliver),
+    )
+    .await?;
     site.pause_or_resume("pause")?;
-    let fill = async {
-        site.send_burst(live..live + events, u32::MAX).await?;
+    let fill_backlog = async {
+        site.send_burst(live_events..live_events + events, u32::MAX)
+            .await?;
         let admin = site.program.addresses[1];
         while !hookgate_listeners::client::get(admin, "/destinations")
             .await?
             .1
             .starts_with(format!("a0/app  paused  {events} ").as_bytes())
         {
-            sleep(INTERVAL * 10).await;
+            sleep(EVENT_INTERVAL * 10).await;
         }
         Ok(())
     };
-    phase("provider to backlog", events, &mut Box::pin(fill)).await?;
+    measure_phase("provider to backlog", events, &mut Box::pin(fill_backlog)).await?;
     site.pause_or_resume("resume")?;
-    phase(
+    measure_phase(
         "backlog to application",
         events,
-        &mut Box::pin(application.until_keys_received(live + events, hour)),
+        &mut Box::pin(application.until_keys_received(live_events + events, hour)),
     )
     .await
 }

@@ -14,20 +14,20 @@ use crate::open_loop::{self, Latencies, Load};
 use crate::program::{BASE_CONFIG, Program, SOURCE};
 use crate::queue::Result;
 
-const BUDGET_MIB: u64 = 256;
+const MEMORY_BUDGET_MIB: u64 = 256;
 /// Small events per second.
-const RATE: u32 = 500;
-const SMALL_LENGTH: usize = 2048;
-const SECONDS: u32 = 60;
+const EVENTS_PER_SECOND: u32 = 500;
+const SMALL_BODY_BYTES: usize = 2048;
+const LOAD_SECONDS: u32 = 60;
 
 /// Runs the benchmark. The payload directory is created in `parent`, or else beside the queue.
 pub fn measure(program: &str, parent: Option<&str>) -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let payloads = tempfile::tempdir_in(parent.map_or(directory.path(), Path::new))?;
+    let payload_directory = tempfile::tempdir_in(parent.map_or(directory.path(), Path::new))?;
     let start = |settings: &str| {
         let config = format!(
-            "{BASE_CONFIG}server.memory_budget = '{BUDGET_MIB}MiB'\npayloads.directory = '{}'\n{settings}\n[tenants.t]\n{SOURCE}",
-            payloads.path().display()
+            "{BASE_CONFIG}server.memory_budget = '{MEMORY_BUDGET_MIB}MiB'\npayloads.directory = '{}'\n{settings}\n[tenants.t]\n{SOURCE}",
+            payload_directory.path().display()
         );
         Program::serve(program, directory.path(), &config)
     };
@@ -36,8 +36,8 @@ pub fn measure(program: &str, parent: Option<&str>) -> Result<()> {
 }
 
 fn measure_latency(gateway: &Program) -> Result<()> {
-    let bursts = burst::prepare();
-    let load = small_events(gateway, SMALL_LENGTH, SECONDS);
+    let bursts = burst::prepare_bursts();
+    let load = small_events(gateway, SMALL_BODY_BYTES, LOAD_SECONDS);
     let rss_before = gateway.status_mib("VmRSS:")?;
     let address = load.address;
     let end = Instant::now() + load.duration;
@@ -50,10 +50,10 @@ fn measure_latency(gateway: &Program) -> Result<()> {
         *statuses.entry(status).or_default() += 1;
     }
     println!("responses to large deliveries: {statuses:?}");
-    let peak = gateway.status_mib("VmHWM:")?;
-    let growth = peak - rss_before;
+    let peak_mib = gateway.status_mib("VmHWM:")?;
+    let growth_mib = peak_mib - rss_before;
     println!(
-        "RSS: {rss_before:.0} MiB before, {peak:.0} MiB at peak; growth {growth:.0} MiB, budget {BUDGET_MIB} MiB\n"
+        "RSS: {rss_before:.0} MiB before, {peak_mib:.0} MiB at peak; growth {growth_mib:.0} MiB, budget {MEMORY_BUDGET_MIB} MiB\n"
     );
     Ok(())
 }
@@ -61,11 +61,11 @@ fn measure_latency(gateway: &Program) -> Result<()> {
 fn small_events(gateway: &Program, length: usize, seconds: u32) -> Load {
     let (head, tail) = body_frame(length);
     // The additional second covers the warm-up.
-    let numbers = 1..=u64::from(RATE * (seconds + 1));
+    let numbers = 1..=u64::from(EVENTS_PER_SECOND * (seconds + 1));
     Load {
         address: gateway.addresses[0],
         source: "t/gh".to_owned(),
-        rate: RATE,
+        rate: EVENTS_PER_SECOND,
         duration: Duration::from_secs(seconds.into()),
         connections: 64,
         body_frame: (head.to_owned(), tail),
@@ -79,12 +79,14 @@ fn small_events(gateway: &Program, length: usize, seconds: u32) -> Load {
 fn print_rounds(latencies: &Latencies, bursts: &[Range<Instant>]) {
     println!(
         "| burst of {} | p50 alone | p50 beside | p99 alone | p99 beside | p99 ratio |\n|---|---|---|---|---|---|",
-        burst::DELIVERIES
+        burst::DELIVERIES_PER_BURST
     );
     let print_row = |name: &str, bursts: &[Range<Instant>]| {
         let pauses: Vec<_> = bursts
             .iter()
-            .filter_map(|burst| Some(burst.start.checked_sub(burst::PAUSE)?..burst.start))
+            .filter_map(|burst| {
+                Some(burst.start.checked_sub(burst::PAUSE_BEFORE_BURST)?..burst.start)
+            })
             .collect();
         let latency_sets = [latencies.within(&pauses), latencies.within(bursts)];
         let [p50, p99] = [500, 990].map(|permille| {
@@ -109,7 +111,7 @@ fn print_rounds(latencies: &Latencies, bursts: &[Range<Instant>]) {
     }
     print_row("all", bursts);
     println!(
-        "\nsmall events at {RATE}/s, in ms: {} measured, {} failed",
+        "\nsmall events at {EVENTS_PER_SECOND}/s, in ms: {} measured, {} failed",
         latencies.count(),
         latencies.failed
     );

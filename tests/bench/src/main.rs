@@ -73,8 +73,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use decision::{
-    accepts, body, body_frame, delivery, github, native_key, setup, signature, signed_delivery,
-    verify,
+    accepts, body, body_frame, delivery, github_plugin, native_key, setup, signature,
+    signed_delivery, verify,
 };
 use footprint::deep_queue::{self, Fill};
 use hookgate_plugin_host::{SourceSetup, WasmPlugin};
@@ -114,7 +114,7 @@ fn main() {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["serve", "1"] => serve(Baseline::Raw),
         ["serve", "2"] => serve(Baseline::Native(native_key())),
-        ["serve", "3"] => serve(Baseline::Sandbox(github(), setup())),
+        ["serve", "3"] => serve(Baseline::Sandbox(github_plugin(), setup())),
         ["sandbox"] => compare(),
         ["sign", length, count] => {
             sign(parse_number(length) as usize, parse_number(count).into())
@@ -262,8 +262,8 @@ fn load_from_arguments(
     [rate, seconds, connections]: [&str; 3],
     file: &str,
 ) -> open_loop::Load {
-    let signed = std::fs::read_to_string(file).expect("a file of `ladder sign`");
-    let mut lines = signed.lines().map(str::to_owned);
+    let signature_file = std::fs::read_to_string(file).expect("a file of `ladder sign`");
+    let mut lines = signature_file.lines().map(str::to_owned);
     let head = lines.next().unwrap_or_default();
     let tail = lines.next().unwrap_or_default();
     open_loop::Load {
@@ -293,19 +293,19 @@ fn measure_fsync(directory: &str) -> std::io::Result<()> {
     use std::io::Write;
     let path = std::path::Path::new(directory).join("fsync");
     let mut file = std::fs::File::create(&path)?;
-    let mut times = Vec::new();
+    let mut durations = Vec::new();
     for _ in 0..1000 {
         file.write_all(&[7; 4096])?;
         let started = Instant::now();
         file.sync_data()?;
-        times.push(started.elapsed());
+        durations.push(started.elapsed());
     }
     std::fs::remove_file(path)?;
-    times.sort();
+    durations.sort();
     println!(
         "RESULT {:.3} {:.3}",
-        as_millis(times[500]),
-        as_millis(times[990])
+        as_millis(durations[500]),
+        as_millis(durations[990])
     );
     Ok(())
 }
@@ -364,7 +364,7 @@ async fn respond(
 /// Alternates native and sandboxed verification on one thread and prints the results.
 fn compare() {
     let key = native_key();
-    let plugin = github();
+    let plugin = github_plugin();
     let setup = setup();
     println!("| body | native us | sandbox us | added us | ratio |\n|---|---|---|---|---|");
     for length in [256, 2 << 10, 20 << 10, 1 << 20] {

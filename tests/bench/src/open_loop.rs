@@ -55,7 +55,7 @@ impl Load {
             .header("content-type", "application/json")
             .header("x-github-event", "issues")
             .header("x-github-delivery", id)
-            .header(super::decision::SIGNATURE, &self.signatures[index]);
+            .header(super::decision::SIGNATURE_HEADER, &self.signatures[index]);
         request
             .body(Full::new(Bytes::from(body)))
             .expect("a request")
@@ -249,12 +249,12 @@ pub async fn send(pace: Pace, requests: Requests) -> std::io::Result<Latencies> 
     });
     let pacer = Arc::clone(&schedule);
     let pacer = std::thread::spawn(move || pacer.pace());
-    let mut running = JoinSet::new();
+    let mut sender_tasks = JoinSet::new();
     for connection in connections {
         let schedule = Arc::clone(&schedule);
-        running.spawn(async move { schedule.deliver(connection).await });
+        sender_tasks.spawn(async move { schedule.deliver(connection).await });
     }
-    running.join_all().await;
+    sender_tasks.join_all().await;
     let _ = pacer.join();
     let mut sorted = std::mem::take(
         &mut *schedule

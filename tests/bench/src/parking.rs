@@ -17,9 +17,9 @@ use crate::decision::{plugin, signature};
 use crate::queue::{Queue, Result};
 use crate::worker::Worker;
 
-const KEYS: u32 = 100;
-const RATE: u32 = 1_000;
-const SECONDS: u32 = 30;
+const KEY_COUNT: u32 = 100;
+const EVENTS_PER_SECOND: u32 = 1_000;
+const LOAD_SECONDS: u32 = 30;
 /// The second of the run at which the destination rejects an event of key 0.
 const POISON_AT_SECOND: u32 = 10;
 /// The second of the run at which the destination is fixed.
@@ -32,7 +32,7 @@ const SOURCE: &str = "[tenants.t.sources.s]\nplugin = 'hmac'\nsecrets.secret = [
 
 /// Returns the time at which event `number` is scheduled to be sent.
 fn due_time(start: Instant, number: u32) -> Instant {
-    start + Duration::from_secs(1) * number / RATE
+    start + Duration::from_secs(1) * number / EVENTS_PER_SECOND
 }
 
 /// Runs a `hookgate-worker` command and returns how long it took.
@@ -63,7 +63,7 @@ async fn until_drained(queue: &Queue) -> Result<()> {
 async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
     let (mut sender, connection) = handshake(TokioIo::new(TcpStream::connect(to).await?)).await?;
     tokio::spawn(connection);
-    for number in (key..RATE * SECONDS).step_by(KEYS as usize) {
+    for number in (key..EVENTS_PER_SECOND * LOAD_SECONDS).step_by(KEY_COUNT as usize) {
         let body = format!(r#"{{"id":"{number}","key":"{key}","fill":"{:2000}"}}"#, "");
         let request = http::Request::post("/in/t/s")
             .header("host", "ladder")
@@ -81,20 +81,21 @@ async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
 /// Runs the load and returns each event's number and lag. Fails unless every event arrived exactly once and in order
 /// within its key.
 async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32, Duration)>> {
-    eprintln!("{SECONDS} s at {RATE} events a second");
+    eprintln!("{LOAD_SECONDS} s at {EVENTS_PER_SECOND} events a second");
     let directory = tempfile::tempdir()?;
     std::fs::write(directory.path().join("hmac.wasm"), plugin("hmac"))?;
     let queue = Queue::serve(gateway, directory, SOURCE)?;
     let start = Instant::now() + Duration::from_secs(1);
     let effects = Arc::new(Mutex::new(Vec::new()));
     let recorded_effects = Arc::clone(&effects);
-    let repaired = due_time(start, REPAIR_AT_SECOND * RATE);
-    let accepts = move |headers: &http::HeaderMap| {
+    let repaired_at = due_time(start, REPAIR_AT_SECOND * EVENTS_PER_SECOND);
+    let should_accept = move |headers: &http::HeaderMap| {
         let number = String::from_utf8_lossy(headers["ce-id"].as_bytes())
             .parse()
             .expect("a number");
-        let is_poison =
-            has_poison && number == POISON_AT_SECOND * RATE && Instant::now() < repaired;
+        let is_poison = has_poison
+            && number == POISON_AT_SECOND * EVENTS_PER_SECOND
+            && Instant::now() < repaired_at;
         if !is_poison {
             recorded_effects
                 .lock()
@@ -103,21 +104,21 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         }
         !is_poison
     };
-    let _worker = Worker::start(program, &queue, Duration::ZERO, "", accepts).await?;
-    let senders: JoinSet<_> = (0..KEYS)
+    let _worker = Worker::start(program, &queue, Duration::ZERO, "", should_accept).await?;
+    let senders: JoinSet<_> = (0..KEY_COUNT)
         .map(|key| send(queue.ingress, key, start))
         .collect();
-    sleep_until(repaired).await;
+    sleep_until(repaired_at).await;
     time_command(program, &queue, "replay --all")?;
     crate::join_all(senders).await?;
     until_drained(&queue).await?;
     let effects = effects.lock().expect("no panic").clone();
-    for key in 0..KEYS {
+    for key in 0..KEY_COUNT {
         let result = effects
             .iter()
             .map(|(number, _)| *number)
-            .filter(|number| number % KEYS == key);
-        if !result.eq((key..RATE * SECONDS).step_by(KEYS as usize)) {
+            .filter(|number| number % KEY_COUNT == key);
+        if !result.eq((key..EVENTS_PER_SECOND * LOAD_SECONDS).step_by(KEY_COUNT as usize)) {
             return Err(
                 format!("the events of key {key} did not come once each and in order").into(),
             );
@@ -140,7 +141,8 @@ pub async fn measure_poison(gateway: &str, program: &str, plot: &str) -> Result<
     ] {
         let percentiles = |seconds: std::ops::Range<u32>| {
             let matching_effects = effects.iter().filter(|(number, _)| {
-                (number % KEYS == 0) == is_key && seconds.contains(&(number / RATE))
+                (number % KEY_COUNT == 0) == is_key
+                    && seconds.contains(&(number / EVENTS_PER_SECOND))
             });
             let mut lags: Vec<_> = matching_effects.map(|(_, lag)| *lag).collect();
             lags.sort_unstable();
@@ -149,7 +151,7 @@ pub async fn measure_poison(gateway: &str, program: &str, plot: &str) -> Result<
         let phases = [
             0..POISON_AT_SECOND,
             POISON_AT_SECOND..REPAIR_AT_SECOND,
-            REPAIR_AT_SECOND..SECONDS,
+            REPAIR_AT_SECOND..LOAD_SECONDS,
         ]
         .map(percentiles);
         println!(
@@ -161,18 +163,18 @@ pub async fn measure_poison(gateway: &str, program: &str, plot: &str) -> Result<
         lines.push((
             name,
             colour,
-            (0..SECONDS)
+            (0..LOAD_SECONDS)
                 .map(|second| percentiles(second..second + 1)[1])
                 .collect(),
         ));
     }
-    let marks = [
+    let chart_markers = [
         (POISON_AT_SECOND, "poison event"),
         (REPAIR_AT_SECOND, "repair and replay"),
     ];
     Ok(std::fs::write(
         plot,
-        crate::plot::lag_chart_svg(&lines, &marks),
+        crate::plot::lag_chart_svg(&lines, &chart_markers),
     )?)
 }
 
@@ -195,11 +197,11 @@ pub async fn measure_large_key(gateway: &str, programs: &[&str]) -> Result<()> {
         for program in programs {
             let list = || time_command(program, &queue, "parked list");
             let worker = Worker::start(program, &queue, Duration::ZERO, "", |_| true).await?;
-            let running = list()?;
+            let time_while_running = list()?;
             let memory = worker.program.memory()?;
             drop(worker);
             println!(
-                "| {program} | {running:.0?} | {:.1?} | {:.0?} | {memory} |",
+                "| {program} | {time_while_running:.0?} | {:.1?} | {:.0?} | {memory} |",
                 list()?,
                 list()?
             );

@@ -18,11 +18,11 @@ use crate::report::Table;
 use crate::{as_millis, median};
 
 const SHALLOW_DEPTH: u32 = 1000;
-const RECEIVES: usize = 300;
+const RECEIVE_COUNT: usize = 300;
 const HOUR: Duration = Duration::from_hours(1);
 
 /// Adds `count` copies of the queue's first message. `key` is an SQL expression of their number `n`.
-async fn fill(sql: &Sql, count: u32, key: &str) {
+async fn fill_queue(sql: &Sql, count: u32, key: &str) {
     sql.query(&format!(
         "DO $$ BEGIN FOR lowest IN 1 .. {count} BY 64 LOOP
              PERFORM hookgate.queue_send(ids, groups, tenants, checksums, contents, 0, ids) FROM (
@@ -73,7 +73,7 @@ impl Filled {
         } else {
             "n::text"
         };
-        fill(&sql, depth, &key.replace("DEPTH", &depth.to_string())).await;
+        fill_queue(&sql, depth, &key.replace("DEPTH", &depth.to_string())).await;
         sql.query("CHECKPOINT").await;
         Ok(Self { queue, broker })
     }
@@ -82,7 +82,7 @@ impl Filled {
     async fn time_receive_and_depth(&self) -> Result<[Duration; 2]> {
         let started = Instant::now();
         let pulled = self.broker.pull(10).await?;
-        let receive = started.elapsed();
+        let receive_time = started.elapsed();
         if pulled.len() != 10 {
             return Err(format!("a receive returned {} messages", pulled.len()).into());
         }
@@ -91,7 +91,7 @@ impl Filled {
         }
         let started = Instant::now();
         self.queue.state().await?;
-        Ok([receive, started.elapsed()])
+        Ok([receive_time, started.elapsed()])
     }
 }
 
@@ -110,7 +110,7 @@ pub async fn measure(depth: u32) -> Result<()> {
         let shallow = Filled::new(&server, SHALLOW_DEPTH, is_blocked).await?;
         let deep_queue = Filled::new(&server, depth, is_blocked).await?;
         let mut times = Vec::new();
-        for _ in 0..RECEIVES {
+        for _ in 0..RECEIVE_COUNT {
             times.push(
                 [
                     shallow.time_receive_and_depth().await?,
@@ -134,7 +134,7 @@ pub async fn measure(depth: u32) -> Result<()> {
         );
     }
     println!(
-        "{SHALLOW_DEPTH} and {depth} messages of 256 bytes, medians of {RECEIVES} alternating calls\n\n{table}"
+        "{SHALLOW_DEPTH} and {depth} messages of 256 bytes, medians of {RECEIVE_COUNT} alternating calls\n\n{table}"
     );
     Ok(())
 }

@@ -12,7 +12,7 @@ use http::Request;
 use http_body_util::Full;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::decision::{SECRET, SIGNATURE, signature};
+use crate::decision::{SECRET, SIGNATURE_HEADER, signature};
 use crate::queue::Result;
 
 /// The unit of CPU time in `/proc`.
@@ -63,7 +63,7 @@ impl Program {
             return Err(String::from_utf8_lossy(&output.stderr).into());
         }
         std::fs::write(directory.join("github.key"), SECRET)?;
-        std::fs::write(directory.join("admin.key"), crate::api::KEY)?;
+        std::fs::write(directory.join("admin.key"), crate::api::ADMIN_KEY)?;
         let mut text = std::fs::read_to_string(config)?.replace("sources.github", "sources.gh");
         for port in [":8080", ":8081", ":8082"] {
             text = text.replace(port, ":0");
@@ -86,9 +86,9 @@ impl Program {
     /// Runs a command, and waits for its `ready:` line.
     pub fn spawn(command: &mut Command) -> Result<Self> {
         let mut process = command.stdout(Stdio::piped()).spawn()?;
-        let mut ready = String::new();
-        BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
-        let addresses: Vec<_> = ready
+        let mut ready_line = String::new();
+        BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready_line)?;
+        let addresses: Vec<_> = ready_line
             .trim()
             .split([' ', '/'])
             .filter_map(|word| word.parse().ok())
@@ -190,7 +190,7 @@ pub fn github_event_with(tenant: &str, key: u32, n: u32, text: &str) -> Request<
         .header("content-type", "application/json")
         .header("x-github-event", "issues")
         .header("x-github-delivery", format!("{key}-{n}"))
-        .header(SIGNATURE, signature(body.as_bytes()));
+        .header(SIGNATURE_HEADER, signature(body.as_bytes()));
     request.body(Full::from(body)).expect("a request")
 }
 

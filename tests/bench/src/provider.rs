@@ -14,7 +14,7 @@ use http_body_util::Full;
 use ring::hmac;
 use tokio::task::JoinSet;
 
-use crate::decision::{SIGNATURE, native_key};
+use crate::decision::{SIGNATURE_HEADER, native_key};
 use crate::open_loop::{self, Latencies, Pace, connect, send_for_status};
 use crate::queue::Result;
 
@@ -114,7 +114,7 @@ impl Provider {
                 "x-github-delivery",
                 format!("00000000-0000-4000-8000-{number:012}"),
             )
-            .header(SIGNATURE, format!("sha256={signature}"))
+            .header(SIGNATURE_HEADER, format!("sha256={signature}"))
             .body(Full::from(body(number, self.events.keys)))
             .expect("a request")
     }
@@ -126,18 +126,18 @@ impl Provider {
         duration: Duration,
         limit: u32,
     ) -> Result<f64> {
-        let first = self.sent;
+        let first_number = self.sent;
         let end = (self.sent + limit).min(self.events.count);
-        let next = Arc::new(AtomicU32::new(first));
+        let next_number = Arc::new(AtomicU32::new(first_number));
         let started = Instant::now();
         let mut senders = JoinSet::<Result<()>>::new();
         for _ in 0..connections {
             let provider = self.clone();
-            let next = Arc::clone(&next);
+            let next_number = Arc::clone(&next_number);
             senders.spawn(async move {
                 let mut connection = connect(provider.address).await?;
                 while started.elapsed() < duration {
-                    let number = next.fetch_add(1, Relaxed);
+                    let number = next_number.fetch_add(1, Relaxed);
                     if number >= end {
                         break;
                     }
@@ -150,8 +150,8 @@ impl Provider {
             });
         }
         crate::join_all(senders).await?;
-        self.sent = next.load(Relaxed).min(end);
-        Ok(f64::from(self.sent - first) / started.elapsed().as_secs_f64())
+        self.sent = next_number.load(Relaxed).min(end);
+        Ok(f64::from(self.sent - first_number) / started.elapsed().as_secs_f64())
     }
 
     /// Sends events at a fixed rate, and returns the latencies of the responses.

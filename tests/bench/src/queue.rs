@@ -141,11 +141,11 @@ impl Queue {
             "ApproximateNumberOfMessages",
             "ApproximateNumberOfMessagesNotVisible",
         ];
-        let reported = request
+        let response = request
             .set_attribute_names(Some(names.map(Into::into).into()))
             .send()
             .await?;
-        match reported.attributes.ok_or("no attributes")? {
+        match response.attributes.ok_or("no attributes")? {
             counts if counts.values().all(|count| count == "0") => Ok(()),
             counts => Err(format!("messages are left: {counts:?}").into()),
         }

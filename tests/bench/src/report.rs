@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Map, Value, json};
 
 /// A figure that was not measured. It is an empty cell in Markdown, and `null` in JSON.
-pub const MISSING: f64 = f64::NAN;
+pub const NOT_MEASURED: f64 = f64::NAN;
 
 pub struct Table<const N: usize> {
     /// The heading above the names of the rows.
@@ -72,7 +72,7 @@ pub fn medians<const N: usize>(rounds: &[[f64; N]]) -> [f64; N] {
         let mut figures: Vec<f64> = rounds.iter().map(|round| round[column]).collect();
         figures.sort_by(f64::total_cmp);
         match figures.len() {
-            0 => MISSING,
+            0 => NOT_MEASURED,
             count => f64::midpoint(figures[(count - 1) / 2], figures[count / 2]),
         }
     })

@@ -148,8 +148,8 @@ async fn run_round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round
     let programs = setup.start(gateway, directory.path(), application).await?;
     let start_time = started.elapsed();
     let idle_mebibytes = programs.iter().map(Program::memory).sum::<Result<_>>()?;
-    let next: Arc<[AtomicU32]> = (0..KEYS).map(|_| AtomicU32::new(0)).collect();
-    let expected = Arc::clone(&next);
+    let next_numbers: Arc<[AtomicU32]> = (0..KEYS).map(|_| AtomicU32::new(0)).collect();
+    let expected = Arc::clone(&next_numbers);
     let calls = Arc::new(Semaphore::new(0));
     // An event that is repeated or out of order is rejected, and its key then stays incomplete.
     let is_next = move |headers: &http::HeaderMap| {
@@ -201,7 +201,10 @@ async fn run_round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round
         .forget();
     let elapsed = started.elapsed();
     let cpu_time = cpu_time()?.saturating_sub(cpu_before);
-    if next.iter().any(|next| next.load(Relaxed) != events / KEYS) {
+    if next_numbers
+        .iter()
+        .any(|number| number.load(Relaxed) != events / KEYS)
+    {
         return Err("an event was lost, repeated or out of order".into());
     }
     Ok(Round {

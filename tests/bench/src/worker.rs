@@ -186,18 +186,18 @@ pub async fn measure_throughput(gateway: &str, workers: &[&str]) -> Result<()> {
     methods.extend(workers.iter().copied().map(Method::Program));
     println!("| keys | way | events/s | of Loop(1) | of Loop(8) |\n|---|---|---|---|---|");
     for keys in [ROUND_EVENTS, 100] {
-        let mut times = vec![Vec::new(); methods.len()];
+        let mut durations = vec![Vec::new(); methods.len()];
         for turn in 1..=ROUNDS {
             eprintln!("turn {turn} of {ROUNDS}");
-            for (method, times) in methods.iter().zip(&mut times) {
+            for (method, durations) in methods.iter().zip(&mut durations) {
                 let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
-                times.push(method.drain_queue(&queue).await?);
+                durations.push(method.drain_queue(&queue).await?);
                 queue.expect_empty().await?;
             }
         }
-        let rates = times
+        let rates = durations
             .into_iter()
-            .map(|times| f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64());
+            .map(|durations| f64::from(ROUND_EVENTS) / crate::median(durations).as_secs_f64());
         let rates: Vec<_> = rates.collect();
         for (method, rate) in methods.iter().zip(&rates) {
             println!(

@@ -33,7 +33,7 @@ static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
 
 /// Applies edits to a test plugin. Each edit is four bytes: the operation, a two-byte offset, and a value. The result
 /// is never longer than the plugin and the edits together.
-fn edited(guest: &[u8], edits: &[u8]) -> Vec<u8> {
+fn apply_edits(guest: &[u8], edits: &[u8]) -> Vec<u8> {
     let mut bytes = guest.to_vec();
     for edit in edits.chunks_exact(4) {
         let at = usize::from(u16::from_be_bytes([edit[1], edit[2]])) % bytes.len().max(1);
@@ -58,7 +58,7 @@ pub fn run(input: &[u8]) {
         return;
     };
     let bytes = match GUESTS.get(usize::from(*selector)) {
-        Some(guest) => edited(guest, rest),
+        Some(guest) => apply_edits(guest, rest),
         None => rest.to_vec(),
     };
     let plugin = match SANDBOX.load(&bytes) {

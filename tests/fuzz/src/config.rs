@@ -18,7 +18,7 @@ use hookgate_telemetry::Telemetry;
 use crate::component;
 
 /// A substring of the secret that occurs nowhere else.
-const PART: &str = "pl4nted";
+const SECRET_MARKER: &str = "pl4nted";
 /// The planted secret. It is valid only in the `raw` key form, so that key errors occur too. It also contains the words
 /// and punctuation that the gateway looks for when it parses the deserializer's error messages.
 const SECRET: &str =
@@ -66,7 +66,10 @@ static PLUGIN: LazyLock<AnyName> = LazyLock::new(|| {
 
 fn check_problems(problems: &Problems) {
     let output = format!("{problems}\n{problems:?}");
-    assert!(!output.contains(PART), "a secret leaked:\n{output}");
+    assert!(
+        !output.contains(SECRET_MARKER),
+        "a secret leaked:\n{output}"
+    );
 }
 
 fn read(text: &[u8]) {
@@ -86,7 +89,7 @@ fn read(text: &[u8]) {
             continue;
         };
         assert!(
-            !unavailable.reason.contains(PART),
+            !unavailable.reason.contains(SECRET_MARKER),
             "a secret leaked: {}",
             unavailable.reason
         );
@@ -101,7 +104,7 @@ fn read(text: &[u8]) {
 pub fn run(text: &[u8]) {
     // Diagnostics may quote names from the configuration. Skip inputs in which the fuzzer has learned the secret and
     // might use it as a name.
-    if String::from_utf8_lossy(text).contains(PART) {
+    if String::from_utf8_lossy(text).contains(SECRET_MARKER) {
         return;
     }
     read(text);

@@ -107,8 +107,8 @@ async fn exchange(address: SocketAddr, pieces: [&[u8]; 2]) -> (Vec<u8>, bool) {
     }
     let _ = stream.shutdown().await;
     let mut response = Vec::new();
-    let whole = stream.read_to_end(&mut response).await.is_ok();
-    (response, whole)
+    let is_complete = stream.read_to_end(&mut response).await.is_ok();
+    (response, is_complete)
 }
 
 /// Checks that every HTTP/1 response has a known status and a body of the declared length. A response to a HEAD request
@@ -126,11 +126,11 @@ fn check_http1(response: &[u8]) {
             .next()
             .and_then(|line| line.get(2..5))
             .and_then(|s| s.parse::<u16>().ok());
-        let known = [
+        let known_statuses = [
             100, 200, 202, 400, 401, 404, 405, 408, 409, 413, 414, 431, 500, 503, 505,
         ];
         assert!(
-            status.is_some_and(|status| known.contains(&status)),
+            status.is_some_and(|status| known_statuses.contains(&status)),
             "{piece:?}"
         );
         let headers: Vec<_> = lines
@@ -155,7 +155,7 @@ fn check_http2(mut response: &[u8]) {
     assert!(response.is_empty(), "half a frame: {response:?}");
 }
 
-const GOOD: &[u8] =
+const VALID_REQUEST: &[u8] =
     b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}";
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -185,7 +185,7 @@ pub fn run(input: &[u8]) {
                 true => check_http2(&response),
                 false => check_http1(&response),
             }
-            let (response, _) = exchange(*address, [GOOD, b""]).await;
+            let (response, _) = exchange(*address, [VALID_REQUEST, b""]).await;
             let success_lines = [b"HTTP/1.1 202".as_slice(), b"HTTP/1.1 200"];
             assert!(
                 success_lines

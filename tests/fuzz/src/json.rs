@@ -8,10 +8,10 @@ use std::thread;
 use hookgate_plugin_host::json::{self, JsonValue, LookupError, LookupResult};
 
 /// A stack size that is too small for one stack frame per nesting level of the deepest input.
-const STACK: usize = 128 << 10;
+const SMALL_STACK_BYTES: usize = 128 << 10;
 
 /// Converts a value to its `serde_json` equivalent for comparison.
-fn strict(value: &JsonValue) -> serde_json::Value {
+fn to_serde_value(value: &JsonValue) -> serde_json::Value {
     match value {
         JsonValue::Text(text) => text.as_str().into(),
         JsonValue::Boolean(value) => (*value).into(),
@@ -24,16 +24,16 @@ fn strict(value: &JsonValue) -> serde_json::Value {
 
 fn look_up_all(document: &[u8], pointers: &[&str]) -> (Vec<LookupResult>, Vec<u8>) {
     let individual_results = pointers.iter().map(|pointer| {
-        let mut one = json::lookup(document, &[pointer]);
-        one.pop().expect("one answer for one pointer")
+        let mut single_result = json::lookup(document, &[pointer]);
+        single_result.pop().expect("one answer for one pointer")
     });
-    let found = json::lookup(document, pointers);
+    let results = json::lookup(document, pointers);
     assert_eq!(
-        found,
+        results,
         individual_results.collect::<Vec<_>>(),
         "together and alone"
     );
-    (found, json::without_values(document, pointers).concat())
+    (results, json::without_values(document, pointers).concat())
 }
 
 /// Runs the fuzz target on one input.
@@ -50,8 +50,9 @@ pub fn run(input: &[u8]) {
     };
     let pointers: Vec<_> = pointers.lines().collect();
     let (found, left) = thread::scope(|scope| {
-        let small = thread::Builder::new().stack_size(STACK);
-        let lookup_thread = small.spawn_scoped(scope, || look_up_all(document, &pointers));
+        let small_stack_thread = thread::Builder::new().stack_size(SMALL_STACK_BYTES);
+        let lookup_thread =
+            small_stack_thread.spawn_scoped(scope, || look_up_all(document, &pointers));
         lookup_thread.expect("a thread").join().expect("an answer")
     });
     // `serde_json` rejects documents that are nested deeper than 128 levels.
@@ -60,7 +61,10 @@ pub fn run(input: &[u8]) {
     };
     for (pointer, found) in pointers.iter().zip(&found) {
         match found {
-            Ok(found) => assert_eq!(found.as_ref().map(strict).as_ref(), whole.pointer(pointer)),
+            Ok(found) => assert_eq!(
+                found.as_ref().map(to_serde_value).as_ref(),
+                whole.pointer(pointer)
+            ),
             Err(LookupError::BadPointer) => assert!(!json::is_pointer(pointer), "{pointer:?}"),
             Err(LookupError::DuplicateKey) => {}
             Err(LookupError::Malformed) => panic!("{pointer:?}: this document is none"),

@@ -22,9 +22,9 @@ use hookgate_plugin_host::{
 use crate::{component, gateway, policy, runtime};
 
 /// The address of the verdict in the guest's memory. String addresses are offsets from here.
-const BASE: u32 = 0x8000;
+const VERDICT_ADDRESS: u32 = 0x8000;
 /// The number of inputs after which the gateways are replaced, because an in-memory gateway keeps every accepted event.
-const INPUTS: u32 = 4096;
+const INPUTS_PER_GATEWAY: u32 = 4096;
 
 #[derive(Debug, Arbitrary)]
 struct Input<'a> {
@@ -80,7 +80,7 @@ impl Text<'_> {
     }
 }
 
-/// A builder for the guest's memory, starting at [`BASE`]. `tests/guests/accept.wat` describes the layout.
+/// A builder for the guest's memory, starting at [`VERDICT_ADDRESS`]. `tests/guests/accept.wat` describes the layout.
 #[derive(Default)]
 struct Memory(Vec<u8>);
 
@@ -97,7 +97,7 @@ impl Memory {
     }
 
     fn put_list(&mut self, at: usize, list: usize, length: usize) {
-        let address = BASE + u32::try_from(list).unwrap_or(u32::MAX);
+        let address = VERDICT_ADDRESS + u32::try_from(list).unwrap_or(u32::MAX);
         self.put(at, &address.to_le_bytes());
         self.put(
             at + 4,
@@ -126,12 +126,12 @@ impl Memory {
     }
 
     fn put_pairs(&mut self, at: usize, pairs: &[(Text, Text)]) {
-        let list = self.allocate(16 * pairs.len());
+        let list_offset = self.allocate(16 * pairs.len());
         for (n, (name, value)) in pairs.iter().enumerate() {
-            self.put_text(list + 16 * n, &name.bytes());
-            self.put_text(list + 16 * n + 8, &value.bytes());
+            self.put_text(list_offset + 16 * n, &name.bytes());
+            self.put_text(list_offset + 16 * n + 8, &value.bytes());
         }
-        self.put_list(at, list, pairs.len());
+        self.put_list(at, list_offset, pairs.len());
     }
 
     fn put_response(&mut self, at: usize, response: &Response) {
@@ -172,19 +172,19 @@ impl Memory {
             memory.0.extend_from_slice(bytes);
             return memory;
         }
-        let top = memory.allocate(24);
+        let verdict_offset = memory.allocate(24);
         match generated {
-            Made::Accept(event) => memory.put_events(top + 4, &[event]),
+            Made::Accept(event) => memory.put_events(verdict_offset + 4, &[event]),
             Made::AcceptMany(events) => {
-                memory.put_events(top + 4, &events.iter().collect::<Vec<_>>());
+                memory.put_events(verdict_offset + 4, &events.iter().collect::<Vec<_>>());
             }
             Made::Respond(response) => {
-                memory.put(top, &[1]);
-                memory.put_response(top + 4, response);
+                memory.put(verdict_offset, &[1]);
+                memory.put_response(verdict_offset + 4, response);
             }
             Made::Reject(kind, reason) => {
-                memory.put(top, &[2, 0, 0, 0, *kind]);
-                memory.put_text(top + 8, reason);
+                memory.put(verdict_offset, &[2, 0, 0, 0, *kind]);
+                memory.put_text(verdict_offset + 8, reason);
             }
             Made::Raw(_) => {}
         }
@@ -214,13 +214,12 @@ impl Plugin for Echo {
         setup: &Arc<SourceSetup>,
     ) -> Result<CallResult, PluginFault> {
         let next = NEXT.with(RefCell::take);
-        let handled = self
+        let call_result = self
             .0
             .handle(&delivery_from(delivery.headers.clone(), next), setup);
-        let accepts =
-            matches!(&handled, Ok(handled) if matches!(handled.verdict, Verdict::Accept(_)));
+        let accepts = matches!(&call_result, Ok(call_result) if matches!(call_result.verdict, Verdict::Accept(_)));
         ACCEPTS.store(accepts, Relaxed);
-        handled
+        call_result
     }
 }
 
@@ -261,7 +260,7 @@ fn gateways() -> Vec<Arc<Gateway<MemoryPair>>> {
 }
 
 fn check(gateway: &Gateway<MemoryPair>, outcome: Outcome, accepts: bool) {
-    let stands = |id: &str| {
+    let is_valid_broker_id = |id: &str| {
         (1..=MAX_BROKER_ID).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic())
     };
     if accepts {
@@ -283,11 +282,15 @@ fn check(gateway: &Gateway<MemoryPair>, outcome: Outcome, accepts: bool) {
         let message = &queued.last().expect("an accepted event's message").message;
         assert_eq!(message.check(MAX_MESSAGE), Ok(()));
         assert!(
-            stands(&message.deduplication_id),
+            is_valid_broker_id(&message.deduplication_id),
             "{:?}",
             message.deduplication_id
         );
-        assert!(stands(&message.group_id), "{:?}", message.group_id);
+        assert!(
+            is_valid_broker_id(&message.group_id),
+            "{:?}",
+            message.group_id
+        );
         assert!(message.attributes.len() <= 10, "{:?}", message.attributes);
     }
     let reply = outcome.into_response(Some(PLUGIN.manifest()));
@@ -326,7 +329,7 @@ pub fn run(input: &[u8]) {
     NEXT.set(Memory::from_generated(&input.generated).0);
     let gateway = WORLD.with_borrow_mut(|(inputs, gateways)| {
         *inputs += 1;
-        if *inputs % INPUTS == 0 {
+        if *inputs % INPUTS_PER_GATEWAY == 0 {
             *gateways = self::gateways();
         }
         Arc::clone(&gateways[usize::from(input.setting) % gateways.len()])

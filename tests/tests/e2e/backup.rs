@@ -126,7 +126,7 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     let machine = Machine::new("").await;
     let gateway = machine.site.serve().await;
     park_two(&gateway).await;
-    let accepted = RefCell::new(Vec::new());
+    let accepted_events = RefCell::new(Vec::new());
     let is_done = Cell::new(false);
     let load = async |customer: &'static str| {
         let mut count = 0_u32;
@@ -134,7 +134,7 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
             count += 1;
             let id = format!("{customer}-{count}");
             send(&gateway, &id, customer).await;
-            accepted.borrow_mut().push((id, customer));
+            accepted_events.borrow_mut().push((id, customer));
         }
     };
     let backup = async {
@@ -143,10 +143,10 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
             let mut bodies = requests
                 .iter()
                 .map(|request| String::from_utf8_lossy(&request.body));
-            bodies.any(|body| body.contains("held-1")) && accepted.borrow().len() >= 200
+            bodies.any(|body| body.contains("held-1")) && accepted_events.borrow().len() >= 200
         })
         .await;
-        let accepted_before = accepted.borrow().clone();
+        let accepted_before = accepted_events.borrow().clone();
         let output = machine.backup(&["copy"], 0).await;
         is_done.set(true);
         (accepted_before, output)
@@ -234,8 +234,8 @@ async fn a_backup_needs_the_admin_token() {
 #[tokio::test]
 async fn a_parking_file_locked_by_another_process_is_never_skipped() {
     let machine = Machine::new("").await;
-    let stopped = machine.site.serve().await.terminate().await;
-    assert!(stopped.expect("an exit").success());
+    let exit_status = machine.site.serve().await.terminate().await;
+    assert!(exit_status.expect("an exit").success());
     let mut command = gateway::command(machine.site.path());
     command
         .args(["serve", "--role", "gateway"])
@@ -248,12 +248,12 @@ async fn a_parking_file_locked_by_another_process_is_never_skipped() {
     let output = machine.backup(&["copy"], 1).await;
     assert_contains(&output, "is open in another process");
     until("the abandoned backup has ended", async || {
-        let mut exit = 0;
+        let mut finished_backups = 0;
         for result in ["sent", "failed"] {
             let name = format!("hookgate_backups_total{{result=\"{result}\"}}");
-            exit += gateway.metric(&name).await.unwrap_or(0);
+            finished_backups += gateway.metric(&name).await.unwrap_or(0);
         }
-        exit == 2
+        finished_backups == 2
     })
     .await;
     let admin = gateway.admin.to_string();

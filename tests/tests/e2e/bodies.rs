@@ -10,9 +10,9 @@ use hookgate_tests::site::Site;
 use crate::setup;
 
 const KEY: &str = "a-key-of-more-than-16-bytes";
-const FORM: (&str, &str) = ("Content-Type", "multipart/form-data; boundary=x");
-const GZIP: (&str, &str) = ("Content-Encoding", "gzip");
-const BROTLI: (&str, &str) = ("Content-Encoding", "br");
+const MULTIPART_HEADER: (&str, &str) = ("Content-Type", "multipart/form-data; boundary=x");
+const GZIP_HEADER: (&str, &str) = ("Content-Encoding", "gzip");
+const BROTLI_HEADER: (&str, &str) = ("Content-Encoding", "br");
 
 /// A rejection's status code, its response body, and its reason label in the metrics.
 type Rejection = (u16, &'static str, &'static str);
@@ -94,7 +94,7 @@ fn brotli_bomb(window: (u32, u32), distance_bits: u32) -> Vec<u8> {
 async fn a_truncated_multipart_form_is_rejected_as_malformed() {
     assert_rejected(
         "mailgun",
-        &[FORM],
+        &[MULTIPART_HEADER],
         multipart_part("1").into(),
         MALFORMED,
         "not a valid multipart form with the declared boundary",
@@ -108,7 +108,7 @@ async fn a_multipart_body_with_ten_thousand_parts_is_rejected() {
         let body = multipart_part("1").repeat(10_000) + "--x--";
         assert_rejected(
             plugin,
-            &[FORM],
+            &[MULTIPART_HEADER],
             body.into(),
             MALFORMED,
             "more than 1000 parts",
@@ -122,11 +122,11 @@ async fn ten_thousand_nested_multipart_parts_are_read_as_one_field() {
     let opening_parts = (1..=10_000)
         .map(|n| format!("Content-Type: multipart/mixed; boundary=y{n}z\r\n\r\n--y{n}z\r\n"));
     let closing_parts = (1..=10_000).rev().map(|n| format!("\r\n--y{n}z--"));
-    let nested: String = opening_parts.chain(closing_parts).collect();
-    let body = format!("--x\r\nContent-Disposition: form-data; name=a\r\n{nested}\r\n--x--");
+    let nested_parts: String = opening_parts.chain(closing_parts).collect();
+    let body = format!("--x\r\nContent-Disposition: form-data; name=a\r\n{nested_parts}\r\n--x--");
     assert_rejected(
         "mailgun",
-        &[FORM],
+        &[MULTIPART_HEADER],
         body.into(),
         UNSIGNED,
         "signature: absent",
@@ -139,14 +139,21 @@ async fn a_gzip_bomb_is_read_only_up_to_the_limit() {
     let bomb = gzip(&vec![b' '; 1 << 20]).repeat(256);
     assert_rejected(
         "scrapfly",
-        &[GZIP],
+        &[GZIP_HEADER],
         bomb.clone(),
         TOO_LARGE,
         "the limits are `server.max_body` and",
     )
     .await;
     // GitHub signs the compressed bytes, so the request could still be genuine and its signature is checked.
-    assert_rejected("github", &[GZIP], bomb, UNSIGNED, "the body is not decoded").await;
+    assert_rejected(
+        "github",
+        &[GZIP_HEADER],
+        bomb,
+        UNSIGNED,
+        "the body is not decoded",
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -155,7 +162,7 @@ async fn a_brotli_bomb_cannot_fill_a_sender_chosen_window() {
     let of_1_gib = brotli_bomb((0x11 | 30 << 8, 14), 8);
     assert_rejected(
         "scrapfly",
-        &[BROTLI],
+        &[BROTLI_HEADER],
         of_16_mib,
         TOO_LARGE,
         "more than 65536 bytes",
@@ -163,7 +170,7 @@ async fn a_brotli_bomb_cannot_fill_a_sender_chosen_window() {
     .await;
     assert_rejected(
         "github",
-        &[BROTLI],
+        &[BROTLI_HEADER],
         of_1_gib,
         UNSIGNED,
         "is br, but the body is not valid br data",
@@ -175,7 +182,7 @@ async fn a_brotli_bomb_cannot_fill_a_sender_chosen_window() {
 async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
     assert_rejected(
         "scrapfly",
-        &[GZIP, BROTLI],
+        &[GZIP_HEADER, BROTLI_HEADER],
         gzip(b"{}"),
         MALFORMED,
         "not exactly one of gzip",
@@ -183,7 +190,7 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
     .await;
     assert_rejected(
         "scrapfly",
-        &[GZIP],
+        &[GZIP_HEADER],
         b"{}".into(),
         MALFORMED,
         "is gzip, but the body is not valid gzip data",
@@ -198,7 +205,11 @@ async fn a_token_in_a_compressed_body_does_not_reach_the_queue() {
     let mut connection = Connection::to(gateway.ingress);
     let body = format!(r#"{{"key":"{KEY}"}}"#);
     for body in [&body, "{}"] {
-        let post = Signed::post("acme/s", &[GZIP, ("X-Key", KEY)], gzip(body.as_bytes()));
+        let post = Signed::post(
+            "acme/s",
+            &[GZIP_HEADER, ("X-Key", KEY)],
+            gzip(body.as_bytes()),
+        );
         connection.assert_status(&post, 202).await;
     }
     let [with, without] = &gateway.queued_events().await[..] else {

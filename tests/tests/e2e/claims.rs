@@ -60,7 +60,8 @@ async fn a_claim_is_found_by_the_delivery_id_of_github() {
 
 #[tokio::test]
 async fn many_claims_are_forgotten_even_if_one_is_unknown() {
-    const FORGOTTEN: &str = "forgotten: the next delivery of the event is sent as generation 1\n";
+    const FORGET_OUTPUT: &str =
+        "forgotten: the next delivery of the event is sent as generation 1\n";
     let fixture = GithubGateway::start().await;
     for id in ["a", "b", "c"] {
         fixture.accept(id, "{}").await;
@@ -68,14 +69,14 @@ async fn many_claims_are_forgotten_even_if_one_is_unknown() {
     let (code, out, err) = fixture.claims(&["forget", "acme/github/a", "acme"]).await;
     assert_eq!((code, out.as_str()), (Some(1), ""), "{err}");
     let (code, out, err) = fixture.claims(&["forget", "acme/github/a"]).await;
-    assert_eq!((code, out.as_str()), (Some(0), FORGOTTEN), "{err}");
+    assert_eq!((code, out.as_str()), (Some(0), FORGET_OUTPUT), "{err}");
 
     let forget_arguments = ["forget", "acme/github/b", "acme/github/x", "acme/github/c"];
     let (code, out, err) = fixture.claims(&forget_arguments).await;
     assert_eq!(code, Some(1));
     assert_eq!(
         out,
-        format!("acme/github/b: {FORGOTTEN}acme/github/c: {FORGOTTEN}")
+        format!("acme/github/b: {FORGET_OUTPUT}acme/github/c: {FORGET_OUTPUT}")
     );
     assert!(err.starts_with("error: acme/github/x: nothing"), "{err}");
     for id in ["a", "b", "c"] {

@@ -71,35 +71,44 @@ async fn events_are_counted_filtered_and_printed_as_json() {
     let shop = Fixture::open(&setup::base_config()).await;
     shop.deliver("orders", 0..103).await;
     shop.deliver("refunds", 0..2).await;
-    let last = async |arguments: &[&str]| {
+    let count_and_last_line = async |arguments: &[&str]| {
         let output = shop.run(&[&["events", "list"], arguments].concat()).await;
         assert_eq!(output.code, Some(0), "{}", output.stderr);
         let lines: Vec<_> = output.stdout.lines().map(str::to_owned).collect();
         (lines.len() - 2, lines.last().cloned().unwrap_or_default())
     };
     let paging_hint = "100 events, of 105 in the queue; to see more, use `--after 100`";
-    assert_eq!(last(&[]).await, (100, paging_hint.into()));
+    assert_eq!(count_and_last_line(&[]).await, (100, paging_hint.into()));
     let full_listing = (105, "105 events".into());
-    assert_eq!(last(&["--limit", "105"]).await, full_listing);
-    assert_eq!(last(&["--limit", "100000"]).await, full_listing);
+    assert_eq!(count_and_last_line(&["--limit", "105"]).await, full_listing);
+    assert_eq!(
+        count_and_last_line(&["--limit", "100000"]).await,
+        full_listing
+    );
     let last_page = (5, "5 events, of 105 in the queue".into());
-    assert_eq!(last(&["--after", "100"]).await, last_page);
+    assert_eq!(count_and_last_line(&["--after", "100"]).await, last_page);
     let source_summary = (2, "2 events match, of 105 in the queue".into());
-    assert_eq!(last(&["--source", "acme/refunds"]).await, source_summary);
+    assert_eq!(
+        count_and_last_line(&["--source", "acme/refunds"]).await,
+        source_summary
+    );
     let single_event_filter = ["--source", "acme/orders", "--id", "o-7"];
     assert_eq!(
-        last(&single_event_filter).await,
+        count_and_last_line(&single_event_filter).await,
         (1, "1 event matches, of 105 in the queue".into())
     );
     let empty_listing = (0, "0 events match, of 105 in the queue".into());
-    assert_eq!(last(&["--type", "no-such-type"]).await, empty_listing);
-    let reported = shop.json(&["events", "list", "--id", "o-1"]).await;
-    let sources: Vec<_> = reported["events"].as_array().unwrap().iter().collect();
+    assert_eq!(
+        count_and_last_line(&["--type", "no-such-type"]).await,
+        empty_listing
+    );
+    let listing = shop.json(&["events", "list", "--id", "o-1"]).await;
+    let sources: Vec<_> = listing["events"].as_array().unwrap().iter().collect();
     let source = |event: &&Value| event["attributes"]["ce-source"].clone();
     let sources: Vec<_> = sources.iter().map(source).collect();
     assert_eq!(sources, ["/acme/orders", "/acme/refunds"]);
     assert_eq!(
-        (&reported["total"], &reported["more"]),
+        (&listing["total"], &listing["more"]),
         (&105.into(), &false.into())
     );
 }
@@ -189,10 +198,10 @@ async fn providers_are_printed_as_json() {
     assert_eq!(file_providers[0]["name"], "github");
     assert_eq!(file_providers[0]["file"], "plugins/github.wasm");
     assert_eq!(file_providers[0]["secrets"][0], "secret");
-    let rejected = reported["refused"][0].as_str().unwrap();
+    let load_error = reported["refused"][0].as_str().unwrap();
     assert!(
-        rejected.starts_with("cannot load the plugin ") && rejected.contains("none.json: "),
-        "{rejected}"
+        load_error.starts_with("cannot load the plugin ") && load_error.contains("none.json: "),
+        "{load_error}"
     );
 }
 

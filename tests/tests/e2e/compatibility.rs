@@ -25,7 +25,7 @@ use tempfile::TempDir;
 
 use crate::setup;
 
-pub const RELEASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compatibility/0.1.0");
+pub const RELEASE_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compatibility/0.1.0");
 
 /// Copies a directory recursively.
 pub fn copy(from: &Path, to: &Path) {
@@ -45,7 +45,7 @@ pub fn copy(from: &Path, to: &Path) {
 fn copy_release_fixtures() -> (TempDir, PathBuf) {
     let directory = setup::directory();
     let release = directory.path().join("release");
-    copy(Path::new(RELEASE), &release);
+    copy(Path::new(RELEASE_DIRECTORY), &release);
     (directory, release)
 }
 
@@ -83,13 +83,13 @@ async fn assert_intact(gateway: &Gateway, fixtures: &Path, added: usize) {
             body: bytes(&delivery["body"]).into(),
         };
         let response = provider.send(&signed).await;
-        let first = bytes(&delivery["answer"]["body"]);
+        let first_response_body = bytes(&delivery["answer"]["body"]);
         assert_eq!(
             (response.status, response.duplicate),
             (200, true),
             "{delivery}"
         );
-        assert_eq!(response.body, first, "{delivery}");
+        assert_eq!(response.body, first_response_body, "{delivery}");
     }
 }
 
@@ -148,9 +148,9 @@ async fn configurations_with_every_key_are_accepted() {
         );
     }
     // The configuration that needs no external server must also start.
-    let mut serve = command(&configurations);
-    serve.args(["serve", "--config", "embedded.toml"]);
-    Gateway::launch(serve, &configurations)
+    let mut serve_command = command(&configurations);
+    serve_command.args(["serve", "--config", "embedded.toml"]);
+    Gateway::launch(serve_command, &configurations)
         .await
         .terminate()
         .await
@@ -161,16 +161,16 @@ async fn configurations_with_every_key_are_accepted() {
 async fn plugins_and_a_crate_with_its_copy_of_the_sdk_work() {
     let (directory, release) = copy_release_fixtures();
     for file in files(&release.join("plugins")) {
-        let inspected = run(&release, &["plugin", "inspect", &file]).await;
+        let inspect_output = run(&release, &["plugin", "inspect", &file]).await;
         assert!(
-            inspected.status.success(),
+            inspect_output.status.success(),
             "{file}: {}",
-            output_text(&inspected)
+            output_text(&inspect_output)
         );
     }
-    let mut build = command(&release);
-    build.args(["plugin", "build", "own-crate", "--out", "built"]);
-    let build_output = build
+    let mut build_command = command(&release);
+    build_command.args(["plugin", "build", "own-crate", "--out", "built"]);
+    let build_output = build_command
         .env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES)
         .output()
         .await;
@@ -182,7 +182,11 @@ async fn plugins_and_a_crate_with_its_copy_of_the_sdk_work() {
     );
     let vectors = ["--vectors", "own-crate/vectors.json"];
     let arguments = [&["plugin", "test", "built/own.wasm"][..], &vectors].concat();
-    let tested = run(&release, &arguments).await;
-    assert!(tested.status.success(), "{}", output_text(&tested));
+    let test_output = run(&release, &arguments).await;
+    assert!(
+        test_output.status.success(),
+        "{}",
+        output_text(&test_output)
+    );
     drop(directory);
 }

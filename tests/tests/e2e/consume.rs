@@ -24,7 +24,7 @@ use crate::setup::{self, SECRET};
 
 pub const ACCESS_SECRET: &str = "an-access-secret-of-the-tests";
 
-const LISTEN: &str =
+const LISTENER_CONFIG: &str =
     "\n[queue.listen]\naddress = \"127.0.0.1:0\"\naccess_keys.worker = \"env:ACCESS\"\n";
 
 pub const ENVIRONMENT: [(&str, &str); 4] = [
@@ -64,7 +64,7 @@ impl QueueSite {
     /// Starts a gateway with the embedded queue, with `extra_config` added to its configuration.
     pub async fn start(extra_config: &str) -> Self {
         Self::serve(
-            configured_directory(&format!("{LISTEN}{extra_config}")),
+            configured_directory(&format!("{LISTENER_CONFIG}{extra_config}")),
             &[],
         )
         .await
@@ -75,7 +75,7 @@ impl QueueSite {
         extra_config: &str,
         fill: impl AsyncFnOnce(&std::path::Path),
     ) -> Self {
-        let directory = configured_directory(&format!("{LISTEN}{extra_config}"));
+        let directory = configured_directory(&format!("{LISTENER_CONFIG}{extra_config}"));
         fill(&directory.path().join("data")).await;
         Self::serve(directory, &[]).await
     }

@@ -16,11 +16,11 @@ const URL: &str = "https://hooks.example/in/acme";
 const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded");
 const JSON: (&str, &str) = ("content-type", "application/json");
 
-fn sha256(key: &[u8], message: &str) -> Vec<u8> {
+fn hmac_sha256(key: &[u8], message: &str) -> Vec<u8> {
     sign::hmac_sha256(key, &[message.as_bytes()])
 }
 
-fn sha1(key: &[u8], message: &str) -> Vec<u8> {
+fn hmac_sha1(key: &[u8], message: &str) -> Vec<u8> {
     sign::hmac_sha1(key, &[message.as_bytes()])
 }
 
@@ -71,10 +71,10 @@ async fn assert_second_is_duplicate(gateway: &Gateway, first: &Signed, second: &
     assert_eq!(actual, (200, true), "{}: {response:?}", second.target);
 }
 
-fn adyen(space: &str) -> Signed {
-    let signed = "P1::M:R:10:EUR:AUTHORISATION:true";
+fn adyen_request(space: &str) -> Signed {
+    let signed_text = "P1::M:R:10:EUR:AUTHORISATION:true";
     let key = HEXLOWER.decode(SECRET.as_bytes()).unwrap();
-    let signature = BASE64.encode(&sha256(&key, signed));
+    let signature = BASE64.encode(&hmac_sha256(&key, signed_text));
     let body = format!(
         r#"{{{space}"notificationItems":[{{"NotificationRequestItem":{{"pspReference":"P1","merchantAccountCode":"M",
         "merchantReference":"R","amount":{{"value":10,"currency":"EUR"}},"eventCode":"AUTHORISATION","success":"true",
@@ -83,16 +83,16 @@ fn adyen(space: &str) -> Signed {
     Signed::post("acme/adyen", &[JSON], body)
 }
 
-fn twilio(body: &str) -> Signed {
+fn twilio_request(body: &str) -> Signed {
     let signed = format!("{URL}/twilio{}", "Bodya bMessageSidSM1");
-    let signature = BASE64.encode(&sha1(SECRET.as_bytes(), &signed));
+    let signature = BASE64.encode(&hmac_sha1(SECRET.as_bytes(), &signed));
     let headers = [FORM, ("x-twilio-signature", signature.as_str())];
     Signed::post("acme/twilio", &headers, body.to_owned())
 }
 
-fn plivo(nonce: &str, body: &str) -> Signed {
+fn plivo_request(nonce: &str, body: &str) -> Signed {
     let signed = format!("{URL}/plivo?CallUUIDc1Texta b.{nonce}");
-    let signature = BASE64.encode(&sha256(SECRET.as_bytes(), &signed));
+    let signature = BASE64.encode(&hmac_sha256(SECRET.as_bytes(), &signed));
     let headers = [
         FORM,
         ("x-plivo-signature-v3", signature.as_str()),
@@ -101,24 +101,24 @@ fn plivo(nonce: &str, body: &str) -> Signed {
     Signed::post("acme/plivo", &headers, body.to_owned())
 }
 
-fn mandrill(body: &str) -> Signed {
+fn mandrill_request(body: &str) -> Signed {
     let signed = format!("{URL}/mandrill{}", "aa bmandrill_events[]");
-    let signature = BASE64.encode(&sha1(SECRET.as_bytes(), &signed));
+    let signature = BASE64.encode(&hmac_sha1(SECRET.as_bytes(), &signed));
     let headers = [FORM, ("x-mandrill-signature", signature.as_str())];
     Signed::post("acme/mandrill", &headers, body.to_owned())
 }
 
-fn braintree(ending: &str, before: &str) -> Signed {
+fn braintree_request(ending: &str, before: &str) -> Signed {
     let payload = BASE64.encode(b"<notification><kind>check</kind></notification>");
     let key = digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, SECRET.as_bytes());
-    let signature = HEXLOWER.encode(&sha1(key.as_ref(), &payload));
+    let signature = HEXLOWER.encode(&hmac_sha1(key.as_ref(), &payload));
     let payload = payload.replace('=', "%3D").replace('+', "%2B");
     let body = format!("{before}bt_signature=pk%7C{signature}&bt_payload={payload}{ending}");
     Signed::post("acme/braintree", &[FORM], body)
 }
 
-fn mailgun(at: &str, id: &str) -> Signed {
-    let signature = HEXLOWER.encode(&sha256(SECRET.as_bytes(), &format!("{at}t0ken")));
+fn mailgun_request(at: &str, id: &str) -> Signed {
+    let signature = HEXLOWER.encode(&hmac_sha256(SECRET.as_bytes(), &format!("{at}t0ken")));
     let body = json!({
         "signature": {"timestamp": at, "token": "t0ken", "signature": signature},
         "event-data": {"id": id, "event": "delivered"},
@@ -130,14 +130,34 @@ fn mailgun(at: &str, id: &str) -> Signed {
 async fn a_change_to_unsigned_content_creates_no_second_event() {
     let names = ["adyen", "twilio", "plivo", "mandrill", "braintree"];
     let (gateway, _directory) = gateway(&names, &[]).await;
-    assert_second_is_duplicate(&gateway, &adyen(""), &adyen("\n  ")).await;
-    let reencoded = twilio("MessageSid=SM1&Body=%61%20b");
-    assert_second_is_duplicate(&gateway, &twilio("Body=a+b&MessageSid=SM1"), &reencoded).await;
-    let reencoded = plivo("2", "CallUUID=c1&Text=a%20b");
-    assert_second_is_duplicate(&gateway, &plivo("1", "Text=a+b&CallUUID=c1"), &reencoded).await;
-    let reencoded = mandrill("mandrill_events=%5b%5d&a=a%20b");
-    assert_second_is_duplicate(&gateway, &mandrill("a=a+b&mandrill_events=[]"), &reencoded).await;
-    assert_second_is_duplicate(&gateway, &braintree("", ""), &braintree("%0A", "more=1&")).await;
+    assert_second_is_duplicate(&gateway, &adyen_request(""), &adyen_request("\n  ")).await;
+    let reencoded = twilio_request("MessageSid=SM1&Body=%61%20b");
+    assert_second_is_duplicate(
+        &gateway,
+        &twilio_request("Body=a+b&MessageSid=SM1"),
+        &reencoded,
+    )
+    .await;
+    let reencoded = plivo_request("2", "CallUUID=c1&Text=a%20b");
+    assert_second_is_duplicate(
+        &gateway,
+        &plivo_request("1", "Text=a+b&CallUUID=c1"),
+        &reencoded,
+    )
+    .await;
+    let reencoded = mandrill_request("mandrill_events=%5b%5d&a=a%20b");
+    assert_second_is_duplicate(
+        &gateway,
+        &mandrill_request("a=a+b&mandrill_events=[]"),
+        &reencoded,
+    )
+    .await;
+    assert_second_is_duplicate(
+        &gateway,
+        &braintree_request("", ""),
+        &braintree_request("%0A", "more=1&"),
+    )
+    .await;
     gateway.terminate().await.unwrap();
 }
 
@@ -149,14 +169,14 @@ async fn events_are_deduplicated_by_body_if_only_a_nonce_is_signed() {
     let timestamp = sign::timestamp();
     assert_second_is_duplicate(
         &gateway,
-        &mailgun(&timestamp, "e1"),
-        &mailgun(&timestamp, "e1"),
+        &mailgun_request(&timestamp, "e1"),
+        &mailgun_request(&timestamp, "e1"),
     )
     .await;
     assert_second_is_duplicate(
         &gateway,
-        &mailgun(&timestamp, "e2"),
-        &mailgun(&timestamp, "e2"),
+        &mailgun_request(&timestamp, "e2"),
+        &mailgun_request(&timestamp, "e2"),
     )
     .await;
     for event in gateway.queued_events().await {
@@ -181,7 +201,7 @@ fn delivery_for_attempt(source: &str, attempt: u32) -> Signed {
         "stripe" => {
             let body = json!({"id": "evt_1", "type": "a", "pending_webhooks": attempt}).to_string();
             let timestamp = (sign::now() - u64::from(attempt)).to_string();
-            let signature = HEXLOWER.encode(&sha256(key, &format!("{timestamp}.{body}")));
+            let signature = HEXLOWER.encode(&hmac_sha256(key, &format!("{timestamp}.{body}")));
             signed_body(
                 source,
                 "stripe-signature",
@@ -197,7 +217,7 @@ fn delivery_for_attempt(source: &str, attempt: u32) -> Signed {
             let mut signed = signed_body(
                 source,
                 "x-hubspot-signature-v3",
-                &BASE64.encode(&sha256(key, &signed)),
+                &BASE64.encode(&hmac_sha256(key, &signed)),
                 body,
             );
             signed
@@ -207,18 +227,18 @@ fn delivery_for_attempt(source: &str, attempt: u32) -> Signed {
         }
         "notion" => {
             let body = json!({"id": "n1", "type": "a", "attempt_number": attempt}).to_string();
-            let signature = format!("sha256={}", HEXLOWER.encode(&sha256(key, &body)));
+            let signature = format!("sha256={}", HEXLOWER.encode(&hmac_sha256(key, &body)));
             signed_body(source, "x-notion-signature", &signature, body)
         }
         "intercom" => {
             let body = json!({"id": "i1", "delivery_attempts": attempt, "topic": "a"}).to_string();
-            let signature = format!("sha1={}", HEXLOWER.encode(&sha1(key, &body)));
+            let signature = format!("sha1={}", HEXLOWER.encode(&hmac_sha1(key, &body)));
             signed_body(source, "x-hub-signature", &signature, body)
         }
         "line" => {
             let event = |id| json!({"webhookEventId": id, "deliveryContext": {"isRedelivery": attempt > 1}});
             let body = json!({"events": [event("A"), event("B")]}).to_string();
-            let signature = BASE64.encode(&sha256(key, &body));
+            let signature = BASE64.encode(&hmac_sha256(key, &body));
             signed_body(source, "x-line-signature", &signature, body)
         }
         other => panic!("{other}"),

@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 use crate::setup;
 
 /// The default number of runs.
-const SEEDS: u64 = 20;
+const DEFAULT_SEED_COUNT: u64 = 20;
 
 /// The number of concurrent runs. It is chosen for two cores, since a gateway mostly waits for the disk.
 const CONCURRENCY: usize = 4;
@@ -65,7 +65,7 @@ impl Totals {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_guarantee_is_violated_wherever_the_gateway_is_killed() {
     let first_seed = setup::env_number("CHAOS_FROM", 0);
-    let seeds = setup::env_number("CHAOS_SEEDS", SEEDS);
+    let seeds = setup::env_number("CHAOS_SEEDS", DEFAULT_SEED_COUNT);
     let started = Instant::now();
     let mut remaining_seeds = first_seed..first_seed + seeds;
     let mut runs = JoinSet::new();
@@ -88,7 +88,7 @@ async fn no_guarantee_is_violated_wherever_the_gateway_is_killed() {
         "{seeds} runs from seed {first_seed} in {:?}: {totals:?}",
         started.elapsed()
     );
-    let reported = |words: &str| {
+    let count_mentions = |words: &str| {
         failures
             .iter()
             .map(|text| text.matches(words).count())
@@ -96,15 +96,15 @@ async fn no_guarantee_is_violated_wherever_the_gateway_is_killed() {
     };
     setup::report_totals([
         totals.responses,
-        reported("is LOST"),
-        reported("is in the queue "),
+        count_mentions("is LOST"),
+        count_mentions("is in the queue "),
     ]);
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
-    let min = seeds / RUNS_PER_CRASH;
+    let min_crashes = seeds / RUNS_PER_CRASH;
     for point in FAIL_POINTS.iter().chain(&["sigkill"]) {
         let crashes = totals.crashes.get(point).copied().unwrap_or_default();
         assert!(
-            crashes >= min,
+            crashes >= min_crashes,
             "{point} killed {crashes} times in {seeds} runs: it shows nothing"
         );
     }
@@ -137,8 +137,8 @@ async fn run(seed: u64, directory: &Path) -> Result<Totals, String> {
     setup::configure(directory, &plan.config()).map_err(|error| error.to_string())?;
     let providers = Arc::new(Providers::new(plan));
     let mut totals = Totals::default();
-    let last = run_with_crashes(&providers, directory, &mut totals).await?;
-    stop_last_gateway(last, providers.plan.stops).await?;
+    let last_gateway = run_with_crashes(&providers, directory, &mut totals).await?;
+    stop_last_gateway(last_gateway, providers.plan.stops).await?;
     let gateway = start(directory, None).await?;
     check(&providers, &gateway, &mut totals).await?;
     stop_last_gateway(Some((gateway, None)), true).await?;
@@ -156,12 +156,12 @@ async fn run_with_crashes(
     totals: &mut Totals,
 ) -> Result<Option<RunningGateway>, String> {
     let mut crashes = providers.plan.crashes.clone().into_iter();
-    let mut running = providers.start_all();
+    let mut provider_tasks = providers.start_all();
     loop {
         let crash = crashes.next();
         let mut gateway = start(directory, crash.as_ref()).await?;
         providers.address.send_replace(gateway.ingress);
-        let all_done = async { while running.join_next().await.is_some() {} };
+        let all_done = async { while provider_tasks.join_next().await.is_some() {} };
         let mut responses = providers.responses.subscribe();
         let target = match &crash {
             Some(Crash::AfterResponses(count) | Crash::WhileOpening(count, _)) => {
@@ -222,14 +222,14 @@ async fn stop_last_gateway(running: Option<RunningGateway>, stops: bool) -> Resu
     let Some((gateway, crash)) = running else {
         return Ok(());
     };
-    let exit = if stops {
+    let exit_result = if stops {
         gateway.terminate().await
     } else {
         gateway.kill().await
     };
-    let status = exit.map_err(|error| error.to_string())?;
-    let killed = status.signal() == Some(9) && (!stops || matches!(crash, Some(Crash::At(..))));
-    if killed || (stops && status.success()) {
+    let status = exit_result.map_err(|error| error.to_string())?;
+    let was_killed = status.signal() == Some(9) && (!stops || matches!(crash, Some(Crash::At(..))));
+    if was_killed || (stops && status.success()) {
         return Ok(());
     }
     Err(format!("told to stop, the gateway ended with {status}"))
@@ -247,28 +247,30 @@ async fn check(
             .map(|event| providers.event_log(event))
             .collect()
     };
-    let queue_before = queue(gateway).await?;
+    let queue_before = queued_messages(gateway).await?;
     let mut errors = providers.errors();
     errors.extend(check::violations(events, &event_logs(), &queue_before));
     totals.ordered_pairs += check::ordered_pairs(events, &event_logs());
     providers.address.send_replace(gateway.ingress);
     let mut line = Sender::new(Arc::clone(providers), 0);
-    let mut new = 0;
+    let mut new_count = 0;
     for (number, event) in events.iter().enumerate() {
-        let queued = queue_before.iter().any(|message| message.belongs_to(event));
+        let was_queued = queue_before.iter().any(|message| message.belongs_to(event));
         let response = line.attempt(number).await;
-        new += usize::from(!queued);
+        new_count += usize::from(!was_queued);
         if response
             .as_ref()
-            .is_none_or(|response| !response.is_success() || response.duplicate != queued)
+            .is_none_or(|response| !response.is_success() || response.duplicate != was_queued)
         {
             errors.push(format!(
                 "delivered again, {event:?} was answered {response:?}"
             ));
         }
     }
-    let queue_after = queue(gateway).await?;
-    if queue_after.len() != queue_before.len() + new || !queue_after.starts_with(&queue_before) {
+    let queue_after = queued_messages(gateway).await?;
+    if queue_after.len() != queue_before.len() + new_count
+        || !queue_after.starts_with(&queue_before)
+    {
         errors.push("delivering everything again changed the queue".into());
     }
     errors.extend(check::violations(events, &event_logs(), &queue_after));
@@ -286,7 +288,7 @@ async fn check(
     }
 }
 
-async fn queue(gateway: &Gateway) -> Result<Vec<Message>, String> {
+async fn queued_messages(gateway: &Gateway) -> Result<Vec<Message>, String> {
     let events = gateway.events().await.map_err(|error| error.to_string())?;
     Ok(events.iter().map(Message::from_event).collect())
 }

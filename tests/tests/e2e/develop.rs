@@ -57,9 +57,9 @@ impl Running {
     /// Starts a command and returns it with its first output line, which reports that it is ready.
     pub async fn start(directory: &Path, line: &str) -> (Self, String) {
         let mut running = Self::spawn(directory, line);
-        let ready = running.next_line().await;
-        assert!(ready.starts_with("ready: "), "{ready}");
-        (running, ready)
+        let ready_line = running.next_line().await;
+        assert!(ready_line.starts_with("ready: "), "{ready_line}");
+        (running, ready_line)
     }
 
     pub async fn next_line(&mut self) -> String {
@@ -194,9 +194,9 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
         listen_request.remove(header_name);
     }
     // The two applications have different URLs.
-    let marks =
+    let via_headers =
         [&mut worker_headers, &mut listen_request].map(|all| all.remove("ce-hookgatevia").unwrap());
-    assert_ne!(marks[0], marks[1]);
+    assert_ne!(via_headers[0], via_headers[1]);
     assert!(listen_request.contains_key("idempotency-key"));
     assert_eq!(listen_request, worker_headers);
 }
@@ -234,8 +234,9 @@ async fn listen_waits_for_a_stopped_application_and_continues_after_a_rejection(
             );
         }
     });
-    let rejected = "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
-    assert_eq!(listen.next_line().await, rejected);
+    let rejection_line =
+        "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
+    assert_eq!(listen.next_line().await, rejection_line);
     assert!(listen.next_line().await.starts_with("2  acme/stripe  "));
     assert_eq!(listen.next_line().await, "  -> 200 OK");
     assert_eq!(application.effects(), ["/acme/stripe evt_2"]);
@@ -275,8 +276,8 @@ async fn listen_continues_across_gateway_restarts_with_kept_or_wiped_data() {
     let Running { mut child, lines } = listen;
     drop(lines);
     assert_eq!(status(gateway.ingress, &stripe_charge("e", 0)).await, 202);
-    let exit = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
-    assert!(exit.success(), "it ends once nobody reads");
+    let exit_status = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
+    assert!(exit_status.success(), "it ends once nobody reads");
 }
 
 /// Restarts the gateway with an empty data directory, and delivers one event with the id `restarted`.
@@ -371,7 +372,7 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
         "{text}"
     );
 
-    let first = gateway.queued_events().await;
+    let original_events = gateway.queued_events().await;
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(work_dir.join("data")).unwrap();
     let gateway = Gateway::serve(work_dir, &[]).await;
@@ -381,7 +382,7 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
         (0, 3),
         "{text}"
     );
-    let delivered = |event: &serde_json::Value| {
+    let request_fields = |event: &serde_json::Value| {
         let context = event["attributes"]["hookgate"].as_str().unwrap();
         let context: serde_json::Value = serde_json::from_str(context).unwrap();
         let id = &event["attributes"]["ce-id"];
@@ -391,11 +392,14 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
         .queued_events()
         .await
         .iter()
-        .map(delivered)
+        .map(request_fields)
         .collect();
     assert_eq!(
         queued_after,
-        first.iter().map(delivered).collect::<Vec<_>>()
+        original_events
+            .iter()
+            .map(request_fields)
+            .collect::<Vec<_>>()
     );
     assert!(
         queued_after[0][2]
@@ -432,11 +436,15 @@ async fn an_old_recording_is_signed_again_and_a_forged_one_is_not() {
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
     assert_eq!(status(at, &forged).await, 401);
     assert_eq!(status(at, &github_push("edited")).await, 202);
-    let edited = work_dir.join("deliveries/000003-acme.github.json");
-    let text = fs::read_to_string(&edited)
+    let edited_file = work_dir.join("deliveries/000003-acme.github.json");
+    let text = fs::read_to_string(&edited_file)
         .unwrap()
         .replace("note", "another field");
-    fs::write(edited, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
+    fs::write(
+        edited_file,
+        format!("\u{feff}{}", text.replace('\n', "\r\n")),
+    )
+    .unwrap();
 
     let (code, text) = run_cli(work_dir, "replay deliveries").await;
     assert_eq!(
@@ -495,10 +503,13 @@ async fn an_unrecorded_request_is_reported_and_still_forwarded() {
         let line = recorder.next_line().await;
         assert!(line.ends_with(end), "{line}");
     }
-    let chunked =
+    let chunked_request =
         b"POST /in/acme/github HTTP/1.1\r\nHost: h\r\nConnection: close\r\nX-Name: \xe9\r\n\
         Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n";
-    assert_eq!(raw::exchange(at, chunked).await.unwrap().status, 401);
+    assert_eq!(
+        raw::exchange(at, chunked_request).await.unwrap().status,
+        401
+    );
     assert!(
         recorder
             .next_line()
@@ -540,7 +551,7 @@ async fn assert_rejected(directory: &Path, line: &str, words: &str) {
 async fn startup_errors_of_listen_and_record_have_hints() {
     let directory = configured_directory();
     let gateway = Gateway::serve(directory.path(), &[]).await;
-    let round = gateway.ingress;
+    let gateway_address = gateway.ingress;
     let occupied_address = gateway.admin;
     for (line, words) in [
         ("listen acme/githb", "hint: did you mean `acme/github`?"),
@@ -552,7 +563,7 @@ async fn startup_errors_of_listen_and_record_have_hints() {
         ("listen --admin 127.0.0.1:1", "is the gateway running?"),
         ("record acme/githb", "hint: did you mean `acme/github`?"),
         (
-            &format!("record --listen {round}"),
+            &format!("record --listen {gateway_address}"),
             "would be forwarded in a loop",
         ),
         (

@@ -32,13 +32,13 @@ use crate::setup;
 
 const HOST: &str = "hooks.example.test";
 /// The prefix of the keys of the source that [`delivery`] addresses.
-const SOURCE: &str = "tenants.acme.sources.events";
-const TLS: &str = "server.tls_certificate = 'hooks.pem'\nserver.tls_key = 'hooks.key'";
+const SOURCE_KEY_PREFIX: &str = "tenants.acme.sources.events";
+const TLS_CONFIG: &str = "server.tls_certificate = 'hooks.pem'\nserver.tls_key = 'hooks.key'";
 const TRUSTED_PROXIES_CONFIG: &str = "server.trusted_proxies = ['127.0.0.1', '10.0.0.0/8']";
 const API_KEY: &str = "the-admin-token-and-encryption-key-of-the-tests";
-const API: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:api.key'\napi.encryption_keys = ['file:api.key']";
+const API_CONFIG: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:api.key'\napi.encryption_keys = ['file:api.key']";
 
-/// Creates a site that polls its files, with a certificate for [`HOST`] in the files that [`TLS`] names.
+/// Creates a site that polls its files, with a certificate for [`HOST`] in the files that [`TLS_CONFIG`] names.
 async fn tls_site(settings: &[&str]) -> (AppSite, Authority) {
     let site = AppSite::new(settings).await;
     let authority = Authority::new();
@@ -63,7 +63,7 @@ fn edit(site: &AppSite, old: &str, new: &str) {
     write(site, "hookgate.toml", &config.replace(old, new));
 }
 
-fn gauge(name: &str, certificate: &str) -> String {
+fn certificate_gauge(name: &str, certificate: &str) -> String {
     format!("hookgate_tls_certificate_{name}{{certificate=\"{certificate}\"}}")
 }
 

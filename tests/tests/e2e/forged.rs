@@ -37,14 +37,14 @@ async fn assert_only_genuine_accepted(
     forged: &[Signed],
     genuine: &[Signed],
 ) {
-    let mut accepted = Vec::new();
+    let mut accepted_forgeries = Vec::new();
     for forged in forged {
         let response = gateway.send(forged).await;
         if response.status != status {
-            accepted.push(format!("{forged:?}: {response:?}"));
+            accepted_forgeries.push(format!("{forged:?}: {response:?}"));
         }
     }
-    assert!(accepted.is_empty(), "{accepted:#?}");
+    assert!(accepted_forgeries.is_empty(), "{accepted_forgeries:#?}");
     for genuine in genuine {
         let response = gateway.send(genuine).await;
         let is_new = response.is_success() && !response.duplicate;
@@ -67,7 +67,7 @@ async fn handshake_reply(gateway: &Gateway, handshake: Signed, pointer: &str) ->
 async fn a_handshake_response_cannot_be_used_to_sign_an_event() {
     // A value that is a valid challenge for all four providers. It is also valid base64 text, as a Braintree body must
     // be.
-    const CHOSEN_TEXT: &str = "a00aa00aa00aa00aa00a";
+    const ATTACKER_CHALLENGE: &str = "a00aa00aa00aa00aa00a";
     let providers = [
         ("x-twitter", ""),
         ("smartcar", ""),
@@ -78,41 +78,49 @@ async fn a_handshake_response_cannot_be_used_to_sign_an_event() {
         with_source(site, plugin, &format!("sign_challenges = true\n{lines}"))
     });
     let gateway = site.serve().await;
-    let mut forged = Vec::new();
+    let mut forged_requests = Vec::new();
     let mut forge = |plugin: &str, header: (&str, &str), body: String| {
-        forged.push(Signed::post(&format!("acme/{plugin}"), &[header], body));
+        forged_requests.push(Signed::post(&format!("acme/{plugin}"), &[header], body));
     };
 
-    let token = Signed::get(&format!("acme/x-twitter?crc_token={CHOSEN_TEXT}"), &[]);
+    let token = Signed::get(
+        &format!("acme/x-twitter?crc_token={ATTACKER_CHALLENGE}"),
+        &[],
+    );
     let signature = handshake_reply(&gateway, token, "/response_token").await;
     assert!(signature.starts_with("sha256="), "{signature:?}");
     forge(
         "x-twitter",
         ("x-twitter-webhooks-signature", &signature),
-        CHOSEN_TEXT.into(),
+        ATTACKER_CHALLENGE.into(),
     );
 
-    let body = json!({"eventType": "VERIFY", "data": {"challenge": CHOSEN_TEXT}}).to_string();
+    let body =
+        json!({"eventType": "VERIFY", "data": {"challenge": ATTACKER_CHALLENGE}}).to_string();
     let challenge = Signed::post("acme/smartcar", &[JSON], body);
     let signature = handshake_reply(&gateway, challenge, "/challenge").await;
     assert_eq!(signature.len(), 64, "{signature:?}");
-    forge("smartcar", ("sc-signature", &signature), CHOSEN_TEXT.into());
+    forge(
+        "smartcar",
+        ("sc-signature", &signature),
+        ATTACKER_CHALLENGE.into(),
+    );
 
     // LinkedIn signs a fixed prefix followed by the body, and an attacker could put that prefix in a challenge.
     let challenge = Signed::get(
-        &format!("acme/linkedin?challengeCode=hmacsha256%3D{CHOSEN_TEXT}"),
+        &format!("acme/linkedin?challengeCode=hmacsha256%3D{ATTACKER_CHALLENGE}"),
         &[],
     );
     let signature = handshake_reply(&gateway, challenge, "/challengeResponse").await;
     forge(
         "linkedin",
         ("x-li-signature", &signature),
-        CHOSEN_TEXT.into(),
+        ATTACKER_CHALLENGE.into(),
     );
 
     let response = gateway
         .send(&Signed::get(
-            &format!("acme/braintree?bt_challenge={CHOSEN_TEXT}"),
+            &format!("acme/braintree?bt_challenge={ATTACKER_CHALLENGE}"),
             &[],
         ))
         .await;
@@ -121,7 +129,7 @@ async fn a_handshake_response_cannot_be_used_to_sign_an_event() {
     forge(
         "braintree",
         FORM,
-        format!("bt_signature={pair}&bt_payload={CHOSEN_TEXT}"),
+        format!("bt_signature={pair}&bt_payload={ATTACKER_CHALLENGE}"),
     );
 
     let body = r#"{"for_user_id":"1"}"#;
@@ -131,7 +139,7 @@ async fn a_handshake_response_cannot_be_used_to_sign_an_event() {
     );
     let genuine = [("x-twitter-webhooks-signature", signature.as_str())];
     let genuine = Signed::post("acme/x-twitter", &genuine, body);
-    assert_only_genuine_accepted(&gateway, 401, &forged, &[genuine]).await;
+    assert_only_genuine_accepted(&gateway, 401, &forged_requests, &[genuine]).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -141,7 +149,7 @@ async fn a_handshake_response_cannot_be_used_to_sign_an_event() {
 async fn a_flood_of_handshakes_gets_a_retry_response_and_events_pass() {
     let gateway = with_source(site(), "slack", "").serve().await;
     let body = r#"{"type":"url_verification","challenge":"c"}"#;
-    let signed = |body: &str| {
+    let slack_request = |body: &str| {
         let timestamp = sign::timestamp();
         let signature = hmac_sha256_hex(KEY, &[format!("v0:{timestamp}:{body}").as_bytes()]);
         let headers = [
@@ -152,16 +160,16 @@ async fn a_flood_of_handshakes_gets_a_retry_response_and_events_pass() {
         Signed::post("acme/slack", &headers, body.to_owned())
     };
     let mut connection = Connection::to(gateway.ingress);
-    let mut rejected = 0;
+    let mut rejected_count = 0;
     for _ in 0..200 {
-        let response = connection.send(&signed(body)).await;
+        let response = connection.send(&slack_request(body)).await;
         assert!([200, 429].contains(&response.status), "{response:?}");
-        rejected += u32::from(response.status == 429 && response.retry_after.is_some());
+        rejected_count += u32::from(response.status == 429 && response.retry_after.is_some());
     }
     // The exact number of rejections depends on how long the requests took.
-    assert!(rejected > 0, "all were answered");
+    assert!(rejected_count > 0, "all were answered");
     let event = r#"{"type":"event_callback","event_id":"Ev1","event":{"type":"message"}}"#;
-    connection.assert_status(&signed(event), 202).await;
+    connection.assert_status(&slack_request(event), 202).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -179,13 +187,13 @@ async fn signed_bytes_with_shifted_field_boundaries_are_rejected() {
         Signed::post("acme/oura", &headers, body.to_owned())
     };
     let split_offset = body.find(r#""text""#).unwrap();
-    let last = &timestamp[9..];
+    let last_digit = &timestamp[9..];
     let short_timestamp = &timestamp[..9];
     let longer_timestamp = oura(
         &format!("{timestamp}{}", &body[..split_offset]),
         &body[split_offset..],
     );
-    let shorter_timestamp = oura(short_timestamp, &format!("{last}{body}"));
+    let shorter_timestamp = oura(short_timestamp, &format!("{last_digit}{body}"));
 
     let signed = format!("{URL}/plivo?CallUUIDc1Rate0.0050.7");
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[signed.as_bytes()]);
@@ -197,7 +205,7 @@ async fn signed_bytes_with_shifted_field_boundaries_are_rejected() {
         ];
         Signed::post("acme/plivo", &headers, body)
     };
-    let rounded = plivo("0050.7", "CallUUID=c1&Rate=0");
+    let shifted_nonce = plivo("0050.7", "CallUUID=c1&Rate=0");
     let genuine = [
         oura(&timestamp, body),
         plivo("7", "CallUUID=c1&Rate=0.0050"),
@@ -205,7 +213,7 @@ async fn signed_bytes_with_shifted_field_boundaries_are_rejected() {
     assert_only_genuine_accepted(
         &gateway,
         400,
-        &[longer_timestamp, shorter_timestamp, rounded],
+        &[longer_timestamp, shorter_timestamp, shifted_nonce],
         &genuine,
     )
     .await;
@@ -401,8 +409,11 @@ async fn a_token_with_an_unknown_critical_extension_is_rejected() {
             format!("{{\"n\":\"{id}\"}}"),
         )
     };
-    let critical = json!({"alg": "HS256", "crit": ["until"], "until": 1});
-    let forged = [token(&critical, "1"), token(&json!({"alg": "none"}), "2")];
+    let crit_header = json!({"alg": "HS256", "crit": ["until"], "until": 1});
+    let forged = [
+        token(&crit_header, "1"),
+        token(&json!({"alg": "none"}), "2"),
+    ];
     assert_only_genuine_accepted(
         &gateway,
         401,

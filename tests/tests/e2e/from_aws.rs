@@ -240,9 +240,9 @@ async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
     ] {
         aws.secrets_manager(operation, input).await;
         assert!(aws.until_reported(&gateway, "troubles", reason).await);
-        let rotated = format!("{NEW_SECRET}{}", fastrand::u64(..));
-        aws.put_parameter("/b", &rotated).await;
-        until_accepts(&gateway, 1, &rotated).await;
+        let rotated_secret = format!("{NEW_SECRET}{}", fastrand::u64(..));
+        aws.put_parameter("/b", &rotated_secret).await;
+        until_accepts(&gateway, 1, &rotated_secret).await;
         assert_eq!(status(&gateway, 0, NEW_SECRET).await, 202, "{reason}");
     }
     aws.secrets_manager("RestoreSecret", json!({ "SecretId": "a" }))

@@ -21,12 +21,12 @@ async fn a_gateway_dumps_no_core_and_only_root_can_read_its_memory() {
     let temp_dir = setup::configured_directory(&setup::base_config());
     let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let (limits, _) = gateway.proc_file("limits").unwrap();
-    let core = limits
+    let core_limit_line = limits
         .lines()
         .find(|line| line.starts_with("Max core file size"))
         .unwrap();
-    let words: Vec<_> = core.split_whitespace().collect();
-    assert_eq!(words[4..6], ["0", "0"], "{core}");
+    let words: Vec<_> = core_limit_line.split_whitespace().collect();
+    assert_eq!(words[4..6], ["0", "0"], "{core_limit_line}");
     // The `/proc` files of a non-dumpable process are unreadable even for its own user. Root can read them anyway, so
     // test with another user in that case.
     if rustix::process::geteuid().is_root() {
@@ -54,9 +54,11 @@ fn check_as_unprivileged_user() {
     fs::create_dir(temp_dir.path().join("plugins")).unwrap();
     let binary = temp_dir.path().join("hookgate");
     // If this process wrote the copy, another test's child could inherit the open file, and running it would fail.
-    let mut copy = Plain::new("cp");
-    copy.arg(gateway::built_path("hookgate")).arg(&binary);
-    assert!(copy.status().unwrap().success());
+    let mut copy_command = Plain::new("cp");
+    copy_command
+        .arg(gateway::built_path("hookgate"))
+        .arg(&binary);
+    assert!(copy_command.status().unwrap().success());
     let chown =
         |path: &std::path::Path| std::os::unix::fs::chown(path, Some(NOBODY_UID), Some(NOBODY_UID));
     chown(temp_dir.path()).unwrap();
@@ -91,7 +93,7 @@ async fn commands_send_the_token_and_are_denied_without_it() {
     fs::write(temp_dir.path().join("token"), format!("{TOKEN}\n")).unwrap();
     let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let admin = gateway.admin.to_string();
-    let run = async |arguments: &[&str]| {
+    let run_cli = async |arguments: &[&str]| {
         let mut command = gateway::command(temp_dir.path());
         let output = command.args(arguments).output().await.unwrap();
         let text = [output.stdout, output.stderr].concat();
@@ -99,33 +101,39 @@ async fn commands_send_the_token_and_are_denied_without_it() {
         assert!(!text.contains(TOKEN), "{text}");
         (output.status.code(), text)
     };
-    let (code, printed) = run(&["events", "list", "--admin", &admin]).await;
+    let (code, printed) = run_cli(&["events", "list", "--admin", &admin]).await;
     assert_eq!(code, Some(1), "{printed}");
     assert_contains(&printed, "401");
     assert_contains(&printed, "`admin.token`");
     let token_args = ["--admin", &admin, "--admin-token", "file:token"];
-    let (code, printed) = run(&[&["events", "list"], &token_args[..]].concat()).await;
+    let (code, printed) = run_cli(&[&["events", "list"], &token_args[..]].concat()).await;
     assert_eq!(
         (code, printed.contains("\n0 events\n")),
         (Some(0), true),
         "{printed}"
     );
     assert_contains(&printed, "`hookgate history search`");
-    let (code, printed) = run(&[&["health"], &token_args[..]].concat()).await;
+    let (code, printed) = run_cli(&[&["health"], &token_args[..]].concat()).await;
     assert_eq!(code, Some(0), "{printed}");
-    let (code, printed) = run(&["events", "list", "--admin", &admin, "--admin-token", TOKEN]).await;
+    let (code, printed) =
+        run_cli(&["events", "list", "--admin", &admin, "--admin-token", TOKEN]).await;
     assert_eq!(code, Some(1), "{printed}");
     assert_contains(&printed, "is neither env:NAME nor file:PATH");
     // A command can also take both the admin address and the token from the configuration.
     let text = fs::read_to_string(temp_dir.path().join("hookgate.toml")).unwrap();
-    let port = format!("token = \"file:token\"\nlisten = \"{admin}\"");
-    let text = text.replacen("token = \"file:token\"\nlisten = \"127.0.0.1:0\"", &port, 1);
+    let fixed_port_config = format!("token = \"file:token\"\nlisten = \"{admin}\"");
+    let text = text.replacen(
+        "token = \"file:token\"\nlisten = \"127.0.0.1:0\"",
+        &fixed_port_config,
+        1,
+    );
     fs::write(temp_dir.path().join("other.toml"), text).unwrap();
-    let (code, printed) = run(&["claims", "show", "--config", "other.toml", "acme/shop/1"]).await;
+    let (code, printed) =
+        run_cli(&["claims", "show", "--config", "other.toml", "acme/shop/1"]).await;
     assert_eq!(code, Some(1), "{printed}");
     assert_contains(&printed, "nothing is known about this event");
     fs::write(temp_dir.path().join("token"), "short").unwrap();
-    let (code, printed) = run(&["health", "--config", "other.toml"]).await;
+    let (code, printed) = run_cli(&["health", "--config", "other.toml"]).await;
     assert_ne!(code, Some(0), "{printed}");
     assert_contains(&printed, "admin.token");
     assert_contains(&printed, "5 characters");
@@ -142,10 +150,10 @@ async fn a_handshake_secret_is_logged_only_if_the_url_authenticates_the_request(
              options.log_new_secret = \"{URL_PROOF_SECRET}\"\n"
         )
     };
-    let old = source("notion")
+    let old_source = source("notion")
         .replace(URL_PROOF_SECRET, "true")
         .replace("sources.notion", "sources.old");
-    let config = setup::base_config() + &source("asana") + &source("notion") + &old;
+    let config = setup::base_config() + &source("asana") + &source("notion") + &old_source;
     let temp_dir = setup::configured_directory(&config);
     fs::write(temp_dir.path().join("secret"), TOKEN).unwrap();
     for name in ["asana", "notion"] {
@@ -192,8 +200,8 @@ async fn a_handshake_secret_is_logged_only_if_the_url_authenticates_the_request(
     let log = fs::read_to_string(temp_dir.path().join("log")).unwrap();
     assert!(!log.contains("evil-"), "{log}");
     for name in ["asana", "notion"] {
-        let reported = format!("the new secret of this source is the-new-one-of-{name}");
-        assert_contains(&log, &reported);
+        let expected_line = format!("the new secret of this source is the-new-one-of-{name}");
+        assert_contains(&log, &expected_line);
     }
     assert_contains(&log, "from an unverified sender");
 }

@@ -51,11 +51,11 @@ async fn reset_rapidly(gateway: &Gateway, limit: u32) -> (Vec<Frame>, u32) {
         .await
         .expect("a connection");
     let (mut from, mut to) = stream.into_split();
-    let sending = async move {
+    let send_frames = async move {
         let mut bytes = frames::connection_preface();
-        let mut sent = 0;
-        while sent < limit {
-            for number in sent..sent + 100 {
+        let mut sent_count = 0;
+        while sent_count < limit {
+            for number in sent_count..sent_count + 100 {
                 bytes.extend(frames::request(2 * number + 1, "/in/acme/orders"));
                 bytes.extend(frames::reset(2 * number + 1));
             }
@@ -63,24 +63,24 @@ async fn reset_rapidly(gateway: &Gateway, limit: u32) -> (Vec<Frame>, u32) {
                 break;
             }
             bytes.clear();
-            sent += 100;
+            sent_count += 100;
         }
         // Return the write half, so that it stays open until the gateway has sent everything.
-        (sent, to)
+        (sent_count, to)
     };
-    let reading = async move {
+    let read_frames = async move {
         let mut output = Vec::new();
         let _ = from.read_to_end(&mut output).await;
         frames::parse_frames(&output)
     };
-    let results = timeout(DEADLINE, async { tokio::join!(reading, sending) }).await;
-    let (output, (sent, _)) = results.expect("the gateway closes the connection");
-    (output, sent)
+    let results = timeout(DEADLINE, async { tokio::join!(read_frames, send_frames) }).await;
+    let (output, (sent_count, _)) = results.expect("the gateway closes the connection");
+    (output, sent_count)
 }
 
 #[tokio::test]
 async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_are_served() {
-    const STREAMS: u32 = 1_000_000;
+    const MAX_RESET_STREAMS: u32 = 1_000_000;
     let (_directory, gateway) = gateway("").await;
     // Send few enough streams that the gateway reads them all. Otherwise a TCP reset could discard its GOAWAY frame.
     let (output, _) = reset_rapidly(&gateway, 100).await;
@@ -91,10 +91,13 @@ async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_ar
     let memory_before = gateway.memory().expect("its memory");
     for round in 0..20 {
         let id = format!("good-{round}");
-        let (attack, good) = tokio::join!(reset_rapidly(&gateway, STREAMS), status(&gateway, &id));
+        let (attack, good) = tokio::join!(
+            reset_rapidly(&gateway, MAX_RESET_STREAMS),
+            status(&gateway, &id)
+        );
         assert_eq!(good, 202, "in round {round}");
         let (output, sent) = attack;
-        assert!(sent < STREAMS, "it was let do all that it wanted");
+        assert!(sent < MAX_RESET_STREAMS, "it was let do all that it wanted");
         if let Some((last, code)) = output.iter().find_map(Frame::goaway) {
             assert_eq!(code, frames::ENHANCE_YOUR_CALM, "in round {round}");
             let opened_streams = last.div_ceil(2);
@@ -186,15 +189,17 @@ const SLOW_CLIENTS: [SlowClient; 5] = [
 
 impl SlowClient {
     fn first_bytes(self) -> Vec<u8> {
-        const LINE: &str = "POST /in/acme/orders HTTP/1.1\r\nhost: gateway\r\n";
+        const PARTIAL_HEAD: &str = "POST /in/acme/orders HTTP/1.1\r\nhost: gateway\r\n";
         match self {
             Self::Silent => Vec::new(),
-            Self::HalfHead | Self::EndlessHead => format!("{LINE}x-slow: ").into_bytes(),
+            Self::HalfHead | Self::EndlessHead => format!("{PARTIAL_HEAD}x-slow: ").into_bytes(),
             Self::HalfBody => {
                 let body = "x".repeat(999);
-                format!("{LINE}content-length: 1000\r\n\r\n{body}").into_bytes()
+                format!("{PARTIAL_HEAD}content-length: 1000\r\n\r\n{body}").into_bytes()
             }
-            Self::EndlessBody => format!("{LINE}transfer-encoding: chunked\r\n\r\n").into_bytes(),
+            Self::EndlessBody => {
+                format!("{PARTIAL_HEAD}transfer-encoding: chunked\r\n\r\n").into_bytes()
+            }
         }
     }
 
@@ -275,11 +280,12 @@ async fn a_thousand_slow_or_endless_connections_use_little_memory_and_block_no_s
     // Open the slow connections before starting the endless clients, which use up the CPU. The slow connections must
     // all be open at the same time, and they soon time out.
     until("the slow connections are open", async || {
-        let open = gateway
+        let open_connections = gateway
             .metric("hookgate_connections")
             .await
             .unwrap_or_default();
-        usize::try_from(open).is_ok_and(|open| open >= slow.len() * CONNECTIONS_PER_KIND)
+        usize::try_from(open_connections)
+            .is_ok_and(|open_connections| open_connections >= slow.len() * CONNECTIONS_PER_KIND)
     })
     .await;
     // Allow for the body memory budget plus 32 KiB per connection.
@@ -321,8 +327,8 @@ async fn open_idle_connections(gateway: &Gateway, count: usize) -> Vec<TcpStream
             .expect("a connection");
         let request = stream.write_all(b"HEAD /in/acme/none HTTP/1.1\r\nhost: gateway\r\n\r\n");
         request.await.expect("it is taken");
-        let responded = timeout(DEADLINE, stream.read(&mut [0; 512])).await;
-        assert_ne!(responded.expect("in time").expect("a response"), 0);
+        let read_result = timeout(DEADLINE, stream.read(&mut [0; 512])).await;
+        assert_ne!(read_result.expect("in time").expect("a response"), 0);
         open.push(stream);
     }
     open

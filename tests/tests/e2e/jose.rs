@@ -68,8 +68,12 @@ async fn only_a_detached_jws_signature_over_the_body_is_accepted() {
     let (gateway, _directory) = gateway(source, &pem).await;
     let delivery = |signed: &str, body: &str| {
         let [header, _, signature] = token(&key, &json!({"alg": "ES256"}), signed);
-        let detached = format!("{header}..{signature}");
-        Signed::post("acme/jose", &[JSON, ("x-jws", &detached)], body.to_owned())
+        let detached_jws = format!("{header}..{signature}");
+        Signed::post(
+            "acme/jose",
+            &[JSON, ("x-jws", &detached_jws)],
+            body.to_owned(),
+        )
     };
     let compact_token = token(&key, &json!({"alg": "ES256"}), r#"{"id":"e1"}"#).join(".");
     let attached_jws_request = Signed::post(
@@ -77,15 +81,19 @@ async fn only_a_detached_jws_signature_over_the_body_is_accepted() {
         &[JSON, ("x-jws", &compact_token)],
         r#"{"id":"e9"}"#,
     );
-    let first = r#"{"id":"e1"}"#;
+    let first_body = r#"{"id":"e1"}"#;
     deliver(
         &gateway,
         &[
-            ("the first", delivery(first, first), (202, false)),
-            ("its copy, signed anew", delivery(first, first), (200, true)),
+            ("the first", delivery(first_body, first_body), (202, false)),
+            (
+                "its copy, signed anew",
+                delivery(first_body, first_body),
+                (200, true),
+            ),
             (
                 "another body",
-                delivery(first, r#"{"id":"e2"}"#),
+                delivery(first_body, r#"{"id":"e2"}"#),
                 (401, false),
             ),
             (

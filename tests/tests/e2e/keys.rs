@@ -35,13 +35,13 @@ const MISSING_CERTIFICATE_PATH: &str = "/SimpleNotificationService-none.pem";
 const PLAIN_TEXT_PATH: &str = "/SimpleNotificationService-text.pem";
 const TOPIC: &str = "arn:aws:sns:eu-west-1:123456789012:orders";
 /// A pattern that matches all topics of the account.
-const TOPICS: &str = "arn:aws:sns:eu-west-1:123456789012:*";
+const TOPIC_PATTERN: &str = "arn:aws:sns:eu-west-1:123456789012:*";
 /// A test-only private key that signs in the place of SNS. `CERTIFICATE` is its certificate.
 const KEY: &[u8] = include_bytes!("../../fixtures/sns.pk8");
 const CERTIFICATE: &str = include_str!("../../fixtures/sns.pem");
 
 /// The host of Google's signing keys, which are the same for all Google customers.
-const GOOGLE: &str = "www.googleapis.com";
+const GOOGLE_KEYS_HOST: &str = "www.googleapis.com";
 
 /// The warning for a source that accepts tokens from any Google customer.
 const FORGEABLE_WARNING: &str = "anybody with a Google Cloud project can forge events";
@@ -132,11 +132,11 @@ fn signature(signed: &[u8]) -> Vec<u8> {
 
 /// Returns a signed SNS message.
 fn message(fields: &[(&str, &str)], certificate: &str) -> Signed {
-    let signed: String = fields
+    let signed_text: String = fields
         .iter()
         .map(|(name, value)| format!("{name}\n{value}\n"))
         .collect();
-    let signature = signature(signed.as_bytes());
+    let signature = signature(signed_text.as_bytes());
     let mut body: serde_json::Map<_, _> = fields
         .iter()
         .map(|(name, value)| ((*name).to_owned(), (*value).into()))
@@ -185,7 +185,7 @@ async fn gateway(sns: &Arc<KeyServer>) -> (Gateway, tempfile::TempDir) {
     let (address, authority) = serve(HOST, Arc::clone(sns)).await;
     let config = format!(
         "{}\n[fetch]\ncertificate_authorities = \"authority.pem\"\naddresses.\"{HOST}\" = \"{address}\"\n\n\
-         [tenants.acme.sources.sns]\nplugin = \"aws-sns\"\nkey_hosts = [\"{HOST}\"]\noptions.topics = \"{TOPICS}\"\n\
+         [tenants.acme.sources.sns]\nplugin = \"aws-sns\"\nkey_hosts = [\"{HOST}\"]\noptions.topics = \"{TOPIC_PATTERN}\"\n\
          max_age = \"23days\"\n",
         setup::base_config()
     );
@@ -290,11 +290,11 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
         2,
         "handshakes are no events"
     );
-    let fetched = gateway
+    let fetch_count = gateway
         .metric("hookgate_key_fetches_total{result=\"ok\"}")
         .await
         .unwrap();
-    assert_eq!(fetched, 2);
+    assert_eq!(fetch_count, 2);
 }
 
 /// SNS signs its fields line by line, so a line break inside a field could be reinterpreted as the start of another
@@ -308,7 +308,7 @@ async fn signed_sns_fields_may_not_contain_control_characters() {
     let mut send = async |signed: &Signed| -> Response { connection.send(signed).await };
     // An attacker gets a message signed for their own topic, with the remaining fields embedded in its text, and then
     // splits it so that it appears to come from our topic.
-    let recut = [
+    let shifted_fields = [
         ("Message", "hello"),
         ("MessageId", "n-9"),
         ("Timestamp", "2026-01-01T00:00:00.000Z"),
@@ -320,9 +320,12 @@ async fn signed_sns_fields_may_not_contain_control_characters() {
         ("Type", "Notification"),
     ];
     assert_eq!(
-        send(&message(&recut, &certificate_url(OTHER_CERTIFICATE_PATH)))
-            .await
-            .status,
+        send(&message(
+            &shifted_fields,
+            &certificate_url(OTHER_CERTIFICATE_PATH)
+        ))
+        .await
+        .status,
         400
     );
 
@@ -336,7 +339,7 @@ async fn signed_sns_fields_may_not_contain_control_characters() {
     ];
     let malformed = "hookgate_rejected_total{tenant=\"acme\",source=\"sns\",reason=\"malformed\"}";
     let rejected_before = gateway.metric(malformed).await.unwrap();
-    let mut rejected = 0;
+    let mut rejected_count = 0;
     for position in 1..5 {
         for character in (0..=0x1f).chain([0x7f]).map(char::from) {
             let mut fields = fields;
@@ -345,12 +348,12 @@ async fn signed_sns_fields_may_not_contain_control_characters() {
             let response = send(&message(&fields, &certificate_url(OTHER_CERTIFICATE_PATH))).await;
             assert_eq!(response.status, 400, "{:?}", fields[position]);
             assert_eq!(response.body, r#"{"error":"malformed delivery"}"#);
-            rejected += 1;
+            rejected_count += 1;
         }
     }
     assert_eq!(
         gateway.metric(malformed).await.unwrap(),
-        rejected_before + rejected
+        rejected_before + rejected_count
     );
     assert_eq!(
         send(&message(&fields, &certificate_url(OTHER_CERTIFICATE_PATH)))
@@ -392,12 +395,12 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     let [n, e] = [key.n, key.e].map(|number| BASE64URL_NOPAD.encode(&number));
     let keys = json!({"keys": [{"kty": "RSA", "alg": "RS256", "use": "sig", "kid": "k1", "n": n, "e": e}]});
     google.set_document("/oauth2/v3/certs", 200, &keys.to_string());
-    let (address, authority) = serve(GOOGLE, Arc::clone(&google)).await;
+    let (address, authority) = serve(GOOGLE_KEYS_HOST, Arc::clone(&google)).await;
     let config = |email: &str| {
         format!(
             "{}watch = \"50ms\"\n\n[fetch]\ncertificate_authorities = \"authority.pem\"\n\
-             addresses.\"{GOOGLE}\" = \"{address}\"\n\n[tenants.acme.sources.pubsub]\nplugin = \"google-pubsub\"\n\
-             key_hosts = [\"{GOOGLE}\"]\noptions.audience = \"orders\"\n{email}",
+             addresses.\"{GOOGLE_KEYS_HOST}\" = \"{address}\"\n\n[tenants.acme.sources.pubsub]\nplugin = \"google-pubsub\"\n\
+             key_hosts = [\"{GOOGLE_KEYS_HOST}\"]\noptions.audience = \"orders\"\n{email}",
             setup::base_config()
         )
     };
@@ -431,9 +434,11 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     assert_contains(&log, "email");
     let (status, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
-    let reported = ready["forgeable_sources"][0].to_string();
+    let forgeable_warning = ready["forgeable_sources"][0].to_string();
     assert!(
-        status.is_success() && reported.contains("pubsub") && reported.contains(FORGEABLE_WARNING),
+        status.is_success()
+            && forgeable_warning.contains("pubsub")
+            && forgeable_warning.contains(FORGEABLE_WARNING),
         "{ready}"
     );
     gateway.assert_metric("hookgate_sources_forgeable", 1).await;

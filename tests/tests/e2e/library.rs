@@ -2,7 +2,7 @@
 //! duplicate, and the most similar other event for the same resource must be a new event.
 //!
 //! The tests do not depend on any signature scheme: each sample is signed by observing what its plugin verifies.
-//! `gateway/tests/it/facts.rs` tests what each signature covers.
+//! `gateway/tests/it/signed_fields.rs` tests what each signature covers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -91,14 +91,14 @@ impl Provider {
     /// Signs the provider's sample event with this id and time, optionally with a different body. Returns `None` if
     /// only the provider can sign it.
     fn sign(&self, id: &str, now_ms: u64, body: Option<Bytes>) -> Option<SampleRequest> {
-        let draft = SampleValues {
+        let sample_values = SampleValues {
             path: format!("/in/acme/{}", self.manifest().name),
             id: id.to_owned(),
             now_ms,
             headers: Vec::new(),
             body,
         };
-        sample::sign(&self.plugin, &self.setup, &draft).ok()
+        sample::sign(&self.plugin, &self.setup, &sample_values).ok()
     }
 
     /// Returns whether the provider's ids distinguish two events that have the same content.
@@ -266,29 +266,29 @@ async fn every_providers_retry_is_a_duplicate_and_a_similar_event_is_not() {
     let (gateway, _directory) = gateway(&providers).await;
     let mut connection = Connection::to(gateway.ingress);
     let mut failures = Vec::new();
-    let mut retried = 0;
-    let mut siblings = 0;
+    let mut retried_count = 0;
+    let mut new_sibling_count = 0;
     for provider in &providers {
         let name = &provider.manifest().name;
         let now = SystemClock.wall_ms();
-        let first = provider.sign("evt_1", now - 2000, None).unwrap();
-        let response = connection.send(&to_signed(first.clone())).await;
+        let first_request = provider.sign("evt_1", now - 2000, None).unwrap();
+        let response = connection.send(&to_signed(first_request.clone())).await;
         if !is_new(&response) {
             failures.push(format!("{name}: the first: {response:?}"));
             continue;
         }
-        let retry = provider.retry(&first, "evt_1", now);
+        let retry = provider.retry(&first_request, "evt_1", now);
         let response = connection.send(&to_signed(retry)).await;
         if !response.is_success() || response.duplicate == provider.manifest().thin {
             failures.push(format!("{name}: the retry: {response:?}"));
         }
-        retried += 1;
-        let renamed = provider.sign("evt_2", now - 2000, None).unwrap();
-        let renamed = provider
+        retried_count += 1;
+        let other_id_request = provider.sign("evt_2", now - 2000, None).unwrap();
+        let other_id_request = provider
             .has_distinct_event_ids()
-            .then_some(("id".to_owned(), renamed));
-        let sibling_requests = provider.similar_deliveries(&first, "evt_2", now);
-        for (at, sibling) in renamed.into_iter().chain(sibling_requests) {
+            .then_some(("id".to_owned(), other_id_request));
+        let sibling_requests = provider.similar_deliveries(&first_request, "evt_2", now);
+        for (at, sibling) in other_id_request.into_iter().chain(sibling_requests) {
             let response = connection.send(&to_signed(sibling)).await;
             // A rejection is acceptable here, because the changed value may have a meaning to the signature scheme or
             // the plugin.
@@ -296,13 +296,13 @@ async fn every_providers_retry_is_a_duplicate_and_a_similar_event_is_not() {
             if is_deduplicated && !PARTLY_SIGNING_PROVIDERS.contains(&name.as_str()) {
                 failures.push(format!("{name}: {at}: {response:?}"));
             }
-            siblings += usize::from(is_new(&response));
+            new_sibling_count += usize::from(is_new(&response));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(
-        retried >= 150 && siblings >= 400,
-        "{retried} retries and {siblings} siblings"
+        retried_count >= 150 && new_sibling_count >= 400,
+        "{retried_count} retries and {new_sibling_count} siblings"
     );
     gateway.terminate().await.unwrap();
 }

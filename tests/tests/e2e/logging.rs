@@ -115,12 +115,13 @@ async fn every_rejection_is_logged_with_actual_and_allowed_values() {
             .await,
         431
     );
-    let short = b"POST /in/acme/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 10\r\n\r\nabc";
-    let timeout_response = raw::exchange(fixture.gateway.ingress, short).await;
+    let truncated_request =
+        b"POST /in/acme/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 10\r\n\r\nabc";
+    let timeout_response = raw::exchange(fixture.gateway.ingress, truncated_request).await;
     assert_eq!(timeout_response.expect("a response").status, 408);
-    let old = sign::hmac_sha256_hex(SECRET, &[b"1700000000.{\"id\":\"1\"}"]);
+    let expired_signature = sign::hmac_sha256_hex(SECRET, &[b"1700000000.{\"id\":\"1\"}"]);
     let headers = [
-        ("X-Orders-Signature", old.as_str()),
+        ("X-Orders-Signature", expired_signature.as_str()),
         ("X-Time", "1700000000"),
     ];
     assert_eq!(
@@ -130,10 +131,10 @@ async fn every_rejection_is_logged_with_actual_and_allowed_values() {
         401
     );
     let log = fixture.log().await;
-    let unknown = find_log_line(&log, "no such source: refused with 404");
+    let unknown_source_line = find_log_line(&log, "no such source: refused with 404");
     assert!(
-        unknown.contains(&path[..64]) && !unknown.contains(&path[..65]),
-        "{unknown}"
+        unknown_source_line.contains(&path[..64]) && !unknown_source_line.contains(&path[..65]),
+        "{unknown_source_line}"
     );
     let large = find_log_line(&log, "too large: refused with 413");
     assert_contains(large, "size=65537 max_body=65536");
@@ -198,9 +199,9 @@ async fn a_bad_signature_is_explained_where_that_is_cheap() {
         "with the body's JSON without spaces",
         "with the key's form \\\"hex\\\"",
     ] {
-        let rejected = find_log_line(&log, is_expected);
-        assert_contains(rejected, "kind=\"bad-signature\"");
-        assert_contains(rejected, "would_fit=");
+        let rejection_line = find_log_line(&log, is_expected);
+        assert_contains(rejection_line, "kind=\"bad-signature\"");
+        assert_contains(rejection_line, "would_fit=");
     }
     assert_eq!(log.matches("kind=\"bad-signature\"").count(), 4, "{log}");
     assert_eq!(log.matches("would_fit=").count(), 3, "{log}");
@@ -270,10 +271,10 @@ async fn send_until_closed(fixture: &Fixture, bytes: &[u8]) {
     let mut stream = stream.expect("a connection");
     // The gateway may reset a rejected connection at any time.
     let _ = stream.write_all(bytes).await;
-    let exit = timeout(DEADLINE, stream.read_to_end(&mut Vec::new()))
+    let is_closed = timeout(DEADLINE, stream.read_to_end(&mut Vec::new()))
         .await
         .is_ok();
-    assert!(exit, "the connection stays open");
+    assert!(is_closed, "the connection stays open");
 }
 
 impl Fixture {
@@ -307,11 +308,11 @@ async fn a_connection_closed_before_its_request_is_logged_but_a_probe_is_not() {
 
 #[tokio::test]
 async fn plain_http_to_a_listener_with_tls_is_logged() {
-    let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let certified_key = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let files = setup::directory();
     let [certificate, key] = ["certificate", "key"].map(|name| files.path().join(name));
-    std::fs::write(&certificate, created.cert.pem()).unwrap();
-    std::fs::write(&key, created.signing_key.serialize_pem()).unwrap();
+    std::fs::write(&certificate, certified_key.cert.pem()).unwrap();
+    std::fs::write(&key, certified_key.signing_key.serialize_pem()).unwrap();
     let tls = format!(
         "tls_certificate = '{}'\ntls_key = '{}'\n",
         certificate.display(),

@@ -92,20 +92,20 @@ async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery()
     let (code, output) = check(directory.path()).await;
     assert_eq!(code, Some(78), "{output}");
     let gateway = setup::serve(directory.path()).await;
-    let ready = gateway.readiness().await;
-    let unavailable = ready["unavailable_sources"].as_array().unwrap();
+    let readiness = gateway.readiness().await;
+    let unavailable = readiness["unavailable_sources"].as_array().unwrap();
     let mut connection = Connection::to(gateway.ingress);
     for (number, (option, message, is_dead)) in cases.iter().enumerate() {
         let name = format!("bad-{number}");
-        let mut matching = output
+        let mut source_problems = output
             .split("hookgate.toml:")
             .filter(|part| part.contains(&format!("sources.{name}.")));
         assert!(
-            matching.any(|part| part.contains(message)),
+            source_problems.any(|part| part.contains(message)),
             "{option}: {output}"
         );
         let is_unavailable = unavailable.iter().any(|source| source["source"] == *name);
-        assert_eq!(is_unavailable, *is_dead, "{option}: {ready}");
+        assert_eq!(is_unavailable, *is_dead, "{option}: {readiness}");
         let order = setup::order(&format!("acme/{name}"), SECRET, "o-1", "c-1", "");
         let response = connection.send(&order).await;
         let expected = if *is_dead { 503 } else { 202 };
@@ -117,14 +117,17 @@ async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery()
 }
 
 /// The public key of RFC 8032's first test.
-const ED25519: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
+const ED25519_PUBLIC_KEY: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
 
 /// Creates a site with a source `s-N` for each pair of plugin and options. Options are separated by `; `.
 fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
     let mut site = Site::new(&setup::base_config());
     for (number, (plugin, options)) in sources.enumerate() {
         let (secret, own) = match plugin {
-            "signature" => (("public_key", ED25519), "options.header = 'X-Sig'"),
+            "signature" => (
+                ("public_key", ED25519_PUBLIC_KEY),
+                "options.header = 'X-Sig'",
+            ),
             "hmac" => (("secret", SECRET), "options.header = 'X-Sig'"),
             _ => (("secret", SECRET), ""),
         };
@@ -190,10 +193,9 @@ async fn an_unusable_option_is_one_error_and_makes_its_source_unavailable() {
     );
     let mut connection = Connection::to(gateway.ingress);
     for (number, (_, options, key, message)) in UNUSABLE_OPTIONS.iter().enumerate() {
-        let mut reported = problems(&output, number);
-        reported.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
-        let is_reported =
-            matches!(reported[..], [one] if one.contains(" error: ") && one.contains(message));
+        let mut source_problems = problems(&output, number);
+        source_problems.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
+        let is_reported = matches!(source_problems[..], [one] if one.contains(" error: ") && one.contains(message));
         assert!(is_reported, "{options}: {:?}", problems(&output, number));
         let delivery = Signed::post(&format!("acme/s-{number}"), &[], "{}");
         let response = connection.send(&delivery).await;
@@ -246,15 +248,15 @@ async fn tokens_and_their_times_may_be_in_one_of_several_locations() {
     let gateway = site.serve().await;
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let claims = format!(r#"{{"nbf":{now},"exp":{}}}"#, now + 300);
-    let signed =
+    let signing_input =
         [r#"{"alg":"HS256"}"#, &claims].map(|part| BASE64URL_NOPAD.encode(part.as_bytes()));
-    let signed = signed.join(".");
+    let signing_input = signing_input.join(".");
     let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
-    let mac = BASE64URL_NOPAD.encode(hmac::sign(&key, signed.as_bytes()).as_ref());
+    let mac = BASE64URL_NOPAD.encode(hmac::sign(&key, signing_input.as_bytes()).as_ref());
     let mut connection = Connection::to(gateway.ingress);
     for (source, token) in [
         ("acme/s-0", SECRET),
-        ("acme/s-1", &format!("{signed}.{mac}")),
+        ("acme/s-1", &format!("{signing_input}.{mac}")),
     ] {
         let delivery = Signed::post(source, &[("X-B", token)], "{}");
         let response = connection.send(&delivery).await;

@@ -26,9 +26,9 @@ use crate::setup;
 
 // Settings that the tests combine. They use dotted keys, so that their order does not matter.
 
-const DIRECTORY: &str = "payloads.directory = 'payloads'";
+const DIRECTORY_CONFIG: &str = "payloads.directory = 'payloads'";
 /// Makes a [`large_event`] too large for a message.
-const SMALL_QUEUE: &str = "queue.max_message = '32KiB'";
+const SMALL_QUEUE_CONFIG: &str = "queue.max_message = '32KiB'";
 const SPILL_CONFIG: &str = "tenants.acme.sources.events.overload = 'spill'";
 /// Lets one event through after each start.
 const RATE_LIMIT: &str = "limits.rate = '1/h'\nlimits.burst = 1";

@@ -4,17 +4,17 @@
 //! Afterwards, the queue must contain the events that the receivers in the report needed.
 
 mod batches;
-mod causes;
 mod handshakes;
 mod identity;
 mod json;
 mod library;
+mod misconfigurations;
 mod pings;
 mod query;
 mod rejection_log;
 mod rotation;
 mod secrets;
-mod shapes;
+mod unusual_requests;
 
 use data_encoding::BASE64;
 use hookgate_tests::gateway::Gateway;
@@ -113,12 +113,12 @@ async fn assert_all_queued(rows: &[Row]) {
             responses.push((response.status, response.duplicate, response.body));
         }
         let queued_count = messages(&gateway, row.source).await.len();
-        let sent = row.deliveries.len();
-        if queued_count != sent {
+        let sent_count = row.deliveries.len();
+        if queued_count != sent_count {
             let source = row.source;
             let citation = row.from;
             failures.push(format!(
-                "{source} ({citation}): {queued_count} of {sent}; answered {responses:?}"
+                "{source} ({citation}): {queued_count} of {sent_count}; answered {responses:?}"
             ));
         }
     }

@@ -43,7 +43,7 @@ async fn published_signatures_are_handled_over_http_as_published() {
     let (gateway, all) = gateway(directory.path()).await;
     assert!(all.len() >= 62, "{} signatures", all.len());
     let mut connection = Connection::to(gateway.ingress);
-    let mut accepted = 0;
+    let mut accepted_count = 0;
     let mut failures = Vec::new();
     for (n, published) in all.iter().enumerate() {
         let response = connection.send(&published.delivery).await;
@@ -52,8 +52,9 @@ async fn published_signatures_are_handled_over_http_as_published() {
             let valid = published.valid;
             failures.push(format!("{n} {title} {valid}: {response:?}"));
         }
-        accepted += usize::from(published.is_event && response.is_success() && !response.duplicate);
+        accepted_count +=
+            usize::from(published.is_event && response.is_success() && !response.duplicate);
     }
     assert!(failures.is_empty(), "{failures:#?}");
-    assert_eq!(gateway.queued_events().await.len(), accepted);
+    assert_eq!(gateway.queued_events().await.len(), accepted_count);
 }

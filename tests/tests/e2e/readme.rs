@@ -18,7 +18,7 @@ use crate::setup::{self, code_blocks, port};
 const README: &str = include_str!("../../../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/guides/getting-started.md");
 const MANAGEMENT_API: &str = include_str!("../../../docs/guides/management-api.md");
-const ACCOUNTS: &str = include_str!("../../../docs/guides/accounts.md");
+const ACCOUNTS_GUIDE: &str = include_str!("../../../docs/guides/accounts.md");
 const UPGRADING: &str = include_str!("../../../docs/operations/upgrading.md");
 const MAKEFILE: &str = include_str!("../../../Makefile");
 
@@ -81,13 +81,13 @@ fn commands(text: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Returns the tables of a TOML file for whose header line `keeps` returns true.
-fn tables(text: &str, keeps: impl Fn(&str) -> bool) -> String {
+/// Returns the tables of a TOML file for whose header line `should_keep` returns true.
+fn filter_tables(text: &str, should_keep: impl Fn(&str) -> bool) -> String {
     let mut kept_tables = String::new();
     let mut is_in_kept_table = false;
     for line in text.split_inclusive('\n') {
         if line.starts_with('[') {
-            is_in_kept_table = keeps(line.trim_end());
+            is_in_kept_table = should_keep(line.trim_end());
         }
         if is_in_kept_table {
             kept_tables.push_str(line);
@@ -288,12 +288,12 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
         .lines()
         .find(|line| line.ends_with("| Copy unchanged |"))
         .expect("the sections to copy");
-    let worker_settings = tables(&shell.site.read("worker.toml"), |header| {
+    let worker_settings = filter_tables(&shell.site.read("worker.toml"), |header| {
         let name = header.trim_matches(['[', ']']).split('.').next();
         copied_sections.contains(&format!("[{}]", name.unwrap_or_default()))
     });
     assert!(guide.contains("remove `[queue.listen]`"));
-    let gateway_settings = tables(&old_config, |header| header != "[queue.listen]");
+    let gateway_settings = filter_tables(&old_config, |header| header != "[queue.listen]");
     shell
         .site
         .write("hookgate.toml", &(gateway_settings + &worker_settings));
@@ -358,31 +358,34 @@ async fn portal_events(api: SocketAddr, tenant: &str, link: &str) -> String {
         ("origin", &*origin),
         ("content-type", "application/x-www-form-urlencoded"),
     ];
-    let mut open = Signed::post("", &headers, ticket.to_owned());
-    open.target = format!("/console/tenants/{tenant}/portal");
-    let sign_in_response = Connection::to(api).send(&open).await;
+    let mut portal_request = Signed::post("", &headers, ticket.to_owned());
+    portal_request.target = format!("/console/tenants/{tenant}/portal");
+    let sign_in_response = Connection::to(api).send(&portal_request).await;
     let cookie = sign_in_response.headers["set-cookie"]
         .to_str()
         .expect("a session");
-    let mut list = Signed::get(
+    let mut list_request = Signed::get(
         "",
         &[("cookie", cookie.split(';').next().unwrap_or_default())],
     );
-    list.target = format!("/console/tenants/{tenant}/events");
-    String::from_utf8_lossy(&Connection::to(api).send(&list).await.body).into()
+    list_request.target = format!("/console/tenants/{tenant}/events");
+    String::from_utf8_lossy(&Connection::to(api).send(&list_request).await.body).into()
 }
 
 #[tokio::test]
 async fn the_guide_to_shared_sources_ends_with_two_customers_in_separate_portals() {
-    let guide = section(ACCOUNTS, "From nothing to two customers");
+    let guide = section(ACCOUNTS_GUIDE, "From nothing to two customers");
     let mut shell = Shell::new().await;
     let mut links = Vec::new();
     for line in commands(guide) {
         if line.starts_with("hookgate init") {
             shell.run_lines(&[line]).await;
-            let added = code_blocks(guide, "toml")[0];
-            let header = added.lines().next().expect("the source's header");
-            let config = shell.site.read("hookgate.toml").replace(header, added);
+            let added_config = code_blocks(guide, "toml")[0];
+            let header = added_config.lines().next().expect("the source's header");
+            let config = shell
+                .site
+                .read("hookgate.toml")
+                .replace(header, added_config);
             shell.site.write("hookgate.toml", config);
         } else if line.ends_with(" &") {
             shell.run_lines(&[line]).await;
@@ -462,7 +465,7 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
 
     // Ignore counts, which depend on the timing of each kill. A line that ends in a status code is compared exactly.
     let is_digit = |c: char| c.is_ascii_digit();
-    let words = |text: &str| {
+    let normalize_lines = |text: &str| {
         let lines = text.lines().map(|line| {
             if line.ends_with(is_digit) {
                 line.to_owned()
@@ -475,8 +478,8 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
     let excerpt = code_blocks(GETTING_STARTED, "text")
         .into_iter()
         .find(|block| block.contains("\nOK: "));
-    let excerpt = words(excerpt.expect("the demo's lines"));
-    let printed = words(&printed);
+    let excerpt = normalize_lines(excerpt.expect("the demo's lines"));
+    let printed = normalize_lines(&printed);
     let mut remaining_lines = printed.lines();
     for line in excerpt.lines() {
         assert!(
@@ -492,12 +495,14 @@ async fn a_demo_that_gets_a_wrong_response_fails_and_keeps_its_logs() {
     let directory = setup::directory();
     // The demo runs the binaries in its own directory. This wrapper gives the gateway a broken Stripe plugin, so that
     // source responds with 503.
-    let prepare = r#"cp "$0/demo" . && ln -s "$0/hookgate-worker" . &&
+    let setup_script = r#"cp "$0/demo" . && ln -s "$0/hookgate-worker" . &&
         printf '#!/bin/sh\nmkdir -p plugins; : >plugins/stripe.wasm; exec "%s/hookgate" "$@"\n' "$0" >hookgate &&
         chmod +x hookgate"#;
     let programs = setup::directory();
     let mut shell = Command::new("sh");
-    shell.args(["-c", prepare]).current_dir(programs.path());
+    shell
+        .args(["-c", setup_script])
+        .current_dir(programs.path());
     let build_directory = gateway::built_path("demo").with_file_name("");
     assert!(
         shell

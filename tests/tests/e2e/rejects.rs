@@ -16,7 +16,7 @@ use crate::setup;
 
 /// This secret has no digits and no long word, so it can be recognized only by its exact value.
 const SECRET: &str = "only this test knows it";
-const ORDERS: &str = "/in/acme/orders";
+const ORDERS_PATH: &str = "/in/acme/orders";
 
 struct Fixture {
     directory: TempDir,
@@ -81,10 +81,13 @@ async fn a_rejection_is_listed_and_shown_with_its_cause() {
     let fixture = fixture("").await;
     assert_eq!(fixture.text(&["list"]).await, "0 rejections\n");
     let body = r#"{"id": "o-1", "card": "private"}"#;
-    let valid_response =
-        raw::exchange(fixture.gateway.ingress, &signed_request(ORDERS, body, body)).await;
+    let valid_response = raw::exchange(
+        fixture.gateway.ingress,
+        &signed_request(ORDERS_PATH, body, body),
+    )
+    .await;
     assert_eq!(valid_response.unwrap().status, 202);
-    let request = signed_request(ORDERS, body, &body.replace(' ', ""));
+    let request = signed_request(ORDERS_PATH, body, &body.replace(' ', ""));
     let id = fixture.assert_rejected(401, &request).await;
     let listing = fixture.text(&["list"]).await;
     let lines: Vec<_> = listing.lines().collect();
@@ -117,12 +120,17 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
         setup::orders_source("acme", "strict", "SECRET") + "no_event_id = \"reject\"\n";
     let fixture = fixture(&(strict_source + "[queue]\nmax_message = \"64KiB\"\n")).await;
     let head = |length: usize| {
-        format!("POST {ORDERS} HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\nabc")
+        format!("POST {ORDERS_PATH} HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\nabc")
     };
     let large = format!(r#"{{"id":"{}"}}"#, "x".repeat(100 << 10));
-    let empty = |method, target| raw::request(method, target, &[], b"");
+    let bodyless = |method, target| raw::request(method, target, &[], b"");
     let cases = [
-        (empty("POST", ORDERS), 401, "missing-signature", "absent"),
+        (
+            bodyless("POST", ORDERS_PATH),
+            401,
+            "missing-signature",
+            "absent",
+        ),
         (
             signed_request("/in/acme/strict", "{}", "{}"),
             400,
@@ -130,12 +138,17 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
             "no event id",
         ),
         (
-            empty("POST", "/prod/in/acme/orders"),
+            bodyless("POST", "/prod/in/acme/orders"),
             404,
             "unknown-source",
             "no such",
         ),
-        (empty("DELETE", ORDERS), 405, "method", "the method DELETE"),
+        (
+            bodyless("DELETE", ORDERS_PATH),
+            405,
+            "method",
+            "the method DELETE",
+        ),
         (head(10).into(), 408, "too-slow", "only 3 bytes"),
         (
             head(300_000).into(),
@@ -144,13 +157,13 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
             "at least 300000 bytes, but `server.max_body` allows 262144",
         ),
         (
-            signed_request(ORDERS, &large, &large),
+            signed_request(ORDERS_PATH, &large, &large),
             413,
             "too-large",
             "`queue.max_message`",
         ),
         (
-            empty("POST", "/in/acme/broken"),
+            bodyless("POST", "/in/acme/broken"),
             503,
             "source-unavailable",
             "UNSET",
@@ -171,21 +184,10 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
         ids.insert(0, id);
     }
     let page = fixture.json(&["list"]).await;
-    let listed_ids = page["rejects"].as_array().unwrap().iter();
-    let listed_ids: Vec<_> = listed_ids
-        .map(|entry| entry["delivery"].as_str().unwrap())
-        .collect();
-    assert_eq!(listed_ids, ids);
-    let unknown = fixture.text(&["list", "--status", "404"]).await;
-    let reported = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 rejection\n";
-    assert!(unknown.ends_with(reported), "{unknown}");
-    let truncated_listing = fixture
-        .text(&["list", "--source", "/acme/orders", "--limit", "2"])
-        .await;
-    assert!(
-        truncated_listing.ends_with("the newest 2 of 5 rejections; to see all, use `--limit 5`\n"),
-        "{truncated_listing}"
-    );
+    let entries = page["rejects"].as_array().unwrap().iter();
+    let listed_ids: Vec<_> = entries.map(|entry| &entry["delivery"]).collect();
+    assert_eq!(json!(listed_ids), json!(ids));
+    assert_listing_filters(&fixture).await;
     let unread_body_output = fixture.text(&["show", &ids[2]]).await;
     assert_contains(&unread_body_output, " 300000 bytes, no digest\n");
     // A large body is hashed only after the response has been sent.
@@ -194,6 +196,24 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
         fixture.json(&["show", &ids[1]]).await["request"]["body_sha256"] == *digest
     })
     .await;
+}
+
+/// Checks `rejects list` with filters, once the test above has caused each kind of rejection.
+async fn assert_listing_filters(fixture: &Fixture) {
+    let not_found_listing = fixture.text(&["list", "--status", "404"]).await;
+    let expected_ending =
+        "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 rejection\n";
+    assert!(
+        not_found_listing.ends_with(expected_ending),
+        "{not_found_listing}"
+    );
+    let truncated_listing = fixture
+        .text(&["list", "--source", "/acme/orders", "--limit", "2"])
+        .await;
+    assert!(
+        truncated_listing.ends_with("the newest 2 of 5 rejections; to see all, use `--limit 5`\n"),
+        "{truncated_listing}"
+    );
 }
 
 #[tokio::test]
@@ -250,7 +270,7 @@ async fn text_of_an_unauthenticated_request_is_shown_escaped_and_truncated() {
     let names: Vec<_> = (0..90).map(|n| format!("X-Note-{n}")).collect();
     let mut headers = vec![("User-Agent", TERMINAL_ESCAPES)];
     headers.extend(names.iter().map(|name| (&**name, &*long_value)));
-    for (path, status) in [(ORDERS, 401), ("", 404)] {
+    for (path, status) in [(ORDERS_PATH, 401), ("", 404)] {
         let target = format!("{path}/{TERMINAL_ESCAPES}{}", "x".repeat(2000));
         let request = raw::request("POST", &target, &headers, b"{}");
         let id = fixture.assert_rejected(status, &request).await;
@@ -281,7 +301,7 @@ async fn text_of_an_unauthenticated_request_is_shown_escaped_and_truncated() {
 async fn a_flood_keeps_its_newest_rejections_and_evicts_no_others() {
     let fixture = fixture("").await;
     let rare_rejection = fixture
-        .assert_rejected(405, &raw::request("DELETE", ORDERS, &[], b""))
+        .assert_rejected(405, &raw::request("DELETE", ORDERS_PATH, &[], b""))
         .await;
     for round in 0..10 {
         let mut flood = String::new();
@@ -291,10 +311,10 @@ async fn a_flood_keeps_its_newest_rejections_and_evicts_no_others() {
         flood.push_str("GET /last HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
         fixture.assert_rejected(404, flood.as_bytes()).await;
     }
-    let mut last = String::new();
+    let mut last_id = String::new();
     for _ in 0..200 {
-        last = fixture
-            .assert_rejected(401, &signed_request(ORDERS, "{ }", "{}"))
+        last_id = fixture
+            .assert_rejected(401, &signed_request(ORDERS_PATH, "{ }", "{}"))
             .await;
     }
     let unknown = fixture.json(&["list", "--status", "404"]).await;
@@ -310,18 +330,18 @@ async fn a_flood_keeps_its_newest_rejections_and_evicts_no_others() {
             &source_rejects[0]["delivery"],
             &source_rejects[49]["delivery"]
         ),
-        (&json!(last), &json!(rare_rejection))
+        (&json!(last_id), &json!(rare_rejection))
     );
-    let explained = source_rejects
+    let diagnosed_entries = source_rejects
         .iter()
         .filter(|entry| entry["explanation"]["would_fit"].is_string());
-    assert!(explained.count() >= 10);
-    let undiagnosed = source_rejects
+    assert!(diagnosed_entries.count() >= 10);
+    let undiagnosed_entry = source_rejects
         .iter()
         .find(|entry| entry["explanation"].is_null())
         .unwrap();
     let show_output = fixture
-        .text(&["show", undiagnosed["delivery"].as_str().unwrap()])
+        .text(&["show", undiagnosed_entry["delivery"].as_str().unwrap()])
         .await;
     assert_contains(&show_output, "explanation  not diagnosed");
 }
@@ -330,20 +350,23 @@ async fn a_flood_keeps_its_newest_rejections_and_evicts_no_others() {
 async fn rejections_survive_a_reload_and_missing_ones_are_reported() {
     let fixture = fixture("").await;
     let id = fixture
-        .assert_rejected(401, &signed_request(ORDERS, "{}", "[]"))
+        .assert_rejected(401, &signed_request(ORDERS_PATH, "{}", "[]"))
         .await;
     let config = fixture.directory.path().join("hookgate.toml");
-    let renamed = std::fs::read_to_string(&config)
+    let renamed_config = std::fs::read_to_string(&config)
         .unwrap()
         .replace(".orders]", ".later]");
-    std::fs::write(config, renamed).unwrap();
+    std::fs::write(config, renamed_config).unwrap();
     until("the reload", async || {
         fixture.run(&["list", "--source", "acme/later"]).await == (Some(0), "0 rejections\n".into())
     })
     .await;
-    let newest = fixture.json(&["show", "--source", "acme/orders"]).await;
-    assert_eq!(newest["delivery"], *id);
-    assert_eq!(fixture.json(&["show", "--source", "orders"]).await, newest);
+    let newest_rejection = fixture.json(&["show", "--source", "acme/orders"]).await;
+    assert_eq!(newest_rejection["delivery"], *id);
+    assert_eq!(
+        fixture.json(&["show", "--source", "orders"]).await,
+        newest_rejection
+    );
     let unknown_id = "00000000-0000-7000-8000-000000000000";
     for (arguments, code, message) in [
         (

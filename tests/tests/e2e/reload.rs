@@ -21,11 +21,11 @@ use tempfile::TempDir;
 use crate::setup::{self, base_config, order, plugin};
 
 /// The number of reloads in the load test. `SENDERS` is the number of connections that deliver in the meantime.
-const SWAPS: usize = 200;
+const RELOAD_COUNT: usize = 200;
 const SENDERS: usize = 4;
 
 /// The number of different files that [`plugin_variant`] returns.
-const VARIANTS: usize = 7;
+const PLUGIN_VARIANT_COUNT: usize = 7;
 
 /// The timeout for a reload under load. A reload may compile for seconds, on a thread that gets a tenth of a busy core.
 const RELOAD_TIMEOUT: Duration = Duration::from_mins(3);
@@ -49,7 +49,7 @@ fn config_version(n: usize, watch: &str) -> String {
 
 /// Returns a delivery that is valid under both configuration versions. With `exchanged`, the two signatures are
 /// swapped, so that only a gateway that mixes the header of one version with the key of the other would accept it.
-fn signed(id: &str, exchanged: bool) -> Signed {
+fn doubly_signed_request(id: &str, exchanged: bool) -> Signed {
     let body = format!(r#"{{"id":"{id}"}}"#);
     let sign_with =
         |n: usize| hmac_sha256_hex(KEYS[(n + usize::from(exchanged)) % 2], &[body.as_bytes()]);
@@ -61,7 +61,7 @@ fn signed(id: &str, exchanged: bool) -> Signed {
 /// variants repeat after seven, so that most reloads find theirs already compiled.
 fn plugin_variant(n: usize) -> Vec<u8> {
     let mut bytes = fs::read(plugin("hmac")).unwrap();
-    let text = format!("variant {}", n % VARIANTS);
+    let text = format!("variant {}", n % PLUGIN_VARIANT_COUNT);
     let name = u8::try_from(text.len()).unwrap();
     bytes.extend([0, name + 1, name]);
     bytes.extend(text.bytes());
@@ -130,24 +130,24 @@ async fn deliver(
     all: Arc<AtomicUsize>,
 ) -> usize {
     let mut connection = to;
-    let mut accepted = 0;
+    let mut accepted_count = 0;
     while !stop.load(Ordering::SeqCst) {
-        let id = format!("{sender}-{accepted}");
-        let response = connection.send(&signed(&id, true)).await;
+        let id = format!("{sender}-{accepted_count}");
+        let response = connection.send(&doubly_signed_request(&id, true)).await;
         assert_eq!(response.status, 401, "{id}, with the signatures exchanged");
-        let response = connection.send(&signed(&id, false)).await;
+        let response = connection.send(&doubly_signed_request(&id, false)).await;
         assert_eq!(response.status, 202, "{id}");
-        accepted += 1;
+        accepted_count += 1;
         all.fetch_add(2, Ordering::SeqCst);
     }
-    accepted
+    accepted_count
 }
 
 /// Puts all variants but one into the plugin cache. A reload compiles at a low priority, which takes ten times as long
 /// under load, so only the remaining variant is compiled that way.
 async fn precompile_variants() {
     let temp_dir = site("20ms");
-    for n in 1..VARIANTS {
+    for n in 1..PLUGIN_VARIANT_COUNT {
         replace(
             &temp_dir.path().join("plugins/hmac.wasm"),
             plugin_variant(n),
@@ -163,7 +163,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
     let temp_dir = site("20ms");
     let path = |name: &str| temp_dir.path().join(name);
     let gateway = Gateway::serve(temp_dir.path(), &[]).await;
-    let stop = Arc::new(AtomicBool::new(false));
+    let should_stop = Arc::new(AtomicBool::new(false));
     let delivery_count = Arc::new(AtomicUsize::new(0));
     let senders: Vec<_> = (0..SENDERS)
         .map(|n| {
@@ -171,15 +171,15 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
             tokio::spawn(deliver(
                 connection,
                 n,
-                Arc::clone(&stop),
+                Arc::clone(&should_stop),
                 Arc::clone(&delivery_count),
             ))
         })
         .collect();
-    for n in 1..=SWAPS {
+    for n in 1..=RELOAD_COUNT {
         let result = if n % 5 == 3 { "refused" } else { "taken" };
         let reloads_before = gateway.reload_count(result).await;
-        let delivered = delivery_count.load(Ordering::SeqCst);
+        let delivered_before = delivery_count.load(Ordering::SeqCst);
         match n % 5 {
             0 => replace(&path("plugins/hmac.wasm"), plugin_variant(n)),
             1 => replace(&path("hookgate.toml"), config_version(n / 5 + 1, "20ms")),
@@ -194,18 +194,18 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
         }
         reload_within(RELOAD_TIMEOUT, &gateway, result, reloads_before).await;
         let has_progressed =
-            || async { delivery_count.load(Ordering::SeqCst) >= delivered + SENDERS };
+            || async { delivery_count.load(Ordering::SeqCst) >= delivered_before + SENDERS };
         until("deliveries between two swaps", has_progressed).await;
     }
-    stop.store(true, Ordering::SeqCst);
+    should_stop.store(true, Ordering::SeqCst);
     let mut accepted = 0;
     for sender in senders {
         accepted += sender.await.unwrap();
     }
     assert_eq!(gateway.queued_events().await.len(), accepted);
-    assert!(accepted > SWAPS, "{accepted} deliveries are no load");
+    assert!(accepted > RELOAD_COUNT, "{accepted} deliveries are no load");
     println!(
-        "{SWAPS} swaps, {} deliveries, {accepted} accepted",
+        "{RELOAD_COUNT} swaps, {} deliveries, {accepted} accepted",
         delivery_count.load(Ordering::SeqCst)
     );
 }
@@ -224,7 +224,13 @@ async fn a_reload_with_a_broken_plugin_file_changes_nothing_and_reports_why() ->
         .to_owned();
     assert_contains(&reason, "plugins/acme.wasm: the file is not WebAssembly");
     let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(connection.deliver(&signed("1", false)).await?.status, 202);
+    assert_eq!(
+        connection
+            .deliver(&doubly_signed_request("1", false))
+            .await?
+            .status,
+        202
+    );
     fs::remove_file(temp_dir.path().join("plugins/acme.wasm"))?;
     reload(&gateway, "taken", 0).await;
     assert_eq!(readyz(&gateway).await["refused_change"], Value::Null);
@@ -250,18 +256,18 @@ async fn removing_a_used_plugin_and_an_invalid_configuration_are_rejected() -> i
         config_version(0, "0s").replace("\"hmac\"", "\"own\""),
     )?;
     let gateway = Gateway::serve(temp_dir.path(), &[]).await;
-    let mut rejected = 0;
+    let mut rejected_reloads = 0;
     let mut reason = async |description: &str| {
         gateway.signal(Signal::HUP).unwrap();
-        reload(&gateway, "refused", rejected).await;
-        rejected += 1;
+        reload(&gateway, "refused", rejected_reloads).await;
+        rejected_reloads += 1;
         let reason = readyz(&gateway).await["refused_change"]
             .as_str()
             .unwrap()
             .to_owned();
         assert_contains(&reason, description);
-        let id = format!("{rejected}");
-        let response = gateway.send(&signed(&id, false)).await;
+        let id = format!("{rejected_reloads}");
+        let response = gateway.send(&doubly_signed_request(&id, false)).await;
         assert_eq!(response.status, 202, "{description}");
     };
     fs::remove_file(own_preset)?;
@@ -287,10 +293,22 @@ async fn a_rotated_secret_a_new_source_and_a_source_that_is_gone_take_effect() -
     let temp_dir = site("20ms");
     let gateway = Gateway::serve(temp_dir.path(), &[]).await;
     let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(connection.deliver(&signed("1", false)).await?.status, 202);
+    assert_eq!(
+        connection
+            .deliver(&doubly_signed_request("1", false))
+            .await?
+            .status,
+        202
+    );
     replace(&temp_dir.path().join("key0"), "the key after the rotation");
     reload(&gateway, "taken", 0).await;
-    assert_eq!(connection.deliver(&signed("2", false)).await?.status, 401);
+    assert_eq!(
+        connection
+            .deliver(&doubly_signed_request("2", false))
+            .await?
+            .status,
+        401
+    );
     fs::write(temp_dir.path().join("new"), "the secret of the new source")?;
     let extra_config = setup::orders_source("acme", "new", "NONE").replace("env:NONE", "file:new");
     let two_source_config = config_version(0, "20ms") + &extra_config;
@@ -332,7 +350,13 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
     }
 
     let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(connection.deliver(&signed("1", false)).await?.status, 202);
+    assert_eq!(
+        connection
+            .deliver(&doubly_signed_request("1", false))
+            .await?
+            .status,
+        202
+    );
     for name in [faults, paused] {
         until(name, || async { gateway.metric(name).await.is_ok() }).await;
     }
@@ -355,10 +379,10 @@ async fn a_pipe_in_the_plugin_directory_blocks_neither_reloads_nor_shutdown() {
         );
         reload(&gateway, "taken", reloads_before).await;
     }
-    let response = gateway.send(&signed("1", false)).await;
+    let response = gateway.send(&doubly_signed_request("1", false)).await;
     assert_eq!(response.status, 202);
     assert_eq!(gateway.reload_count("refused").await, 0);
-    let exit = tokio::time::timeout(DEADLINE, gateway.terminate()).await;
-    let exit = exit.expect("the process does not end");
-    assert!(exit.unwrap().success());
+    let exit_status = tokio::time::timeout(DEADLINE, gateway.terminate()).await;
+    let exit_status = exit_status.expect("the process does not end");
+    assert!(exit_status.unwrap().success());
 }

@@ -28,7 +28,7 @@ use crate::setup::{self, code_blocks};
 // These settings use dotted keys, so they must precede all sections.
 
 const QUICK_RETRIES: &str = "worker.visibility = '3s'\nretry = { first = '10ms', most = '100ms' }";
-const HISTORY: &str = "history = {}";
+const HISTORY_CONFIG: &str = "history = {}";
 
 /// Returns a destination at the path `/NAME` of the site's application, and a route to it, each with further keys.
 fn destination_with_route(name: &str, destination: &str, route: &str) -> String {

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::setup;
 
 const SECRET: (&str, &str) = ("SEND_SECRET", "00112233445566778899aabbccddeeff");
-const PUBLIC: (&str, &str) = (
+const PUBLIC_KEY_VARIABLE: (&str, &str) = (
     "SEND_PUBLIC",
     "whpk_1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=",
 );
@@ -45,7 +45,10 @@ fn configured_directory() -> TempDir {
 /// Runs `hookgate send`. Returns whether it succeeded, and its combined standard output and standard error.
 async fn send(directory: &Path, arguments: &[&str]) -> (bool, String) {
     let mut command = gateway::command(directory);
-    command.arg("send").args(arguments).envs([SECRET, PUBLIC]);
+    command
+        .arg("send")
+        .args(arguments)
+        .envs([SECRET, PUBLIC_KEY_VARIABLE]);
     let output = command.output().await.expect("the command");
     let printed = [output.stdout, output.stderr].concat();
     let printed = String::from_utf8(printed).expect("text");
@@ -56,7 +59,7 @@ async fn send(directory: &Path, arguments: &[&str]) -> (bool, String) {
 #[tokio::test]
 async fn a_sent_sample_is_accepted_and_queued() {
     let directory = configured_directory();
-    let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
+    let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC_KEY_VARIABLE]).await;
     let gateway_url = format!("http://{}", gateway.ingress);
     for source in ["shopify", "slack", "standard", "twilio"] {
         let path = format!("acme/{source}");
@@ -84,7 +87,7 @@ async fn a_sent_sample_is_accepted_and_queued() {
 async fn a_failure_to_send_is_reported_with_its_reason() {
     let directory = configured_directory();
     let unknown_source = ["acme/nobody"];
-    let misspelt = ["acme/slakc"];
+    let misspelt_arguments = ["acme/slakc"];
     let asymmetric = ["acme/asymmetric"];
     let by_public_key = [
         "acme/asymmetric",
@@ -98,7 +101,7 @@ async fn a_failure_to_send_is_reported_with_its_reason() {
             &unknown_source,
             "there is no source `acme/nobody`\nhint: sources: acme/asymmetric, acme/shopify, acme/slack, ",
         ),
-        (&misspelt, "hint: did you mean `acme/slack`?"),
+        (&misspelt_arguments, "hint: did you mean `acme/slack`?"),
         (
             &asymmetric,
             "the source has no value for the secret `secret`",
@@ -119,14 +122,14 @@ async fn a_failure_to_send_is_reported_with_its_reason() {
 /// Writes a self-signed certificate and its key to files named after `name`. The certificate's host name is never
 /// resolved.
 fn certificate(directory: &Path, name: &str) {
-    let created = rcgen::generate_simple_self_signed(["hooks.example".to_owned()]);
-    let created = created.expect("a certificate");
+    let certified_key = rcgen::generate_simple_self_signed(["hooks.example".to_owned()]);
+    let certified_key = certified_key.expect("a certificate");
     let write = |end: &str, text: String| {
         let file = directory.join(format!("{name}{end}"));
         std::fs::write(file, text).expect("a file");
     };
-    write(".pem", created.cert.pem());
-    write(".key", created.signing_key.serialize_pem());
+    write(".pem", certified_key.cert.pem());
+    write(".key", certified_key.signing_key.serialize_pem());
 }
 
 #[tokio::test]
@@ -141,7 +144,7 @@ async fn a_gateway_that_listens_with_tls_is_identified_by_the_certificate_of_its
         std::fs::write(&file, config.replace("[server]", &tls)).unwrap();
     };
     tls("own");
-    let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
+    let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC_KEY_VARIABLE]).await;
     let gateway_url = format!("https://{}", gateway.ingress);
     let (good, output) = send(directory.path(), &["acme/slack", "--to", &gateway_url]).await;
     assert!(good, "{output}");

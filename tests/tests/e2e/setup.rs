@@ -104,17 +104,17 @@ pub fn report(line: &str) {
         return;
     };
     let file = OpenOptions::new().create(true).append(true).open(file);
-    let reported = file
+    let write_result = file
         .expect("the tally can be opened")
         .write_all(format!("{line}\n").as_bytes());
-    reported.expect("the tally can be written");
+    write_result.expect("the tally can be written");
 }
 
 #[tokio::test(start_paused = true)]
 async fn until_zero_waits_past_the_deadline_while_the_count_keeps_falling() {
     let start = tokio::time::Instant::now();
-    let step = DEADLINE.as_secs() - 1;
-    let steps = || usize::try_from(start.elapsed().as_secs() / step).unwrap();
+    let step_seconds = DEADLINE.as_secs() - 1;
+    let steps = || usize::try_from(start.elapsed().as_secs() / step_seconds).unwrap();
     until_zero("steps", || async { 3 - steps() }).await;
     assert_eq!(steps(), 3);
 }

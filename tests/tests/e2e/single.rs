@@ -100,16 +100,16 @@ impl SingleSite {
 
     /// Changes the file, sends SIGHUP, and returns whether the change was applied.
     async fn reload(&self, gateway: &Gateway, sections: &str) -> bool {
-        let applied = gateway.reload_count("taken").await;
-        let rejected = gateway.reload_count("refused").await;
+        let applied_before = gateway.reload_count("taken").await;
+        let rejected_before = gateway.reload_count("refused").await;
         self.configure(sections);
         gateway.signal(Signal::HUP).unwrap();
         until("the reload ends", async || {
-            gateway.reload_count("taken").await > applied
-                || gateway.reload_count("refused").await > rejected
+            gateway.reload_count("taken").await > applied_before
+                || gateway.reload_count("refused").await > rejected_before
         })
         .await;
-        gateway.reload_count("taken").await > applied
+        gateway.reload_count("taken").await > applied_before
     }
 
     async fn json(&self, arguments: &str) -> Value {

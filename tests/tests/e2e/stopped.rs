@@ -44,7 +44,7 @@ async fn deliver(gateway: &Gateway, signed: &Signed) -> Response {
 /// Keeps the gateway suspended at its fail point for longer than any timeout, while the provider retries. Returns the
 /// responses to the first attempt and to the retry.
 async fn send_while_suspended(gateway: &Gateway, signed: &Signed) -> [Response; 2] {
-    let retried = async {
+    let retry_while_suspended = async {
         gateway.until_suspended().await;
         let retry = deliver(gateway, signed);
         let resume_later = async {
@@ -55,7 +55,7 @@ async fn send_while_suspended(gateway: &Gateway, signed: &Signed) -> [Response; 
         };
         tokio::join!(retry, resume_later).0
     };
-    tokio::join!(deliver(gateway, signed), retried).into()
+    tokio::join!(deliver(gateway, signed), retry_while_suspended).into()
 }
 
 async fn stop_at(point: &str) {
@@ -66,10 +66,10 @@ async fn stop_at(point: &str) {
         short_timeout_plugin(),
     )
     .expect("a plugin");
-    let stopping = gateway(directory.path(), Some(point)).await;
+    let suspending_gateway = gateway(directory.path(), Some(point)).await;
     let signed = Signed::post("acme/shop", &[("x-id", "e-1")], "{}");
-    let [first, retry] = send_while_suspended(&stopping, &signed).await;
-    let late_response = deliver(&stopping, &signed).await;
+    let [first, retry] = send_while_suspended(&suspending_gateway, &signed).await;
+    let late_response = deliver(&suspending_gateway, &signed).await;
     assert!(
         [202, 503].contains(&first.status) && !first.duplicate,
         "{point}: at first {first:?}"
@@ -84,9 +84,9 @@ async fn stop_at(point: &str) {
     if first.is_success() {
         assert_eq!(first.body, late_response.body, "{point}");
     }
-    stopping.stop().await;
-    let next = gateway(directory.path(), None).await;
-    let events = next.queued_events().await;
+    suspending_gateway.stop().await;
+    let next_gateway = gateway(directory.path(), None).await;
+    let events = next_gateway.queued_events().await;
     let ids: Vec<_> = events
         .iter()
         .map(|event| provider_id(&event["attributes"]))
@@ -97,10 +97,11 @@ async fn stop_at(point: &str) {
         "{point}: {events:#?}\nat first {first:?}\nnow {:?}",
         Moment::now()
     );
-    let accepted: Value = serde_json::from_slice(&late_response.body).expect("the answer is JSON");
+    let response_json: Value =
+        serde_json::from_slice(&late_response.body).expect("the answer is JSON");
     let context = events[0]["attributes"]["hookgate"].as_str();
     let context: Value = serde_json::from_str(context.unwrap_or_default()).expect("JSON");
-    assert_eq!(accepted["delivery_id"], context["delivery"], "{point}");
+    assert_eq!(response_json["delivery_id"], context["delivery"], "{point}");
 }
 
 #[tokio::test]

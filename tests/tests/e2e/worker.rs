@@ -94,7 +94,7 @@ impl WorkerSite {
     }
 
     /// Creates a site for this gateway, without creating any tables that the parking store needs.
-    async fn for_queue(consumed: QueueSite, parking: Parking) -> Self {
+    async fn for_queue(queue_site: QueueSite, parking: Parking) -> Self {
         let account = Aws::account();
         let mut dynamodb = String::new();
         let parking = match parking {
@@ -119,7 +119,7 @@ endpoint = "{dynamodb}"
         let application_address = destination.listen().await.expect("a destination");
         let directory = setup::directory();
         let admin = SocketAddr::from(([127, 0, 0, 1], port()));
-        let queue = format!("http://{}/000000000000", consumed.queue());
+        let queue = format!("http://{}/000000000000", queue_site.queue());
         let config = format!(
             r#"
 [queue]
@@ -156,7 +156,7 @@ to = ["effects"]
         }
         let site = Site::for_worker(directory, &environment(&account, ""));
         Self {
-            consumed,
+            consumed: queue_site,
             destination,
             url: format!("http://{application_address}/"),
             site,
@@ -274,20 +274,20 @@ pub async fn create_table(endpoint: &str, account: &str) -> aws_sdk_dynamodb::Cl
         .credentials_provider(Credentials::new(account, "secret", None, None, "tests"))
         .http_client(aws_smithy_http_client::Builder::new().build_http());
     let client = aws_sdk_dynamodb::Client::from_conf(config.build());
-    let mut created = client.create_table().table_name(TABLE);
+    let mut create_request = client.create_table().table_name(TABLE);
     for (name, kind) in [("pk", KeyType::Hash), ("sk", KeyType::Range)] {
         let attribute = AttributeDefinition::builder().attribute_name(name);
         let attribute = attribute.attribute_type(ScalarAttributeType::S).build();
         let key = KeySchemaElement::builder().attribute_name(name);
-        created = created
+        create_request = create_request
             .attribute_definitions(attribute.expect("an attribute"))
             .key_schema(key.key_type(kind).build().expect("a key"));
     }
-    let created = created
+    let create_result = create_request
         .billing_mode(BillingMode::PayPerRequest)
         .send()
         .await;
-    created.expect("a table");
+    create_result.expect("a table");
     client
 }
 

@@ -25,7 +25,7 @@ pub async fn create_parking_table(config: &SdkConfig, table: &str) -> Result<(),
 
 /// `keys` has the partition key, and then the sort key if there is one.
 async fn create(client: &Client, table: &str, keys: &[&str]) -> Result<(), String> {
-    let invalid = |error: BuildError| error.to_string();
+    let build_error_text = |error: BuildError| error.to_string();
     let mut request = client.create_table().table_name(table);
     for (name, kind) in keys.iter().zip([KeyType::Hash, KeyType::Range]) {
         let key = KeySchemaElement::builder()
@@ -35,8 +35,8 @@ async fn create(client: &Client, table: &str, keys: &[&str]) -> Result<(), Strin
             .attribute_name(*name)
             .attribute_type(ScalarAttributeType::S);
         request = request
-            .key_schema(key.build().map_err(invalid)?)
-            .attribute_definitions(attribute.build().map_err(invalid)?);
+            .key_schema(key.build().map_err(build_error_text)?)
+            .attribute_definitions(attribute.build().map_err(build_error_text)?);
     }
     if let Err(error) = request
         .billing_mode(BillingMode::PayPerRequest)
@@ -50,7 +50,7 @@ async fn create(client: &Client, table: &str, keys: &[&str]) -> Result<(), Strin
         .attribute_name("expires_at")
         .enabled(true);
     let request = client.update_time_to_live().table_name(table);
-    let request = request.time_to_live_specification(ttl.build().map_err(invalid)?);
+    let request = request.time_to_live_specification(ttl.build().map_err(build_error_text)?);
     match request.send().await {
         Ok(_) => Ok(()),
         // AWS returns this error if time to live is already enabled.

@@ -6,7 +6,7 @@ use aws_sdk_dynamodb::types::{
     KeySchemaElement, ScalarAttributeType, TableDescription, TimeToLiveStatus,
 };
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
-use hookgate_aws::probe::NEVER;
+use hookgate_aws::probe::FALSE_CONDITION;
 use hookgate_aws::{self as aws, CallFailure};
 use hookgate_backend::inspect::{Finding, Inspect, Inspection};
 
@@ -110,17 +110,17 @@ impl DynamoStore {
             .put_item()
             .table_name(table)
             .item("pk", string_attribute(PROBE_KEY));
-        let put = put.condition_expression(NEVER).send();
+        let put = put.condition_expression(FALSE_CONDITION).send();
         let update = client
             .update_item()
             .table_name(table)
             .key("pk", string_attribute(PROBE_KEY));
-        let update = update.condition_expression(NEVER).send();
+        let update = update.condition_expression(FALSE_CONDITION).send();
         let delete = client
             .delete_item()
             .table_name(table)
             .key("pk", string_attribute(PROBE_KEY));
-        let delete = delete.condition_expression(NEVER).send();
+        let delete = delete.condition_expression(FALSE_CONDITION).send();
         let (get, put, update, delete) = tokio::join!(get, put, update, delete);
         let probe_results = [
             ("GetItem", get.err().and_then(|error| probe_failure(&error))),

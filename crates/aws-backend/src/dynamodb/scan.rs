@@ -24,7 +24,7 @@ const PERMISSION_HINT: &str = "a search by a provider's id needs dynamodb:Scan o
 
 impl DynamoStore {
     async fn scan_once(&self, start: Option<Item>) -> Result<ScanOutput, StoreError> {
-        let scanned = self
+        let scan_result = self
             .client
             .scan()
             .table_name(&self.table)
@@ -36,7 +36,7 @@ impl DynamoStore {
             .expression_attribute_values(":now", number_attribute(self.clock.wall_ms() / 1000))
             .send()
             .await;
-        scanned.map_err(|error| match to_store_error(&error) {
+        scan_result.map_err(|error| match to_store_error(&error) {
             StoreError::Refused(reason) if reason.contains("AccessDenied") => {
                 StoreError::Refused(format!("{reason}\nhint: {PERMISSION_HINT}"))
             }

@@ -106,8 +106,8 @@ impl BatchSender {
                     .iter()
                     .any(|waiting| !waiting.input.lease.is_running()) =>
             {
-                let unexpired = drop_expired(batch);
-                reply_to_all(unexpired, || {
+                let unexpired_messages = drop_expired(batch);
+                reply_to_all(unexpired_messages, || {
                     QueueError::Busy(
                         "another message's lease expired before the batch could be sent".into(),
                     )
@@ -155,10 +155,10 @@ fn reply_to_all(batch: Vec<PendingMessage>, error: impl Fn() -> QueueError) {
 fn reply_to_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
     for (index, waiting) in batch.into_iter().enumerate() {
         let id = index.to_string();
-        let succeeded = output.successful().iter().find(|entry| entry.id() == id);
+        let success_entry = output.successful().iter().find(|entry| entry.id() == id);
         let failed = output.failed().iter().find(|entry| entry.id() == id);
-        let sent = match (succeeded, failed) {
-            (Some(succeeded), _) if waiting.input.entry.is_understood(succeeded) => {
+        let send_result = match (success_entry, failed) {
+            (Some(success_entry), _) if waiting.input.entry.is_understood(success_entry) => {
                 Ok(SendResult::Held)
             }
             (Some(_), _) => {
@@ -175,7 +175,7 @@ fn reply_to_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
                 "the SQS response has no result for the message".into(),
             )),
         };
-        let _ = waiting.reply.send(sent);
+        let _ = waiting.reply.send(send_result);
     }
 }
 
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_throttled_batch_entry_is_retried_even_if_sqs_sets_sender_fault() {
-        let failed = |code: &str, sender_fault| {
+        let error_for_code = |code: &str, sender_fault| {
             let entry = BatchResultErrorEntry::builder()
                 .id("0")
                 .code(code)
@@ -240,16 +240,19 @@ mod tests {
             entry_error(&entry.build().unwrap())
         };
         assert!(matches!(
-            failed("RequestThrottled", true),
+            error_for_code("RequestThrottled", true),
             QueueError::Busy(_)
         ));
-        assert!(matches!(failed("KmsThrottled", true), QueueError::Busy(_)));
         assert!(matches!(
-            failed("InvalidMessageContents", true),
+            error_for_code("KmsThrottled", true),
+            QueueError::Busy(_)
+        ));
+        assert!(matches!(
+            error_for_code("InvalidMessageContents", true),
             QueueError::Refused(_)
         ));
         assert!(matches!(
-            failed("InternalError", false),
+            error_for_code("InternalError", false),
             QueueError::Ambiguous(_)
         ));
     }

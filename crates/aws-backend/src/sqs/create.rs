@@ -17,8 +17,10 @@ impl SqsQueue {
         let separate = separate.map(|queue| (&queue.url, queue.dead_letters.as_deref()));
         for (url, dead_letters) in std::iter::once((&self.url, dead_letters)).chain(separate) {
             let stem = url.strip_suffix(".fifo").unwrap_or(url);
-            let default = format!("{stem}-dead.fifo");
-            let dead_letters = self.create(dead_letters.unwrap_or(&default), None).await?;
+            let default_dead_letter_url = format!("{stem}-dead.fifo");
+            let dead_letters = self
+                .create(dead_letters.unwrap_or(&default_dead_letter_url), None)
+                .await?;
             let attributes = self.attributes(&dead_letters).await;
             let attributes = attributes.map_err(|error| aws::failure(&error).to_string())?;
             let policy = serde_json::json!({

@@ -161,9 +161,10 @@ impl SqsQueue {
             );
             findings.push(Finding::note(message));
         }
-        let scoped = attribute_equals(QueueAttributeName::DeduplicationScope, "messageGroup")
-            && attribute_equals(QueueAttributeName::FifoThroughputLimit, "perMessageGroupId");
-        if !scoped {
+        let is_high_throughput =
+            attribute_equals(QueueAttributeName::DeduplicationScope, "messageGroup")
+                && attribute_equals(QueueAttributeName::FifoThroughputLimit, "perMessageGroupId");
+        if !is_high_throughput {
             let message = format!(
                 "the queue {url} is not in high-throughput mode: SQS throttles it at 300 requests/s"
             );
@@ -218,14 +219,14 @@ impl SqsQueue {
             .message_body("\u{1}")
             .build()
             .ok()?;
-        let sent = self
+        let send_result = self
             .client
             .send_message_batch()
             .queue_url(&self.url)
             .entries(probe)
             .send()
             .await;
-        let failure = aws::failure(&sent.err()?);
+        let failure = aws::failure(&send_result.err()?);
         let is_contents = matches!(&failure, CallFailure::Rejected(text)
             if text.contains("InvalidMessageContents") || text.contains("InvalidParameterValue"));
         (!is_contents)

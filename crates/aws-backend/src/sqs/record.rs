@@ -58,17 +58,17 @@ impl SendEntry {
 }
 
 fn attributes_md5(message: &Message) -> String {
-    let mut sorted: Vec<_> = message.attributes.iter().collect();
-    sorted.sort();
-    let mut framed = Vec::new();
-    for (name, value) in sorted {
+    let mut sorted_attributes: Vec<_> = message.attributes.iter().collect();
+    sorted_attributes.sort();
+    let mut encoded_attributes = Vec::new();
+    for (name, value) in sorted_attributes {
         for part in [name.as_ref(), data_type(name)] {
-            append_length_prefixed(&mut framed, part);
+            append_length_prefixed(&mut encoded_attributes, part);
         }
-        framed.push(STRING_TRANSPORT);
-        append_length_prefixed(&mut framed, value);
+        encoded_attributes.push(STRING_TRANSPORT);
+        append_length_prefixed(&mut encoded_attributes, value);
     }
-    HEXLOWER.encode(&Md5::digest(&framed))
+    HEXLOWER.encode(&Md5::digest(&encoded_attributes))
 }
 
 fn append_length_prefixed(framed: &mut Vec<u8>, text: &str) {

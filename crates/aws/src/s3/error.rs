@@ -43,7 +43,7 @@ impl S3Error {
     }
 
     pub(super) fn rejected(status: StatusCode, region: Option<&str>, xml: &str) -> Self {
-        let word = |text: &str| {
+        let alphanumeric_prefix = |text: &str| {
             text.chars()
                 .take_while(char::is_ascii_alphanumeric)
                 .take(64)
@@ -52,7 +52,7 @@ impl S3Error {
         let message = element_text(xml, "<Message>").and_then(|text| text.lines().next());
         Self::Rejected {
             status,
-            code: element_text(xml, "<Code>").map(word),
+            code: element_text(xml, "<Code>").map(alphanumeric_prefix),
             message: message.map(str::to_owned),
             region: region.or(element_text(xml, "<Region>")).map(str::to_owned),
         }
@@ -89,8 +89,8 @@ impl S3Error {
 impl From<object_store::Error> for S3Error {
     /// Unwraps the transport's error, if there is one.
     fn from(error: object_store::Error) -> Self {
-        let original = std::iter::successors(error.source(), |&cause| cause.source())
+        let original_error = std::iter::successors(error.source(), |&cause| cause.source())
             .find_map(|cause| cause.downcast_ref::<Self>().cloned());
-        original.unwrap_or_else(|| Self::invalid(error))
+        original_error.unwrap_or_else(|| Self::invalid(error))
     }
 }

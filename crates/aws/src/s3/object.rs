@@ -36,8 +36,9 @@ impl S3Object {
     /// Parses `BUCKET/KEY`.
     pub fn parse(path: &str) -> Result<Self, ReadError> {
         let (bucket, key) = path.split_once('/').unwrap_or_default();
-        let matches = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
-        if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(matches) {
+        let is_bucket_name_byte =
+            |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
+        if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(is_bucket_name_byte) {
             let message = "the S3 location is invalid\nhint: use s3://BUCKET/KEY, with a lower-case bucket name";
             return Err(ReadError::Unusable(message.into()));
         }
@@ -71,14 +72,14 @@ impl S3Object {
         let (url, name) = self.directory_and_name(&bucket.url);
         bucket.url = url;
         let limit = MAX_RESPONSE_MIB << 20;
-        let exchange =
+        let get_from_host =
             async |host: &str| match bucket.clone().get(name, limit, self.etag.clone()).await {
                 Ok((content, _)) if content.len() > limit => Err(ReadError::too_large()),
                 Ok((content, etag)) => Ok(Ok(GetResult::Changed(content, etag))),
                 Err(error @ S3Error::Rejected { .. }) => Ok(classify(&error, &bucket.region)),
                 Err(error) => Err(error.classify(host)),
             };
-        session.retry(&bucket.url, exchange).await
+        session.retry(&bucket.url, get_from_host).await
     }
 
     /// Returns the URL of the object's directory, and the rest of the key. A key may have empty parts, which

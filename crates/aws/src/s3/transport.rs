@@ -76,7 +76,7 @@ impl Transport {
         let bucket = self.bucket.clone();
         let sends_checksum = self.sends_checksum;
         // The signature covers a digest of the body, which may take many milliseconds.
-        let signed = tokio::task::spawn_blocking(move || {
+        let signing_task = tokio::task::spawn_blocking(move || {
             let scope = SigningScope {
                 time: bucket.time,
                 region: &bucket.region,
@@ -98,7 +98,7 @@ impl Transport {
             })?;
             Ok(request)
         });
-        signed.await.map_err(S3Error::invalid)?
+        signing_task.await.map_err(S3Error::invalid)?
     }
 
     pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, S3Error> {

@@ -103,14 +103,23 @@ async fn another_body_within_a_second_is_signed_with_the_first_timestamp() {
         (FIRST_CALL.token, FIRST_CALL.url),
         (None, "http://service.test:8000/"),
     ] {
-        let first = Call {
+        let first_call = Call {
             url,
             token,
             ..FIRST_CALL
         };
         let ms = 1899;
         let body = "a longer body";
-        assert_signed_at(first.ms, first, Call { ms, body, ..first }).await;
+        assert_signed_at(
+            first_call.ms,
+            first_call,
+            Call {
+                ms,
+                body,
+                ..first_call
+            },
+        )
+        .await;
     }
 }
 
@@ -157,9 +166,9 @@ async fn a_request_that_differs_in_more_than_its_body_is_signed_by_the_sdk() {
         ..FIRST_CALL
     };
     for change in changes {
-        let mut second = later_call;
-        change(&mut second);
-        assert_signed_at(second.ms, FIRST_CALL, second).await;
+        let mut changed_call = later_call;
+        change(&mut changed_call);
+        assert_signed_at(changed_call.ms, FIRST_CALL, changed_call).await;
     }
     // The clock was set back.
     assert_signed_at(FIRST_CALL.ms, later_call, FIRST_CALL).await;

@@ -126,29 +126,29 @@ impl Envelope<'_> {
                 rfc3339(event.occurred_at.unwrap_or(self.delivery.received_at)),
             ),
         ]);
-        let mut optional = |name: &'static str, value: Option<String>| {
+        let mut add_optional_attribute = |name: &'static str, value: Option<String>| {
             attributes.extend(
                 value
                     .filter(|v| !v.is_empty())
                     .map(|value| (name.into(), value)),
             );
         };
-        optional(
+        add_optional_attribute(
             attribute::SUBJECT,
             event
                 .ordering_key
                 .as_deref()
                 .and_then(sanitize_attribute_text),
         );
-        optional(attribute::CONTENT_TYPE, self.header("content-type"));
-        optional(
+        add_optional_attribute(attribute::CONTENT_TYPE, self.header("content-type"));
+        add_optional_attribute(
             attribute::TRACEPARENT,
             self.trace.map(Trace::traceparent).or_else(|| {
                 self.header("traceparent")
                     .filter(|value| is_traceparent(value))
             }),
         );
-        optional(attribute::HOOKGATE, Some(self.context_json(encoding)));
+        add_optional_attribute(attribute::HOOKGATE, Some(self.context_json(encoding)));
         Message {
             deduplication_id: self.key.deduplication_id(self.generation),
             group_id: self.group_id.to_owned(),
@@ -168,7 +168,7 @@ impl Envelope<'_> {
         {
             self.key.public_id().clone_into(id);
         }
-        let added = [
+        let flag_states = [
             (self.flags.possible_duplicate, POSSIBLE_DUPLICATE),
             (self.flags.same_id, SAME_ID),
             (self.flags.spilled, SPILLED),
@@ -180,7 +180,7 @@ impl Envelope<'_> {
                 context.insert("queue_epoch".into(), epoch.into());
             }
             if let Some(serde_json::Value::Array(flags)) = context.get_mut("flags") {
-                for (is_set, flag) in added {
+                for (is_set, flag) in flag_states {
                     if is_set && !flags.iter().any(|known| known == flag) {
                         flags.push(flag.into());
                     }
@@ -220,12 +220,12 @@ impl Envelope<'_> {
         let unsigned = self.unsigned.iter().copied().filter(is_present);
         let body = (!self.is_body_signed && !delivery.body.is_empty()).then_some(EventPart::Body);
         let query = delivery.query();
-        let hidden = match self.kept_signatures {
+        let hidden_parameters = match self.kept_signatures {
             Some(_) if self.is_token_signature() => &[],
             Some(kept) => &kept.token_parameters[..],
             None => self.hidden_parameters,
         };
-        let query = query.map(|query| redact::query(query, self.tokens, hidden));
+        let query = query.map(|query| redact::query(query, self.tokens, hidden_parameters));
         let context = Context {
             v: CONTEXT_VERSION,
             encoding,
@@ -325,7 +325,7 @@ impl Envelope<'_> {
         if let Some(account) = self.account {
             write_json(json, &(ACCOUNT.as_str(), account));
         }
-        let write = |json: &mut Vec<u8>, name: &HeaderName, value| {
+        let write_header = |json: &mut Vec<u8>, name: &HeaderName, value| {
             if json.len() > start {
                 json.push(b',');
             }
@@ -342,12 +342,12 @@ impl Envelope<'_> {
         });
         let via = via.filter(|_| !self.signature_headers.contains(&VIA));
         if let Some(value) = via {
-            write(json, &VIA, value);
+            write_header(json, &VIA, value);
         }
         if self.kept_signatures.is_some() {
             for (name, value) in visible_headers().filter(|(name, _)| self.is_kept_signature(name))
             {
-                write(json, name, value);
+                write_header(json, name, value);
             }
             limit = limit.max(json.len() + MIN_HEADER_BYTES);
         }
@@ -370,7 +370,7 @@ impl Envelope<'_> {
                 continue;
             }
             let length_before = json.len();
-            write(json, name, value);
+            write_header(json, name, value);
             if json.len() > limit {
                 json.truncate(length_before);
                 return true;
@@ -422,14 +422,18 @@ fn rfc3339(ms: u64) -> String {
 /// Returns whether `value` is a W3C Trace Context `traceparent`: four groups of 2, 32, 16 and 2 lowercase hex digits,
 /// separated by hyphens.
 fn is_traceparent(value: &str) -> bool {
-    let hex = |part: &str, length: usize| {
+    let is_hex_of_length = |part: &str, length: usize| {
         part.len() == length
             && part
                 .bytes()
                 .all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
     };
     let mut parts = value.split('-');
-    let mut next = |length| parts.next().is_some_and(|part| hex(part, length));
+    let mut next = |length| {
+        parts
+            .next()
+            .is_some_and(|part| is_hex_of_length(part, length))
+    };
     next(2) && next(32) && next(16) && next(2) && parts.next().is_none()
 }
 

@@ -72,11 +72,11 @@ impl MemoryQueue {
 impl Messages {
     /// Appends a message. If the queue was full, returns the message that was evicted.
     fn add(&mut self, now: u64, message: Message) -> Option<StoredMessage> {
-        let oldest = (self.all.len() == self.capacity).then(|| self.all.pop_front());
-        let oldest = oldest.flatten();
-        if let Some(oldest) = &oldest {
-            let id = &oldest.message.deduplication_id;
-            if self.sent_at.get(id) == Some(&oldest.sent_at) {
+        let evicted_message = (self.all.len() == self.capacity).then(|| self.all.pop_front());
+        let evicted_message = evicted_message.flatten();
+        if let Some(evicted_message) = &evicted_message {
+            let id = &evicted_message.message.deduplication_id;
+            if self.sent_at.get(id) == Some(&evicted_message.sent_at) {
                 self.sent_at.remove(id);
             }
         }
@@ -89,7 +89,7 @@ impl Messages {
             message,
         });
         self.next += 1;
-        oldest
+        evicted_message
     }
 }
 
@@ -104,8 +104,8 @@ impl EventQueue for MemoryQueue {
         // Copy the body, because it is a slice of the connection's read buffer, which is several times larger and could
         // not be reused otherwise. The copy is made, and the evicted message dropped, outside the lock that all senders
         // share.
-        let mut copy = message.clone();
-        copy.body = Bytes::copy_from_slice(&message.body);
+        let mut message_copy = message.clone();
+        message_copy.body = Bytes::copy_from_slice(&message.body);
         let mut messages = self.lock();
         if !lease.is_running() {
             return Err(QueueError::LeaseEnded);
@@ -116,9 +116,9 @@ impl EventQueue for MemoryQueue {
         if earlier_sent_at.is_some_and(|sent_at| now < sent_at + window) {
             return Ok(SendResult::Deduplicated);
         }
-        let evicted = messages.add(now, copy);
+        let evicted_message = messages.add(now, message_copy);
         drop(messages);
-        drop(evicted);
+        drop(evicted_message);
         Ok(SendResult::New)
     }
 

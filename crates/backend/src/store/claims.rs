@@ -58,24 +58,24 @@ pub struct ClaimReport {
     pub forgotten: bool,
 }
 
-/// Reads a claim, forgetting it first if `forgets` is true. Only an accepted claim can be forgotten.
+/// Reads a claim, forgetting it first if `should_forget` is true. Only an accepted claim can be forgotten.
 pub async fn inspect(
     store: &impl ClaimStore,
     key: &str,
-    forgets: bool,
+    should_forget: bool,
 ) -> Result<ClaimReport, StoreError> {
-    let found = store.get_claim(key).await?;
-    let accepted = found
+    let stored_claim = store.get_claim(key).await?;
+    let claim_to_forget = stored_claim
         .as_ref()
-        .filter(|claim| forgets && claim.state == ClaimState::Accepted);
-    let Some(accepted) = accepted else {
+        .filter(|claim| should_forget && claim.state == ClaimState::Accepted);
+    let Some(claim_to_forget) = claim_to_forget else {
         return Ok(ClaimReport {
-            claim: found,
+            claim: stored_claim,
             forgotten: false,
         });
     };
     let request = ReopenRequest {
-        generation: accepted.generation,
+        generation: claim_to_forget.generation,
         queue: None,
     };
     let forgotten = store.forget(key, &request).await?;
@@ -102,12 +102,15 @@ mod tests {
         let key_with_slash = parse_claim_key("acme/gh/a/b");
         assert_eq!(key_with_slash.as_deref(), Some("acme.gh.a/b"));
         let digest = "ab".repeat(32);
-        let distinct = parse_claim_key(&format!("acme/gh/id~{digest}")).unwrap();
+        let distinct_claim_key = parse_claim_key(&format!("acme/gh/id~{digest}")).unwrap();
         assert!(
-            distinct.starts_with('~') && distinct.len() == 44,
-            "{distinct}"
+            distinct_claim_key.starts_with('~') && distinct_claim_key.len() == 44,
+            "{distinct_claim_key}"
         );
-        assert_eq!(parse_claim_key(&distinct).as_ref(), Some(&distinct));
+        assert_eq!(
+            parse_claim_key(&distinct_claim_key).as_ref(),
+            Some(&distinct_claim_key)
+        );
         assert_eq!(
             parse_claim_key("acme.gh.a/b").as_deref(),
             Some("acme.gh.a/b")

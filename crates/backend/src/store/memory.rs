@@ -30,7 +30,7 @@ struct Claims {
 }
 
 impl Claims {
-    fn record(&mut self, key: &str, claim: Claim) {
+    fn store_claim(&mut self, key: &str, claim: Claim) {
         if self.by_key.insert(key.to_owned(), claim).is_some() {
             return;
         }
@@ -53,11 +53,11 @@ impl MemoryStore {
 
     /// Creates an empty store that keeps up to `capacity` claims and evicts the oldest when it is full.
     pub fn bounded(clock: SharedClock, capacity: usize) -> Self {
-        let order = VecDeque::with_capacity(capacity);
+        let eviction_order = VecDeque::with_capacity(capacity);
         Self::from_parts(
             clock,
             HashMap::with_capacity(capacity + 1),
-            Some((capacity, order)),
+            Some((capacity, eviction_order)),
         )
     }
 
@@ -95,10 +95,10 @@ impl Inspect for MemoryStore {
 impl ClaimStore for MemoryStore {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         let mut claims = self.claims();
-        let found = claims.by_key.get(&request.key).cloned();
-        let (claimed, write) = rules::claim(found, request, self.clock.wall_ms());
+        let stored_claim = claims.by_key.get(&request.key).cloned();
+        let (claimed, write) = rules::claim(stored_claim, request, self.clock.wall_ms());
         if let Some(record) = write {
-            claims.record(&request.key, record);
+            claims.store_claim(&request.key, record);
         }
         Ok(claimed)
     }
@@ -107,7 +107,7 @@ impl ClaimStore for MemoryStore {
         let mut claims = self.claims();
         let found = claims.by_key.get(&settlement.key);
         if rules::can_settle(found, &settlement.claim, self.clock.wall_ms()) {
-            claims.record(&settlement.key, settlement.claim.clone());
+            claims.store_claim(&settlement.key, settlement.claim.clone());
         }
         Ok(Replication::Durable)
     }
@@ -131,9 +131,10 @@ impl ClaimStore for MemoryStore {
     async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
         let mut claims = self.claims();
         let found = claims.by_key.get(key);
-        let next = rules::forget(found, request, self.clock.wall_ms());
-        let forgotten = next.map(|next| claims.record(key, next));
-        Ok(forgotten.is_some())
+        let reopened_claim = rules::forget(found, request, self.clock.wall_ms());
+        let record_result =
+            reopened_claim.map(|reopened_claim| claims.store_claim(key, reopened_claim));
+        Ok(record_result.is_some())
     }
 
     async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
@@ -185,10 +186,10 @@ mod tests {
             };
             store.claim(&request).await.unwrap();
         }
-        let mut kept = Vec::new();
+        let mut is_kept_by_key = Vec::new();
         for key in ["a", "b", "c"] {
-            kept.push(store.get_claim(key).await.unwrap().is_some());
+            is_kept_by_key.push(store.get_claim(key).await.unwrap().is_some());
         }
-        assert_eq!(kept, [false, true, true]);
+        assert_eq!(is_kept_by_key, [false, true, true]);
     }
 }

@@ -93,8 +93,8 @@ pub fn matching_id(event: &EventKey, key: &str, body_sha256: &str) -> Option<Str
     let id = format!("{}~{body_sha256}", event.public_id());
     let tenant = event.tenant().clone();
     let source = event.source().clone();
-    let candidate = EventKey::new(tenant, source, Identity::parse(&id)?);
-    (candidate.claim_key() == key).then_some(id)
+    let candidate_key = EventKey::new(tenant, source, Identity::parse(&id)?);
+    (candidate_key.claim_key() == key).then_some(id)
 }
 
 #[cfg(test)]
@@ -118,34 +118,38 @@ mod tests {
         }
     }
 
-    fn event(id: &str) -> EventKey {
+    fn event_key_for(id: &str) -> EventKey {
         parse_event(&format!("acme/github/{id}")).unwrap()
     }
 
     fn claim(id: &str, content: usize) -> ScannedClaim {
         let body_sha256 = format!("{content:064x}");
-        let key = event(&format!("{id}~{body_sha256}")).claim_key().to_owned();
+        let key = event_key_for(&format!("{id}~{body_sha256}"))
+            .claim_key()
+            .to_owned();
         ScannedClaim { key, body_sha256 }
     }
 
     #[tokio::test]
     async fn one_scan_finds_several_events_and_reports_progress_between_pages() {
-        let last = vec![claim("a", 1), claim("b", 2)];
-        let store = FixedPages(vec![vec![claim("a", 1)], Vec::new(), last]);
-        let events = [event("a"), event("b"), event("c")];
-        let mut reported = Vec::new();
-        let found = scan_for(&store, &events, |read| reported.push(read)).await;
-        let found = found.unwrap();
-        let counts = events.map(|event| found.get(&event).map(BTreeSet::len));
+        let last_page = vec![claim("a", 1), claim("b", 2)];
+        let store = FixedPages(vec![vec![claim("a", 1)], Vec::new(), last_page]);
+        let events = [event_key_for("a"), event_key_for("b"), event_key_for("c")];
+        let mut reported_counts = Vec::new();
+        let ids_by_event = scan_for(&store, &events, |read| reported_counts.push(read)).await;
+        let ids_by_event = ids_by_event.unwrap();
+        let counts = events.map(|event| ids_by_event.get(&event).map(BTreeSet::len));
         assert_eq!(counts, [Some(1), Some(1), None]);
-        assert_eq!(reported, [10, 20]);
+        assert_eq!(reported_counts, [10, 20]);
     }
 
     #[tokio::test]
     async fn the_matches_for_one_id_are_limited() {
         let claims = (0..=MAX_MATCHES).map(|content| claim("a", content));
         let store = FixedPages(vec![claims.collect()]);
-        let found = scan_for(&store, &[event("a")], |_| {}).await.unwrap();
-        assert_eq!(found[&event("a")].len(), MAX_MATCHES);
+        let found = scan_for(&store, &[event_key_for("a")], |_| {})
+            .await
+            .unwrap();
+        assert_eq!(found[&event_key_for("a")].len(), MAX_MATCHES);
     }
 }

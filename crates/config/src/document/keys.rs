@@ -58,8 +58,8 @@ impl KeyLines {
     }
 
     fn get(&self, name: &str) -> Option<&KeyLine> {
-        let found = self.0.binary_search_by(|key| str::cmp(&key.name, name));
-        self.0.get(found.ok()?)
+        let search_result = self.0.binary_search_by(|key| str::cmp(&key.name, name));
+        self.0.get(search_result.ok()?)
     }
 
     /// Returns the line of the key at `path`, or else of the innermost table that would contain it.
@@ -81,7 +81,7 @@ impl KeyLines {
 
 impl KeyLine {
     fn first_line(&self) -> usize {
-        let nested = self.children.0.iter().map(Self::first_line);
-        nested.fold(self.line, usize::min)
+        let child_first_lines = self.children.0.iter().map(Self::first_line);
+        child_first_lines.fold(self.line, usize::min)
     }
 }

@@ -51,9 +51,9 @@ pub(super) fn from_file(
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let path = "check the path; relative paths are resolved against the working directory";
-            let first =
+            let init_hint =
                 written_by.map(|command| format!("\n`{command}` creates an initial configuration"));
-            let hint = format!("{path}{}", first.unwrap_or_default());
+            let hint = format!("{path}{}", init_hint.unwrap_or_default());
             Problem::error(root_path, "the file does not exist").hint(hint)
         }
         Err(error) => Problem::error(

@@ -30,11 +30,15 @@ pub struct AwsSecret {
 impl AwsSecret {
     /// Parses the text after the colon. Splitting at `#` and trimming are safe, because AWS allows neither `#` nor
     /// spaces in a name.
-    pub(super) fn parse(keeper: SecretService, text: &str) -> Option<Self> {
+    pub(super) fn parse(service: SecretService, text: &str) -> Option<Self> {
         let mut parts = text.splitn(2, '#').map(|part| part.trim().to_owned());
         let name = parts.next()?;
         let key = parts.next();
-        (!name.is_empty() && key.as_deref() != Some("")).then_some(Self { keeper, name, key })
+        (!name.is_empty() && key.as_deref() != Some("")).then_some(Self {
+            keeper: service,
+            name,
+            key,
+        })
     }
 
     /// Extracts the value from the secret's text. The error never quotes that text.
@@ -72,7 +76,7 @@ mod tests {
     use super::*;
     use crate::secret::{ProcessEnvironment, SecretRef};
 
-    fn value(reference: &str, text: &str) -> Result<String, &'static str> {
+    fn extract_value(reference: &str, text: &str) -> Result<String, &'static str> {
         let secret = AwsSecret::parse(SecretService::SecretsManager, reference).unwrap();
         let value = secret.value_in(text)?;
         Ok(String::from_utf8(value.expose().to_vec()).unwrap())
@@ -92,10 +96,10 @@ mod tests {
     #[test]
     fn a_trailing_newline_or_byte_order_mark_is_stripped_from_an_aws_secret() {
         for text in ["a/b", "a/b\n", "a/b\r\n"] {
-            assert_eq!(value("s", text).unwrap(), "a/b");
+            assert_eq!(extract_value("s", text).unwrap(), "a/b");
         }
         let object = "\u{feff}{\r\n\"n\": [1], \"k\": \"a\\/b\"\r\n}\r\n";
-        assert_eq!(value("s#k", object).unwrap(), "a/b");
+        assert_eq!(extract_value("s#k", object).unwrap(), "a/b");
     }
 
     #[test]
@@ -105,7 +109,10 @@ mod tests {
             (r#"{"K": "a"}"#, "keys are case-sensitive"),
             (r#"{"k": 12}"#, "put it in quotes"),
         ] {
-            assert!(value("s#k", text).unwrap_err().contains(cause), "{text}");
+            assert!(
+                extract_value("s#k", text).unwrap_err().contains(cause),
+                "{text}"
+            );
         }
     }
 

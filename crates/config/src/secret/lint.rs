@@ -70,8 +70,8 @@ fn is_quoted(text: &str) -> bool {
 /// Returns whether the text looks like a variable assignment from a shell script or a container's environment file.
 /// Base64 that ends in `=` does not count.
 fn is_assignment(text: &str) -> bool {
-    let commands = ["export ", "set ", "$env:"];
-    let after_command = commands
+    let assignment_prefixes = ["export ", "set ", "$env:"];
+    let after_command = assignment_prefixes
         .iter()
         .find_map(|command| text.strip_prefix(command));
     let line = after_command.unwrap_or(text);
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn editor_and_shell_artifacts_are_reported_without_the_secret() {
-        let utf16 = |endian: fn(u16) -> [u8; 2]| -> Vec<u8> {
+        let encode_as_utf16 = |endian: fn(u16) -> [u8; 2]| -> Vec<u8> {
             format!("\u{feff}{SECRET}")
                 .encode_utf16()
                 .flat_map(endian)
@@ -105,16 +105,16 @@ mod tests {
         };
         let suspicious_secrets: &[(Vec<u8>, &str)] = &[
             (format!("\u{feff}{SECRET}").into(), "byte order mark"),
-            (utf16(u16::to_le_bytes), "UTF-16"),
-            (utf16(u16::to_be_bytes), "UTF-16"),
+            (encode_as_utf16(u16::to_le_bytes), "UTF-16"),
+            (encode_as_utf16(u16::to_be_bytes), "UTF-16"),
             // Removing the trailing newline from a UTF-16 file can split a two-byte character.
             (
-                [utf16(u16::to_le_bytes), b"\r\0".to_vec()].concat(),
+                [encode_as_utf16(u16::to_le_bytes), b"\r\0".to_vec()].concat(),
                 "UTF-16",
             ),
             (format!("{SECRET}\n").into(), "newline"),
-            (utf16(u16::to_le_bytes)[2..].to_vec(), "UTF-16"),
-            (utf16(u16::to_be_bytes)[2..].to_vec(), "UTF-16"),
+            (encode_as_utf16(u16::to_le_bytes)[2..].to_vec(), "UTF-16"),
+            (encode_as_utf16(u16::to_be_bytes)[2..].to_vec(), "UTF-16"),
             (format!("{SECRET}\r").into(), "carriage return"),
             (format!("{SECRET}\\n").into(), "backslash"),
             (r"-----BEGIN PUBLIC KEY-----\nMCow".into(), "backslash"),

@@ -23,12 +23,12 @@ impl Moment {
     /// Parses an [absolute](Self::parse_absolute) time, or one relative to `now`, such as `today`, `7d` or `2 hours ago`.
     pub fn parse(text: &str, now: u64) -> Result<Self, &'static str> {
         let text = text.trim();
-        let today = now - now % DAY;
+        let start_of_today = now - now % DAY;
         match text.to_ascii_lowercase().as_str() {
             "now" | "just now" => Some(Self::exact(now)),
-            "yesterday" => Some(Self::day(today.saturating_sub(DAY))),
-            "today" => Some(Self::day(today)),
-            "tomorrow" => Some(Self::day(today + DAY)),
+            "yesterday" => Some(Self::day(start_of_today.saturating_sub(DAY))),
+            "today" => Some(Self::day(start_of_today)),
+            "tomorrow" => Some(Self::day(start_of_today + DAY)),
             lower => {
                 // The unit of an age keeps its case.
                 let age = &text[..lower.strip_suffix(" ago").unwrap_or(lower).len()];
@@ -99,9 +99,9 @@ fn parse_calendar_time(text: &str) -> Option<Moment> {
     }
     let rest = rest.strip_prefix(['T', '_']).unwrap_or(rest).trim_start();
     let zone = rest.trim_start_matches(|c| matches!(c, '0'..='9' | ':' | '.'));
-    let clock = rest.strip_suffix(zone)?;
-    let full_clock = match clock.split_once(':') {
-        None if clock.is_empty() => "00:00:00".to_owned(),
+    let time_of_day = rest.strip_suffix(zone)?;
+    let full_clock = match time_of_day.split_once(':') {
+        None if time_of_day.is_empty() => "00:00:00".to_owned(),
         None => return None,
         Some((hours, minutes)) if minutes.len() == 2 => format!("{hours:0>2}:{minutes}:00"),
         Some((hours, rest)) => format!("{hours:0>2}:{rest}"),
@@ -113,11 +113,14 @@ fn parse_calendar_time(text: &str) -> Option<Moment> {
     let year: u32 = year.parse().ok()?;
     let is_early = year < 1970;
     let year = if is_early { year + 2000 } else { year };
-    let local = humantime::parse_rfc3339(&format!("{year}{day}T{full_clock}Z")).ok()?;
-    let utc = to_utc(millis(local.duration_since(UNIX_EPOCH).ok()?), zone.trim())?;
+    let local_time = humantime::parse_rfc3339(&format!("{year}{day}T{full_clock}Z")).ok()?;
+    let utc = to_utc(
+        millis(local_time.duration_since(UNIX_EPOCH).ok()?),
+        zone.trim(),
+    )?;
     Some(Moment {
         millis: if is_early { 0 } else { utc.min(Moment::LAST) },
-        is_day: clock.is_empty(),
+        is_day: time_of_day.is_empty(),
     })
 }
 
@@ -142,11 +145,11 @@ fn to_utc(local: u64, zone: &str) -> Option<u64> {
             .ok()
             .filter(|number| is_digits(text) && text.len() <= 2 && *number < limit)
     };
-    let shift = (parse_below(hours, 24)? * 60 + parse_below(minutes, 60)?) * MINUTE;
+    let offset_ms = (parse_below(hours, 24)? * 60 + parse_below(minutes, 60)?) * MINUTE;
     Some(if offset.starts_with('-') {
-        local + shift
+        local + offset_ms
     } else {
-        local.saturating_sub(shift)
+        local.saturating_sub(offset_ms)
     })
 }
 

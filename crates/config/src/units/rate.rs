@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, de};
 use super::{parse_duration, unit_warning};
 
 /// A smaller difference between two rates is an error of floating-point arithmetic.
-const TOLERANCE: f64 = 1e-9;
+const RATE_EPSILON: f64 = 1e-9;
 
 /// A number of events per period of time.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -41,7 +41,7 @@ impl EventRate {
             clippy::cast_sign_loss,
             reason = "the cast rounds down and saturates"
         )]
-        match (rate.per_second() + TOLERANCE) as u32 {
+        match (rate.per_second() + RATE_EPSILON) as u32 {
             0 if rate.events > 0.0 => {
                 Err("the rate must be at least 1 per second, or 0 for no limit")
             }
@@ -53,7 +53,7 @@ impl EventRate {
     pub fn whole_warning(text: &str) -> Option<&'static str> {
         let rounding_loss =
             Self::parse(text)?.per_second() - f64::from(Self::parse_whole(text).ok()?);
-        (rounding_loss > TOLERANCE)
+        (rounding_loss > RATE_EPSILON)
             .then_some("the rate is rounded down to a whole number per second\nhint: for example, 100/m becomes 60/m")
             .or_else(|| unit_warning(text))
     }

@@ -5,10 +5,10 @@ use super::*;
 const HOUR: u64 = 3_600_000;
 
 /// 2027-01-01T14:00:00Z.
-const TIME: u64 = 1_798_812_000_000;
+const SAMPLE_TIME_MS: u64 = 1_798_812_000_000;
 
 fn parse_moment(text: &str) -> Option<Moment> {
-    Moment::parse(text, TIME + 2 * HOUR).ok()
+    Moment::parse(text, SAMPLE_TIME_MS + 2 * HOUR).ok()
 }
 
 #[test]
@@ -17,19 +17,19 @@ fn common_time_formats_are_parsed() {
         2027-01-01T19:30:00+05:30|2027-01-01T19:30:00 05:30|2027-01-01 6:00 -0800|2027-01-01 15:00:00+01|2027-01-01 15:00 GMT+1|\
         1798812000|1798812000000|2H|2 hours ago|120 Minutes AGO|2 h ago|1h 60m";
     let other_times = [
-        ("1798812000.25", TIME + 250),
-        ("2027-01-01", TIME - 14 * HOUR),
-        ("Today", TIME - 14 * HOUR),
-        ("yesterday", TIME - 38 * HOUR),
-        ("tomorrow", TIME + 10 * HOUR),
-        ("just now", TIME + 2 * HOUR),
-        ("1M ago", TIME + 2 * HOUR - 2_630_016_000),
+        ("1798812000.25", SAMPLE_TIME_MS + 250),
+        ("2027-01-01", SAMPLE_TIME_MS - 14 * HOUR),
+        ("Today", SAMPLE_TIME_MS - 14 * HOUR),
+        ("yesterday", SAMPLE_TIME_MS - 38 * HOUR),
+        ("tomorrow", SAMPLE_TIME_MS + 10 * HOUR),
+        ("just now", SAMPLE_TIME_MS + 2 * HOUR),
+        ("1M ago", SAMPLE_TIME_MS + 2 * HOUR - 2_630_016_000),
         ("0001-01-01T00:00:00Z", 0),
         ("9999-12-31T23:00:00-08:00", Moment::LAST),
     ];
     for (text, expected) in equivalent_times
         .split('|')
-        .map(|text| (text, TIME))
+        .map(|text| (text, SAMPLE_TIME_MS))
         .chain(other_times)
     {
         assert_eq!(

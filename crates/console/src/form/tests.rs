@@ -69,9 +69,9 @@ fn values_are_read_as_people_paste_them_and_empty_ones_remove_their_setting() {
 
 #[test]
 fn a_stored_secret_is_kept_unless_it_is_replaced_or_removed() {
-    let first = json!({ "stored": "1" });
-    let second = json!({ "stored": "2" });
-    let list = || {
+    let first_secret = json!({ "stored": "1" });
+    let second_secret = json!({ "stored": "2" });
+    let secret_list_inputs = || {
         [input(
             "s",
             InputKind::Secret(SecretInput {
@@ -81,14 +81,22 @@ fn a_stored_secret_is_kept_unless_it_is_replaced_or_removed() {
         )]
     };
     for (form, expected) in [
-        ("", json!([first, second])),
+        ("", json!([first_secret, second_secret])),
         ("s=new", json!(["new"])),
-        ("s=new&s:stored=all", json!(["new", first, second])),
-        ("s:stored=newest", json!([first])),
+        (
+            "s=new&s:stored=all",
+            json!(["new", first_secret, second_secret]),
+        ),
+        ("s:stored=newest", json!([first_secret])),
         ("s:stored=none", Value::Null),
     ] {
         assert_eq!(
-            submit(list(), &json!({ "s": [first, second] }), form).unwrap()["s"],
+            submit(
+                secret_list_inputs(),
+                &json!({ "s": [first_secret, second_secret] }),
+                form
+            )
+            .unwrap()["s"],
             expected,
             "{form}"
         );
@@ -101,14 +109,14 @@ fn a_stored_secret_is_kept_unless_it_is_replaced_or_removed() {
         ]
     };
     for (form, expected) in [
-        ("", json!({ "a": first })),
-        ("h=b:new", json!({ "a": first, "b": "new" })),
+        ("", json!({ "a": first_secret })),
+        ("h=b:new", json!({ "a": first_secret, "b": "new" })),
         ("h=A:new", json!({ "A": "new" })),
         ("h.a=new", json!({ "a": "new" })),
         ("h.a:stored=none", Value::Null),
     ] {
         assert_eq!(
-            submit(headers(), &json!({ "h": { "a": first } }), form).unwrap()["h"],
+            submit(headers(), &json!({ "h": { "a": first_secret } }), form).unwrap()["h"],
             expected,
             "{form}"
         );

@@ -31,17 +31,17 @@ struct NamedAccount<'a> {
 
 impl<'a> NamedAccount<'a> {
     fn read(visit: &'a Visit) -> Result<Self> {
-        let required = |name| {
+        let required_field = |name| {
             let value = visit.fields.get(name);
             value.ok_or_else(|| Problem::invalid(name, "this field is required"))
         };
         let named_account = Self {
             tenant: match (visit.fields.get("tenant"), &visit.tenant) {
                 (None, Some(tenant)) => tenant,
-                _ => required("tenant")?,
+                _ => required_field("tenant")?,
             },
-            source: required("source")?,
-            account: required("account")?,
+            source: required_field("source")?,
+            account: required_field("account")?,
         };
         if !named_account.source.contains('/') {
             return Err(Problem::invalid(
@@ -96,7 +96,7 @@ fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
             source: &bound.source,
             account: &bound.account,
         };
-        let unbind = action_button(
+        let unbind_button = action_button(
             &visit.link("/accounts"),
             "unbind",
             "Unbind the account",
@@ -111,7 +111,7 @@ fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
                 @if visit.is_admin() {
                     td { div.actions {
                         a.button href=(named_account.replay_url()) { "Earlier events" }
-                        @if can_edit { (confirmation("Unbind", UNBIND_QUESTION, unbind)) }
+                        @if can_edit { (confirmation("Unbind", UNBIND_QUESTION, unbind_button)) }
                     } }
                 }
             }

@@ -25,7 +25,7 @@ struct AuditRecord {
     fields: Vec<String>,
 }
 
-fn row(record: &AuditRecord) -> Markup {
+fn render_row(record: &AuditRecord) -> Markup {
     html! {
         tr {
             td { (time(record.at)) }
@@ -54,7 +54,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         }
         div.card.flush {
             @if !records.items.is_empty() {
-                (table(&["Time (UTC)", "By", "Action", "Tenant", "Object and changed fields"], html! { @for record in &records.items { (row(record)) } }))
+                (table(&["Time (UTC)", "By", "Action", "Tenant", "Object and changed fields"], html! { @for record in &records.items { (render_row(record)) } }))
             } @else if tenant_filter.is_some() {
                 (empty_state("No change matches", "Enter a tenant's whole name, and not its display name."))
             } @else {

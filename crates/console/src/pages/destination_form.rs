@@ -36,8 +36,8 @@ fn other_inputs<'a>(sections: impl Iterator<Item = &'a Section>, is_admin: bool)
 
 /// Returns an input for each stored entry of a map of secrets, followed by `new`, which adds entries.
 fn secret_entries(new: Input, label: &str, settings: &Value) -> Vec<Input> {
-    let stored = new.value(settings).as_object().into_iter().flatten();
-    let mut inputs: Vec<_> = stored
+    let stored_entries = new.value(settings).as_object().into_iter().flatten();
+    let mut inputs: Vec<_> = stored_entries
         .map(|(name, _)| {
             let path: Vec<_> = new.path.iter().chain([name]).map(String::as_str).collect();
             Input::new(&path, &format!("{label} {name}"), Kind::Secret.into())
@@ -56,7 +56,7 @@ fn pem_input(key: &str, label: &str) -> Input {
 }
 
 fn basics_section(visit: &Visit) -> Section {
-    let signing = SecretInput {
+    let signing_secret_input = SecretInput {
         is_list: true,
         can_generate: true,
         ..SecretInput::default()
@@ -66,7 +66,7 @@ fn basics_section(visit: &Visit) -> Section {
             .example("https://app.example.com/webhooks")
             .help("Events are sent here with POST. If you change it later, you must enter this destination's secrets again. The signing secret is kept if only the path changes.")
             .required(true),
-        Input::new(&["secrets"], "Signing secret", InputKind::Secret(signing))
+        Input::new(&["secrets"], "Signing secret", InputKind::Secret(signing_secret_input))
             .help("Your application verifies requests with it, using a Standard Webhooks library. Copy it now, because it is never shown again."),
     ];
     if visit.is_admin() {
@@ -160,11 +160,11 @@ impl ObjectForm for DestinationForm {
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
         let settings = &draft.settings;
-        let requested = visit
+        let requested_kind = visit
             .fields
             .get("kind")
             .filter(|_| draft.is_new() && visit.is_admin());
-        let is_kind = |kind: &str| requested == Some(kind) || !settings[kind].is_null();
+        let is_kind = |kind: &str| requested_kind == Some(kind) || !settings[kind].is_null();
         let (mut sections, is_http) = if is_kind("queue") {
             (brokers::queue_sections(), false)
         } else if is_kind("kafka") {

@@ -108,7 +108,7 @@ pub(super) fn describe_failure(latest: &LatestResults) -> String {
         .map_or("No response".into(), |status| format!("HTTP {status}"))
 }
 
-fn row(visit: &Visit, destination: &Destination) -> Markup {
+fn render_row(visit: &Visit, destination: &Destination) -> Markup {
     let latest = &destination.latest;
     html! {
         tr {
@@ -150,7 +150,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             (notices)
             div.card.flush {
                 @if !all.is_empty() {
-                    (table(&["Name", "Health", "Circuit", "Backlog", "Last delivery", "Last failure"], html! { @for destination in &all { (row(&visit, destination)) } }))
+                    (table(&["Name", "Health", "Circuit", "Backlog", "Last delivery", "Last failure"], html! { @for destination in &all { (render_row(&visit, destination)) } }))
                 } @else if visit.tenant.is_some() {
                     (empty_state("This tenant has no destinations", "A destination is the URL that events are delivered to. Add one, and then a route to it."))
                 } @else {

@@ -67,20 +67,20 @@ impl Draft {
     }
 }
 
-fn path<F: ObjectForm>(name: &str) -> String {
+fn object_path<F: ObjectForm>(name: &str) -> String {
     format!("/{}s/{}", F::NOUN, encode_path_segment(name))
 }
 
 /// Returns the page that shows an object, or the list if `name` is empty.
 fn page_url<F: ObjectForm>(visit: &Visit, name: &str) -> String {
     if F::HAS_PAGE && !name.is_empty() {
-        visit.link(&path::<F>(name))
+        visit.link(&object_path::<F>(name))
     } else {
         visit.link(&format!("/{}s", F::NOUN))
     }
 }
 
-async fn load<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
+async fn load_draft<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
     visit.require(visit.can_act())?;
     let mut draft = Draft {
         settings: json!({}),
@@ -89,8 +89,10 @@ async fn load<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
     if visit.object.is_empty() {
         visit.get::<IgnoredAny>("").await?;
     } else {
-        let read_request =
-            visit.send::<TenantObject<Value>>(ApiCall::new(Method::GET, &path::<F>(&visit.object)));
+        let read_request = visit.send::<TenantObject<Value>>(ApiCall::new(
+            Method::GET,
+            &object_path::<F>(&visit.object),
+        ));
         let (object, etag) = read_request.await?;
         (draft.settings, draft.etag) = (object.settings, Some(etag));
     }
@@ -98,7 +100,7 @@ async fn load<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
     Ok(draft)
 }
 
-fn page<F: ObjectForm>(
+fn form_page<F: ObjectForm>(
     visit: &Visit,
     mut draft: Draft,
     problem: Option<&Problem>,
@@ -106,17 +108,17 @@ fn page<F: ObjectForm>(
 ) -> Result<Reply> {
     let noun = F::NOUN;
     let is_new = draft.is_new();
-    let mut hidden = visit.fields.select(&["provider", "kind"]);
+    let mut hidden_fields = visit.fields.select(&["provider", "kind"]);
     // A form that is shown again keeps the tag of the object that the visitor first saw.
     let etag = visit.fields.get("etag").or(draft.etag.as_deref());
-    hidden.extend(etag.map(|etag| ("etag", etag)));
+    hidden_fields.extend(etag.map(|etag| ("etag", etag)));
     if is_new {
         draft.settings["name"] = draft.name.as_str().into();
         draft
             .sections
             .insert(0, Section::open([Input::object_name()]));
     }
-    hidden.extend(
+    hidden_fields.extend(
         draft
             .seen
             .iter()
@@ -129,7 +131,7 @@ fn page<F: ObjectForm>(
     };
     let form = Form {
         settings: &draft.settings,
-        hidden,
+        hidden: hidden_fields,
         tried: trial.map(|_| &visit.fields),
         has_trial: F::HAS_TRIAL,
         back_url: Some(page_url::<F>(visit, &visit.object)),
@@ -139,8 +141,8 @@ fn page<F: ObjectForm>(
             problem.map(|problem| (&visit.fields, problem)),
         )
     };
-    let url = visit.link(&format!("{}/edit", path::<F>(&visit.object)));
-    let delete = action_button(
+    let url = visit.link(&format!("{}/edit", object_path::<F>(&visit.object)));
+    let delete_button = action_button(
         &url,
         "delete",
         &format!("Delete the {noun}"),
@@ -149,13 +151,15 @@ fn page<F: ObjectForm>(
     );
     let body = html! { (draft.introduction) (form) @if let Some(trial) = trial { (preview::render_trial(visit, trial)) } };
     Page::new(title, body)
-        .with_actions(html! { @if !is_new { (confirmation("Delete", F::ON_DELETION, delete)) } })
+        .with_actions(
+            html! { @if !is_new { (confirmation("Delete", F::ON_DELETION, delete_button)) } },
+        )
         .with_problem(problem)
         .into()
 }
 
 pub(crate) async fn show<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
-    page::<F>(&visit, load::<F>(&visit).await?, None, None)
+    form_page::<F>(&visit, load_draft::<F>(&visit).await?, None, None)
 }
 
 /// Creates an object under the submitted name, in the collection at `target`. Returns its name and the API's response.
@@ -251,12 +255,12 @@ fn remove_unused_warning(warnings: &mut Vec<Finding>) {
 
 async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObject<IgnoredAny>> {
     let settings = submitted_settings::<F>(visit, draft)?;
-    let check = async {
+    let dry_run = async {
         send::<F, IgnoredAny>(visit, draft, Method::PUT, "?dry_run=true", &settings)
             .await
             .map(drop)
     };
-    F::save_related(visit, check).await?;
+    F::save_related(visit, dry_run).await?;
     send::<F, _>(visit, draft, Method::PUT, "", &settings).await
 }
 
@@ -277,7 +281,7 @@ async fn send<F: ObjectForm, T: DeserializeOwned>(
     } else {
         change_object::<F, _>(
             visit,
-            ApiCall::new(method, &(path::<F>(&visit.object) + suffix)).with_json(settings),
+            ApiCall::new(method, &(object_path::<F>(&visit.object) + suffix)).with_json(settings),
         )
         .await
     }
@@ -305,7 +309,7 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
     if visit.fields.get("action") == Some("delete") {
         let warnings = change_object::<F, Option<Vec<Finding>>>(
             &visit,
-            ApiCall::new(Method::DELETE, &path::<F>(&visit.object)),
+            ApiCall::new(Method::DELETE, &object_path::<F>(&visit.object)),
         )
         .await?;
         return redirect_with_warnings(
@@ -314,10 +318,10 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
             &warnings.unwrap_or_default(),
         );
     }
-    let draft = load::<F>(&visit).await?;
+    let draft = load_draft::<F>(&visit).await?;
     if F::HAS_TRIAL && visit.fields.get("action") == Some("try") {
         let trial_result = run_trial::<F>(&visit, &draft).await;
-        return page::<F>(
+        return form_page::<F>(
             &visit,
             draft,
             trial_result.as_ref().err(),
@@ -330,6 +334,6 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
             let warnings = with_labels(&draft.sections, &object.warnings);
             redirect_after_save(page_url::<F>(&visit, &object.name), &warnings)
         }
-        Err(problem) => page::<F>(&visit, draft, Some(&problem), None),
+        Err(problem) => form_page::<F>(&visit, draft, Some(&problem), None),
     }
 }

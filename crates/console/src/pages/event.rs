@@ -37,15 +37,15 @@ pub(super) fn render_outcome(entry: &TimelineEntry) -> Markup {
 
 fn render_timeline_entries(timeline: &Timeline) -> Markup {
     let all_entries = &timeline.entries;
-    let omitted = timeline
+    let omitted_count = timeline
         .entries
         .len()
         .saturating_sub(2 * ENTRIES_AT_EACH_END);
     html! {
         ol.timeline {
             @for (index, entry) in all_entries.iter().enumerate() {
-                @if omitted > 0 && index == ENTRIES_AT_EACH_END { li.muted { (count(omitted as u64, "step")) " not shown" } }
-                @if !(ENTRIES_AT_EACH_END..ENTRIES_AT_EACH_END + omitted).contains(&index) {
+                @if omitted_count > 0 && index == ENTRIES_AT_EACH_END { li.muted { (count(omitted_count as u64, "step")) " not shown" } }
+                @if !(ENTRIES_AT_EACH_END..ENTRIES_AT_EACH_END + omitted_count).contains(&index) {
                     li {
                         (badge(&entry.kind))
                         @if let Some(destination) = &entry.destination { bdi { (destination) } }
@@ -60,7 +60,7 @@ fn render_timeline_entries(timeline: &Timeline) -> Markup {
 }
 
 fn render_event_details(visit: &Visit, event: &Event) -> Markup {
-    let search = |name, value: &str| {
+    let search_url = |name, value: &str| {
         link(
             Some(&event.tenant),
             &with_query("/events", &[(name, value)]),
@@ -69,11 +69,11 @@ fn render_event_details(visit: &Visit, event: &Event) -> Markup {
     html! {
         dl.card.facts {
             div { dt { "State" } dd { (badge(&event.state.map_or("accepted".into(), api_name))) } }
-            div { dt { "Source" } dd { a href=(search("source", &event.source)) { (visit.source_name(&event.tenant, &event.source)) } } }
+            div { dt { "Source" } dd { a href=(search_url("source", &event.source)) { (visit.source_name(&event.tenant, &event.source)) } } }
             div { dt { "Received (UTC)" } dd { (time(event.received_at)) } }
             div { dt { "Size" } dd { (ByteSize(event.body_bytes)) } }
             div { dt { "Event id" } dd.mono { bdi { (event.provider_id) } } }
-            @if let Some(key) = &event.key { div { dt { "Ordering key" } dd.mono { a href=(search("key", key)) { bdi { (key) } } } } }
+            @if let Some(key) = &event.key { div { dt { "Ordering key" } dd.mono { a href=(search_url("key", key)) { bdi { (key) } } } } }
             div { dt { "Idempotency key" } dd.mono { (event.idempotency_key) } }
             @for (name, state) in &event.destinations { div { dt { "At " bdi { (name) } } dd { (badge(&api_name(state))) } } }
         }
@@ -164,9 +164,9 @@ fn render_actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let mut timeline = fetch_timeline(&visit, &visit.object).await?;
-    let stored = timeline.request.take();
+    let stored_request = timeline.request.take();
     let event = timeline.event.as_ref();
-    let buttons = event.map(|event| render_actions(&visit, event, stored.is_some()));
+    let buttons = event.map(|event| render_actions(&visit, event, stored_request.is_some()));
     let body = html! {
         (render_gaps(&timeline.gaps))
         @if let Some(event) = event {
@@ -176,8 +176,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         div.columns {
             section.card { h2 { "Timeline (UTC)" } (render_timeline_entries(&timeline)) }
             div {
-                @match (stored, event) {
-                    (Some(stored), _) => (render_request(stored)),
+                @match (stored_request, event) {
+                    (Some(stored_request), _) => (render_request(stored_request)),
                     (None, Some(_)) => div.card.flush { (empty_state("The payload is not stored", "This source does not store bodies, so the event cannot be replayed.")) },
                     (None, None) => div.card.flush { (empty_state("No event is stored", "This delivery was rejected, or repeated an event that the history no longer has.")) },
                 }
@@ -212,8 +212,8 @@ fn take_body(request: &mut StoredRequest) -> Vec<u8> {
     if let Some(text) = request.body.take() {
         return text.into_bytes();
     }
-    let encoded = request.body_base64.take().unwrap_or_default();
+    let body_base64 = request.body_base64.take().unwrap_or_default();
     data_encoding::BASE64
-        .decode(encoded.as_bytes())
+        .decode(body_base64.as_bytes())
         .unwrap_or_default()
 }

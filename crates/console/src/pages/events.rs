@@ -29,7 +29,7 @@ pub(super) const FILTER: [&str; 10] = [
 ];
 
 /// The fields that a search has in addition to those of a replay.
-const TEXT_FILTER: [&str; 2] = ["q", "text"];
+const TEXT_FILTER_FIELDS: [&str; 2] = ["q", "text"];
 
 const STATES: [&str; 7] = [
     "queued",
@@ -41,7 +41,7 @@ const STATES: [&str; 7] = [
     "rerouted",
 ];
 
-fn form(visit: &Visit) -> Markup {
+fn search_form(visit: &Visit) -> Markup {
     let has_more =
         !visit.fields.select(&FILTER[4..]).is_empty() || visit.fields.get("text").is_some();
     html! {
@@ -75,7 +75,7 @@ fn form(visit: &Visit) -> Markup {
     }
 }
 
-fn row(visit: &Visit, event: &Event) -> Markup {
+fn render_row(visit: &Visit, event: &Event) -> Markup {
     html! {
         tr {
             td.clip { a href=(visit.link(&format!("/deliveries/{}", encode_path_segment(&event.delivery)))) { bdi { (event.kind) } } }
@@ -92,7 +92,7 @@ pub(super) fn rows(visit: &Visit, events: &[Event]) -> Markup {
     let headings = ["Type", "State", "Source", "Id", "Key", "Received (UTC)"];
     table(
         &headings,
-        html! { @for event in events { (row(visit, event)) } },
+        html! { @for event in events { (render_row(visit, event)) } },
     )
 }
 
@@ -140,7 +140,7 @@ fn named_event<'a>(visit: &Visit, events: &'a List<Event>) -> Option<&'a Event> 
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let mut filter_fields = visit.fields.select(&TEXT_FILTER);
+    let mut filter_fields = visit.fields.select(&TEXT_FILTER_FIELDS);
     let can_replay = filter_fields.is_empty() && visit.tenant.is_some() && visit.can_act();
     filter_fields.extend(visit.fields.select(&FILTER));
     let is_live = visit.fields.get("live").is_some();
@@ -157,7 +157,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         ));
     }
     let body = html! {
-        (form(&visit))
+        (search_form(&visit))
         div data-refresh=[is_live.then_some(2)] {
             @match &events {
                 Ok(events) => (render_results(&visit, events, &filter_fields)),

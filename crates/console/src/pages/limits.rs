@@ -28,7 +28,7 @@ fn input(key: &str, label: &str) -> Input {
     schema_form::input::<Limits>(key, label)
 }
 
-fn sections() -> Vec<Section> {
+fn form_sections() -> Vec<Section> {
     let mut sections = vec![Section::open([
         input("rate", "Maximum rate")
             .example("600/m")
@@ -64,12 +64,12 @@ fn render_read_only(sections: &[Section], settings: &Value) -> Markup {
     html! { section.card.flush { (table(&["Limit", "Value"], rows)) } }
 }
 
-async fn page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
+async fn limits_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let (limits, etag): (TenantLimits, _) =
         visit.send(ApiCall::new(Method::GET, "/limits")).await?;
-    let used = visit.get::<Usage>("/usage").await;
+    let current_usage = visit.get::<Usage>("/usage").await;
     let can_edit = visit.is_admin() && visit.can_edit().await;
-    let sections = sections();
+    let sections = form_sections();
     let form = Form {
         settings: &limits.settings,
         // A form that is shown again keeps the tag of the limits that the visitor first saw.
@@ -82,11 +82,11 @@ async fn page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     };
     let body = html! {
         div.introduction { p { "A limit that is not set here has the gateway's default." } }
-        @if let Ok(used) = &used { (usage::render_limit_warnings(used)) }
+        @if let Ok(current_usage) = &current_usage { (usage::render_limit_warnings(current_usage)) }
         div.columns {
             @if can_edit { (form) } @else { div { @if let Some(problem) = problem { (problem) } (render_read_only(&sections, &limits.settings)) } }
-            @match &used {
-                Ok(used) => (usage::card(used)),
+            @match &current_usage {
+                Ok(current_usage) => (usage::card(current_usage)),
                 Err(problem) => (problem),
             }
         }
@@ -95,12 +95,12 @@ async fn page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    page(&visit, None).await
+    limits_page(&visit, None).await
 }
 
-async fn put(visit: &Visit) -> Result<TenantLimits> {
+async fn put_limits(visit: &Visit) -> Result<TenantLimits> {
     let limits: TenantLimits = visit.get("/limits").await?;
-    let settings = form::apply(&sections(), &limits.settings, &visit.fields)?;
+    let settings = form::apply(&form_sections(), &limits.settings, &visit.fields)?;
     let call = ApiCall::new(Method::PUT, "/limits").with_json(&settings);
     editor::change(
         visit,
@@ -112,11 +112,11 @@ async fn put(visit: &Visit) -> Result<TenantLimits> {
 }
 
 pub(crate) async fn save(visit: Arc<Visit>) -> Result<Reply> {
-    match put(&visit).await {
+    match put_limits(&visit).await {
         Ok(saved) => editor::redirect_after_save(
             visit.link("/limits"),
-            &with_labels(&sections(), &saved.warnings),
+            &with_labels(&form_sections(), &saved.warnings),
         ),
-        Err(problem) => page(&visit, Some(&problem)).await,
+        Err(problem) => limits_page(&visit, Some(&problem)).await,
     }
 }

@@ -19,7 +19,7 @@ use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link, with_query};
 
 /// The maximum number of problems of each kind that are listed.
-const MAX_SHOWN: usize = 5;
+const MAX_SHOWN_PROBLEMS: usize = 5;
 
 const PERIODS: [(&str, &str); 3] = [
     ("hour", "Last hour"),
@@ -86,7 +86,7 @@ const CHARTS: [Chart; 3] = [
     },
 ];
 
-fn item(
+fn attention_item(
     state: &str,
     name: &str,
     description: impl Render,
@@ -101,7 +101,7 @@ fn destination_item(visit: &Visit, destination: &Destination) -> Markup {
         @if latest.failing { (destinations::describe_failure(latest)) ", " (time_ago(latest.failed_at, visit.now)) ". " }
         @if let Some(events @ 1..) = destination.backlog { (count(events, "event")) " waiting." }
     };
-    item(
+    attention_item(
         destination.state(),
         &latest.name,
         description,
@@ -112,7 +112,7 @@ fn destination_item(visit: &Visit, destination: &Destination) -> Markup {
 fn key_item(visit: &Visit, key: &ParkedKey) -> Markup {
     let error = key.events.first().and_then(|event| event.error.as_deref());
     let description = html! { (count(key.count, "event")) ", parked " (time_ago(Some(key.since), visit.now)) @if let Some(error) = error { ": " bdi { (error) } } };
-    item(
+    attention_item(
         "parked",
         &key.key,
         description,
@@ -127,7 +127,7 @@ fn source_item(visit: &Visit, source: &LatestResults) -> Markup {
         source.tenant.as_deref(),
         &with_query("/rejections", &[("source", &source.name)]),
     );
-    item("rejecting", &name, description, (url, "See the cause"))
+    attention_item("rejecting", &name, description, (url, "See the cause"))
 }
 
 fn silent_item(visit: &Visit, source: &SilentSource) -> Markup {
@@ -135,7 +135,7 @@ fn silent_item(visit: &Visit, source: &SilentSource) -> Markup {
         html! { "It has accepted no event since " (time_ago(Some(source.since), visit.now)) "." };
     let url = link(Some(&source.tenant), &format!("/sources/{}", source.name));
     let name = visit.source_name(&source.tenant, &source.name);
-    item("silent", &name, description, (url, "Open the source"))
+    attention_item("silent", &name, description, (url, "Open the source"))
 }
 
 fn render_attention_list(
@@ -145,18 +145,18 @@ fn render_attention_list(
     keys: &Result<List<ParkedKey>>,
     silent: &[SilentSource],
 ) -> Markup {
-    let mut unhealthy = destinations::merge_health_and_backlogs(health, backlogs);
-    unhealthy
+    let mut unhealthy_destinations = destinations::merge_health_and_backlogs(health, backlogs);
+    unhealthy_destinations
         .retain(|destination| matches!(destination.state(), "failing" | "rate-limited" | "paused"));
-    let rejecting: Vec<_> = health
+    let rejecting_sources: Vec<_> = health
         .iter()
         .flat_map(|health| &health.sources)
         .filter(|source| source.failing)
         .collect();
-    let parked: Vec<_> = keys.iter().flat_map(|keys| &keys.items).collect();
+    let parked_keys: Vec<_> = keys.iter().flat_map(|keys| &keys.items).collect();
     let more_links = [
         (
-            unhealthy.len() > MAX_SHOWN,
+            unhealthy_destinations.len() > MAX_SHOWN_PROBLEMS,
             "/destinations",
             "More destinations",
         ),
@@ -166,7 +166,7 @@ fn render_attention_list(
             "More parked keys",
         ),
         (
-            rejecting.len() > MAX_SHOWN,
+            rejecting_sources.len() > MAX_SHOWN_PROBLEMS,
             "/rejections",
             "More rejections",
         ),
@@ -174,7 +174,7 @@ fn render_attention_list(
     html! {
         section.card.attention {
             h2 { "Needs attention" }
-            @if unhealthy.is_empty() && rejecting.is_empty() && parked.is_empty() && silent.is_empty() {
+            @if unhealthy_destinations.is_empty() && rejecting_sources.is_empty() && parked_keys.is_empty() && silent.is_empty() {
                 p.muted {
                     @if health.is_err() || keys.is_err() {
                         "This list is incomplete, for the reason above."
@@ -186,13 +186,13 @@ fn render_attention_list(
                 }
             } @else {
                 ul {
-                    @for destination in unhealthy.iter().take(MAX_SHOWN) { (destination_item(visit, destination)) }
-                    @for key in parked { (key_item(visit, key)) }
-                    @for source in rejecting.iter().take(MAX_SHOWN) { (source_item(visit, source)) }
-                    @for source in silent.iter().take(MAX_SHOWN) { (silent_item(visit, source)) }
+                    @for destination in unhealthy_destinations.iter().take(MAX_SHOWN_PROBLEMS) { (destination_item(visit, destination)) }
+                    @for key in parked_keys { (key_item(visit, key)) }
+                    @for source in rejecting_sources.iter().take(MAX_SHOWN_PROBLEMS) { (source_item(visit, source)) }
+                    @for source in silent.iter().take(MAX_SHOWN_PROBLEMS) { (silent_item(visit, source)) }
                 }
             }
-            @if silent.len() > MAX_SHOWN { p.muted { "And " (count((silent.len() - MAX_SHOWN) as u64, "more silent source")) "." } }
+            @if silent.len() > MAX_SHOWN_PROBLEMS { p.muted { "And " (count((silent.len() - MAX_SHOWN_PROBLEMS) as u64, "more silent source")) "." } }
             @for (_, path, label) in more_links.iter().filter(|(has_more, ..)| *has_more) { a.more href=(visit.link(path)) { (label) } }
         }
     }
@@ -256,7 +256,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     };
     let period = visit.fields.get("period").unwrap_or("hour");
     // A store that has just failed is not asked again, because each call may wait for a timeout.
-    let history = async {
+    let fetch_history = async {
         let activity: Result<Activity> = visit
             .get(&with_query("/activity", &[("period", period)]))
             .await;
@@ -264,29 +264,33 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             Ok(_) => visit.get("/health").await,
             Err(problem) => Err(problem.clone()),
         };
-        let used = match visit.tenant {
+        let tenant_usage = match visit.tenant {
             Some(_) => visit.get::<Usage>("/usage").await.ok(),
             None => None,
         };
-        (activity, health, used)
+        (activity, health, tenant_usage)
     };
-    let parking = async {
+    let fetch_parking = async {
         let backlogs: Result<List<Backlog>> = visit.get("/backlogs").await;
         let keys: Result<List<ParkedKey>> = match &backlogs {
-            Ok(_) => visit.get(&format!("/parked?limit={MAX_SHOWN}")).await,
+            Ok(_) => {
+                visit
+                    .get(&format!("/parked?limit={MAX_SHOWN_PROBLEMS}"))
+                    .await
+            }
             Err(problem) => Err(problem.clone()),
         };
         (backlogs, keys)
     };
     // A tenant's page has already read the control store.
-    let control = async {
+    let control_store_problem = async {
         match visit.tenant {
             Some(_) => None,
             None => visit.get::<List<Tenant>>("/tenants?limit=1").await.err(),
         }
     };
-    let ((activity, health, used), (backlogs, keys), control) =
-        tokio::join!(history, parking, control);
+    let ((activity, health, tenant_usage), (backlogs, keys), control_store_problem) =
+        tokio::join!(fetch_history, fetch_parking, control_store_problem);
     let silent = super::silence::silent_sources(&visit).await;
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
@@ -302,8 +306,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 (notice("warn", &format!("this tenant is {}", tenant.state.name()), Some("its events are not delivered")))
             }
             @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
-            @for problem in control.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }
-            @if let Some(used) = &used { (usage::render_limit_warnings(used)) }
+            @for problem in control_store_problem.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }
+            @if let Some(tenant_usage) = &tenant_usage { (usage::render_limit_warnings(tenant_usage)) }
             (advice)
             (render_attention_list(&visit, &health, &backlogs, &keys, &silent))
             @if let Ok(activity) = &activity { (render_gaps(&activity.gaps)) }
@@ -311,7 +315,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }
                 @if let Some(queue) = &queue { (queue_card(queue)) }
             }
-            @if let Some(used) = &used { (usage::card(used)) }
+            @if let Some(tenant_usage) = &tenant_usage { (usage::card(tenant_usage)) }
         }
     };
     let periods = html! {

@@ -42,8 +42,8 @@ fn lacks_route(key: &ParkedKey) -> bool {
 
 fn render_actions(visit: &Visit, key: &ParkedKey) -> Markup {
     let url = visit.link("/parked/key");
-    let hidden = [("key", key.key.as_str())];
-    let button = |action, label, class| action_button(&url, action, label, class, &hidden);
+    let hidden_fields = [("key", key.key.as_str())];
+    let button = |action, label, class| action_button(&url, action, label, class, &hidden_fields);
     let question = format!(
         "Remove {} of this key without delivering anything?",
         count(key.count, "event")
@@ -54,14 +54,14 @@ fn render_actions(visit: &Visit, key: &ParkedKey) -> Markup {
     }
     // An update closes a question whose markup has changed, so one that was opened for an earlier failure does not stay open.
     let first = key.events.first();
-    let skip = html! {
+    let skip_button = html! {
         div data-event=[first.map(|event| &event.id)] data-error=[first.and_then(|event| event.error.as_ref())] {
             (button("skip", "Skip the event", "danger"))
         }
     };
     html! {
         (confirmation("Drop", &question, button("drop", "Drop all events", "danger")))
-        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others? If one item of a split event failed, only that item is removed.", skip))
+        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others? If one item of a split event failed, only that item is removed.", skip_button))
         @if key.retrying { (button("stop", "Stop retrying", "")) } @else { (button("retry", "Retry", "primary")) }
     }
 }
@@ -75,8 +75,9 @@ fn chosen_key(visit: &Visit) -> Result<&str> {
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let name = chosen_key(&visit)?;
-    let found: List<ParkedKey> = visit.get(&with_query("/parked", &[("key", name)])).await?;
-    let key = found.items.first();
+    let matching_keys: List<ParkedKey> =
+        visit.get(&with_query("/parked", &[("key", name)])).await?;
+    let key = matching_keys.items.first();
     let body = html! {
         div data-refresh=[key.is_some_and(|key| key.retrying).then_some(1)] data-progress {
             @if visit.fields.get("unchanged").is_some() {
@@ -118,14 +119,14 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let key = chosen_key(&visit)?;
-    let change = json!({ "action": visit.fields.get("action"), "filter": { "key": key } });
-    let changed: List<ParkedKey> = visit.post("/parked", &change).await?;
-    let note = match changed.items.first() {
+    let request_body = json!({ "action": visit.fields.get("action"), "filter": { "key": key } });
+    let changed_keys: List<ParkedKey> = visit.post("/parked", &request_body).await?;
+    let notice_parameter = match changed_keys.items.first() {
         None => "&unchanged=1",
         Some(key) if key.skipped_items.is_empty() => "",
         Some(_) => "&item=1",
     };
     Ok(Reply::Redirect(
-        visit.link(&with_query("/parked/key", &[("key", key)])) + note,
+        visit.link(&with_query("/parked/key", &[("key", key)])) + notice_parameter,
     ))
 }

@@ -23,7 +23,7 @@ use crate::visit::{Visit, link, with_query};
 const FILTER: [&str; 3] = ["source", "type", "destination"];
 
 /// The number of keys from which the summary stops reading further ones.
-const MAX_SUMMARIZED: u64 = 1000;
+const MAX_SUMMARIZED_KEYS: u64 = 1000;
 
 /// The time from which it does so.
 const SUMMARY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -60,15 +60,15 @@ impl Summary {
         let mut after_key = None::<String>;
         loop {
             let cursor = Vec::from_iter(after_key.as_deref().map(|after| ("after", after)));
-            let target = with_query("/parked", &[filter, &[("limit", "100")], &cursor].concat());
-            let page: List<ParkedKey> = visit.get(&target).await?;
+            let page_url = with_query("/parked", &[filter, &[("limit", "100")], &cursor].concat());
+            let page: List<ParkedKey> = visit.get(&page_url).await?;
             for key in page.items {
                 summary.add(key);
             }
             after_key = page.next;
             summary.is_complete = after_key.is_none();
             if summary.is_complete
-                || summary.keys >= MAX_SUMMARIZED
+                || summary.keys >= MAX_SUMMARIZED_KEYS
                 || started.elapsed() >= SUMMARY_TIMEOUT
             {
                 return Ok(summary);
@@ -93,7 +93,7 @@ impl Summary {
         *self.causes.entry(cause).or_default() += 1;
     }
 
-    fn describe(&self, keys: u64) -> String {
+    fn describe_key_count(&self, keys: u64) -> String {
         format!(
             "{}{}",
             if self.is_complete { "" } else { "at least " },
@@ -188,14 +188,14 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         }
         @if rest.is_some() { (notice("warn", "there are more keys than one request could retry", Some("choose Continue for the others"))) }
         div data-refresh=[(summary.retrying > 0).then_some(2)] data-progress {
-            @if summary.retrying > 0 { (notice("warn", &format!("{} left to retry", summary.describe(summary.retrying)), Some("a key leaves this list when its events have been delivered"))) }
+            @if summary.retrying > 0 { (notice("warn", &format!("{} left to retry", summary.describe_key_count(summary.retrying)), Some("a key leaves this list when its events have been delivered"))) }
             (summary.render_causes())
             (render_keys(&visit, &page, &filter, can_retry))
         }
     };
     let question = format!(
         "Retry {}? Each key's events are delivered in order.",
-        summary.describe(summary.keys)
+        summary.describe_key_count(summary.keys)
     );
     let actions = html! {
         @if let Some(rest) = rest.filter(|_| can_retry) {
@@ -212,9 +212,9 @@ async fn retry_all(visit: &Visit, filter: &BTreeMap<&str, &str>) -> Result<Optio
     let started = Instant::now();
     let mut cursor = visit.fields.get("rest").map(str::to_owned);
     loop {
-        let change = json!({ "action": "retry", "filter": filter, "after": cursor });
+        let request_body = json!({ "action": "retry", "filter": filter, "after": cursor });
         cursor = visit
-            .post::<List<ParkedKey>>("/parked", &change)
+            .post::<List<ParkedKey>>("/parked", &request_body)
             .await?
             .next;
         if cursor.is_none() || started.elapsed() >= RETRY_TIMEOUT {
@@ -226,15 +226,19 @@ async fn retry_all(visit: &Visit, filter: &BTreeMap<&str, &str>) -> Result<Optio
 pub(crate) async fn retry(visit: Arc<Visit>) -> Result<Reply> {
     let mut query = visit.fields.select(&FILTER);
     let mut filter: BTreeMap<_, _> = query.iter().copied().collect();
-    let mut rest = None;
+    let mut resume_cursor = None;
     if visit.fields.get("action") == Some("all") {
-        rest = retry_all(&visit, &filter).await?;
+        resume_cursor = retry_all(&visit, &filter).await?;
     }
     for key in visit.fields.get_all("selected") {
         filter.insert("key", key);
         let change = json!({ "action": "retry", "filter": filter });
         visit.post::<List<ParkedKey>>("/parked", &change).await?;
     }
-    query.extend(rest.as_deref().map(|rest| ("rest", rest)));
+    query.extend(
+        resume_cursor
+            .as_deref()
+            .map(|resume_cursor| ("rest", resume_cursor)),
+    );
     Ok(Reply::Redirect(with_query(&visit.link("/parked"), &query)))
 }

@@ -64,7 +64,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     list_page(&visit, None).await
 }
 
-async fn put(visit: &Visit) -> Result<Plugin> {
+async fn put_plugin(visit: &Visit) -> Result<Plugin> {
     let file = visit
         .fields
         .file
@@ -74,13 +74,13 @@ async fn put(visit: &Visit) -> Result<Plugin> {
         file.ok_or_else(|| Problem::invalid("file", "choose a file that is not empty"))?;
     let stem = file_name.split('.').next().unwrap_or_default();
     let name = visit.fields.get("name").unwrap_or(stem).to_lowercase();
-    let target = with_query(
+    let upload_url = with_query(
         &path(&name),
         &Vec::from_iter(visit.fields.get("force").map(|_| ("force", "true"))),
     );
     let call = ApiCall {
         body: content.clone().into(),
-        ..ApiCall::new(Method::PUT, &target)
+        ..ApiCall::new(Method::PUT, &upload_url)
     };
     match visit.send(call).await {
         Ok((plugin, _)) => Ok(plugin),
@@ -94,7 +94,7 @@ async fn put(visit: &Visit) -> Result<Plugin> {
 
 pub(crate) async fn upload(visit: Arc<Visit>) -> Result<Reply> {
     visit.require(visit.is_admin())?;
-    match put(&visit).await {
+    match put_plugin(&visit).await {
         Ok(plugin) => {
             editor::redirect_after_save(visit.link(&path(&plugin.name)), &plugin.warnings)
         }

@@ -23,7 +23,7 @@ struct PortalLink {
     expires_at: Timestamp,
 }
 
-fn sections() -> [Section; 1] {
+fn form_sections() -> [Section; 1] {
     [Section::open([
         Input::new(&["user"], "User", InputKind::Text)
             .help("The person who will open the link, for the audit log."),
@@ -37,8 +37,8 @@ fn sections() -> [Section; 1] {
 }
 
 /// `result` describes the action that has just succeeded, if any.
-fn page(visit: &Visit, result: &Markup, problem: Option<&Problem>) -> Result<Reply> {
-    let sections = sections();
+fn links_page(visit: &Visit, result: &Markup, problem: Option<&Problem>) -> Result<Reply> {
+    let sections = form_sections();
     let form = Form::new(
         &sections,
         "Create a link",
@@ -69,7 +69,7 @@ fn page(visit: &Visit, result: &Markup, problem: Option<&Problem>) -> Result<Rep
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     visit.require(visit.is_admin())?;
     visit.get::<IgnoredAny>("").await?;
-    page(&visit, &Markup::default(), None)
+    links_page(&visit, &Markup::default(), None)
 }
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
@@ -79,14 +79,14 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
             .send::<IgnoredAny>(ApiCall::new(Method::DELETE, "/sessions"))
             .await?;
         let ended_notice = notice("good", "the tenant's links and sessions have ended", None);
-        return page(&visit, &ended_notice, None);
+        return links_page(&visit, &ended_notice, None);
     }
-    let settings = form::apply(&sections(), &json!({}), &visit.fields)?;
+    let settings = form::apply(&form_sections(), &json!({}), &visit.fields)?;
     match visit.post::<PortalLink>("/portal-links", &settings).await {
         Ok(link) => {
             let notes = html! { "It must be opened by " (time(link.expires_at)) " UTC. Opening it in this browser would replace your own session." };
-            page(&visit, &one_time_secret("New link", &link.url, notes), None)
+            links_page(&visit, &one_time_secret("New link", &link.url, notes), None)
         }
-        Err(problem) => page(&visit, &Markup::default(), Some(&problem)),
+        Err(problem) => links_page(&visit, &Markup::default(), Some(&problem)),
     }
 }

@@ -14,7 +14,7 @@ use crate::view::format::{count, time};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, encode_path_segment};
 
-fn row(route: &RoutePreview) -> Markup {
+fn render_row(route: &RoutePreview) -> Markup {
     html! {
         tr {
             td { bdi { (route.name) } @if route.global { " " span.muted { "global" } } }
@@ -91,7 +91,7 @@ fn render_trial_event(visit: &Visit, tried: &TriedEvent, is_open: bool) -> Marku
 
 /// Shows the results of a form's unsaved settings. The form's button leads to the id `trial`.
 pub(super) fn render_trial(visit: &Visit, trial: &Trial) -> Markup {
-    let first = trial
+    let first_routed_index = trial
         .items
         .iter()
         .position(|tried| tried.destination.is_some());
@@ -101,7 +101,7 @@ pub(super) fn render_trial(visit: &Visit, trial: &Trial) -> Markup {
             p.muted { "Nothing has been saved or sent. Secrets are shown as ***." }
             @for warning in &trial.warnings { (render_finding("warn", warning)) }
             @if trial.items.is_empty() { div.card.flush { (empty_state("No events yet", "Try again when a source of this tenant has accepted one.")) } }
-            @for (index, tried) in trial.items.iter().enumerate() { (render_trial_event(visit, tried, first == Some(index))) }
+            @for (index, tried) in trial.items.iter().enumerate() { (render_trial_event(visit, tried, first_routed_index == Some(index))) }
         }
     }
 }
@@ -109,7 +109,7 @@ pub(super) fn render_trial(visit: &Visit, trial: &Trial) -> Markup {
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/deliveries/{}", encode_path_segment(&visit.object));
     let preview: EventPreview = visit.get(&format!("{path}/preview")).await?;
-    let unrouted = if visit.is_operator() {
+    let no_route_hint = if visit.is_operator() {
         "a provider's event is then parked"
     } else {
         "a provider's event is then parked, unless one of the operator's routes matches"
@@ -121,10 +121,10 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         } @else if preview.skipped {
             (notice("warn", "no route matches this type", Some("the event is skipped, and blocks nothing")))
         } @else if preview.routes.iter().all(|route| route.result == "skipped") {
-            (notice("warn", "no route matches", Some(unrouted)))
+            (notice("warn", "no route matches", Some(no_route_hint)))
         }
         @if !preview.routes.is_empty() {
-            div.card.flush { (table(&["Route", "Result", "Destinations", "Reason"], html! { @for route in &preview.routes { (row(route)) } })) }
+            div.card.flush { (table(&["Route", "Result", "Destinations", "Reason"], html! { @for route in &preview.routes { (render_row(route)) } })) }
         }
         @for selected in &preview.destinations { section.card.preview { h2 { "To " bdi { (selected.name) } } (render_requests(selected)) } }
     };

@@ -14,7 +14,7 @@ use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The fields of a diagnosis, with their labels.
-const FINDINGS: [(&str, &str); 5] = [
+const DIAGNOSIS_LABELS: [(&str, &str); 5] = [
     ("odd_secret", "The secret"),
     ("near", "The likely path"),
     ("url", "Verified against"),
@@ -63,13 +63,13 @@ fn render_diagnosis(rejection: &RejectedDelivery) -> Markup {
             None => (advice(rejection)),
         } }
         @if let Some(sender) = &rejection.sender { p.muted { "Sender: " (sender) } }
-        @for (name, label) in FINDINGS {
+        @for (name, label) in DIAGNOSIS_LABELS {
             @if let Some(finding) = rejection.diagnosis.get(name) { p.muted { (label) ": " bdi { (finding) } } }
         }
     }
 }
 
-fn row(visit: &Visit, rejection: &RejectedDelivery) -> Markup {
+fn render_row(visit: &Visit, rejection: &RejectedDelivery) -> Markup {
     let url = visit.link(&format!(
         "/rejections/{}",
         encode_path_segment(&rejection.delivery)
@@ -93,7 +93,7 @@ pub(super) fn rows(visit: &Visit, rejections: &[RejectedDelivery]) -> Markup {
     let headings = ["Cause", "Response", "Source", "Received (UTC)"];
     table(
         &headings,
-        html! { @for rejection in rejections { (row(visit, rejection)) } },
+        html! { @for rejection in rejections { (render_row(visit, rejection)) } },
     )
 }
 
@@ -141,10 +141,10 @@ fn render_request(request: &RejectedRequest) -> Markup {
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    let mut found: List<RejectedDelivery> = visit
+    let mut matching_rejections: List<RejectedDelivery> = visit
         .get(&with_query("/rejections", &[("delivery", &visit.object)]))
         .await?;
-    let rejection = found
+    let rejection = matching_rejections
         .items
         .pop()
         .ok_or_else(|| Problem::not_found("rejection"))?;

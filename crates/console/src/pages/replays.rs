@@ -54,7 +54,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     Page::new("Replays", body).into()
 }
 
-fn form(
+fn replay_form(
     visit: &Visit,
     filter: &BTreeMap<&str, String>,
     destinations: &[&str],
@@ -140,7 +140,7 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
         @if preview.events == 0 {
             div.card.flush { (empty_state("No event matches", html! { a href=(visit.link("/events")) { "Search again" } "." })) }
         } @else {
-            (form(&visit, &filter, &names, preview.events - preview.without_body))
+            (replay_form(&visit, &filter, &names, preview.events - preview.without_body))
         }
     };
     Page::new("New replay", body).into()

@@ -21,12 +21,12 @@ use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, encode_path_segment};
 
 /// The settings that are either a string or a list.
-const PATTERNS: [&str; 2] = ["source", "type"];
+const PATTERN_SETTINGS: [&str; 2] = ["source", "type"];
 
 /// The hidden field with the tenant's `unmatched`. An outdated form must not undo a change that somebody else has made.
-const SEEN_UNMATCHED: &str = "unmatched:seen";
+const SEEN_UNMATCHED_FIELD: &str = "unmatched:seen";
 
-/// The value of [`SEEN_UNMATCHED`] for a tenant without a setting.
+/// The value of [`SEEN_UNMATCHED_FIELD`] for a tenant without a setting.
 const DEFAULT_UNMATCHED: &str = "default";
 
 fn patterns(setting: &Value) -> Vec<&str> {
@@ -36,7 +36,7 @@ fn patterns(setting: &Value) -> Vec<&str> {
     values.iter().filter_map(Value::as_str).collect()
 }
 
-fn row(visit: &Visit, route: &TenantObject<RouteSettings>, can_edit: bool) -> Markup {
+fn render_row(visit: &Visit, route: &TenantObject<RouteSettings>, can_edit: bool) -> Markup {
     let pattern = |setting: &Option<Patterns>| html! { @if let Some(all) = setting { @for pattern in all.as_slice() { code { bdi { (pattern) } } " " } } @else { span.muted { "Any" } } };
     html! {
         tr {
@@ -67,7 +67,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             @if routes.items.is_empty() {
                 (empty_state("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
             } @else {
-                (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (row(&visit, route, can_edit)) } }))
+                (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (render_row(&visit, route, can_edit)) } }))
             }
         }
         p.muted { "An event goes to the destinations of all routes that match it, including the operator's routes for all tenants. " (unmatched) }
@@ -132,20 +132,20 @@ impl ObjectForm for RouteForm {
             ""
         };
         draft.settings["drop"] = (draft.settings["to"] == json!([])).into();
-        for key in PATTERNS {
+        for key in PATTERN_SETTINGS {
             if draft.settings[key].is_string() {
                 draft.settings[key] = json!([draft.settings[key]]);
             }
         }
         let routing: TenantRouting = visit.get("/routing").await?;
-        let unmatched = format!(
+        let unmatched_help = format!(
             "For the types that no route of a source selects: skip records them as filtered, and park blocks their keys until \
              you add a route and retry. This applies to all routes of the tenant. The default is {}.",
             api_name(routing.defaults.unmatched)
         );
         draft.settings["unmatched"] = json!(routing.settings.unmatched);
         draft.seen = vec![(
-            SEEN_UNMATCHED,
+            SEEN_UNMATCHED_FIELD,
             routing
                 .settings
                 .unmatched
@@ -154,7 +154,7 @@ impl ObjectForm for RouteForm {
         draft.sections = vec![Section::open([
             input::<RouteSettings>("source", "Source").help("The name of a source, in which * matches any text. Separate several with commas, or leave it empty for all sources."),
             input::<RouteSettings>("type", "Event type").example("stripe.invoice.*").help("It starts with the provider's name. Separate several with commas, or leave it empty for all types. Notifications need a type that starts with \"hookgate.\"."),
-            select("unmatched", "Unmatched types", &["skip", "park"]).help(&unmatched),
+            select("unmatched", "Unmatched types", &["skip", "park"]).help(&unmatched_help),
             Input::new(&["when"], "Filter", InputKind::Multiline).example("body.ref == 'refs/heads/main'").help("An expression with the variables body, headers and event. The route takes only the events for which it is true."),
             Input::new(&["to"], "Destinations", InputKind::Choices(names)).help(help),
             Input::new(&["drop"], "Drop the events instead", InputKind::Switch).help("They are delivered only if another route matches them."),
@@ -172,7 +172,7 @@ impl ObjectForm for RouteForm {
         if unmatched_choice
             != visit
                 .fields
-                .get(SEEN_UNMATCHED)
+                .get(SEEN_UNMATCHED_FIELD)
                 .filter(|seen| *seen != DEFAULT_UNMATCHED)
         {
             check.await?;
@@ -184,7 +184,7 @@ impl ObjectForm for RouteForm {
     }
 
     fn finish(settings: &mut Value) -> Result<()> {
-        for key in PATTERNS {
+        for key in PATTERN_SETTINGS {
             // The text may be a pasted JSON list, or a stored string with commas.
             let items = patterns(&settings[key])
                 .into_iter()

@@ -27,7 +27,7 @@ fn next_page(fields: &Result<Fields>) -> &str {
     next.filter(is_console_url).unwrap_or("/console")
 }
 
-fn form(api: &Api, next: &str, result: &Result<()>) -> Response {
+fn sign_in_form(api: &Api, next: &str, result: &Result<()>) -> Response {
     let brand = api.brand();
     let body = html! {
         @if let Err(problem) = result { (problem) }
@@ -44,7 +44,7 @@ fn form(api: &Api, next: &str, result: &Result<()>) -> Response {
 
 pub(crate) async fn show(State(api): State<Arc<Api>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    form(&api, next_page(&Fields::read(&parts, body).await), &Ok(()))
+    sign_in_form(&api, next_page(&Fields::read(&parts, body).await), &Ok(()))
 }
 
 fn redirect_with_session(session: &Session, headers: &HeaderMap, page: &str) -> Response {
@@ -78,7 +78,7 @@ pub(crate) async fn submit(
     };
     match session.await {
         Ok(session) => redirect_with_session(&session, &parts.headers, next_page(&fields)),
-        Err(problem) => form(&api, next_page(&fields), &Err(problem)),
+        Err(problem) => sign_in_form(&api, next_page(&fields), &Err(problem)),
     }
 }
 

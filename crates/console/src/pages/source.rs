@@ -38,17 +38,17 @@ fn secret_state(values: &[Secret]) -> Markup {
 /// Shows the latest events, and the rejections since then.
 async fn render_recent_deliveries(visit: &Visit) -> Result<Markup> {
     let query = [("source", visit.object.as_str()), ("limit", "5")];
-    let accepted: List<Event> = visit.get(&with_query("/events", &query)).await?;
+    let accepted_events: List<Event> = visit.get(&with_query("/events", &query)).await?;
     let mut rejected: List<RejectedDelivery> =
         visit.get(&with_query("/rejections", &query)).await?;
-    let latest = accepted.items.first().map(|event| event.received_at);
+    let last_accepted_at = accepted_events.items.first().map(|event| event.received_at);
     rejected
         .items
-        .retain(|rejection| Some(rejection.received_at) > latest);
+        .retain(|rejection| Some(rejection.received_at) > last_accepted_at);
     Ok(html! {
         @if !rejected.items.is_empty() { h2 { "Rejected deliveries" } div.card.flush { (rejections::rows(visit, &rejected.items)) } }
-        @if !accepted.items.is_empty() {
-            h2 { "Latest events" } div.card.flush { (events::rows(visit, &accepted.items)) }
+        @if !accepted_events.items.is_empty() {
+            h2 { "Latest events" } div.card.flush { (events::rows(visit, &accepted_events.items)) }
         } @else if rejected.items.is_empty() {
             div.card.flush { (empty_state("Waiting for the first delivery", "Enter the URL at the provider, or send a test event. It appears here within seconds.")) }
         }
@@ -62,7 +62,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let secrets = source.settings.secrets.unwrap_or_default();
     let provider = provider(&visit, &plugin).await;
     let deliveries = render_recent_deliveries(&visit).await;
-    let silent = silence::silence_warning(&visit).await;
+    let silence_notice = silence::silence_warning(&visit).await;
     let suggestion = silence::suggestion(&visit).await;
     let recovery = match source.settings.recover {
         Some(_) => Some(recovery::render_status(&visit).await),
@@ -71,7 +71,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let url = visit.link(&path);
     let can_edit = visit.can_act() && source.managed_by == ManagedBy::Api;
     let body = html! {
-        (silent)
+        (silence_notice)
         div.columns {
             section.card {
                 h2 { "URL for the provider" }
@@ -124,11 +124,11 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
 /// Sends a test event, which the source's page then shows as it progresses.
 pub(crate) async fn send_test_event(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/sources/{}", encode_path_segment(&visit.object));
-    let sent: TestDelivery = visit.post(&format!("{path}/test"), &json!({})).await?;
-    if !(200..300).contains(&sent.status) {
+    let test_delivery: TestDelivery = visit.post(&format!("{path}/test"), &json!({})).await?;
+    if !(200..300).contains(&test_delivery.status) {
         let message = format!(
             "the gateway responded to the test event with {}",
-            sent.status
+            test_delivery.status
         );
         return Err(Problem::new(StatusCode::CONFLICT, &message)
             .with_hint("the source's page lists the rejection with its cause"));

@@ -75,21 +75,21 @@ pub(crate) async fn choose_provider(visit: Arc<Visit>) -> Result<Reply> {
     }
     visit.require(visit.can_act())?;
     visit.get::<IgnoredAny>("").await?;
-    let letters = |text: &str| {
+    let normalize_name = |text: &str| {
         text.to_lowercase()
             .replace(|c: char| !c.is_alphanumeric(), "")
     };
-    let search_term = letters(visit.fields.get("search").unwrap_or_default());
+    let search_term = normalize_name(visit.fields.get("search").unwrap_or_default());
     let provider_names: List<String> = visit.client.get("/provider-names").await?;
     let names = || provider_names.items.iter().map(String::as_str);
-    let found: Vec<_> = names()
-        .filter(|name| letters(name).contains(&search_term))
+    let matching_names: Vec<_> = names()
+        .filter(|name| normalize_name(name).contains(&search_term))
         .collect();
     let generic: Vec<_> = GENERIC_PROVIDERS
         .into_iter()
         .filter(|name| names().any(|other| other == *name))
         .collect();
-    let links = |names: &[&str]| {
+    let render_provider_links = |names: &[&str]| {
         html! {
             ul.providers { @for name in names { li { a href=(with_query(&visit.link("/new-source"), &[("provider", name)])) { (name) } } } }
         }
@@ -98,9 +98,9 @@ pub(crate) async fn choose_provider(visit: Arc<Visit>) -> Result<Reply> {
         form.filters role="search" { (field(&visit, "search", "Provider", "stripe")) div.actions { button.button.primary { "Search" } } }
         section.card {
             h2 { "Which provider sends the webhooks?" }
-            @if found.is_empty() { (empty_state("No provider matches", "Choose the scheme that it signs with below, or ask an operator to upload a plugin.")) } @else { (links(&found)) }
+            @if matching_names.is_empty() { (empty_state("No provider matches", "Choose the scheme that it signs with below, or ask an operator to upload a plugin.")) } @else { (render_provider_links(&matching_names)) }
         }
-        section.card { h2 { "For a provider that is not listed" } (links(&generic)) }
+        section.card { h2 { "For a provider that is not listed" } (render_provider_links(&generic)) }
     };
     Page::new("Add a source", body).into()
 }
@@ -192,7 +192,7 @@ fn monitoring_section(suggestion: Option<&str>) -> Section {
 
 /// The section is empty for a provider whose events cannot be recovered.
 fn recovery_section(provider: &str, is_admin: bool) -> Section {
-    let credential = |label: &str, is_multiline| {
+    let credential_input = |label: &str, is_multiline| {
         let kind = InputKind::Secret(SecretInput {
             is_multiline,
             ..SecretInput::default()
@@ -201,12 +201,12 @@ fn recovery_section(provider: &str, is_admin: bool) -> Section {
     };
     let mut inputs = match provider {
         "github" => vec![
-            credential("Token, or the app's private key", true).help("With it, Hookgate asks GitHub to redeliver the events that never arrived."),
+            credential_input("Token, or the app's private key", true).help("With it, Hookgate asks GitHub to redeliver the events that never arrived."),
             input("recover.webhook", "Webhook").example("repos/OWNER/REPOSITORY/hooks/ID").help("Or orgs/ORGANIZATION/hooks/ID. An app needs its client id instead."),
             input("recover.app_id", "App's client id"),
         ],
         "stripe" => vec![
-            credential("API key", false).help("With it, Hookgate fetches the events that never arrived. It must be able to read events and webhook endpoints."),
+            credential_input("API key", false).help("With it, Hookgate fetches the events that never arrived. It must be able to read events and webhook endpoints."),
             input("recover.webhook", "Endpoint's id").example("we_123"),
         ],
         _ => Vec::new(),
@@ -258,7 +258,7 @@ impl ObjectForm for SourceForm {
             draft.name.clone_from(&provider.name);
         }
         draft.introduction = html! { div.introduction { p { "Provider: " strong { (provider.name) } } (provider_notes(&provider)) } };
-        let optional: Vec<_> = provider
+        let optional_inputs: Vec<_> = provider
             .options
             .iter()
             .filter(|option| !option.required)
@@ -271,7 +271,7 @@ impl ObjectForm for SourceForm {
         };
         draft.sections = vec![
             Section::open(required_inputs(&provider, draft.is_new())),
-            Section::collapsed("More options of the provider", optional),
+            Section::collapsed("More options of the provider", optional_inputs),
             order_and_history_section(),
             monitoring_section(suggestion.as_deref()),
             recovery_section(&provider.name, visit.is_admin()),

@@ -14,25 +14,25 @@ use crate::view::format::time_ago;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, encode_path_segment, with_query};
 
-fn row(
+fn render_row(
     visit: &Visit,
     source: &TenantObject<SourceSettings>,
     health: Option<&Health>,
     silent: &[SilentSource],
 ) -> Markup {
-    let search = |path| with_query(&visit.link(path), &[("source", &source.name)]);
-    let latest = health.map(|health| {
-        let found = health
+    let url_for_source = |path| with_query(&visit.link(path), &[("source", &source.name)]);
+    let latest_results = health.map(|health| {
+        let source_results = health
             .sources
             .iter()
-            .find(|latest| latest.name == source.name);
-        found.cloned().unwrap_or_default()
+            .find(|latest_results| latest_results.name == source.name);
+        source_results.cloned().unwrap_or_default()
     });
     html! {
         tr {
             td { a href=(visit.link(&format!("/sources/{}", encode_path_segment(&source.name)))) { (source.name) } }
-            td data-label="Health" { @match &latest {
-                Some(LatestResults { failing: true, .. }) => a href=(search("/rejections")) { (badge("rejecting")) },
+            td data-label="Health" { @match &latest_results {
+                Some(LatestResults { failing: true, .. }) => a href=(url_for_source("/rejections")) { (badge("rejecting")) },
                 _ if silent.iter().any(|silent| silent.name == source.name) => (badge("silent")),
                 Some(LatestResults { succeeded_at: Some(_), .. }) => (badge("healthy")),
                 Some(_) => (badge("unused")),
@@ -40,7 +40,7 @@ fn row(
             } }
             td data-label="Provider" { bdi { (source.settings.plugin.as_deref().unwrap_or_default()) } }
             td.wide data-label="URL" { code.selectable { (source.url.as_deref().unwrap_or_default()) } }
-            td data-label="Last accepted" { @if let Some(latest) = &latest { (time_ago(latest.succeeded_at, visit.now)) } }
+            td data-label="Last accepted" { @if let Some(latest_results) = &latest_results { (time_ago(latest_results.succeeded_at, visit.now)) } }
         }
     }
 }
@@ -59,7 +59,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 (empty_state("There are no sources yet", "A source is the URL that a provider sends to. Add one for each provider account."))
             } @else {
                 (table(&["Name", "Health", "Provider", "URL for the provider", "Last accepted"], html! {
-                    @for source in &sources.items { (row(&visit, source, health.as_ref().ok(), &silent)) }
+                    @for source in &sources.items { (render_row(&visit, source, health.as_ref().ok(), &silent)) }
                 }))
             }
         }

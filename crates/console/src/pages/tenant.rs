@@ -106,7 +106,7 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
     visit.require(visit.is_admin())?;
     let (tenant, etag): (Tenant, _) = visit.send(ApiCall::new(Method::GET, "")).await?;
     // Otherwise "Pause" on an outdated page would enable a tenant that has been disabled since.
-    let seen = [("etag", etag.as_str())];
+    let etag_field = [("etag", etag.as_str())];
     let url = visit.link("/settings");
     let state = tenant.state.name();
     let state_description = match state {
@@ -128,7 +128,7 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
         (queue)
         @if is_editable { (name_form(visit, &tenant, &etag, problem)) }
     };
-    let delete = html! {
+    let delete_form = html! {
         form.stack method="post" action=(url) {
             label { span { "Enter the tenant's name" } input type="text" name="name" required autocomplete="off" autocapitalize="none" spellcheck="false"; }
             button.button.danger name="action" value="delete" { "Delete the tenant" }
@@ -136,11 +136,11 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
     };
     let actions = html! {
         @if is_editable {
-            @if state == "active" { (action_button(&url, "paused", "Pause", "", &seen)) } @else { (action_button(&url, "active", "Resume", "primary", &seen)) }
+            @if state == "active" { (action_button(&url, "paused", "Pause", "", &etag_field)) } @else { (action_button(&url, "active", "Resume", "primary", &etag_field)) }
             @if state != "disabled" {
                 (confirmation("Disable", "Providers will get 404, after which many of them do not retry.", action_button(&url, "disabled", "Disable the tenant", "danger", &[])))
             }
-            (confirmation("Delete", "This removes the tenant's settings, secrets and history, and discards the events that have not been delivered.", delete))
+            (confirmation("Delete", "This removes the tenant's settings, secrets and history, and discards the events that have not been delivered.", delete_form))
         }
     };
     Page::new("Settings", body)

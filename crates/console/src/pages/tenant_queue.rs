@@ -13,7 +13,7 @@ use crate::view::format::time;
 use crate::view::layout::Reply;
 use crate::visit::Visit;
 
-fn describe(name: Option<&str>) -> String {
+fn describe_queue(name: Option<&str>) -> String {
     name.map_or_else(
         || "the shared queue".into(),
         |name| format!("the queue {name}"),
@@ -23,19 +23,19 @@ fn describe(name: Option<&str>) -> String {
 /// Returns nothing if there is only one queue.
 pub(super) async fn card(visit: &Visit, is_editable: bool) -> Result<Markup> {
     let (queue, etag): (TenantQueue, _) = visit.send(ApiCall::new(Method::GET, "/queue")).await?;
-    let current = queue.settings.name.as_deref();
-    if queue.separate_queues.is_empty() && current.is_none() {
+    let current_queue_name = queue.settings.name.as_deref();
+    if queue.separate_queues.is_empty() && current_queue_name.is_none() {
         return Ok(Markup::default());
     }
     let url = visit.link("/settings");
     let separate_queues = queue.separate_queues.iter().map(|name| Some(name.as_str()));
     let other_queues = std::iter::once(None)
         .chain(separate_queues)
-        .filter(|name| *name != current);
+        .filter(|name| *name != current_queue_name);
     let move_to = |name: Option<&str>| {
         let fields = [("queue", name.unwrap_or_default()), ("etag", etag.as_str())];
         confirmation(
-            &format!("Move to {}", describe(name)),
+            &format!("Move to {}", describe_queue(name)),
             "The tenant's events keep their order. New ones wait until the current queue has no earlier ones, usually for over a minute.",
             action_button(&url, "queue", "Move the tenant", "primary", &fields),
         )
@@ -46,11 +46,11 @@ pub(super) async fn card(visit: &Visit, is_editable: bool) -> Result<Markup> {
             @for warning in &queue.warnings { (render_finding("warn", warning)) }
             @if let Some(moving) = &queue.moving {
                 p {
-                    "The tenant is moving to " (describe(current)) ". Its events from " (time(moving.switches_at))
-                    " on wait until " (describe(moving.from.as_deref())) " has no earlier ones."
+                    "The tenant is moving to " (describe_queue(current_queue_name)) ". Its events from " (time(moving.switches_at))
+                    " on wait until " (describe_queue(moving.from.as_deref())) " has no earlier ones."
                 }
             } @else {
-                p { "The tenant uses " (describe(current)) "." }
+                p { "The tenant uses " (describe_queue(current_queue_name)) "." }
                 @if is_editable { div.actions { @for name in other_queues { (move_to(name)) } } }
             }
         }

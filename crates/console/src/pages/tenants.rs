@@ -25,12 +25,12 @@ fn cursor_before_prefix(prefix: &str) -> String {
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let prefix = visit.fields.get("name").unwrap_or_default().to_lowercase();
-    let first = if prefix.is_empty() {
+    let start_cursor = if prefix.is_empty() {
         String::new()
     } else {
         cursor_before_prefix(&prefix)
     };
-    let cursor = visit.fields.get("after").unwrap_or(&first);
+    let cursor = visit.fields.get("after").unwrap_or(&start_cursor);
     let mut tenants: List<Tenant> = visit
         .get(&with_query(
             "/tenants",

@@ -40,13 +40,13 @@ struct NewToken {
     warnings: Vec<Finding>,
 }
 
-fn row(visit: &Visit, token: &Token) -> Markup {
+fn render_row(visit: &Visit, token: &Token) -> Markup {
     let question = if token.id == visit.actor().id {
         "You have signed in with this token, so revoking it also ends your session."
     } else {
         "The token stops working at once, and so do its sessions and portal links."
     };
-    let revoke = action_button(
+    let revoke_button = action_button(
         &visit.link("/tokens"),
         "revoke",
         "Revoke the token",
@@ -62,7 +62,7 @@ fn row(visit: &Visit, token: &Token) -> Markup {
             td data-label="Expires" {
                 @if let Some(end) = token.expires_at { (time(end)) @if end.0 <= visit.now { " " (badge("expired")) } } @else { span.muted { "Never" } }
             }
-            @if visit.is_admin() { td { (confirmation("Revoke", question, revoke)) } }
+            @if visit.is_admin() { td { (confirmation("Revoke", question, revoke_button)) } }
         }
     }
 }
@@ -81,7 +81,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             @if tokens.items.is_empty() {
                 (empty_state("There are no tokens yet", "A token lets a person or a program use the console and the API."))
             } @else {
-                (table(&headings, html! { @for token in &tokens.items { (row(&visit, token)) } }))
+                (table(&headings, html! { @for token in &tokens.items { (render_row(&visit, token)) } }))
             }
         }
         (pager(&visit, "/tokens", &[], tokens.next.as_deref()))
@@ -106,7 +106,7 @@ pub(crate) async fn revoke(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 /// On a tenant's page, the role and the tenant are given.
-fn sections(visit: &Visit) -> [Section; 1] {
+fn form_sections(visit: &Visit) -> [Section; 1] {
     let name = Input::new(&["name"], "Name", InputKind::Text)
         .help("The audit log shows it beside each change.");
     let mut inputs = vec![name.required(true)];
@@ -128,7 +128,7 @@ fn sections(visit: &Visit) -> [Section; 1] {
 
 fn new_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     visit.require(visit.is_admin())?;
-    let sections = sections(visit);
+    let sections = form_sections(visit);
     let form = Form {
         back_url: Some(visit.link("/tokens")),
         ..Form::new(
@@ -149,7 +149,7 @@ pub(crate) async fn show_new(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
-    let sections = sections(&visit);
+    let sections = form_sections(&visit);
     let fixed_settings = json!({ "role": "tenant", "tenant": visit.tenant });
     let settings = form::apply(&sections, &fixed_settings, &visit.fields)?;
     let call = ApiCall::new(Method::POST, "/tokens").with_json(&settings);

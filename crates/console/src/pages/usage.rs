@@ -82,8 +82,11 @@ mod tests {
             },
             ..Usage::default()
         };
-        let rendered = render_limit_warnings(&usage).0;
-        assert!(rendered.contains("87% of the limit on stored data") && !rendered.contains("79%"));
+        let warnings_html = render_limit_warnings(&usage).0;
+        assert!(
+            warnings_html.contains("87% of the limit on stored data")
+                && !warnings_html.contains("79%")
+        );
         assert!(card(&usage).0.contains("1.7 KiB"));
     }
 }

@@ -27,8 +27,8 @@ pub(crate) struct Chart {
 
 /// Returns the top of an axis: an even number with one significant digit.
 fn axis_top(largest: u64) -> u64 {
-    let unit = 10_u64.pow(largest.max(1).ilog10());
-    (largest.max(1).div_ceil(unit) * unit).next_multiple_of(2)
+    let power_of_ten = 10_u64.pow(largest.max(1).ilog10());
+    (largest.max(1).div_ceil(power_of_ten) * power_of_ten).next_multiple_of(2)
 }
 
 impl Chart {
@@ -38,7 +38,7 @@ impl Chart {
             .map(|series| (series.value)(counts).unwrap_or(0))
     }
 
-    fn text(&self, series: &Series, counts: &ActivityCounts) -> String {
+    fn format_value(&self, series: &Series, counts: &ActivityCounts) -> String {
         (series.value)(counts).map_or_else(|| "–".to_owned(), self.format)
     }
 
@@ -46,16 +46,16 @@ impl Chart {
         let parts: Vec<_> = self
             .series
             .iter()
-            .map(|series| format!("{}: {}", series.label, self.text(series, counts)))
+            .map(|series| format!("{}: {}", series.label, self.format_value(series, counts)))
             .collect();
         parts.join(", ")
     }
 
-    fn bar(&self, x: u64, counts: &ActivityCounts, top: u64) -> Markup {
+    fn bar(&self, x: u64, counts: &ActivityCounts, max_value: u64) -> Markup {
         let mut y = HEIGHT;
         // A single failure among thousands of events stays visible.
         let parts = self.series.iter().zip(self.values(counts)).filter(|(_, value)| *value > 0).map(|(series, value)| {
-            let height = (value * HEIGHT / top).max(8);
+            let height = (value * HEIGHT / max_value).max(8);
             y = y.saturating_sub(height);
             html! { rect class=(series.class) x=(x + 1) y=(y) width=(STEP_WIDTH - 2) height=(height) {} }
         });
@@ -63,7 +63,7 @@ impl Chart {
     }
 
     /// Returns a path that is interrupted where there is no value. A lone value is a dot.
-    fn line_path(series: &Series, steps: &[ActivityCounts], top: u64) -> String {
+    fn line_path(series: &Series, steps: &[ActivityCounts], max_value: u64) -> String {
         let mut continues_line = false;
         let points = (0..).zip(steps).filter_map(|(index, counts)| {
             let value = (series.value)(counts);
@@ -75,7 +75,7 @@ impl Chart {
             Some(format!(
                 "{command}{} {}h0",
                 index * STEP_WIDTH + STEP_WIDTH / 2,
-                HEIGHT - value? * HEIGHT / top
+                HEIGHT - value? * HEIGHT / max_value
             ))
         });
         points.collect()
@@ -102,7 +102,7 @@ impl Chart {
                 h2 { (self.title) }
                 dl.legend {
                     @for series in self.series {
-                        div { dt class=(series.class) { (series.label) } dd { (self.text(series, &activity.total)) } }
+                        div { dt class=(series.class) { (series.label) } dd { (self.format_value(series, &activity.total)) } }
                     }
                 }
                 div.plot {

@@ -41,7 +41,7 @@ const SECTIONS: [(&str, &str, Shown); 16] = [
 ];
 
 /// The URL of the image of `api.portal_logo`.
-pub(crate) const LOGO: &str = "/console/assets/logo";
+pub(crate) const LOGO_URL: &str = "/console/assets/logo";
 
 /// The parts of the frame that differ between pages.
 pub(crate) struct Frame<'a> {
@@ -118,13 +118,13 @@ fn brand_name(brand: &Brand) -> &str {
 /// Hookgate's logo is not shown beside another name.
 fn logo_url(brand: &Brand) -> Option<&'static str> {
     match (&brand.logo, &brand.name) {
-        (Some(_), _) => Some(LOGO),
+        (Some(_), _) => Some(LOGO_URL),
         (None, Some(_)) => None,
         (None, None) => Some("/console/assets/icon.svg"),
     }
 }
 
-fn document(status: StatusCode, title: &str, brand: &Brand, body: impl Render) -> Response {
+fn html_response(status: StatusCode, title: &str, brand: &Brand, body: impl Render) -> Response {
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -156,7 +156,7 @@ fn home_link(brand: &Brand) -> Markup {
 pub(crate) fn sessionless_page(page: &Page, brand: &Brand) -> Response {
     let body =
         html! { body.bare { main.card { (home_link(brand)) h1 { (page.title) } (page.body) } } };
-    document(page.status, &page.title, brand, body)
+    html_response(page.status, &page.title, brand, body)
 }
 
 pub(crate) fn sessionless_problem_page(problem: &Problem, brand: &Brand) -> Response {
@@ -222,5 +222,5 @@ pub(crate) fn respond(visit: &Visit, frame: &Frame<'_>, reply: Result<Reply>) ->
             }
         }
     };
-    document(page.status, &page.title, frame.brand, body)
+    html_response(page.status, &page.title, frame.brand, body)
 }

@@ -6,22 +6,22 @@ use maud::{Markup, Render as _, html};
 use serde::de::IgnoredAny;
 
 /// The maximum number of bytes of text, and of binary data, that are shown.
-const MAX_TEXT: usize = 64 << 10;
-const MAX_BINARY: usize = 1 << 10;
+const MAX_TEXT_BYTES: usize = 64 << 10;
+const MAX_BINARY_BYTES: usize = 1 << 10;
 
 pub(crate) fn show(body: &[u8]) -> Markup {
     let text = str::from_utf8(body)
         .ok()
         .filter(|text| !text.contains('\0'));
     let (content, is_complete) = match text {
-        Some(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => indent(text),
+        Some(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => indent_json(text),
         Some(text) => (
-            text[..text.floor_char_boundary(MAX_TEXT)].render(),
-            text.len() <= MAX_TEXT,
+            text[..text.floor_char_boundary(MAX_TEXT_BYTES)].render(),
+            text.len() <= MAX_TEXT_BYTES,
         ),
         None => (
-            hex_dump(&body[..body.len().min(MAX_BINARY)]).render(),
-            body.len() <= MAX_BINARY,
+            hex_dump(&body[..body.len().min(MAX_BINARY_BYTES)]).render(),
+            body.len() <= MAX_BINARY_BYTES,
         ),
     };
     html! {
@@ -33,17 +33,17 @@ pub(crate) fn show(body: &[u8]) -> Markup {
 }
 
 /// Indents valid JSON. Also returns whether all of it is included.
-fn indent(json: &str) -> (Markup, bool) {
+fn indent_json(json: &str) -> (Markup, bool) {
     let mut output = Markup::default();
-    let mut remaining = MAX_TEXT;
+    let mut remaining_bytes = MAX_TEXT_BYTES;
     for (whitespace, range) in json_tokens(json.as_bytes()) {
-        if remaining == 0 {
+        if remaining_bytes == 0 {
             return (output, false);
         }
         let is_key = json[range.end..].trim_start().starts_with(':');
         let token = &json[range];
-        let visible_part = &token[..token.floor_char_boundary(remaining)];
-        remaining = remaining.saturating_sub(whitespace.as_str().len() + token.len());
+        let visible_part = &token[..token.floor_char_boundary(remaining_bytes)];
+        remaining_bytes = remaining_bytes.saturating_sub(whitespace.as_str().len() + token.len());
         html! { (whitespace.as_str()) @if is_key { span.key { (visible_part) } } @else { (visible_part) } }
             .render_to(&mut output.0);
         if visible_part.len() < token.len() {
@@ -66,8 +66,9 @@ mod tests {
 
     #[test]
     fn json_is_indented_and_otherwise_unchanged() {
-        let (markup, is_complete) =
-            indent(r#" {"b" :1.10,"b":[ ],"é":["\\","\",<"  ,{"x":12345678901234567890123}]}"#);
+        let (markup, is_complete) = indent_json(
+            r#" {"b" :1.10,"b":[ ],"é":["\\","\",<"  ,{"x":12345678901234567890123}]}"#,
+        );
         let text = markup
             .0
             .replace("<span class=\"key\">", "")
@@ -79,13 +80,13 @@ mod tests {
 
     #[test]
     fn any_payload_of_25_megabytes_gives_a_small_page() {
-        let half = 25 << 19;
+        let half_size = 25 << 19;
         for body in [
-            format!("\"{}\"", "é".repeat(half)).into_bytes(),
-            ("[".repeat(half) + &"]".repeat(half)).into_bytes(),
-            format!("{{{}\"\":0}}", "\"\":0,".repeat(half / 2)).into_bytes(),
-            "<".repeat(2 * half).into_bytes(),
-            vec![0xff; 2 * half],
+            format!("\"{}\"", "é".repeat(half_size)).into_bytes(),
+            ("[".repeat(half_size) + &"]".repeat(half_size)).into_bytes(),
+            format!("{{{}\"\":0}}", "\"\":0,".repeat(half_size / 2)).into_bytes(),
+            "<".repeat(2 * half_size).into_bytes(),
+            vec![0xff; 2 * half_size],
         ] {
             let page = show(&body).into_string();
             assert!(

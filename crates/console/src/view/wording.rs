@@ -107,8 +107,8 @@ pub(crate) struct Wording<'a> {
 impl<'a> Wording<'a> {
     fn input_label(self, name: &str) -> Option<&'a str> {
         let mut inputs = self.sections.iter().flat_map(|section| &section.inputs);
-        let found = inputs.find(|input| input.name() == name)?;
-        Some(found.label.as_str())
+        let matching_input = inputs.find(|input| input.name() == name)?;
+        Some(matching_input.label.as_str())
     }
 
     /// Returns the label of a key, which may be relative to the table of the field.
@@ -227,7 +227,7 @@ fn split_quoted(message: &str) -> Vec<(&str, Option<&str>)> {
 
 /// Puts the labels of a form into findings that are shown on another page.
 pub(crate) fn with_labels(sections: &[Section], findings: &[Finding]) -> Vec<Finding> {
-    let labelled = |finding: &Finding| {
+    let with_input_labels = |finding: &Finding| {
         let wording = Wording {
             sections,
             field: &finding.field,
@@ -238,7 +238,7 @@ pub(crate) fn with_labels(sections: &[Section], findings: &[Finding]) -> Vec<Fin
             hint: finding.hint.as_deref().map(|hint| wording.reword(hint)),
         }
     };
-    findings.iter().map(labelled).collect()
+    findings.iter().map(with_input_labels).collect()
 }
 
 #[cfg(test)]

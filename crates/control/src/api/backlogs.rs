@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use crate::host::Host;
 use crate::host::delivery::{DeliveryError, DestinationStatus};
 
-const MAX_AGE: Duration = Duration::from_secs(2);
+const MAX_CACHE_AGE: Duration = Duration::from_secs(2);
 
 type Backlogs = Result<Arc<BTreeMap<String, DestinationStatus>>, DeliveryError>;
 
@@ -45,7 +45,7 @@ impl BacklogCache {
         let mut latest = self.latest.lock().await;
         if let Some(reading) = &*latest
             && reading.changes >= required_changes
-            && self.clock.monotonic() < reading.ended_at + MAX_AGE
+            && self.clock.monotonic() < reading.ended_at + MAX_CACHE_AGE
         {
             return reading.backlogs.clone();
         }

@@ -33,7 +33,7 @@ struct ClaimSelector {
     event: String,
 }
 
-async fn claim_response(all: &Scoped, event: String, forgets: bool) -> ApiResult<Response> {
+async fn claim_response(all: &Scoped, event: String, should_forget: bool) -> ApiResult<Response> {
     let Some(key) = all.control().host.claim_key(&event) else {
         return Err(ApiError::invalid(
             "event",
@@ -41,11 +41,11 @@ async fn claim_response(all: &Scoped, event: String, forgets: bool) -> ApiResult
         ));
     };
     check_terms([("event", &Some(event))])?;
-    if forgets {
+    if should_forget {
         all.audit("forget", format!("claims/{key}")).await?;
     }
     let claim = all.with_delivery_host(|host| async move {
-        let claim = host.claim(&key, forgets).await;
+        let claim = host.claim(&key, should_forget).await;
         claim.map_err(|error| ApiError::Unavailable("the claim store", error))
     });
     Ok(reply::json(StatusCode::OK, &claim.await?))

@@ -32,11 +32,11 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 }
 
 fn full_name(tenant: &Scoped, name: &str) -> ApiResult<String> {
-    let found = match tenant.scope.tenant_name() {
+    let qualified_name = match tenant.scope.tenant_name() {
         Some(_) => tenant.scope.own_destination(name),
         None => tenant.scope.is_global(name).then(|| name.to_owned()),
     };
-    found.ok_or_else(|| ApiError::not_found("destination"))
+    qualified_name.ok_or_else(|| ApiError::not_found("destination"))
 }
 
 /// Fails if a tenant token would end an admin's pause, which is removed together with its destination.
@@ -51,7 +51,7 @@ pub(super) async fn check_deletion(
     if call.actor.role != Role::Tenant || host.settings().global_destinations.contains(&full_name) {
         return Ok(());
     }
-    let check = tokio::spawn(async move {
+    let check_task = tokio::spawn(async move {
         match host.destination_status(&full_name).await {
             Ok(current) if current.paused_by_admin => Err(ApiError::forbidden(
                 "",
@@ -61,7 +61,7 @@ pub(super) async fn check_deletion(
             Err(error) => Err(ApiError::from(error)),
         }
     });
-    state.join(check).await
+    state.join(check_task).await
 }
 
 /// Returns a destination's status, after pausing or resuming it if `is_paused` is set.
@@ -75,9 +75,9 @@ async fn status_response(
     let is_restricted = tenant.scope.is_restricted();
     if is_restricted && is_paused == Some(false) {
         let name = full_name.clone();
-        let current = tenant
+        let current_status = tenant
             .with_delivery_host(|host| async move { Ok(host.destination_status(&name).await?) });
-        if current.await?.paused_by_admin {
+        if current_status.await?.paused_by_admin {
             return Err(ApiError::forbidden(
                 "",
                 "an admin has paused this destination\nhint: ask an admin to resume it",

@@ -116,8 +116,9 @@ async fn preview_event(
     tenant: Scoped,
     Path((_, delivery)): Path<(String, String)>,
 ) -> ApiResult<Response> {
-    let stored = tenant.with_history(move |store, scope| events::message(store, scope, &delivery));
-    let Some(message) = stored.await? else {
+    let stored_message =
+        tenant.with_history(move |store, scope| events::message(store, scope, &delivery));
+    let Some(message) = stored_message.await? else {
         let preview = EventPreview::failed("the history has no payload for this delivery".into());
         return Ok(reply::json(StatusCode::OK, &preview));
     };

@@ -7,7 +7,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode, Uri, header};
-use hookgate_config::document::described;
+use hookgate_config::document::describe_serde_error;
 use hookgate_config::problem::KeyPath;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use serde::Deserialize;
@@ -19,12 +19,12 @@ use crate::access::Actor;
 use crate::operations::call::Call;
 use crate::problem::{ApiError, ApiResult, Finding};
 
-const MAX_BODY: usize = 64 << 10;
+const MAX_BODY_BYTES: usize = 64 << 10;
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-const DEFAULT_PAGE: usize = 100;
-const MAX_PAGE: usize = 1000;
+const DEFAULT_PAGE_SIZE: usize = 100;
+const MAX_PAGE_SIZE: usize = 1000;
 
 /// A JSON object. An empty body counts as an empty object, and the `Content-Type` is ignored.
 pub(super) struct JsonBody<T>(pub T);
@@ -33,7 +33,15 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for JsonBody<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> ApiResult<Self> {
-        parse(&read_body(request.into_body(), (MAX_BODY, "64 KiB"), BODY_TIMEOUT).await?).map(Self)
+        parse(
+            &read_body(
+                request.into_body(),
+                (MAX_BODY_BYTES, "64 KiB"),
+                BODY_TIMEOUT,
+            )
+            .await?,
+        )
+        .map(Self)
     }
 }
 
@@ -109,7 +117,7 @@ fn invalid_body_error(path: KeyPath, error: &serde_json::Error) -> ApiError {
             "this key is required",
         );
     }
-    let mut finding = Finding::from(described(path, message));
+    let mut finding = Finding::from(describe_serde_error(path, message));
     finding.message = finding.message.replace("a table", "an object");
     ApiError::Rejected(StatusCode::UNPROCESSABLE_ENTITY, vec![finding])
 }
@@ -161,16 +169,16 @@ impl Paging {
     }
 
     pub fn limit(&self) -> ApiResult<usize> {
-        let invalid = || {
+        let invalid_limit_error = || {
             ApiError::at(
                 StatusCode::BAD_REQUEST,
                 "limit",
-                format!("the value must be from 1 to {MAX_PAGE}"),
+                format!("the value must be from 1 to {MAX_PAGE_SIZE}"),
             )
         };
-        Some(self.limit.unwrap_or(DEFAULT_PAGE))
-            .filter(|limit| (1..=MAX_PAGE).contains(limit))
-            .ok_or_else(invalid)
+        Some(self.limit.unwrap_or(DEFAULT_PAGE_SIZE))
+            .filter(|limit| (1..=MAX_PAGE_SIZE).contains(limit))
+            .ok_or_else(invalid_limit_error)
     }
 
     /// Reads the page. `read` returns up to the given number of items. Returns the items, and the cursor of the last one if
@@ -182,9 +190,9 @@ impl Paging {
     ) -> ApiResult<(Vec<T>, Option<String>)> {
         let limit = self.limit()?;
         let mut items = read(limit + 1).map_err(Into::into)?;
-        let next = (items.len() > limit).then(|| cursor(&items[limit - 1]));
+        let next_cursor = (items.len() > limit).then(|| cursor(&items[limit - 1]));
         items.truncate(limit);
-        Ok((items, next))
+        Ok((items, next_cursor))
     }
 }
 

@@ -27,11 +27,11 @@ const PARKING_TIMEOUT: Duration = Duration::from_secs(5);
 fn has_file_event(store: &mut HistoryStore, tenant: &str) -> ApiResult<bool> {
     let page = store.search(&Filter::for_tenant(tenant), Order::NewestFirst, None, 20)?;
     // A notification can lack the version of a tenant of the API.
-    let latest = page
+    let latest_event = page
         .events
         .iter()
         .find(|event| !event.source.ends_with("/_hookgate"));
-    let keys = Vec::from_iter(latest.map(|event| event.delivery));
+    let keys = Vec::from_iter(latest_event.map(|event| event.delivery));
     Ok(store
         .messages(&keys)?
         .values()
@@ -40,7 +40,7 @@ fn has_file_event(store: &mut HistoryStore, tenant: &str) -> ApiResult<bool> {
 
 pub(super) async fn find(state: &Arc<ApiState>, tenant: &str) -> ApiResult<FormerTenant> {
     let name = tenant.to_owned();
-    let stored = state.run(move |control| {
+    let tenant_lookup = state.run(move |control| {
         control.ensure_file_tenants_recorded()?;
         let tenant_exists = control
             .get_tenant(&name)
@@ -50,7 +50,7 @@ pub(super) async fn find(state: &Arc<ApiState>, tenant: &str) -> ApiResult<Forme
             control.with_store(|store| store.file_tenant(&name))?,
         ))
     });
-    let is_recorded = match stored.await? {
+    let is_recorded = match tenant_lookup.await? {
         (true, _) => return Ok(FormerTenant::Unknown),
         (false, Some(FileTenantState::Defined)) => return Ok(FormerTenant::DefinedElsewhere),
         (false, recorded) => recorded.is_some(),

@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::Response;
 
-use super::PREFIX;
+use super::PATH_PREFIX;
 use super::permits::PermitPurpose;
 use super::state::ApiState;
 use super::throttle::LoginQueue;
@@ -19,10 +19,10 @@ use crate::keys::TokenDigest;
 use crate::operations::tokens::{has_token_format, unknown_token_error};
 use crate::problem::{ApiError, ApiResult};
 
-const BAD_NAME: &str =
+const INVALID_NAME_MESSAGE: &str =
     "a name in the path is not valid\nhint: use at most 63 lower-case letters, digits and hyphens";
 
-const NO_TOKEN: &str =
+const MISSING_TOKEN_MESSAGE: &str =
     "the request has no token\nhint: send the header `Authorization: Bearer TOKEN`";
 
 const TOO_MANY_FAILURES: &str =
@@ -60,9 +60,9 @@ async fn verify(
 
 /// Only a token that the store has gets a lookup of its own, so wrong tokens cannot delay it.
 async fn verify_unknown(state: &Arc<ApiState>, token: TokenDigest) -> ApiResult<Actor> {
-    let shared = Arc::clone(state);
+    let shared_state = Arc::clone(state);
     let look_up = move |tokens: Vec<TokenDigest>| async move {
-        let owners = shared.run(move |control| control.token_owners(&tokens));
+        let owners = shared_state.run(move |control| control.token_owners(&tokens));
         owners.await
     };
     let owner = state.token_batches.find_owner(token, look_up).await?;
@@ -130,7 +130,8 @@ pub(super) async fn guard(
         Caller::Console(actor) => actor,
         Caller::Client(peer) => {
             let token = bearer_token(request.headers());
-            let token = token.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, NO_TOKEN))?;
+            let token = token
+                .ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, MISSING_TOKEN_MESSAGE))?;
             let digest = TokenDigest::new(token.as_bytes());
             let actor = authenticate(&state, token, peer).await?;
             request.extensions_mut().insert(digest);
@@ -154,7 +155,10 @@ pub(super) async fn guard(
         } else {
             ""
         };
-        ApiError::new(StatusCode::BAD_REQUEST, format!("{BAD_NAME}{advice}"))
+        ApiError::new(
+            StatusCode::BAD_REQUEST,
+            format!("{INVALID_NAME_MESSAGE}{advice}"),
+        )
     })?;
     let tenant = names
         .iter()
@@ -162,7 +166,7 @@ pub(super) async fn guard(
     access::authorize(
         &actor,
         request.method(),
-        route.as_str().trim_start_matches(PREFIX),
+        route.as_str().trim_start_matches(PATH_PREFIX),
         tenant,
     )?;
     request.extensions_mut().insert(actor);

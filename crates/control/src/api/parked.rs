@@ -37,10 +37,10 @@ const DEFAULT_EVENTS: usize = 20;
 const MAX_EVENTS: usize = 100;
 
 /// The time after which a request stops looking for more keys.
-const MAX_SCAN: Duration = Duration::from_secs(2);
+const MAX_SCAN_TIME: Duration = Duration::from_secs(2);
 
 /// Stands for the keys without a route among the destinations of a [`ParkedRequest`].
-const UNROUTED: &str = "";
+const UNROUTED_DESTINATION: &str = "";
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
@@ -122,7 +122,7 @@ impl KeyFilter {
                 Some(name) => Some(vec![scope.named_destination("destination", &name)?]),
                 None => scope
                     .visible_destinations()
-                    .map(|names| [names, vec![UNROUTED.into()]].concat()),
+                    .map(|names| [names, vec![UNROUTED_DESTINATION.into()]].concat()),
             },
             key: self.key,
             source: self.source,
@@ -171,7 +171,7 @@ async fn scan(host: Arc<dyn Host>, mut request: ParkedRequest) -> ApiResult<Park
         request.limit = request.limit.saturating_sub(page.items.len());
         combined_page.items.extend(page.items);
         combined_page.spared.extend(page.spared);
-        if page.next.is_none() || request.limit == 0 || started.elapsed() >= MAX_SCAN {
+        if page.next.is_none() || request.limit == 0 || started.elapsed() >= MAX_SCAN_TIME {
             return Ok(ParkedPage {
                 next: page.next,
                 ..combined_page
@@ -200,14 +200,14 @@ async fn parked_page_response(tenant: &Scoped, request: ParkedRequest) -> ApiRes
 
 /// An event that was once parked for all destinations keeps that failure, and the names of those that have received it.
 fn hide_other_destinations(event: &mut ParkedEvent, visible: &[String]) {
-    let hidden = event.destination.take_if(|name| !visible.contains(name));
-    if hidden.is_some() {
+    let hidden_destination = event.destination.take_if(|name| !visible.contains(name));
+    if hidden_destination.is_some() {
         (event.error, event.attempts) = (None, None);
     }
     let is_large = event.large_body_bytes.is_some();
     event.record.take_if(|_| is_large);
     if let Some(record) = &mut event.record {
-        if hidden.is_some() {
+        if hidden_destination.is_some() {
             record["failed"].take();
         }
         if let Some(done) = record["done"].as_array_mut() {
@@ -294,7 +294,7 @@ async fn change_parked_keys(
         // Events that have not been routed yet may also be those of global destinations.
         names.retain(|name| match change.action {
             ParkedAction::Retry => true,
-            ParkedAction::Stop => name != UNROUTED,
+            ParkedAction::Stop => name != UNROUTED_DESTINATION,
             ParkedAction::Skip | ParkedAction::Drop => tenant.scope.destinations.contains(name),
         });
     }

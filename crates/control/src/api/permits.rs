@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::Semaphore;
 
 /// The maximum number of operations on the history, each with a connection.
-const MAX_HISTORY: usize = 8;
+const MAX_HISTORY_OPERATIONS: usize = 8;
 
 /// The kind of work that a permit allows. A tenant has a separate semaphore for each kind.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -34,7 +34,7 @@ pub(super) struct OperationLimits {
 impl Default for OperationLimits {
     fn default() -> Self {
         Self {
-            history: Arc::new(Semaphore::new(MAX_HISTORY)),
+            history: Arc::new(Semaphore::new(MAX_HISTORY_OPERATIONS)),
             tenants: Mutex::default(),
         }
     }

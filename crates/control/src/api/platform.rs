@@ -117,12 +117,12 @@ async fn get_provider(
     State(state): State<Arc<ApiState>>,
     Path(name): Path<String>,
 ) -> ApiResult<Response> {
-    let found = state
+    let provider = state
         .run(move |control| Ok(control.host.provider(&name)))
         .await?;
     Ok(reply::json(
         StatusCode::OK,
-        &found.ok_or_else(|| ApiError::not_found("provider"))?,
+        &provider.ok_or_else(|| ApiError::not_found("provider"))?,
     ))
 }
 

@@ -21,7 +21,7 @@ use crate::operations::Control;
 use crate::operations::plugins::{Plugin, PluginCall, Rollback};
 use crate::problem::{ApiError, ApiResult};
 
-const MAX_FILE: (usize, &str) = (64 << 20, "64 MiB");
+const MAX_FILE_SIZE: (usize, &str) = (64 << 20, "64 MiB");
 
 const UPLOAD_TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -68,7 +68,7 @@ struct PluginList {
 }
 
 /// Runs a change once this process has the latest plugins, and waits until it has the result.
-async fn change<T: Send + 'static>(
+async fn run_plugin_change<T: Send + 'static>(
     state: &Arc<ApiState>,
     operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
 ) -> ApiResult<T> {
@@ -116,8 +116,8 @@ async fn put_plugin(
     call: PluginCall,
     body: Body,
 ) -> ApiResult<Response> {
-    let content = read_body(body, MAX_FILE, UPLOAD_TIMEOUT).await?;
-    let outcome = change(&state, move |control| {
+    let content = read_body(body, MAX_FILE_SIZE, UPLOAD_TIMEOUT).await?;
+    let outcome = run_plugin_change(&state, move |control| {
         control.put_plugin(&call, &name, &content)
     })
     .await?;
@@ -135,7 +135,7 @@ async fn roll_back_plugin(
     call: PluginCall,
     JsonBody(to): JsonBody<Rollback>,
 ) -> ApiResult<Response> {
-    let outcome = change(&state, move |control| {
+    let outcome = run_plugin_change(&state, move |control| {
         control.roll_back_plugin(&call, &name, &to)
     })
     .await?;
@@ -152,6 +152,6 @@ async fn delete_plugin(
     Path(name): Path<String>,
     call: PluginCall,
 ) -> ApiResult<StatusCode> {
-    change(&state, move |control| control.delete_plugin(&call, &name)).await?;
+    run_plugin_change(&state, move |control| control.delete_plugin(&call, &name)).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -76,8 +76,8 @@ async fn list_rejections(
     let is_counted = query.count == Some(true);
     let list = tenant.with_history(move |store, scope| {
         let read_items = |limit| -> ApiResult<Vec<RejectedDelivery>> {
-            let stored = store.rejections(&filter, cursor, limit)?;
-            Ok(stored
+            let stored_rejections = store.rejections(&filter, cursor, limit)?;
+            Ok(stored_rejections
                 .iter()
                 .map(|record| RejectedDelivery::new(record, scope))
                 .collect())

@@ -18,7 +18,7 @@ use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::operations::call::Call;
 use crate::operations::replays::{
-    DEFAULT_FAILURES, Replay, ReplayPreview, ReplaySettings, TenantReplays,
+    DEFAULT_LISTED_FAILURES, Replay, ReplayPreview, ReplaySettings, TenantReplays,
 };
 use crate::problem::{ApiError, ApiResult};
 
@@ -33,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 }
 
 /// The maximum number of stopped keys in a response.
-const MAX_FAILURES: u64 = 1000;
+const MAX_LISTED_FAILURES: u64 = 1000;
 
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -126,7 +126,10 @@ async fn get_replay(
     QueryParameters(limit): QueryParameters<FailureLimit>,
 ) -> ApiResult<Response> {
     let id = job_id(&id)?;
-    let failures = limit.failures.unwrap_or(DEFAULT_FAILURES).min(MAX_FAILURES);
+    let failures = limit
+        .failures
+        .unwrap_or(DEFAULT_LISTED_FAILURES)
+        .min(MAX_LISTED_FAILURES);
     Ok(reply::json(
         StatusCode::OK,
         &run(&tenant, move |jobs| jobs.get(id, failures)).await?,
@@ -147,7 +150,7 @@ async fn cancel_replay(
     let (is_changed, job) = run(&tenant, move |jobs| {
         Ok((
             jobs.cancel(id, call.is_dry_run)?,
-            jobs.get(id, DEFAULT_FAILURES)?,
+            jobs.get(id, DEFAULT_LISTED_FAILURES)?,
         ))
     })
     .await?;

@@ -53,7 +53,7 @@ pub(super) fn with_warnings(mut response: Response, warnings: &[Finding]) -> Res
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status = self.status();
-        let extra = match &self {
+        let extra_header = match &self {
             Self::Throttled(_, seconds) => Some((header::RETRY_AFTER, HeaderValue::from(*seconds))),
             _ if status == StatusCode::SERVICE_UNAVAILABLE => {
                 Some((header::RETRY_AFTER, HeaderValue::from(5)))
@@ -69,7 +69,7 @@ impl IntoResponse for ApiError {
             header::CONTENT_TYPE,
             HeaderValue::from_static("application/problem+json"),
         );
-        headers.extend(extra);
+        headers.extend(extra_header);
         response
     }
 }

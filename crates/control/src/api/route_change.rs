@@ -15,7 +15,7 @@ use crate::problem::{ApiResult, Finding};
 /// How long a change waits for the parking store. After that, the warning has no numbers.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
-const HINT: &str = "the events continue by themselves when a route sends their source to that destination again. \
+const UNROUTED_EVENTS_HINT: &str = "the events continue by themselves when a route sends their source to that destination again. \
     You can also retry the parked keys, which sends the events to destinations that were added since, or drop the keys";
 
 /// Runs `operation`, which gives the route `name` the settings `replacement`, or deletes the route if there are none.
@@ -28,8 +28,10 @@ pub(super) async fn change_route<T: Send + 'static>(
     operation: impl FnOnce(&Control, &Call, &str) -> ApiResult<Outcome<T>> + Send + 'static,
 ) -> ApiResult<Outcome<T>> {
     let guard = state.lock_tenant(tenant).await?;
-    let owner = tenant.to_owned();
-    let (document, _) = state.run(move |control| control.document(&owner)).await?;
+    let tenant_name = tenant.to_owned();
+    let (document, _) = state
+        .run(move |control| control.document(&tenant_name))
+        .await?;
     if document
         .routes
         .get(&name)
@@ -38,8 +40,8 @@ pub(super) async fn change_route<T: Send + 'static>(
         return state.change_locked(guard, call, tenant, operation).await;
     }
     // The events are counted first, because a worker may park them as soon as the change is stored.
-    let reading = timeout(COUNT_TIMEOUT, state.control.host.tenant_backlogs(tenant));
-    let counts = reading.await.ok().and_then(Result::ok);
+    let backlogs_query = timeout(COUNT_TIMEOUT, state.control.host.tenant_backlogs(tenant));
+    let counts = backlogs_query.await.ok().and_then(Result::ok);
     let change = state.change_locked(guard, call, tenant, move |control, call, tenant| {
         let mut outcome = operation(control, call, tenant)?;
         let mut document = document.outline(|_| false);
@@ -88,6 +90,6 @@ fn waiting_events_warning(
             "waiting events that no longer have a route will be parked: {}",
             backlogs.join(", ")
         ),
-        hint: Some(HINT.to_owned()),
+        hint: Some(UNROUTED_EVENTS_HINT.to_owned()),
     })
 }

@@ -17,7 +17,7 @@ use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::delivery::QueueStatus;
-use crate::operations::activity::{self, Activity, Health, MAX_LISTED, Period};
+use crate::operations::activity::{self, Activity, Health, MAX_LISTED_ITEMS, Period};
 use crate::problem::ApiResult;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
@@ -89,8 +89,9 @@ async fn get_total_activity(
     responses((status = OK, description = "The results", body = Health)),
 )]
 async fn get_health(tenant: Scoped) -> ApiResult<Response> {
-    let copy = tenant.clone();
-    let health = tenant.with_history(move |store, scope| copy.control().health(store, scope));
+    let tenant_clone = tenant.clone();
+    let health =
+        tenant.with_history(move |store, scope| tenant_clone.control().health(store, scope));
     Ok(reply::json(StatusCode::OK, &health.await?))
 }
 
@@ -109,14 +110,14 @@ async fn get_overall_health(all: Scoped) -> ApiResult<Response> {
 async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
     let scope = &tenant.scope;
     let cache = tenant.backlogs();
-    let stored = tenant
+    let backlog_statuses = tenant
         .with_delivery_host(|host| async move { Ok(cache.read(&*host).await?) })
         .await?;
     let mut names = scope.listed_destinations();
     if let Some(tenant) = scope.tenant_name() {
-        names.extend(Some(held_backlog(tenant)).filter(|name| stored.contains_key(name)));
+        names.extend(Some(held_backlog(tenant)).filter(|name| backlog_statuses.contains_key(name)));
     } else {
-        let mut tenant_backlogs: Vec<_> = stored
+        let mut tenant_backlogs: Vec<_> = backlog_statuses
             .iter()
             .filter(|(name, _)| !scope.is_global(name))
             .collect();
@@ -124,12 +125,12 @@ async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
         names.extend(
             tenant_backlogs
                 .into_iter()
-                .take(MAX_LISTED)
+                .take(MAX_LISTED_ITEMS)
                 .map(|(name, _)| name.clone()),
         );
     }
-    let backlog = |name: String| {
-        let status = stored.get(&name);
+    let to_backlog = |name: String| {
+        let status = backlog_statuses.get(&name);
         Backlog {
             tenant: scope.owner_of(&name),
             events: status.map_or(0, |status| status.backlog_events),
@@ -137,7 +138,7 @@ async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
             name,
         }
     };
-    let items = names.into_iter().map(backlog).collect();
+    let items = names.into_iter().map(to_backlog).collect();
     Ok(reply::json(StatusCode::OK, &BacklogList { items }))
 }
 

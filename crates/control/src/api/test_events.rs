@@ -23,7 +23,7 @@ use crate::host::ingest::{TestDelivery, TestEvent, TestEventError};
 use crate::operations::call::Call;
 use crate::problem::{ApiError, ApiResult};
 
-const NOT_SERVED: &str = "the source accepts no deliveries now\nhint: check that its tenant is not disabled, and that its secrets can be read";
+const SOURCE_UNAVAILABLE_MESSAGE: &str = "the source accepts no deliveries now\nhint: check that its tenant is not disabled, and that its secrets can be read";
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new().routes(routes!(send_test_event))
@@ -91,18 +91,18 @@ async fn send_test_event(
     JsonBody(settings): JsonBody<TestEventSettings>,
 ) -> ApiResult<Response> {
     tenant.check_may_change_source(&name, "send a test event to")?;
-    let object = format!("sources/{name}");
+    let audit_object = format!("sources/{name}");
     let event = settings.into_event(tenant_name, name)?;
     if call.is_dry_run {
         return Ok(reply::json(StatusCode::OK, &TestDelivery::default()));
     }
-    tenant.audit("test", object).await?;
+    tenant.audit("test", audit_object).await?;
     tenant.refresh().await;
     let delivery = tenant.with_delivery_host(|host| async move {
         host.send_test_event(event)
             .await
             .map_err(|error| match error {
-                TestEventError::NotServed => ApiError::conflict(NOT_SERVED),
+                TestEventError::NotServed => ApiError::conflict(SOURCE_UNAVAILABLE_MESSAGE),
                 TestEventError::Rejected(message) => ApiError::conflict(message),
             })
     });

@@ -15,8 +15,8 @@ const WINDOW_SECONDS: u64 = 60;
 const MAX_FAILED_LOGINS: u32 = 20;
 
 /// The limits for all tokens of one tenant together, and separately for all of its users in the console.
-const MAX_CHANGES: u32 = 120;
-const MAX_READS: u32 = 1200;
+const MAX_CHANGES_PER_WINDOW: u32 = 120;
+const MAX_READS_PER_WINDOW: u32 = 1200;
 
 /// The limit for one token.
 const MAX_SIGN_INS: u32 = 60;
@@ -33,7 +33,7 @@ enum RequestClass {
 }
 
 /// The maximum number of addresses, of tokens, and of tickets that are remembered.
-const MAX_REMEMBERED: usize = 100_000;
+const MAX_REMEMBERED_ENTRIES: usize = 100_000;
 
 #[derive(Default)]
 struct ThrottleCounts {
@@ -65,7 +65,7 @@ pub(super) struct Throttles {
 }
 
 /// An IPv6 /64 network counts as one address.
-fn network(address: IpAddr) -> IpAddr {
+fn throttle_key(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         address @ IpAddr::V4(_) => address,
@@ -99,8 +99,10 @@ impl Throttles {
         if let Some(tenant) = counts.known.get(&token) {
             return LoginQueue::Known(tenant.clone());
         }
-        let failures = counts.failed_logins.get(&network(peer));
-        if failures >= Some(&MAX_FAILED_LOGINS) || counts.failed_logins.len() >= MAX_REMEMBERED {
+        let failures = counts.failed_logins.get(&throttle_key(peer));
+        if failures >= Some(&MAX_FAILED_LOGINS)
+            || counts.failed_logins.len() >= MAX_REMEMBERED_ENTRIES
+        {
             LoginQueue::Throttled { seconds }
         } else {
             LoginQueue::Unknown
@@ -111,12 +113,12 @@ impl Throttles {
         let (mut counts, _) = self.current_window();
         let Some(actor) = actor else {
             counts.known.remove(&token);
-            if counts.failed_logins.len() < MAX_REMEMBERED {
-                *counts.failed_logins.entry(network(peer)).or_default() += 1;
+            if counts.failed_logins.len() < MAX_REMEMBERED_ENTRIES {
+                *counts.failed_logins.entry(throttle_key(peer)).or_default() += 1;
             }
             return;
         };
-        if counts.known.len() < MAX_REMEMBERED {
+        if counts.known.len() < MAX_REMEMBERED_ENTRIES {
             counts
                 .known
                 .entry(token)
@@ -130,7 +132,7 @@ impl Throttles {
 
     pub fn record_invalid(&self, token: TokenDigest) {
         let (mut counts, _) = self.current_window();
-        if counts.invalid.len() < MAX_REMEMBERED {
+        if counts.invalid.len() < MAX_REMEMBERED_ENTRIES {
             counts.invalid.insert(token);
         }
     }
@@ -141,7 +143,7 @@ impl Throttles {
 
     pub fn record_ticket_end(&self, ticket: String) {
         let (mut counts, _) = self.current_window();
-        if counts.ended_sessions.len() < MAX_REMEMBERED {
+        if counts.ended_sessions.len() < MAX_REMEMBERED_ENTRIES {
             counts.ended_sessions.insert(ticket);
         }
     }
@@ -163,7 +165,11 @@ impl Throttles {
             is_change,
             is_console,
         };
-        let limit = if is_change { MAX_CHANGES } else { MAX_READS };
+        let limit = if is_change {
+            MAX_CHANGES_PER_WINDOW
+        } else {
+            MAX_READS_PER_WINDOW
+        };
         self.admit(
             class,
             limit,

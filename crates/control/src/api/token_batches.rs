@@ -51,8 +51,8 @@ impl TokenBatches {
                 let mut batch = std::mem::take(&mut *batches.lock_waiting());
                 batch.retain(|(_, sender)| !sender.is_closed());
                 let tokens: Vec<_> = batch.iter().map(|(token, _)| *token).collect();
-                let found = look_up(tokens).await;
-                respond(batch, found);
+                let lookup_result = look_up(tokens).await;
+                respond(batch, lookup_result);
             });
         }
         result.await.map_err(|_| {
@@ -123,22 +123,26 @@ mod tests {
             lookups: AtomicUsize::new(0),
             permits: Semaphore::new(0),
         });
-        let disconnecting = request(&batches, &store, "first");
+        let disconnecting_request = request(&batches, &store, "first");
         while store.lookups.load(SeqCst) == 0 {
             yield_now().await;
         }
-        disconnecting.abort();
-        let created = TokenDigest::new(b"new");
-        store.tokens.lock().unwrap().insert(created, "acme".into());
+        disconnecting_request.abort();
+        let new_token_digest = TokenDigest::new(b"new");
+        store
+            .tokens
+            .lock()
+            .unwrap()
+            .insert(new_token_digest, "acme".into());
         let invalid_requests: Vec<_> = (0..1000)
             .map(|n| request(&batches, &store, &format!("wrong-{n}")))
             .collect();
-        let valid = request(&batches, &store, "new");
+        let valid_request = request(&batches, &store, "new");
         while batches.lock_waiting().len() <= invalid_requests.len() {
             yield_now().await;
         }
         store.permits.add_permits(2);
-        assert_eq!(valid.await.unwrap().as_deref(), Some("acme"));
+        assert_eq!(valid_request.await.unwrap().as_deref(), Some("acme"));
         for rejected in invalid_requests {
             assert_eq!(rejected.await.unwrap(), None);
         }

@@ -65,8 +65,9 @@ async fn preview(
     draft: &TenantDocument,
     delivery: String,
 ) -> ApiResult<EventPreview> {
-    let stored = tenant.with_history(move |store, scope| events::message(store, scope, &delivery));
-    let message = match stored.await {
+    let stored_message =
+        tenant.with_history(move |store, scope| events::message(store, scope, &delivery));
+    let message = match stored_message.await {
         Ok(message) => message,
         // The history may have removed the event meanwhile.
         Err(error) if error.status() == StatusCode::NOT_FOUND => None,
@@ -94,12 +95,12 @@ async fn run<T: TenantObject + Send + 'static>(
     name: String,
     settings: T,
 ) -> ApiResult<Response> {
-    let owner = &tenant.scope.tenant;
-    let full_name = format!("{owner}/{name}");
+    let tenant_name = &tenant.scope.tenant;
+    let full_name = format!("{tenant_name}/{name}");
     let is_shown = T::IS_DESTINATION && !tenant.scope.is_global(&full_name);
     // As for a change, the lock keeps one tenant from taking all permits.
-    let guard = state.lock_tenant(owner).await?;
-    let key = owner.clone();
+    let guard = state.lock_tenant(tenant_name).await?;
+    let key = tenant_name.clone();
     let draft = state.run(move |control| control.draft_object(call, &key, &name, &settings));
     let draft = draft.await?;
     drop(guard);
@@ -109,21 +110,23 @@ async fn run<T: TenantObject + Send + 'static>(
     let mut items = Vec::new();
     let mut deadline = None;
     for event in recent.await? {
-        let mut found = Box::pin(preview(tenant, &draft.value, event.delivery.clone())).await?;
+        let mut event_preview =
+            Box::pin(preview(tenant, &draft.value, event.delivery.clone())).await?;
         if tenant.scope.is_restricted() {
-            found.restrict_to(std::slice::from_ref(&full_name));
+            event_preview.restrict_to(std::slice::from_ref(&full_name));
         }
-        found.routes.retain(|route| !route.global);
-        let mut selected = found.destinations.into_iter();
-        let mut destination = selected.find(|other| is_shown && other.name == full_name);
+        event_preview.routes.retain(|route| !route.global);
+        let mut selected_destinations = event_preview.destinations.into_iter();
+        let mut destination =
+            selected_destinations.find(|other| is_shown && other.name == full_name);
         if let Some(destination) = &mut destination {
             destination.requests.truncate(MAX_REQUESTS);
         }
         items.push(TriedEvent {
             event,
-            routes: found.routes,
+            routes: event_preview.routes,
             destination,
-            error: found.error,
+            error: event_preview.error,
         });
         let now = Instant::now();
         if now >= *deadline.get_or_insert(now + TIME_LIMIT) {

@@ -16,18 +16,18 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the destinations that have yet to get an event, or `None` for an event that has not been routed.
 fn pending_destinations(event: &Event, entries: &[TimelineEntry]) -> Vec<Option<String>> {
-    let waiting = event
+    let waiting_destinations = event
         .destinations
         .iter()
         .filter(|(_, state)| **state == EventState::Waiting)
         .map(|(name, _)| name);
     // A failed attempt sets no state while the event is still in the queue.
-    let attempted = entries
+    let attempted_destinations = entries
         .iter()
         .filter(|entry| entry.kind == "failed" && event.state == Some(EventState::Queued))
         .filter_map(|entry| entry.destination.as_ref())
         .filter(|name| !event.destinations.contains_key(*name));
-    let names: BTreeSet<_> = waiting.chain(attempted).collect();
+    let names: BTreeSet<_> = waiting_destinations.chain(attempted_destinations).collect();
     if names.is_empty() && matches!(event.state, Some(EventState::Queued | EventState::Waiting)) {
         return vec![None];
     }
@@ -63,13 +63,13 @@ async fn read_stored_waits(
         idempotency_key: event.idempotency_key.clone(),
         destinations: destinations.clone(),
     };
-    let reading = tenant.with_delivery_host(|host| async move {
+    let waits_query = tenant.with_delivery_host(|host| async move {
         match timeout(STORE_TIMEOUT, host.wait_reasons(&waiting)).await {
             Ok(waits) => Ok(Some(waits?)),
             Err(_) => Ok(None),
         }
     });
-    if let Ok(Some(waits)) = reading.await {
+    if let Ok(Some(waits)) = waits_query.await {
         return waits;
     }
     let reason = match event.state {
@@ -94,13 +94,13 @@ pub(super) async fn explain_waits(tenant: &Scoped, timeline: &mut Timeline) -> A
         return Ok(());
     }
     let mut waits = read_stored_waits(tenant, event, destinations).await;
-    let owner = event.tenant.clone();
-    let latest = tenant.with_history(move |store, _| {
-        let mut all_health = store.health(Some(owner.as_str()), Endpoint::Destination)?;
+    let tenant_name = event.tenant.clone();
+    let health_query = tenant.with_history(move |store, _| {
+        let mut all_health = store.health(Some(tenant_name.as_str()), Endpoint::Destination)?;
         all_health.extend(store.health(None, Endpoint::Destination)?);
         Ok(all_health)
     });
-    for found in latest.await? {
+    for found in health_query.await? {
         for wait in &mut waits {
             if wait.destination.as_ref() == Some(&found.name) {
                 wait.reason = refine_wait_reason(wait.reason, &found.health);

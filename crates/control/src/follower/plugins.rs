@@ -33,9 +33,10 @@ struct LoadTask {
 impl LoadTask {
     fn run(self) -> LoadResult {
         let snapshot = self.snapshot.as_deref().map(ControlStore::open_file);
-        let saved = snapshot.iter().flatten().zip(&self.version).next();
-        let saved = saved.and_then(|(file, version)| file.plugin_content(&version.digest).ok());
-        if let Some(content) = saved {
+        let saved_content = snapshot.iter().flatten().zip(&self.version).next();
+        let saved_content =
+            saved_content.and_then(|(file, version)| file.plugin_content(&version.digest).ok());
+        if let Some(content) = saved_content {
             return self
                 .host
                 .load_plugin(&self.name, Some(&content))
@@ -141,14 +142,14 @@ impl PluginReplica {
             .any(|name| self.unloaded.contains(name))
     }
 
-    /// Starts the next task, and collects the result of one that has ended. With `waits`, waits for the end. Returns the
+    /// Starts the next task, and collects the result of one that has ended. With `should_wait`, waits for the end. Returns the
     /// plugins whose sources must be built again.
-    pub fn advance(&mut self, waits: bool) -> Vec<String> {
+    pub fn advance(&mut self, should_wait: bool) -> Vec<String> {
         if self.running.is_none() {
             self.start();
         }
         let has_ended = |(_, thread): &mut (_, std::io::Result<JoinHandle<_>>)| {
-            waits || thread.as_ref().map_or(true, JoinHandle::is_finished)
+            should_wait || thread.as_ref().map_or(true, JoinHandle::is_finished)
         };
         let Some((task, thread)) = self.running.take_if(has_ended) else {
             return Vec::new();
@@ -180,10 +181,10 @@ impl PluginReplica {
         if is_unchanged {
             return Vec::new();
         }
-        let mut changed: Vec<_> = self.wanted.keys().cloned().collect();
-        changed.retain(|other| self.with_bases(other).any(|base| base == name));
-        changed.push(name);
-        changed
+        let mut affected_plugins: Vec<_> = self.wanted.keys().cloned().collect();
+        affected_plugins.retain(|other| self.with_bases(other).any(|base| base == name));
+        affected_plugins.push(name);
+        affected_plugins
     }
 
     fn start(&mut self) {
@@ -199,8 +200,8 @@ impl PluginReplica {
             version: self.wanted.get(name).cloned(),
             started: now,
         };
-        let copy = task.clone();
+        let task_clone = task.clone();
         let thread = std::thread::Builder::new().name("control-plugins".into());
-        self.running = Some((task, thread.spawn(move || copy.run())));
+        self.running = Some((task, thread.spawn(move || task_clone.run())));
     }
 }

@@ -22,7 +22,7 @@ use crate::store::ControlStore;
 use crate::store::tenants::{Head, TenantRow};
 
 /// The maximum number of tenants that are reported individually.
-const MAX_REPORTED: usize = 10;
+const MAX_REPORTED_TENANTS: usize = 10;
 
 pub(super) struct Replica {
     host: Arc<dyn Host>,
@@ -72,7 +72,7 @@ impl Replica {
         let settings = host.settings();
         let path = needs_snapshot(&settings).then(|| snapshot.clone());
         let mut snapshot = Snapshot::new(snapshot);
-        let saved = path.as_ref().map(|_| snapshot.load()).unwrap_or_default();
+        let snapshot_rows = path.as_ref().map(|_| snapshot.load()).unwrap_or_default();
         if let Some(path) = &path {
             guard.update(|expected| expected.add_snapshot(path));
         }
@@ -98,7 +98,7 @@ impl Replica {
             unreadable: BTreeMap::new(),
             shadowed: BTreeSet::new(),
         };
-        for row in saved {
+        for row in snapshot_rows {
             replica.replace(&row.name.clone(), Some(row));
         }
         replica.snapshot.unsaved.clear();
@@ -110,14 +110,14 @@ impl Replica {
         !self.pending.is_empty() || self.plugins.is_busy()
     }
 
-    /// Continues loading plugins, and marks the tenants that use a new one to be built again. With `waits`, loads all of them.
-    pub fn load_plugins(&mut self, waits: bool) {
+    /// Continues loading plugins, and marks the tenants that use a new one to be built again. With `should_wait`, loads all of them.
+    pub fn load_plugins(&mut self, should_wait: bool) {
         loop {
-            for plugin in self.plugins.advance(waits) {
+            for plugin in self.plugins.advance(should_wait) {
                 self.pending
                     .extend(self.users.get(&plugin).into_iter().flatten().cloned());
             }
-            if !(waits && self.plugins.is_busy()) {
+            if !(should_wait && self.plugins.is_busy()) {
                 return;
             }
         }
@@ -145,12 +145,12 @@ impl Replica {
         self.checked_at = Instant::now();
         self.metrics.checks.inc();
         let was_connected = self.store.is_some();
-        let mut changed = BTreeSet::new();
-        let mut result = self.read_changes(&mut changed);
+        let mut changed_tenants = BTreeSet::new();
+        let mut result = self.read_changes(&mut changed_tenants);
         if result.is_err() && was_connected {
             // Callers need not wait for the second try, which may take as long as a connection's timeout.
             self.status.is_unreachable.store(true, SeqCst);
-            result = self.read_changes(&mut changed);
+            result = self.read_changes(&mut changed_tenants);
         }
         self.error = result.err();
         self.status
@@ -158,9 +158,9 @@ impl Replica {
             .store(self.error.is_some(), SeqCst);
         let now = self.clock.wall_ms();
         while self.expiries.first().is_some_and(|(due, _)| *due <= now) {
-            changed.extend(self.expiries.pop_first().map(|(_, name)| name));
+            changed_tenants.extend(self.expiries.pop_first().map(|(_, name)| name));
         }
-        for name in changed {
+        for name in changed_tenants {
             let is_outdated = self.pending.remove(&name);
             self.apply(&name, is_outdated);
         }
@@ -226,13 +226,13 @@ impl Replica {
             return Err(ControlLoss::Incomplete.into());
         }
         let current_names: HashSet<_> = rows.iter().map(|row| row.name.as_str()).collect();
-        let removed: Vec<_> = self
+        let removed_tenants: Vec<_> = self
             .rows
             .keys()
             .filter(|name| !current_names.contains(name.as_str()))
             .cloned()
             .collect();
-        for name in removed {
+        for name in removed_tenants {
             self.replace(&name, None);
             changed.insert(name);
         }
@@ -361,17 +361,19 @@ impl Replica {
         let is_loading = |plugin: &str| self.plugins.is_loading(plugin);
         // A new or changed source may need the version that is being loaded.
         if document.plugins().any(is_loading) {
-            let running = deferred.or(replaced.take());
-            if running.is_some_and(|running| document.defer_sources(running, is_loading)) {
+            let running_document = deferred.or(replaced.take());
+            if running_document.is_some_and(|running_document| {
+                document.defer_sources(running_document, is_loading)
+            }) {
                 self.deferred.insert(name.to_owned(), document.clone());
             }
         }
         let expiry = document.prune_secrets(self.clock.wall_ms());
         self.expiries
             .extend(expiry.map(|due| (due, name.to_owned())));
-        let partial = replaced
+        let partial_config = replaced
             .filter(|_| !is_outdated)
-            .map(|running| document.config_since(name, running))
+            .map(|running_document| document.config_since(name, running_document))
             .filter(|config| {
                 config
                     .skipped
@@ -379,7 +381,7 @@ impl Replica {
                     .all(|skipped| self.host.can_keep(name, skipped))
             });
         self.host.apply(TenantChange {
-            config: partial.unwrap_or_else(|| document.to_config(name)),
+            config: partial_config.unwrap_or_else(|| document.to_config(name)),
             history_retention: document
                 .limits
                 .history_retention
@@ -411,21 +413,21 @@ impl Replica {
         }
         self.metrics.version.set(self.head.version.cast_signed());
         let problems = self.problems();
-        let mut reported = self
+        let mut reported_problems = self
             .status
             .problems
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         for problem in problems
             .iter()
-            .filter(|problem| !reported.contains(problem))
+            .filter(|problem| !reported_problems.contains(problem))
         {
             tracing::error!(target: LOG_TARGET, "{problem}");
         }
-        if problems.is_empty() && !reported.is_empty() {
+        if problems.is_empty() && !reported_problems.is_empty() {
             tracing::info!(target: LOG_TARGET, "all problems with the control store are resolved");
         }
-        *reported = problems;
+        *reported_problems = problems;
     }
 
     fn problems(&self) -> Vec<String> {
@@ -448,8 +450,8 @@ impl Replica {
         });
         store
             .chain(snapshot)
-            .chain(plugins.take(MAX_REPORTED))
-            .chain(unreadable.chain(shadowed).take(MAX_REPORTED))
+            .chain(plugins.take(MAX_REPORTED_TENANTS))
+            .chain(unreadable.chain(shadowed).take(MAX_REPORTED_TENANTS))
             .collect()
     }
 }

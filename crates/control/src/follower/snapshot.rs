@@ -70,7 +70,7 @@ impl Snapshot {
         if self.unsaved.is_empty() && self.store_id == self.saved_id {
             return;
         }
-        let saved = self.open().and_then(|file| {
+        let save_result = self.open().and_then(|file| {
             file.copy_tenants(
                 &self.store_id.0,
                 self.unsaved
@@ -80,7 +80,7 @@ impl Snapshot {
             self.saved_id.clone_from(&self.store_id);
             Ok(file)
         });
-        match saved {
+        match save_result {
             Ok(file) => (self.file, self.error, self.unsaved) = (Some(file), None, HashSet::new()),
             Err(error) => self.error = Some(error),
         }

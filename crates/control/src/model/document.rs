@@ -245,20 +245,20 @@ impl TenantDocument {
         self.sources
             .values_mut()
             .for_each(|source| source.remove_expired(now));
-        let used: HashSet<_> = self
+        let used_secret_ids: HashSet<_> = self
             .all_secrets()
             .filter_map(|secret| secret.id().map(str::to_owned))
             .collect();
-        self.secrets.0.retain(|id, _| used.contains(id));
+        self.secrets.0.retain(|id, _| used_secret_ids.contains(id));
         self.all_secrets()
             .filter_map(|secret| Some(secret.expires_at()?.0))
             .min()
     }
 
     pub(crate) fn to_config(&self, name: &str) -> TenantConfig {
-        let mut copy = self.clone();
+        let mut document = self.clone();
         let mut secrets = Vec::new();
-        for secret in copy.all_secrets() {
+        for secret in document.all_secrets() {
             let value = secret.id().and_then(|id| self.secrets.0.get(id));
             *secret = Secret::Value(if let Secret::Reference(named) = secret {
                 named.reference.clone()
@@ -267,10 +267,10 @@ impl TenantDocument {
                 SecretRef::stored_text(secrets.len() - 1)
             });
         }
-        let routes: Vec<_> = copy.routes.values().collect();
+        let routes: Vec<_> = document.routes.values().collect();
         let mut file = json!({ "tenants": { name: {
-            "limits": copy.limits, "sources": copy.sources, "destinations": copy.destinations, "routes": routes,
-            "unmatched": copy.unmatched,
+            "limits": document.limits, "sources": document.sources, "destinations": document.destinations, "routes": routes,
+            "unmatched": document.unmatched,
         } } });
         remove_nulls(&mut file);
         TenantConfig {
@@ -280,7 +280,7 @@ impl TenantDocument {
             text: toml::to_string(&file).unwrap_or_default(),
             secrets,
             skipped: None,
-            accounts: std::mem::take(&mut copy.accounts),
+            accounts: std::mem::take(&mut document.accounts),
             shared_plugins: BTreeMap::new(),
         }
     }

@@ -233,8 +233,11 @@ impl Control {
         limit: usize,
     ) -> ApiResult<Vec<Account>> {
         let (document, _) = self.document(tenant)?;
-        let slash = after.match_indices('/').nth(1).map_or(0, |(at, _)| at);
-        let cursor = (&after[..slash], after.get(slash + 1..).unwrap_or_default());
+        let second_slash_index = after.match_indices('/').nth(1).map_or(0, |(at, _)| at);
+        let cursor = (
+            &after[..second_slash_index],
+            after.get(second_slash_index + 1..).unwrap_or_default(),
+        );
         let accounts = document.all_accounts().filter(|account| *account > cursor);
         let mut warnings = HashMap::new();
         let account = |(source, account)| {
@@ -263,7 +266,7 @@ impl Control {
     /// Returns the plugin of the source `OWNER/SOURCE`. Fails unless the source is shared.
     fn shared_plugin(&self, source: &str) -> ApiResult<String> {
         let (owner, name) = source.split_once('/').unwrap_or_default();
-        let found = match self.host.settings().file_tenants.get(owner) {
+        let source_settings = match self.host.settings().file_tenants.get(owner) {
             // A tenant of the file may have many accounts, which need not be copied.
             Some(document) => document.sources.get(name).cloned(),
             None => match self.document(owner) {
@@ -271,7 +274,7 @@ impl Control {
                 other => other?.0.sources.remove(name),
             },
         };
-        let settings = found.ok_or_else(|| ApiError::not_found("source"))?;
+        let settings = source_settings.ok_or_else(|| ApiError::not_found("source"))?;
         if !is_shared(&settings) {
             return Err(ApiError::conflict(
                 "the source is not shared\nhint: set its `account` first",
@@ -330,13 +333,14 @@ impl Control {
     fn check_unbound(&self, path: &AccountPath) -> ApiResult<()> {
         let settings = self.host.settings();
         let mut file_tenants = settings.file_tenants.iter();
-        let holder = match file_tenants.find(|(_, document)| path.find_in(document).is_some()) {
+        let bound_tenant = match file_tenants.find(|(_, document)| path.find_in(document).is_some())
+        {
             Some((name, _)) => Some(name.clone()),
             None => self.with_store(|store| store.tenant_of_account(&path.account().cursor()))?,
         };
-        match holder.filter(|holder| *holder != path.tenant) {
-            Some(holder) => Err(ApiError::conflict(format!(
-                "the account is bound to the tenant `{holder}`\nhint: unbind it there first"
+        match bound_tenant.filter(|bound_tenant| *bound_tenant != path.tenant) {
+            Some(bound_tenant) => Err(ApiError::conflict(format!(
+                "the account is bound to the tenant `{bound_tenant}`\nhint: unbind it there first"
             ))),
             None => Ok(()),
         }
@@ -406,11 +410,12 @@ impl Control {
         after: Option<&str>,
         limit: usize,
     ) -> ApiResult<Vec<UnboundAccount>> {
-        let parse = |cursor: &str| {
+        let parse_cursor = |cursor: &str| {
             let (time, key) = cursor.split_once('/')?;
             Some((time.parse::<u64>().ok()?, key.to_owned()))
         };
-        let after_position = after.map(|cursor| parse(cursor).ok_or_else(ApiError::invalid_cursor));
+        let after_position =
+            after.map(|cursor| parse_cursor(cursor).ok_or_else(ApiError::invalid_cursor));
         let after = after_position.transpose()?;
         if seen.is_empty() {
             return Ok(Vec::new());
@@ -421,7 +426,7 @@ impl Control {
         let file_accounts: HashSet<_> = file_documents
             .flat_map(TenantDocument::all_accounts)
             .collect();
-        let mut unbound: Vec<_> = seen
+        let mut unbound_accounts: Vec<_> = seen
             .into_iter()
             .filter(|seen| !file_accounts.contains(&(&*seen.source, &*seen.account)))
             .map(|seen| {
@@ -435,8 +440,8 @@ impl Control {
                     && after.as_ref().is_none_or(|after| position < after)
             })
             .collect();
-        unbound.sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
-        let page = unbound
+        unbound_accounts.sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
+        let page = unbound_accounts
             .into_iter()
             .take(limit)
             .map(|(_, seen)| UnboundAccount {

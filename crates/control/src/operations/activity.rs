@@ -11,7 +11,7 @@ use super::scope::TenantScope;
 use crate::problem::ApiResult;
 
 /// The maximum number of tenants' sources, destinations or backlogs in a list for all tenants.
-pub(crate) const MAX_LISTED: usize = 50;
+pub(crate) const MAX_LISTED_ITEMS: usize = 50;
 
 /// The time for which a failure keeps a source or a destination in the list for all tenants, in milliseconds.
 const RECENT_FAILURE_MS: u64 = 24 * 60 * 60 * 1000;
@@ -123,9 +123,10 @@ pub(crate) fn activity(
         Period::Day => history::Period::Day,
         Period::Week => history::Period::Week,
     };
-    let stored = store.activity(scope.tenant_name(), !scope.is_restricted(), period, now)?;
-    let convert = |(index, counts): (u64, &Counts)| ActivityCounts {
-        start: Timestamp(stored.start + index * stored.step),
+    let stored_activity =
+        store.activity(scope.tenant_name(), !scope.is_restricted(), period, now)?;
+    let to_activity_counts = |(index, counts): (u64, &Counts)| ActivityCounts {
+        start: Timestamp(stored_activity.start + index * stored_activity.step),
         accepted: counts.accepted,
         duplicate: counts.duplicate,
         rejected: counts.rejected,
@@ -135,9 +136,12 @@ pub(crate) fn activity(
         latency_p95_ms: counts.latency(95),
     };
     Ok(Activity {
-        total: convert((0, &stored.total)),
-        steps: (0..).zip(&stored.steps).map(convert).collect(),
-        gaps: visible_gaps(&store.gaps(stored.start, now)?, scope),
+        total: to_activity_counts((0, &stored_activity.total)),
+        steps: (0..)
+            .zip(&stored_activity.steps)
+            .map(to_activity_counts)
+            .collect(),
+        gaps: visible_gaps(&store.gaps(stored_activity.start, now)?, scope),
     })
 }
 
@@ -156,14 +160,14 @@ impl Control {
             let owner =
                 |found: &EndpointHealth| self.scope(scope.actor.clone(), found.tenant.clone());
             let failing_sources = store
-                .failing_endpoints(Endpoint::Source, since, MAX_LISTED)?
+                .failing_endpoints(Endpoint::Source, since, MAX_LISTED_ITEMS)?
                 .into_iter();
             sources.extend(
                 failing_sources
                     .filter(|found| owner(found).is_ok_and(|owner| owner.has_source(&found.name))),
             );
             let failing_destinations = store
-                .failing_endpoints(Endpoint::Destination, since, MAX_LISTED)?
+                .failing_endpoints(Endpoint::Destination, since, MAX_LISTED_ITEMS)?
                 .into_iter();
             destinations.extend(failing_destinations.filter(|found| {
                 owner(found).is_ok_and(|owner| owner.destinations.contains(&found.name))

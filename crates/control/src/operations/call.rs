@@ -24,7 +24,7 @@ impl Call {
     pub(super) fn check(&self, current: Option<&impl Serialize>) -> ApiResult<()> {
         let current = current.map(etag);
         // Shells and clients often drop the quotes, and proxies that compress a response make its tag weak.
-        let matches = |header: &str| {
+        let matches_etag = |header: &str| {
             let mut tags = header
                 .split(',')
                 .map(|tag| tag.trim().trim_start_matches("W/").trim_matches('"'));
@@ -32,7 +32,7 @@ impl Call {
                 tags.any(|tag| tag == "*" || tag == current.trim_matches('"'))
             })
         };
-        let failed = |header, message| {
+        let precondition_failed = |header, message| {
             Err(ApiError::at(
                 StatusCode::PRECONDITION_FAILED,
                 header,
@@ -40,12 +40,12 @@ impl Call {
             ))
         };
         match (&self.if_match, &self.if_none_match) {
-            (Some(header), _) if !matches(header) => failed(
+            (Some(header), _) if !matches_etag(header) => precondition_failed(
                 "If-Match",
                 "the object has changed or does not exist\nhint: read it again, and repeat the change with its ETag",
             ),
-            (_, Some(header)) if matches(header) => {
-                failed("If-None-Match", "the object already exists")
+            (_, Some(header)) if matches_etag(header) => {
+                precondition_failed("If-None-Match", "the object already exists")
             }
             _ => Ok(()),
         }

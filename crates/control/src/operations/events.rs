@@ -163,12 +163,12 @@ impl EventFilter {
 /// Parses the value of `field`.
 fn parse_fields(text: &str) -> ApiResult<Vec<(String, String)>> {
     let invalid = || ApiError::invalid("field", "write the value as /data/customer=cus_123");
-    let parse = |pair: &str| {
+    let parse_pair = |pair: &str| {
         let (pointer, value) = pair.split_once('=').ok_or_else(invalid)?;
         Ok((format!("/{pointer}"), value.to_owned()))
     };
     let pairs = text.strip_prefix('/').ok_or_else(invalid)?;
-    pairs.split("\n/").map(parse).collect()
+    pairs.split("\n/").map(parse_pair).collect()
 }
 
 /// Selects all events that the scope can see.
@@ -298,13 +298,13 @@ pub struct Gap {
 
 pub(super) fn visible_gaps(gaps: &[history::Gap], scope: &TenantScope) -> Vec<Gap> {
     let max_lost = if scope.is_restricted() { 1 } else { u64::MAX };
-    let convert = |gap: &history::Gap| Gap {
+    let to_api_gap = |gap: &history::Gap| Gap {
         start: Timestamp(gap.from),
         end: Timestamp(gap.to),
         is_removed: false,
         lost: gap.lost.min(max_lost),
     };
-    gaps.iter().map(convert).collect()
+    gaps.iter().map(to_api_gap).collect()
 }
 
 /// Returns the gaps of a search or a replay, and a warning if it reaches past the events that are kept.

@@ -21,10 +21,10 @@ impl Control {
         // Otherwise the names from before a reload could be recorded last, which would look like a removal.
         let _recording = lock(&self.recording);
         let settings = self.host.settings();
-        let current: BTreeSet<_> = settings.file_tenants.keys().cloned().collect();
+        let current_names: BTreeSet<_> = settings.file_tenants.keys().cloned().collect();
         let previous_names = lock(&self.recorded).names.clone();
         let names = FileNames {
-            current: &current,
+            current: &current_names,
             before: previous_names.as_ref(),
             is_shared: settings.location.directory().is_none(),
             now: self.clock.wall_ms(),
@@ -34,7 +34,7 @@ impl Control {
         self.with_store(|store| store.put_file_tenants(&names, revocation))?;
         *lock(&self.recorded) = RecordedNames {
             settings: Arc::downgrade(&settings),
-            names: Some(current),
+            names: Some(current_names),
         };
         Ok(())
     }

@@ -24,16 +24,16 @@ pub(crate) struct KeyUsage {
 
 impl Control {
     pub fn key_usage(&self) -> Result<Vec<KeyUsage>> {
-        let mut used = self.with_store(ControlStore::tenants_by_key)?;
+        let mut tenants_by_key_id = self.with_store(ControlStore::tenants_by_key)?;
         let mut usages = Vec::new();
         for (position, id) in self.host.settings().keys.ids().enumerate() {
             usages.push(KeyUsage {
                 id: id.to_owned(),
                 position: Some(position),
-                tenants: used.remove(id).unwrap_or(0),
+                tenants: tenants_by_key_id.remove(id).unwrap_or(0),
             });
         }
-        usages.extend(used.into_iter().map(|(id, tenants)| KeyUsage {
+        usages.extend(tenants_by_key_id.into_iter().map(|(id, tenants)| KeyUsage {
             id,
             position: None,
             tenants,

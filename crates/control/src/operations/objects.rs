@@ -123,11 +123,11 @@ impl Control {
         };
         self.edit(&call, tenant, |document| {
             let edit = self.put_into_document(&call, document, [tenant, name], object)?;
-            let mut draft = document.clone();
-            T::isolate(&mut draft, tenant, name);
+            let mut draft_document = document.clone();
+            T::isolate(&mut draft_document, tenant, name);
             Ok(Edit {
                 outcome: Outcome {
-                    value: draft,
+                    value: draft_document,
                     managed_by: edit.outcome.managed_by,
                     etag: edit.outcome.etag,
                     is_new: edit.outcome.is_new,
@@ -220,7 +220,7 @@ impl Control {
 
 /// Limits the fields of an object, because every process builds it.
 fn check_size(value: &Value, path: &KeyPath) -> ApiResult<()> {
-    const MAX_KEY: usize = 64;
+    const MAX_KEY_LENGTH: usize = 64;
     let (max_entries, max_text) = match path.keys().first().map(String::as_str) {
         Some("allow_from") => (512, 64),
         Some("client_certificate") => (32, 32 << 10),
@@ -236,8 +236,8 @@ fn check_size(value: &Value, path: &KeyPath) -> ApiResult<()> {
         Value::Array(items) if items.len() <= max_entries => {
             return items.iter().try_for_each(|item| check_size(item, path));
         }
-        Value::Object(fields) if fields.keys().any(|key| key.len() > MAX_KEY) => {
-            format!("a name must have at most {MAX_KEY} bytes")
+        Value::Object(fields) if fields.keys().any(|key| key.len() > MAX_KEY_LENGTH) => {
+            format!("a name must have at most {MAX_KEY_LENGTH} bytes")
         }
         Value::Object(fields) if fields.len() <= max_entries => {
             return fields

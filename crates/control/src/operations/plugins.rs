@@ -17,7 +17,7 @@ use crate::store::plugins::{PluginVersion, digest_of};
 const MAX_PLUGINS: usize = 200;
 
 /// The maximum number of broken sources that are reported.
-const MAX_REPORTED: usize = 20;
+const MAX_REPORTED_SOURCES: usize = 20;
 
 /// An uploaded plugin or preset.
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -45,7 +45,11 @@ pub(crate) struct PluginCall {
     pub is_forced: bool,
 }
 
-fn outcome(name: &str, versions: Vec<PluginVersion>, warnings: Vec<Finding>) -> Outcome<Plugin> {
+fn plugin_outcome(
+    name: &str,
+    versions: Vec<PluginVersion>,
+    warnings: Vec<Finding>,
+) -> Outcome<Plugin> {
     Outcome {
         etag: etag(&versions.first().map(|version| &version.digest)),
         value: Plugin {
@@ -63,7 +67,7 @@ impl Control {
     pub fn list_plugins(&self) -> ApiResult<Vec<Plugin>> {
         let all_versions = self.with_store(ControlStore::plugin_versions)?.into_iter();
         Ok(all_versions
-            .map(|(name, versions)| outcome(&name, versions, Vec::new()).value)
+            .map(|(name, versions)| plugin_outcome(&name, versions, Vec::new()).value)
             .collect())
     }
 
@@ -73,7 +77,7 @@ impl Control {
     }
 
     pub fn get_plugin(&self, name: &str) -> ApiResult<Outcome<Plugin>> {
-        Ok(outcome(name, self.versions_of(name)?, Vec::new()))
+        Ok(plugin_outcome(name, self.versions_of(name)?, Vec::new()))
     }
 
     pub fn put_plugin(
@@ -126,8 +130,8 @@ impl Control {
                 "at most {MAX_PLUGINS} plugins can be uploaded"
             )));
         }
-        let staged = self.host.stage_plugin(name, content);
-        let staged = staged.map_err(|message| ApiError::invalid("", message))?;
+        let staged_plugin = self.host.stage_plugin(name, content);
+        let staged_plugin = staged_plugin.map_err(|message| ApiError::invalid("", message))?;
         // A preset changes with the plugin on which it is based.
         let presets = other_plugins
             .iter()
@@ -136,7 +140,7 @@ impl Control {
             .map(|(name, _)| name.as_str())
             .chain([name])
             .collect();
-        let mut broken_findings = self.broken_sources(&affected_plugins, &staged)?;
+        let mut broken_findings = self.broken_sources(&affected_plugins, &staged_plugin)?;
         if !broken_findings.is_empty() && !is_forced {
             broken_findings[0].hint = Some("change these sources first, or add `?force=true`, after which they respond with 503".into());
             return Err(ApiError::Rejected(StatusCode::CONFLICT, broken_findings));
@@ -149,8 +153,8 @@ impl Control {
                 .next();
             existing_version.unwrap_or(PluginVersion {
                 digest,
-                version: staged.version,
-                base: staged.base,
+                version: staged_plugin.version,
+                base: staged_plugin.base,
                 size: content.len() as u64,
                 uploaded_at: Timestamp(audit.at.0),
             })
@@ -169,7 +173,7 @@ impl Control {
         versions.splice(..0, version);
         Ok(Outcome {
             is_new: old_digest.is_none(),
-            ..outcome(name, versions, broken_findings)
+            ..plugin_outcome(name, versions, broken_findings)
         })
     }
 
@@ -197,14 +201,14 @@ impl Control {
                 let existing_problems = self.host.validate(&config).problems;
                 // A source that is already unavailable must not prevent a rollback.
                 let source = |problem: &Problem| problem.path.keys().get(..4).map(<[_]>::to_vec);
-                let unavailable = existing_problems
+                let already_broken_sources = existing_problems
                     .iter()
                     .filter(|problem| problem.severity == Severity::Error);
-                let unavailable: Vec<_> = unavailable.map(source).collect();
-                errors.retain(|error| !unavailable.contains(&source(error)));
+                let already_broken_sources: Vec<_> = already_broken_sources.map(source).collect();
+                errors.retain(|error| !already_broken_sources.contains(&source(error)));
             }
             findings.extend(errors.into_iter().map(Finding::from));
-            if findings.len() >= MAX_REPORTED {
+            if findings.len() >= MAX_REPORTED_SOURCES {
                 break;
             }
         }

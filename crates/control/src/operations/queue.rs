@@ -47,18 +47,18 @@ pub struct TenantQueue {
 
 /// Returns the tenant's latest period, even if it has never been assigned.
 fn current_period(document: &TenantDocument, choices: &QueueChoices) -> QueuePeriod {
-    let initial = || QueuePeriod {
+    let initial_period = || QueuePeriod {
         queue: choices.in_file.clone(),
         since: 0,
     };
-    (document.queue.as_ref()).map_or_else(initial, |queue| queue.current.clone())
+    (document.queue.as_ref()).map_or_else(initial_period, |queue| queue.current.clone())
 }
 
 fn previous_period(document: &TenantDocument) -> Option<&QueuePeriod> {
     document.queue.as_ref()?.previous.as_ref()
 }
 
-fn describe(
+fn queue_outcome(
     document: &TenantDocument,
     choices: QueueChoices,
     by: ManagedBy,
@@ -127,7 +127,11 @@ fn move_in_progress_error() -> ApiError {
 impl Control {
     pub fn get_queue(&self, tenant: &str) -> ApiResult<Outcome<TenantQueue>> {
         let (document, managed_by) = self.document(tenant)?;
-        Ok(describe(&document, self.host.queues(tenant), managed_by))
+        Ok(queue_outcome(
+            &document,
+            self.host.queues(tenant),
+            managed_by,
+        ))
     }
 
     /// Applies `change` to a tenant whose current period it gets, and records `action` in the audit log.
@@ -143,12 +147,12 @@ impl Control {
             let name = current.queue.clone();
             call.check(Some(&QueueSettings { name }))?;
             change(document, current, &choices)?;
-            let object = format!("tenants/{tenant}/queue");
+            let audit_object = format!("tenants/{tenant}/queue");
             Ok(Edit {
-                outcome: describe(document, choices, ManagedBy::Api),
+                outcome: queue_outcome(document, choices, ManagedBy::Api),
                 audit: AuditRecord {
                     fields: vec!["name".into()],
-                    ..self.audit(&call.actor, action, Some(tenant), object)
+                    ..self.audit(&call.actor, action, Some(tenant), audit_object)
                 },
                 checked: None,
             })
@@ -218,7 +222,7 @@ impl Control {
             if_none_match: None,
             is_dry_run: false,
         };
-        let finished = self.edit_queue(&call, (tenant, "finish"), |document, _, _| {
+        let edit_result = self.edit_queue(&call, (tenant, "finish"), |document, _, _| {
             if let Some(queue) = document
                 .queue
                 .as_mut()
@@ -228,6 +232,6 @@ impl Control {
             }
             Ok(())
         });
-        finished.map(drop)
+        edit_result.map(drop)
     }
 }

@@ -19,13 +19,13 @@ use crate::time::JobRate;
 pub(super) const DEFAULT_RATE: u32 = 100;
 
 /// The maximum number of unfinished jobs that a tenant's tokens may have created.
-const MAX_UNFINISHED: usize = 3;
+const MAX_UNFINISHED_JOBS: usize = 3;
 
 /// The time after which a preview stops counting.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The default number of stopped keys that a job shows.
-pub(crate) const DEFAULT_FAILURES: u64 = 20;
+pub(crate) const DEFAULT_LISTED_FAILURES: u64 = 20;
 
 /// A request to send past events again.
 #[derive(Deserialize, ToSchema)]
@@ -294,9 +294,9 @@ impl TenantReplays<'_> {
         let visible_jobs = unfinished
             .iter()
             .filter(|job| self.is_visible(job) && job.cancelled.is_none());
-        if visible_jobs.count() >= MAX_UNFINISHED {
+        if visible_jobs.count() >= MAX_UNFINISHED_JOBS {
             return Err(ApiError::conflict(format!(
-                "a tenant can have at most {MAX_UNFINISHED} unfinished replays\nhint: wait for one, or cancel it"
+                "a tenant can have at most {MAX_UNFINISHED_JOBS} unfinished replays\nhint: wait for one, or cancel it"
             )));
         }
         Ok(())
@@ -311,7 +311,7 @@ impl TenantReplays<'_> {
         let mut events = 0_u64;
         let mut events_with_body = 0_u64;
         let mut still_live = 0_u64;
-        let mut dropped = 0_u64;
+        let mut dropped_count = 0_u64;
         let mut cursor = None;
         let is_complete = count_pages(clock, || {
             let page = self
@@ -322,7 +322,7 @@ impl TenantReplays<'_> {
             events_with_body += self.store.count_payloads(&keys)? as u64;
             for event in &page.events {
                 still_live += u64::from(event.is_live());
-                dropped += u64::from(event.is_dropped());
+                dropped_count += u64::from(event.is_dropped());
             }
             cursor = page.next;
             Ok(cursor.is_some())
@@ -333,7 +333,7 @@ impl TenantReplays<'_> {
             events,
             without_body: events - events_with_body,
             still_live: (!self.scope.is_restricted()).then_some(still_live),
-            dropped: (!self.scope.is_restricted()).then_some(dropped),
+            dropped: (!self.scope.is_restricted()).then_some(dropped_count),
             is_complete,
             gaps,
             since: request.filter.since.map(Timestamp),
@@ -347,25 +347,27 @@ impl TenantReplays<'_> {
             Some(_) => self.store.create_tenant_replay(request, self.now)?,
             None => self.store.create_replay(request, self.now)?,
         };
-        self.get(id, DEFAULT_FAILURES)
+        self.get(id, DEFAULT_LISTED_FAILURES)
     }
 
     /// Returns up to `limit` jobs whose ids are below `before`, newest first.
     pub fn list(&mut self, mut before: u64, limit: usize) -> ApiResult<Vec<Replay>> {
-        let mut found = Vec::new();
-        while found.len() < limit {
+        let mut visible_replays = Vec::new();
+        while visible_replays.len() < limit {
             let page = match self.scope.tenant_name() {
                 Some(tenant) => self.store.tenant_replays(tenant, before, MAX_PAGE as u64)?,
                 None => self.store.replays_before(before, MAX_PAGE as u64)?,
             };
-            let next = page.get(MAX_PAGE - 1).map(|last| last.id);
+            let next_cursor = page.get(MAX_PAGE - 1).map(|last| last.id);
             let visible = page.into_iter().filter(|job| self.is_visible(job));
-            found.extend(visible.map(|job| Replay::new(job, self.scope, self.now)));
-            let Some(next) = next else { break };
-            before = next;
+            visible_replays.extend(visible.map(|job| Replay::new(job, self.scope, self.now)));
+            let Some(next_cursor) = next_cursor else {
+                break;
+            };
+            before = next_cursor;
         }
-        found.truncate(limit);
-        Ok(found)
+        visible_replays.truncate(limit);
+        Ok(visible_replays)
     }
 
     fn find(&mut self, id: u64) -> ApiResult<history::Replay> {

@@ -238,9 +238,9 @@ impl TenantObject for DestinationSettings {
     ) -> Option<&'a str> {
         let names = [name.to_owned(), format!("{tenant}/{name}")];
         let mut routes = document.routes.iter();
-        let found =
+        let matching_route =
             routes.find(|(_, route)| route.destinations().iter().any(|to| names.contains(to)));
-        found.map(|(name, _)| name.as_str())
+        matching_route.map(|(name, _)| name.as_str())
     }
 }
 
@@ -278,15 +278,15 @@ impl TenantObject for RouteSettings {
 /// Returns whether a destination's addresses change only in the path or the query of `url`, so that it may keep its signing
 /// secrets.
 pub fn keeps_origin(before: &DestinationSettings, after: &DestinationSettings) -> bool {
-    let origin = |settings: &DestinationSettings| {
+    let url_origin = |settings: &DestinationSettings| {
         let url = settings.url.as_deref()?.trim().parse::<Uri>().ok()?;
         Some((url.scheme()?.clone(), url.authority()?.clone()))
     };
-    let mut reverted = after.clone();
-    reverted.url.clone_from(&before.url);
-    origin(after).is_some()
-        && origin(after) == origin(before)
-        && reverted.addresses() == before.addresses()
+    let mut with_old_url = after.clone();
+    with_old_url.url.clone_from(&before.url);
+    url_origin(after).is_some()
+        && url_origin(after) == url_origin(before)
+        && with_old_url.addresses() == before.addresses()
 }
 
 /// Returns whether a URL names this machine or a private address. The worker also checks each address that a name resolves to.
@@ -312,17 +312,17 @@ pub(super) fn check_for_tenant<T: TenantObject>(
     object: &T,
     document: &TenantDocument,
 ) -> ApiResult<()> {
-    let mut allowed = with_fields(object, is_for_tenants::<T>);
-    if let Some(field) = changed_fields(object, &allowed).first() {
+    let mut allowed_settings = with_fields(object, is_for_tenants::<T>);
+    if let Some(field) = changed_fields(object, &allowed_settings).first() {
         return Err(ApiError::forbidden(
             field,
             "only an admin token may set this field",
         ));
     }
-    if let Some(error) = allowed.remove_admin_value() {
+    if let Some(error) = allowed_settings.remove_admin_value() {
         return Err(error);
     }
-    if let Some((field, _)) = allowed
+    if let Some((field, _)) = allowed_settings
         .secret_fields()
         .into_iter()
         .find(|(_, secret)| matches!(secret, Secret::Reference(_)))
@@ -360,12 +360,12 @@ pub(super) fn check_for_tenant<T: TenantObject>(
 
 /// Returns an object as a tenant token sees it: without the fields and references that only an admin may set.
 pub(super) fn for_tenant<T: TenantObject>(object: &T) -> T {
-    let mut visible = with_fields(object, is_for_tenants::<T>);
-    visible.remove_admin_value();
-    for (_, secret) in visible.secret_fields() {
+    let mut visible_settings = with_fields(object, is_for_tenants::<T>);
+    visible_settings.remove_admin_value();
+    for (_, secret) in visible_settings.secret_fields() {
         if matches!(secret, Secret::Reference(_)) {
             *secret = Secret::stored("hidden".into());
         }
     }
-    visible
+    visible_settings
 }

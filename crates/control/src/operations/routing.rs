@@ -82,14 +82,14 @@ impl Control {
         self.edit(call, tenant, |document| {
             call.check(Some(&settings_of(document)))?;
             document.unmatched = settings.unmatched;
-            let object = format!("tenants/{tenant}/routing");
+            let audit_object = format!("tenants/{tenant}/routing");
             Ok(Edit {
                 outcome: self
                     .routing_of(tenant, document)
                     .into_outcome(ManagedBy::Api),
                 audit: AuditRecord {
                     fields: vec!["unmatched".into()],
-                    ..self.audit(&call.actor, "update", Some(tenant), object)
+                    ..self.audit(&call.actor, "update", Some(tenant), audit_object)
                 },
                 checked: None,
             })

@@ -13,7 +13,7 @@ use crate::model::document::{TenantConfig, TenantDocument};
 use crate::problem::{ApiError, ApiResult};
 
 /// The maximum length of the reason for an operation.
-const MAX_REASON: usize = 500;
+const MAX_REASON_LENGTH: usize = 500;
 
 /// An existing tenant, or all tenants, as one token sees them.
 pub(crate) struct TenantScope {
@@ -138,9 +138,9 @@ impl TenantScope {
 
     /// Like [`Self::own_destination`], for the value of a field. Only a tenant token cannot name any other destination.
     pub fn named_destination(&self, field: &str, name: &str) -> ApiResult<String> {
-        let other = || (!self.is_restricted()).then(|| name.trim().to_owned());
+        let name_if_unrestricted = || (!self.is_restricted()).then(|| name.trim().to_owned());
         self.own_destination(name.trim())
-            .or_else(other)
+            .or_else(name_if_unrestricted)
             .ok_or_else(|| ApiError::invalid(field, "the tenant has no such destination"))
     }
 
@@ -178,8 +178,9 @@ impl TenantScope {
     /// Returns the author and the reason of an operation, for the records of other stores.
     pub fn author_and_reason(&self, reason: Option<String>) -> ApiResult<(String, String)> {
         let reason = reason.unwrap_or_default();
-        if reason.len() > MAX_REASON || reason.contains(char::is_control) {
-            let message = format!("the value must be one line of at most {MAX_REASON} bytes");
+        if reason.len() > MAX_REASON_LENGTH || reason.contains(char::is_control) {
+            let message =
+                format!("the value must be one line of at most {MAX_REASON_LENGTH} bytes");
             return Err(ApiError::invalid("reason", message));
         }
         Ok((
@@ -191,15 +192,15 @@ impl TenantScope {
 
 /// Fails if a value to search for is too long, or contains a character that PostgreSQL rejects.
 pub(crate) fn check_terms<const N: usize>(terms: [(&str, &Option<String>); N]) -> ApiResult<()> {
-    const MAX_TERM: usize = 1024;
-    let is_invalid = |text: &String| text.len() > MAX_TERM || text.contains('\0');
+    const MAX_TERM_LENGTH: usize = 1024;
+    let is_invalid = |text: &String| text.len() > MAX_TERM_LENGTH || text.contains('\0');
     match terms
         .iter()
         .find(|(_, text)| text.as_ref().is_some_and(is_invalid))
     {
         Some((field, _)) => Err(ApiError::invalid(
             field,
-            format!("the value must have at most {MAX_TERM} bytes, and no NUL character"),
+            format!("the value must have at most {MAX_TERM_LENGTH} bytes, and no NUL character"),
         )),
         None => Ok(()),
     }

@@ -110,43 +110,44 @@ impl Scanner<'_> {
         limit: usize,
     ) -> ApiResult<(Page, TextScan)> {
         let deadline = self.clock.monotonic() + SCAN_TIMEOUT;
-        let mut found = Page::default();
+        let mut result_page = Page::default();
         let mut scan = TextScan::default();
         loop {
             let page = self
                 .store
                 .search(filter, Order::NewestFirst, after, MAX_PAGE)?;
             for gap in page.gaps {
-                if found.gaps.iter().all(|known| known.from != gap.from) {
-                    found.gaps.push(gap);
+                if result_page.gaps.iter().all(|known| known.from != gap.from) {
+                    result_page.gaps.push(gap);
                 }
             }
-            found.removed = page.removed;
-            let last = page
+            result_page.removed = page.removed;
+            let final_delivery = page
                 .events
                 .last()
                 .map(|event| event.delivery)
                 .filter(|_| page.next.is_none());
-            let mut rest = &page.events[..];
-            while !rest.is_empty() {
+            let mut remaining_events = &page.events[..];
+            while !remaining_events.is_empty() {
                 let batch;
-                (batch, rest) = rest.split_at(Page::batch_length(rest));
+                (batch, remaining_events) =
+                    remaining_events.split_at(Page::batch_length(remaining_events));
                 for (event, is_match) in batch.iter().zip(self.matches(batch)?) {
                     scan.events += 1;
                     scan.oldest = Some(Timestamp(event.received_at));
                     after = Some(event.delivery);
-                    found.events.extend(is_match.then(|| event.clone()));
-                    if found.events.len() == limit {
+                    result_page.events.extend(is_match.then(|| event.clone()));
+                    if result_page.events.len() == limit {
                         break;
                     }
                 }
-                if found.events.len() == limit || self.clock.monotonic() >= deadline {
-                    found.next = after.filter(|_| after != last);
-                    return Ok((found, scan));
+                if result_page.events.len() == limit || self.clock.monotonic() >= deadline {
+                    result_page.next = after.filter(|_| after != final_delivery);
+                    return Ok((result_page, scan));
                 }
             }
             if page.next.is_none() {
-                return Ok((found, scan));
+                return Ok((result_page, scan));
             }
         }
     }
@@ -214,10 +215,10 @@ pub(crate) fn search(
     let now = clock.wall_ms();
     let mut warnings = filter.warnings(now);
     check_terms([("q", &filter.q), ("text", &filter.text)])?;
-    let trimmed =
+    let trim_non_empty =
         |value: Option<String>| Some(value?.trim().to_owned()).filter(|value| !value.is_empty());
-    let search_term = trimmed(filter.q.take());
-    let mut text = trimmed(filter.text.take());
+    let search_term = trim_non_empty(filter.q.take());
+    let mut text = trim_non_empty(filter.text.take());
     if search_term.is_some() && text.is_some() {
         return Err(ApiError::invalid("text", "set either `q` or `text`"));
     }
@@ -259,12 +260,12 @@ pub(crate) fn search(
         Some(true) => store.payloads(&page.limit_to_batch())?,
         _ => Payloads::default(),
     };
-    let convert = |event: EventSummary| Event {
+    let to_api_event = |event: EventSummary| Event {
         request: payloads.intact.remove(&event.delivery).map(Into::into),
         ..Event::new(event, visible.as_deref())
     };
     Ok(EventList {
-        items: page.events.into_iter().map(convert).collect(),
+        items: page.events.into_iter().map(to_api_event).collect(),
         removed_before: page.removed.map(|period| Timestamp(period.before)),
         next: page.next.map(|next| next.to_string()),
         gaps,

@@ -13,7 +13,7 @@ use crate::problem::{ApiError, ApiResult};
 use crate::time;
 
 /// The maximum number of values in one field. Each one is tried on every delivery, or signs every request.
-const MAX_VALUES: usize = 8;
+const MAX_VALUES_PER_FIELD: usize = 8;
 
 /// The field with a destination's signing secrets. They are never sent, unlike a token or a password, which another path
 /// on a shared host could reveal to somebody else.
@@ -45,11 +45,11 @@ pub(super) fn store_secrets<T: TenantObject>(
     let mut fields = object.secret_fields();
     if let Some(same) = fields
         .chunk_by(|a, b| a.0 == b.0)
-        .find(|same| same.len() > MAX_VALUES)
+        .find(|same| same.len() > MAX_VALUES_PER_FIELD)
     {
         return Err(ApiError::invalid(
             &same[0].0,
-            format!("a secret can have at most {MAX_VALUES} values"),
+            format!("a secret can have at most {MAX_VALUES_PER_FIELD} values"),
         ));
     }
     for (field, secret) in &mut fields {
@@ -119,13 +119,14 @@ impl Rotation {
     ) -> ApiResult<()> {
         let end = time::time_after_duration(now, &self.overlap, MAX_OVERLAP_DAYS)
             .map_err(|message| ApiError::invalid("overlap", message))?;
-        let list = source
+        let secret_values = source
             .secrets
             .get_or_insert_default()
             .entry(name.to_owned())
             .or_default();
-        list.retain(|secret| secret.id().and_then(|id| values.0.get(id)) != Some(&self.value));
-        for secret in list.iter_mut() {
+        secret_values
+            .retain(|secret| secret.id().and_then(|id| values.0.get(id)) != Some(&self.value));
+        for secret in secret_values.iter_mut() {
             let Secret::Stored(old) = secret else {
                 return Err(ApiError::conflict(
                     "the secret is a reference, which cannot expire\nhint: replace the source instead",
@@ -136,7 +137,7 @@ impl Rotation {
                     .map_or(end, |earlier: Timestamp| earlier.min(end)),
             );
         }
-        list.insert(0, Secret::Value(self.value.clone()));
+        secret_values.insert(0, Secret::Value(self.value.clone()));
         Ok(())
     }
 }

@@ -26,7 +26,7 @@ use crate::time;
 const TOKEN_SESSION_MS: u64 = 12 * 60 * 60 * 1000;
 
 /// The maximum lifetime of a link, and of its session.
-const MAX_DAYS: u64 = 1;
+const MAX_LIFETIME_DAYS: u64 = 1;
 
 /// A ticket of one kind cannot be decrypted as the other.
 #[derive(Clone, Copy)]
@@ -36,7 +36,7 @@ pub(crate) enum TicketKind {
 }
 
 impl TicketKind {
-    fn purpose(self) -> &'static str {
+    fn encryption_purpose(self) -> &'static str {
         match self {
             Self::Session => "//session",
             Self::Link => "//portal-link",
@@ -94,7 +94,7 @@ pub(crate) struct PortalLink {
 }
 
 fn parse_duration_field(field: &str, text: Option<&str>, default: &str) -> ApiResult<u64> {
-    match time::time_after_duration(0, text.unwrap_or(default), MAX_DAYS) {
+    match time::time_after_duration(0, text.unwrap_or(default), MAX_LIFETIME_DAYS) {
         Ok(Timestamp(..1000)) => Err(ApiError::invalid(field, "the value must be at least 1s")),
         Ok(Timestamp(millis)) => Ok(millis),
         Err(message) => Err(ApiError::invalid(field, message)),
@@ -104,7 +104,11 @@ fn parse_duration_field(field: &str, text: Option<&str>, default: &str) -> ApiRe
 impl Control {
     /// Decrypts a ticket that has not expired. It does not ask the store, and so does not block.
     pub fn read_ticket(&self, kind: TicketKind, text: &str) -> ApiResult<Ticket> {
-        let plaintext = self.host.settings().keys.decrypt_text(kind.purpose(), text);
+        let plaintext = self
+            .host
+            .settings()
+            .keys
+            .decrypt_text(kind.encryption_purpose(), text);
         plaintext
             .and_then(|plain| serde_json::from_str::<Ticket>(&plain).ok())
             .filter(|ticket| self.clock.wall_ms() < ticket.expires_at)
@@ -122,7 +126,7 @@ impl Control {
     }
 
     /// Stores a ticket in place of the link `replaces`, and returns its encrypted form.
-    fn issue(
+    fn issue_ticket(
         &self,
         kind: TicketKind,
         ticket: &Ticket,
@@ -133,7 +137,7 @@ impl Control {
             .host
             .settings()
             .keys
-            .encrypt_text(kind.purpose(), &to_json(ticket).to_string())?;
+            .encrypt_text(kind.encryption_purpose(), &to_json(ticket).to_string())?;
         let row = SessionRow {
             id: &ticket.id,
             tenant: ticket.tenant.as_deref().unwrap_or_default(),
@@ -199,7 +203,7 @@ impl Control {
             portal: None,
         };
         Ok(Session {
-            value: self.issue(TicketKind::Session, &ticket, None, None)?,
+            value: self.issue_ticket(TicketKind::Session, &ticket, None, None)?,
             seconds: TOKEN_SESSION_MS / 1000,
         })
     }
@@ -214,7 +218,7 @@ impl Control {
             ..link
         };
         Ok(Session {
-            value: self.issue(TicketKind::Session, &ticket, Some(&link.id), None)?,
+            value: self.issue_ticket(TicketKind::Session, &ticket, Some(&link.id), None)?,
             seconds: lifetime / 1000,
         })
     }
@@ -279,8 +283,8 @@ impl Control {
             tenant: Some(tenant.to_owned()),
             portal: Some((name, lifetime)),
         };
-        let code =
-            (!call.is_dry_run).then(|| self.issue(TicketKind::Link, &ticket, None, Some(&audit)));
+        let code = (!call.is_dry_run)
+            .then(|| self.issue_ticket(TicketKind::Link, &ticket, None, Some(&audit)));
         // Browsers do not send a fragment, so the code appears in no proxy's log.
         let url = |code| {
             format!(

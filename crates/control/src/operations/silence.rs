@@ -21,7 +21,7 @@ const SEARCH_PERIOD_MS: u64 = 14 * 24 * HOUR;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A shorter history does not show the gaps at night, so the suggestion is never below this.
-const MIN_SUGGESTION: u64 = HOUR;
+const MIN_SUGGESTION_MS: u64 = HOUR;
 
 /// The gaps between a source's recent events.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -67,27 +67,27 @@ fn longest_gap(
     let Some(latest) = find_newest_event(&mut find, start, now + 1, &is_late)? else {
         return Ok(EventGaps::default());
     };
-    let mut time = latest;
-    let mut longest = 0;
+    let mut event_time = latest;
+    let mut longest_gap_ms = 0;
     while !is_late() {
-        let window = time
-            .saturating_sub(longest.max(MIN_SUGGESTION / 2))
+        let window_start = event_time
+            .saturating_sub(longest_gap_ms.max(MIN_SUGGESTION_MS / 2))
             .max(start);
-        if let Some(earlier) = find(Order::OldestFirst, window, time)? {
-            time = earlier;
-        } else if let Some(earlier) = find_newest_event(&mut find, start, window, &is_late)? {
-            longest = time - earlier;
-            time = earlier;
+        if let Some(earlier) = find(Order::OldestFirst, window_start, event_time)? {
+            event_time = earlier;
+        } else if let Some(earlier) = find_newest_event(&mut find, start, window_start, &is_late)? {
+            longest_gap_ms = event_time - earlier;
+            event_time = earlier;
         } else {
             break;
         }
     }
-    let longest = (time < latest).then_some(longest);
-    let suggestion = |gap: u64| format!("{}h", (2 * gap).max(MIN_SUGGESTION).div_ceil(HOUR));
+    let longest_gap_ms = (event_time < latest).then_some(longest_gap_ms);
+    let suggestion = |gap: u64| format!("{}h", (2 * gap).max(MIN_SUGGESTION_MS).div_ceil(HOUR));
     Ok(EventGaps {
-        since: Some(Timestamp(time)),
-        longest_gap_seconds: longest.map(|gap| gap / 1000),
-        suggested_expect_every: longest.map(suggestion),
+        since: Some(Timestamp(event_time)),
+        longest_gap_seconds: longest_gap_ms.map(|gap| gap / 1000),
+        suggested_expect_every: longest_gap_ms.map(suggestion),
     })
 }
 
@@ -109,8 +109,8 @@ pub(crate) fn event_gaps(
         .into_iter()
         .chain([format!("{tenant}/{source}")])
         .collect();
-    let find = |order, since, until| {
-        let mut times = Vec::new();
+    let find_event_time = |order, since, until| {
+        let mut event_times = Vec::new();
         for name in &names {
             let filter = Filter {
                 source: Some(name.clone()),
@@ -118,16 +118,18 @@ pub(crate) fn event_gaps(
                 until: Some(until),
                 ..Filter::default()
             };
-            let found = store.search(&filter, order, None, 1)?.events.pop();
-            times.extend(found.map(|event| event.received_at));
+            let first_match = store.search(&filter, order, None, 1)?.events.pop();
+            event_times.extend(first_match.map(|event| event.received_at));
         }
         Ok(match order {
-            Order::OldestFirst => times.into_iter().min(),
-            Order::NewestFirst => times.into_iter().max(),
+            Order::OldestFirst => event_times.into_iter().min(),
+            Order::NewestFirst => event_times.into_iter().max(),
         })
     };
     let deadline = clock.monotonic() + TIMEOUT;
-    longest_gap(clock.wall_ms(), find, || clock.monotonic() >= deadline)
+    longest_gap(clock.wall_ms(), find_event_time, || {
+        clock.monotonic() >= deadline
+    })
 }
 
 #[cfg(test)]

@@ -23,10 +23,10 @@ use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::store::accounts::AccountChanges;
 use crate::store::audit::AuditRecord;
-use crate::store::tenants::{INHERIT, TenantRow};
+use crate::store::tenants::{INHERIT_FIELD, TenantRow};
 
 /// The maximum size of a tenant's settings and secrets.
-const MAX_DOCUMENT: usize = 1 << 20;
+const MAX_DOCUMENT_BYTES: usize = 1 << 20;
 
 /// How often a change starts again because another process has changed the same tenant.
 const MAX_TRIES: usize = 20;
@@ -292,7 +292,7 @@ impl Control {
             row.updated_at = audit.at.0;
             row.account_changes = AccountChanges::between(&old_document, &document);
             row.encrypt(&self.host.settings().keys, &document)?;
-            if row.document.len() > MAX_DOCUMENT.max(size) {
+            if row.document.len() > MAX_DOCUMENT_BYTES.max(size) {
                 return Err(ApiError::conflict("the tenant's settings and secrets would exceed 1 MiB\nhint: delete an object first"));
             }
             let concerns_routes = document.routes != old_document.routes
@@ -345,12 +345,13 @@ impl Control {
         settings: &TenantSettings,
         former: FormerTenant,
     ) -> ApiResult<Outcome<Tenant>> {
-        let requested = settings
+        let requested_display_name = settings
             .display_name
             .as_deref()
             .map(parse_display_name)
             .transpose();
-        let requested = requested.map_err(|message| ApiError::invalid("display_name", message))?;
+        let requested_display_name =
+            requested_display_name.map_err(|message| ApiError::invalid("display_name", message))?;
         self.update(call, name, |row| {
             let old_tenant = self.tenant_from_row(row)?;
             let is_new = row.state.is_deleted();
@@ -373,10 +374,10 @@ impl Control {
                 self.validate(name, &TenantDocument::default(), &KeyPath::default())?;
                 row.encrypt(&self.host.settings().keys, &TenantDocument::default())?;
             }
-            let display_name = requested.unwrap_or(old_tenant.display_name.as_deref());
+            let display_name = requested_display_name.unwrap_or(old_tenant.display_name.as_deref());
             let is_renamed = display_name != old_tenant.display_name.as_deref();
             row.new_display_name = is_renamed.then(|| display_name.unwrap_or_default().to_owned());
-            let changes = [("state", row.state != old_tenant.state), ("display_name", is_renamed), (INHERIT, inherits)];
+            let changes = [("state", row.state != old_tenant.state), ("display_name", is_renamed), (INHERIT_FIELD, inherits)];
             let fields: Vec<_> = changes.into_iter().filter(|(_, is_changed)| *is_changed).map(|(field, _)| field.to_owned()).collect();
             let audit = (!fields.is_empty()).then(|| AuditRecord {
                 fields,
@@ -447,12 +448,12 @@ impl Control {
         );
         self.with_store(|store| {
             let row = store.tenant(name)?;
-            let finished = (row.state == TenantState::Deleting).then_some(TenantRow {
+            let deleted_row = (row.state == TenantState::Deleting).then_some(TenantRow {
                 state: TenantState::Deleted,
                 updated_at: audit.at.0,
                 ..row
             });
-            store.put_tenants(finished.as_slice(), &audit).map(drop)
+            store.put_tenants(deleted_row.as_slice(), &audit).map(drop)
         })
     }
 

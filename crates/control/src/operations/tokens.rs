@@ -18,14 +18,14 @@ use crate::store::tokens::Token;
 use crate::time;
 
 /// The start of every token, by which secret scanners can recognize it.
-const PREFIX: &str = "hgt_";
+const TOKEN_PREFIX: &str = "hgt_";
 
 /// The number of random bytes in a token.
 const RANDOM_BYTES: usize = 32;
 
-const MAX_NAME: usize = 100;
+const MAX_NAME_LENGTH: usize = 100;
 
-const MAX_DAYS: u64 = 3650;
+const MAX_LIFETIME_DAYS: u64 = 3650;
 
 /// The settings of a new token.
 #[derive(Deserialize, ToSchema)]
@@ -53,7 +53,7 @@ pub(crate) struct NewToken {
 
 /// Returns whether a text has the format of the tokens in the store.
 pub(crate) fn has_token_format(text: &str) -> bool {
-    text.strip_prefix(PREFIX).is_some_and(|digits| {
+    text.strip_prefix(TOKEN_PREFIX).is_some_and(|digits| {
         digits.len() == 2 * RANDOM_BYTES && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
     })
 }
@@ -68,10 +68,12 @@ pub(crate) fn unknown_token_error() -> ApiError {
 
 /// Checks the name under which the audit log shows a token or a person.
 pub(super) fn check_name(field: &str, name: &str) -> ApiResult<()> {
-    if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
+    if !(1..=MAX_NAME_LENGTH).contains(&name.chars().count()) || name.contains(char::is_control) {
         return Err(ApiError::invalid(
             field,
-            format!("the name must have 1 to {MAX_NAME} characters, and no control characters"),
+            format!(
+                "the name must have 1 to {MAX_NAME_LENGTH} characters, and no control characters"
+            ),
         ));
     }
     Ok(())
@@ -97,14 +99,16 @@ impl Control {
     pub fn authenticate(&self, digest: TokenDigest) -> ApiResult<Actor> {
         let is_in_file = |tenant: &String| self.host.settings().file_tenants.contains_key(tenant);
         let was_recorded = self.has_recorded_file_tenants();
-        let mut found = self.with_store(|store| store.token_by_digest(digest))?;
-        let owner = found.as_ref().and_then(|(token, _)| token.tenant.as_ref());
+        let mut stored_token = self.with_store(|store| store.token_by_digest(digest))?;
+        let token_tenant = stored_token
+            .as_ref()
+            .and_then(|(token, _)| token.tenant.as_ref());
         // Recording may revoke this token. It may also need a write, on which no other token should depend.
-        if !was_recorded && owner.is_some_and(is_in_file) {
+        if !was_recorded && token_tenant.is_some_and(is_in_file) {
             self.ensure_file_tenants_recorded()?;
-            found = self.with_store(|store| store.token_by_digest(digest))?;
+            stored_token = self.with_store(|store| store.token_by_digest(digest))?;
         }
-        let (token, state) = found.ok_or_else(unknown_token_error)?;
+        let (token, state) = stored_token.ok_or_else(unknown_token_error)?;
         if token
             .expires_at
             .is_some_and(|end| end.0 <= self.clock.wall_ms())
@@ -157,7 +161,7 @@ impl Control {
         let warning = expires_in.as_deref().and_then(unit_warning);
         let warnings = Vec::from_iter(time::field_warning("expires_in", warning));
         let expires_at = expires_in
-            .map(|text| time::time_after_duration(now, &text, MAX_DAYS))
+            .map(|text| time::time_after_duration(now, &text, MAX_LIFETIME_DAYS))
             .transpose();
         let expires_at = expires_at.map_err(|message| ApiError::invalid("expires_in", message))?;
         let audit = self.audit(
@@ -181,7 +185,7 @@ impl Control {
                 warnings,
             });
         }
-        let secret = format!("{PREFIX}{}", random_hex::<RANDOM_BYTES>()?);
+        let secret = format!("{TOKEN_PREFIX}{}", random_hex::<RANDOM_BYTES>()?);
         self.with_store(|store| {
             store.add_token(&token, TokenDigest::new(secret.as_bytes()), &audit)
         })?;

@@ -17,7 +17,7 @@ use crate::model::document::TenantDocument;
 const FIRST_VERSION: i64 = 3;
 
 /// Release 0.3.0 deletes a tenant without its entries.
-const LIVE_ENTRIES: &str = "SELECT substr(s.id, 2), t.name FROM {sessions} s JOIN {tenants} t
+const LIVE_ENTRIES_SQL: &str = "SELECT substr(s.id, 2), t.name FROM {sessions} s JOIN {tenants} t
     ON t.name = substr(s.tenant, 2) AND t.key_id <> ''";
 
 /// Returns the key by which [`ControlStore::bound_accounts`] names an account.
@@ -62,7 +62,7 @@ impl ControlStore {
         if self.version < FIRST_VERSION {
             return Ok(None);
         }
-        let sql = format!("{LIVE_ENTRIES} WHERE s.id = '@' || $1");
+        let sql = format!("{LIVE_ENTRIES_SQL} WHERE s.id = '@' || $1");
         let rows = self.database.query(&sql, &row![key].0)?;
         rows.first()
             .map(|row| Ok(row.text(1)?.to_owned()))
@@ -71,7 +71,7 @@ impl ControlStore {
 
     /// Returns whether the API has bound an account of the source `OWNER/SOURCE`.
     pub(crate) fn has_accounts_of(&self, source: &str) -> Result<bool> {
-        let sql = format!("{LIVE_ENTRIES} WHERE substr(s.id, 1, length($1)) = $1 LIMIT 1");
+        let sql = format!("{LIVE_ENTRIES_SQL} WHERE substr(s.id, 1, length($1)) = $1 LIMIT 1");
         Ok(self.version >= FIRST_VERSION
             && !self
                 .database
@@ -116,7 +116,7 @@ impl ControlStore {
         if self.version < FIRST_VERSION {
             return Ok(HashMap::new());
         }
-        let sql = format!("{LIVE_ENTRIES} WHERE s.id > '@' AND s.id < 'A'");
+        let sql = format!("{LIVE_ENTRIES_SQL} WHERE s.id > '@' AND s.id < 'A'");
         let rows = self.database.query(&sql, &[])?;
         rows.iter()
             .map(|row| Ok((row.text(0)?.to_owned(), row.text(1)?.to_owned())))

@@ -56,12 +56,12 @@ impl ControlStore {
 
     /// Adds a record with a new id, within the caller's transaction.
     pub(super) fn add_audit(&self, record: &AuditRecord) -> Result<()> {
-        let last = self
+        let last_id = self
             .database
             .query("SELECT coalesce(max(id), 0) FROM {audit}", &[])?;
-        let last: u64 = last.first().ok_or(ControlError::Damaged)?.unsigned(0)?;
+        let last_id: u64 = last_id.first().ok_or(ControlError::Damaged)?.unsigned(0)?;
         let values = row![
-            record.at.0.max(last + 1),
+            record.at.0.max(last_id + 1),
             record.at.0,
             &*record.token,
             &*record.token_name,
@@ -74,9 +74,9 @@ impl ControlStore {
             "INSERT INTO {audit} VALUES ($1, $2, $3, $4, $5, $6, $7, $8)",
             &values.0,
         )?;
-        let prune = "DELETE FROM {audit} WHERE id IN (SELECT id FROM {audit} WHERE id < $1 ORDER BY id LIMIT $2)";
+        let prune_sql = "DELETE FROM {audit} WHERE id IN (SELECT id FROM {audit} WHERE id < $1 ORDER BY id LIMIT $2)";
         self.database
-            .query(prune, &row![record.keeps_since, PRUNE_BATCH_SIZE].0)
+            .query(prune_sql, &row![record.keeps_since, PRUNE_BATCH_SIZE].0)
             .map(drop)
     }
 
@@ -87,14 +87,14 @@ impl ControlStore {
         before: u64,
         limit: u64,
     ) -> Result<Vec<AuditRecord>> {
-        let matches = if tenant.is_some() {
+        let tenant_condition = if tenant.is_some() {
             "tenant = $1"
         } else {
             "$1 = ''"
         };
         let sql = format!(
             "SELECT id, happened_at, token, token_name, action, tenant, object, fields FROM {{audit}}
-             WHERE {matches} AND id < $2 ORDER BY id DESC LIMIT $3"
+             WHERE {tenant_condition} AND id < $2 ORDER BY id DESC LIMIT $3"
         );
         let rows = self
             .database

@@ -12,7 +12,7 @@ use rusqlite::Connection;
 use crate::error::{ControlError, Result};
 
 /// The first key of the advisory lock that serializes writes. The value is `ctrl` in ASCII.
-const LOCK: i32 = 0x6374_726c;
+const ADVISORY_LOCK_KEY: i32 = 0x6374_726c;
 
 /// The time that one statement may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -109,7 +109,7 @@ impl Database {
             Self::Sqlite(connection, _) => connection.execute_batch("BEGIN IMMEDIATE")?,
             Self::Postgres(connection, schema) => {
                 connection.begin(&format!(
-                    "SELECT pg_advisory_xact_lock({LOCK}, hashtext('{schema}'))"
+                    "SELECT pg_advisory_xact_lock({ADVISORY_LOCK_KEY}, hashtext('{schema}'))"
                 ))?;
             }
         }

@@ -99,9 +99,10 @@ impl ControlStore {
         // A tenant that was removed under an earlier release is known only by its tokens.
         let token_tenants_sql = "SELECT DISTINCT tenant, '' FROM {tokens} k WHERE tenant <> ''
             AND NOT EXISTS (SELECT 1 FROM {tenants} t WHERE t.name = k.tenant AND t.key_id <> '')";
-        let recorded = "SELECT substr(id, 2), tenant FROM {sessions} WHERE id > ':' AND id < ';'";
+        let recorded_tenants_sql =
+            "SELECT substr(id, 2), tenant FROM {sessions} WHERE id > ':' AND id < ';'";
         let mut states: BTreeMap<_, _> = in_file.iter().map(|name| (name.clone(), None)).collect();
-        for sql in [token_tenants_sql, recorded] {
+        for sql in [token_tenants_sql, recorded_tenants_sql] {
             for row in self.database.query(sql, &[])? {
                 states.insert(
                     row.text(0)?.to_owned(),

@@ -24,18 +24,18 @@ impl ControlId {
         self.0.is_empty()
     }
 
-    fn number(&self, index: usize) -> u64 {
+    fn numeric_part(&self, index: usize) -> u64 {
         let part = self.0.split('-').nth(index);
         part.and_then(|part| part.parse().ok()).unwrap_or(0)
     }
 
     pub fn created_at(&self) -> u64 {
-        self.number(1)
+        self.numeric_part(1)
     }
 
     /// Returns the version that the store had when it got this id. No backup without the id has a later one.
     pub fn adopted_version(&self) -> u64 {
-        self.number(2)
+        self.numeric_part(2)
     }
 }
 

@@ -22,7 +22,7 @@ const KEPT_VERSIONS: usize = 10;
 /// The schema version that added the plugins.
 const SINCE_VERSION: i64 = 2;
 
-const UPSERT: &str = "INSERT INTO {plugins} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (digest) DO UPDATE SET activation = $7";
+const UPSERT_SQL: &str = "INSERT INTO {plugins} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (digest) DO UPDATE SET activation = $7";
 
 /// One uploaded file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -148,7 +148,7 @@ impl ControlStore {
             }
             let base = version.base.as_deref().unwrap_or_default();
             run(
-                UPSERT,
+                UPSERT_SQL,
                 row![
                     digest,
                     name,

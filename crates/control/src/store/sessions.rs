@@ -39,8 +39,8 @@ impl ControlStore {
                 }
                 self.delete_session(link)?;
             }
-            let prune = "DELETE FROM {sessions} WHERE id IN (SELECT id FROM {sessions} WHERE expires_at <= $1 LIMIT $2)";
-            self.database.query(prune, &row![now, PRUNE_BATCH_SIZE].0)?;
+            let prune_sql = "DELETE FROM {sessions} WHERE id IN (SELECT id FROM {sessions} WHERE expires_at <= $1 LIMIT $2)";
+            self.database.query(prune_sql, &row![now, PRUNE_BATCH_SIZE].0)?;
             self.database.query(
                 "INSERT INTO {sessions} VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
                 &row![session.id, session.tenant, session.expires_at].0,

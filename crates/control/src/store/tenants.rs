@@ -21,9 +21,9 @@ use crate::model::to_json;
 const COLUMNS: &str = "t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id";
 
 /// The field of an audit record that shows that a new tenant has taken over from a tenant of the file.
-pub(crate) const INHERIT: &str = "inherit";
+pub(crate) const INHERIT_FIELD: &str = "inherit";
 
-const UPSERT: &str = "
+const UPSERT_SQL: &str = "
     INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (name) DO UPDATE
     SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7";
 
@@ -171,10 +171,10 @@ impl ControlStore {
     }
 
     pub(crate) fn tenant(&self, name: &str) -> Result<TenantRow> {
-        let found = self
+        let tenant_row = self
             .select_tenants(", t.document FROM {tenants} t WHERE name = $1", &row![name])?
             .pop();
-        Ok(found.unwrap_or_else(|| TenantRow::for_unused_name(name)))
+        Ok(tenant_row.unwrap_or_else(|| TenantRow::for_unused_name(name)))
     }
 
     /// Returns the settings of a tenant, unless it does not exist or has been deleted.
@@ -188,9 +188,9 @@ impl ControlStore {
 
     /// Lists tenants by name, without their documents and without those that have been deleted completely.
     pub(crate) fn tenants(&self, after: &str, limit: u64) -> Result<Vec<TenantRow>> {
-        let rest =
+        let sql_suffix =
             " FROM {tenants} t WHERE name > $1 AND state <> 'deleted' ORDER BY name LIMIT $2";
-        self.select_tenants(rest, &row![after, limit])
+        self.select_tenants(sql_suffix, &row![after, limit])
     }
 
     /// Lists the tenants that are encrypted with another key than this one, by name.
@@ -223,16 +223,16 @@ impl ControlStore {
 
     /// Returns each readable tenant that is assigned to a separate queue, with that queue's name.
     pub fn separate_queues(&self, keys: &Keyring) -> Result<Vec<(String, String)>> {
-        const PAGE: u64 = 200;
-        let mut assigned = Vec::new();
+        const PAGE_SIZE: u64 = 200;
+        let mut assignments = Vec::new();
         let mut cursor = String::new();
         loop {
-            let rows = self.tenants_with_other_keys("", &cursor, PAGE)?;
+            let rows = self.tenants_with_other_keys("", &cursor, PAGE_SIZE)?;
             let Some(last) = rows.last() else {
-                return Ok(assigned);
+                return Ok(assignments);
             };
             cursor.clone_from(&last.name);
-            assigned.extend(rows.into_iter().filter_map(|row| {
+            assignments.extend(rows.into_iter().filter_map(|row| {
                 let queue = row.decrypt(keys).ok()?.queue?.current.queue?;
                 Some((row.name, queue))
             }));
@@ -250,7 +250,7 @@ impl ControlStore {
 
     /// Stores each tenant whose stored version is still that of its row and whose new accounts are free, and the audit record
     /// if there is any such tenant. Returns their number. Creating or deleting a tenant revokes all tokens and sessions for its name, unless the audit
-    /// record has the field [`INHERIT`].
+    /// record has the field [`INHERIT_FIELD`].
     pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
         self.database.write(|| {
             let mut head = self.head()?.0;
@@ -270,7 +270,7 @@ impl ControlStore {
                 {
                     self.forget_file_tenant(&row.name)?;
                     self.unbind_accounts_of(&row.name)?;
-                    if !audit.fields.iter().any(|field| field == INHERIT) {
+                    if !audit.fields.iter().any(|field| field == INHERIT_FIELD) {
                         self.revoke_credentials(&row.name)?;
                     }
                 }
@@ -308,7 +308,7 @@ impl ControlStore {
             &*row.key_id,
             row.document.clone()
         ];
-        self.database.query(UPSERT, &values.0).map(drop)
+        self.database.query(UPSERT_SQL, &values.0).map(drop)
     }
 
     /// Writes tenants to a snapshot with their versions, and removes those that have no row.

@@ -66,10 +66,10 @@ impl ControlStore {
     ) -> Result<HashMap<TokenDigest, String>> {
         let mut owners = HashMap::new();
         for chunk in digests.chunks(MAX_DIGESTS) {
-            let list: Vec<_> = (1..=chunk.len()).map(|n| format!("${n}")).collect();
+            let placeholders: Vec<_> = (1..=chunk.len()).map(|n| format!("${n}")).collect();
             let sql = format!(
                 "SELECT digest, tenant FROM {{tokens}} WHERE digest IN ({})",
-                list.join(", ")
+                placeholders.join(", ")
             );
             let values: Vec<Value> = chunk
                 .iter()
@@ -109,13 +109,13 @@ impl ControlStore {
         after: &str,
         limit: u64,
     ) -> Result<Vec<Token>> {
-        let matches = if tenant.is_some() {
+        let tenant_condition = if tenant.is_some() {
             "tenant = $1"
         } else {
             "$1 = ''"
         };
         let sql = format!(
-            "SELECT {COLUMNS} FROM {{tokens}} k WHERE {matches} AND id > $2 ORDER BY id LIMIT $3"
+            "SELECT {COLUMNS} FROM {{tokens}} k WHERE {tenant_condition} AND id > $2 ORDER BY id LIMIT $3"
         );
         let rows = self
             .database

@@ -4,7 +4,7 @@ use super::*;
 
 /// Each route, with the tokens that may use it besides admin tokens: `v` is a viewer, `o` the token of the tenant in the
 /// path, and `t` the token of another tenant.
-const RULES: &str = "
+const ACCESS_RULES: &str = "
     get whoami vot
     get provider-names vot
     get providers vot
@@ -132,7 +132,7 @@ fn valid_input(route: &str) -> (&'static str, Value) {
 fn every_route_admits_exactly_the_tokens_of_its_rule() {
     let site = Site::sqlite();
     let process = site.start();
-    let owner = process.create_tenant("acme");
+    let tenant_token = process.create_tenant("acme");
     let other = process.create_tenant("other");
     let viewer = process.create_token(&json!({ "name": "v", "role": "viewer" }));
     let admin = process.create_token(&json!({ "name": "a", "role": "admin" }));
@@ -145,13 +145,19 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
         201,
     );
     process.request_as_admin("PUT tenants/acme/accounts/other/shared/1", &json!({}), 201);
-    let id = column(&process.get("tokens"), "id")[0].to_owned();
+    let id = field_values(&process.get("tokens"), "id")[0].to_owned();
     let delivery = site.create_history();
-    let replay = json!({ "filter": {}, "to": "x" });
-    let job = process.expect(&owner, "POST tenants/acme/replays", &replay, 201)["id"].to_string();
+    let replay_settings = json!({ "filter": {}, "to": "x" });
+    let job = process.expect(
+        &tenant_token,
+        "POST tenants/acme/replays",
+        &replay_settings,
+        201,
+    )["id"]
+        .to_string();
     process.request_as_admin("PUT plugins/x", &json!(1), 201);
     process.request_as_admin("PUT plugins/x", &json!(2), 200);
-    let mut rules: BTreeMap<_, _> = (RULES.trim().lines())
+    let mut rules: BTreeMap<_, _> = (ACCESS_RULES.trim().lines())
         .map(|line| line.split_whitespace().collect::<Vec<_>>())
         .map(|words| {
             (
@@ -163,7 +169,7 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
     for (path, operations) in openapi()["paths"].as_object().unwrap() {
         for method in operations.as_object().unwrap().keys() {
             let route = format!("{method} {}", path.strip_prefix("/api/v1/").unwrap());
-            let allowed = rules
+            let allowed_letters = rules
                 .remove(&route)
                 .unwrap_or_else(|| panic!("`{route}` has no rule"));
             let method = method.to_uppercase();
@@ -183,9 +189,14 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
             }
             let (query, body) = valid_input(&route);
             let line = format!("{method} {target}{query}");
-            for (letter, token) in [('a', &admin), ('v', &viewer), ('o', &owner), ('t', &other)] {
+            for (letter, token) in [
+                ('a', &admin),
+                ('v', &viewer),
+                ('o', &tenant_token),
+                ('t', &other),
+            ] {
                 let expected = match letter {
-                    _ if letter == 'a' || allowed.contains(letter) => 200..=204,
+                    _ if letter == 'a' || allowed_letters.contains(letter) => 200..=204,
                     't' if route.contains("{tenant}") => 404..=404,
                     _ => 403..=403,
                 };
@@ -208,7 +219,8 @@ fn another_tenant_looks_like_one_that_does_not_exist() {
         process.create_tenant("acme"),
         process.create_tenant("other"),
     );
-    let missing = process.request_as_admin("GET tenants/nobody/sources", &json!({}), 404);
+    let missing_tenant_error =
+        process.request_as_admin("GET tenants/nobody/sources", &json!({}), 404);
     for tenant in ["other", "in-file", "nobody"] {
         assert_eq!(
             process.expect(
@@ -217,7 +229,7 @@ fn another_tenant_looks_like_one_that_does_not_exist() {
                 &json!({}),
                 404
             ),
-            missing
+            missing_tenant_error
         );
     }
 }
@@ -343,9 +355,10 @@ fn a_tenant_token_neither_sees_nor_changes_the_settings_of_an_admin() {
         201,
     );
 
-    let seen = process.expect(&token, "GET tenants/acme/destinations/app", &json!({}), 200);
+    let visible_destination =
+        process.expect(&token, "GET tenants/acme/destinations/app", &json!({}), 200);
     assert_eq!(
-        seen["settings"],
+        visible_destination["settings"],
         json!({ "url": "https://example.com/", "secrets": [{ "stored": "hidden" }] })
     );
     for path in ["destinations/app", "routes/archive"] {
@@ -402,26 +415,29 @@ fn a_tenant_has_a_limited_number_and_size_of_objects_and_requests() {
     }
     let error = process.expect(&token, "PUT tenants/acme/routes/more", &json!({}), 409);
     assert_eq!(error["detail"], "a tenant can have at most 100 routes");
-    let large = source(&"x".repeat(60_000));
+    let large_source = source(&"x".repeat(60_000));
     for n in 0..17 {
         process.expect(
             &token,
             &format!("PUT tenants/acme/sources/s{n}"),
-            &large,
+            &large_source,
             201,
         );
     }
     assert!(
-        process.expect(&token, "PUT tenants/acme/sources/more", &large, 409)["detail"]
+        process.expect(&token, "PUT tenants/acme/sources/more", &large_source, 409)["detail"]
             .as_str()
             .unwrap()
             .contains("1 MiB")
     );
     process.expect(&token, "DELETE tenants/acme/sources/s0", &json!({}), 204);
 
-    let throttled = process.send(&token, "DELETE tenants/acme/sources/s1", &[], "");
+    let throttled_response = process.send(&token, "DELETE tenants/acme/sources/s1", &[], "");
     assert_eq!(
-        (throttled.status, &throttled.headers["retry-after"]),
+        (
+            throttled_response.status,
+            &throttled_response.headers["retry-after"]
+        ),
         (429, &60.into())
     );
     process.expect(&token, "GET tenants/acme", &json!({}), 200);
@@ -474,11 +490,11 @@ fn a_tenant_token_sees_only_its_own_backlogs() {
     }
     let own_backlogs = process.expect(&token, "GET tenants/acme/backlogs", &json!({}), 200);
     assert_eq!(
-        column(&own_backlogs, "name"),
+        field_values(&own_backlogs, "name"),
         ["acme/app", "acme/idle", "acme/(held)"]
     );
     assert_eq!(
-        column(&process.get("backlogs"), "name"),
+        field_values(&process.get("backlogs"), "name"),
         [
             "acme/global",
             "archive",

@@ -15,7 +15,7 @@ contract! {
         process.request_as_admin("PUT tenants/acme", &json!({ "state": "paused" }), 200);
         process.request_as_admin("DELETE tenants/acme/sessions", &json!({}), 204);
         process.request_as_admin("PUT tenants/acme?dry_run=true", &display_name_settings("Other"), 200);
-        assert_eq!(column(&process.get("tenants"), "display_name"), [text, "acme", "In File"]);
+        assert_eq!(field_values(&process.get("tenants"), "display_name"), [text, "acme", "In File"]);
 
         process.request_as_admin("PUT tenants/acme", &display_name_settings(""), 200);
         let tenant = process.get("tenants/acme");
@@ -39,15 +39,18 @@ contract! {
 fn a_display_name_changes_the_entity_tag_but_not_the_document_that_release_0_3_reads() {
     let site = Site::sqlite();
     let process = site.start();
-    let created = process.send(ADMIN, "PUT tenants/acme", &[], "{}");
+    let create_response = process.send(ADMIN_TOKEN, "PUT tenants/acme", &[], "{}");
     let document = || site.store().tenant("acme").unwrap().document;
     let old_document = document();
-    let seen = [("if-match", created.headers["etag"].to_str().unwrap())];
+    let if_match_header = [(
+        "if-match",
+        create_response.headers["etag"].to_str().unwrap(),
+    )];
     let rename = |text: &str| {
         process.send(
-            ADMIN,
+            ADMIN_TOKEN,
             "PUT tenants/acme",
-            &seen,
+            &if_match_header,
             display_name_settings(text).to_string(),
         )
     };

@@ -76,12 +76,12 @@ contract! {
 #[test]
 fn a_process_starts_from_its_snapshot_and_catches_up() {
     let site = Site::postgres();
-    let first = site.start();
-    first.create_tenant("acme");
-    first.request_as_admin("PUT tenants/acme/sources/gh", &source("old"), 201);
+    let first_process = site.start();
+    first_process.create_tenant("acme");
+    first_process.request_as_admin("PUT tenants/acme/sources/gh", &source("old"), 201);
     // The snapshot is written after a check has been answered, and before the next one.
-    first.refresh("acme");
-    drop(first);
+    first_process.refresh("acme");
+    drop(first_process);
     site.start_with("writer", &[KEY]).request_as_admin(
         "PUT tenants/acme/sources/gh",
         &source("new"),
@@ -90,18 +90,21 @@ fn a_process_starts_from_its_snapshot_and_catches_up() {
 
     site.is_down.store(true, SeqCst);
     std::fs::write(site.directory.path().join("damaged"), "not a database").unwrap();
-    let restarted = site.start();
+    let restarted_process = site.start();
     let without_snapshot = site.start_with("damaged", &[KEY]);
-    assert_eq!(restarted.applied_config("acme").unwrap().secrets, ["old"]);
-    assert!(without_snapshot.applied_config("acme").is_none() && !without_snapshot.refresh("acme"));
-    assert_eq!(restarted.metrics.unreachable.get(), 1);
     assert_eq!(
-        restarted.request_as_admin("GET tenants", &json!({}), 503)["detail"],
+        restarted_process.applied_config("acme").unwrap().secrets,
+        ["old"]
+    );
+    assert!(without_snapshot.applied_config("acme").is_none() && !without_snapshot.refresh("acme"));
+    assert_eq!(restarted_process.metrics.unreachable.get(), 1);
+    assert_eq!(
+        restarted_process.request_as_admin("GET tenants", &json!({}), 503)["detail"],
         "the control store cannot be used now"
     );
 
     site.is_down.store(false, SeqCst);
-    for process in [restarted, without_snapshot] {
+    for process in [restarted_process, without_snapshot] {
         assert_eq!(process.applied_config("acme").unwrap().secrets, ["new"]);
         process.refresh("acme");
         assert_eq!(process.follower.problems(), [""; 0]);

@@ -45,8 +45,8 @@ impl Site {
     }
 
     fn accept_loss(&self, expected: &ExpectedStore) -> Option<usize> {
-        let accepted = expected.accept_loss(&self.location, self.clock.wall_ms());
-        accepted.unwrap().map(|store| store.tenants)
+        let accept_result = expected.accept_loss(&self.location, self.clock.wall_ms());
+        accept_result.unwrap().map(|store| store.tenants)
     }
 }
 
@@ -89,7 +89,7 @@ contract! {
         assert_eq!(site.accept_loss(&expected), Some(0));
         assert_eq!(process.record(), new.record());
         assert!(process.applied_config("acme").is_none() && new.follower.has_loaded());
-        assert_eq!(column(&process.get("audit"), "action"), ["accept-loss"]);
+        assert_eq!(field_values(&process.get("audit"), "action"), ["accept-loss"]);
         process.create_tenant("acme");
         site.remove_store();
         process.assert_lost(ControlLoss::Missing);
@@ -169,7 +169,7 @@ fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
     store.execute("DELETE FROM {schema_versions} WHERE version = 5");
     store.execute("ALTER TABLE {head} DROP COLUMN parking_ids");
     let store = ControlStore::open_existing(&location).unwrap().unwrap();
-    let insert = |store: &ControlStore, id: &str| {
+    let insert_parking_record = |store: &ControlStore, id: &str| {
         let record = ParkingRecord {
             id: id.into(),
             ..Default::default()
@@ -178,10 +178,10 @@ fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
             .replace_parking_record("queue", None, Some(record))
             .unwrap()
     };
-    assert!(!insert(&store, "a"));
+    assert!(!insert_parking_record(&store, "a"));
     assert_eq!(store.parking_record("queue").unwrap(), None);
     let store = store.upgrade().unwrap();
-    assert!(insert(&store, "b"));
-    assert!(!insert(&store, "c"));
+    assert!(insert_parking_record(&store, "b"));
+    assert!(!insert_parking_record(&store, "c"));
     assert_eq!(store.parking_record("queue").unwrap().unwrap().id, "b");
 }

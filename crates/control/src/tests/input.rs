@@ -2,12 +2,14 @@
 
 use super::*;
 
+const PUT_SOURCE: &str = "PUT tenants/acme/sources/x";
+
 #[test]
 fn a_malformed_body_gets_a_problem_that_names_the_field() {
     let site = Site::sqlite();
     let process = site.start();
     process.create_tenant("acme");
-    let nested = format!(
+    let deeply_nested_body = format!(
         r#"{{"secrets":{{"a":[{}{}]}}}}"#,
         "[".repeat(20_000),
         "]".repeat(20_000)
@@ -67,10 +69,10 @@ fn a_malformed_body_gets_a_problem_that_names_the_field() {
         ),
         ("{} {}", 400, "the body is not valid JSON"),
         ("[]", 400, "the body must be a JSON object"),
-        (&nested, 400, "secrets.a[0]"),
+        (&deeply_nested_body, 400, "secrets.a[0]"),
         (&" ".repeat(70_000), 413, "the body must be at most 64 KiB"),
     ] {
-        let reply = process.send(ADMIN, "PUT tenants/acme/sources/x", &[], body.to_owned());
+        let reply = process.send(ADMIN_TOKEN, PUT_SOURCE, &[], body.to_owned());
         assert_eq!(
             (reply.status, &reply.body["status"]),
             (status, &json!(status)),
@@ -91,13 +93,12 @@ fn a_misspelled_field_gets_a_hint_and_a_byte_order_mark_is_ignored() {
     let site = Site::sqlite();
     let process = site.start();
     process.create_tenant("acme");
-    let error =
-        process.request_as_admin("PUT tenants/acme/sources/x", &json!({ "plugn": "a" }), 422);
+    let error = process.request_as_admin(PUT_SOURCE, &json!({ "plugn": "a" }), 422);
     assert_eq!(error["hint"], "did you mean `plugin`?");
-    let saved = "\u{feff}{\r\n  \"plugin\": \"github\"\r\n}\r\n";
+    let body_with_bom = "\u{feff}{\r\n  \"plugin\": \"github\"\r\n}\r\n";
     assert_eq!(
         process
-            .send(ADMIN, "PUT tenants/acme/sources/x", &[], saved)
+            .send(ADMIN_TOKEN, PUT_SOURCE, &[], body_with_bom)
             .status,
         201
     );
@@ -128,7 +129,7 @@ fn a_malformed_target_gets_a_problem() {
             field
         );
     }
-    assert!(column(&process.get("tokens?tenant=%27%20OR%201=1--%00"), "id").is_empty());
+    assert!(field_values(&process.get("tokens?tenant=%27%20OR%201=1--%00"), "id").is_empty());
     assert_eq!(
         process.send("", "GET openapi.json", &[], "").body["openapi"],
         "3.1.0"

@@ -6,7 +6,7 @@ contract! {
     fn repeating_a_put_changes_nothing(site) {
         let process = site.start();
         process.create_tenant("acme");
-        let put = || process.send(ADMIN, "PUT tenants/acme/sources/gh", &[], source("a").to_string());
+        let put = || process.send(ADMIN_TOKEN, "PUT tenants/acme/sources/gh", &[], source("a").to_string());
         let first = put();
         let version = site.store().head().unwrap();
         let second = put();
@@ -16,14 +16,14 @@ contract! {
         process.request_as_admin("PUT tenants/acme/sources/gh", &first.body["settings"], 200);
         process.request_as_admin("PUT tenants/acme", &json!({}), 200);
         assert_eq!(site.store().head().unwrap(), version);
-        assert_eq!(column(&process.get("audit"), "action"), ["create"; 3]);
+        assert_eq!(field_values(&process.get("audit"), "action"), ["create"; 3]);
     }
 
     fn a_stale_etag_and_a_dry_run_change_nothing(site) {
         let process = site.start();
         process.create_tenant("acme");
         let line = "PUT tenants/acme/sources/gh";
-        let put = |header, value: &str, secret| process.send(ADMIN, line, &[(header, value)], source(secret).to_string());
+        let put = |header, value: &str, secret| process.send(ADMIN_TOKEN, line, &[(header, value)], source(secret).to_string());
         assert_eq!(put("if-match", "*", "a").status, 412);
         let first = put("if-none-match", "*", "a").headers["etag"].to_str().unwrap().to_owned();
         assert_eq!(put("if-none-match", "*", "b").status, 412);
@@ -31,7 +31,7 @@ contract! {
 
         assert_eq!(put("if-match", &first, "c").body["errors"][0]["field"], "If-Match");
         for line in ["DELETE tenants/acme/sources/gh", "DELETE tenants/acme", "PUT tenants/acme", "PUT tenants/acme/limits"] {
-            assert_eq!(process.send(ADMIN, line, &[("if-match", &first)], "").status, 412, "{line}");
+            assert_eq!(process.send(ADMIN_TOKEN, line, &[("if-match", &first)], "").status, 412, "{line}");
         }
         process.request_as_admin(&format!("{line}?dry_run=true"), &source("d"), 200);
         process.request_as_admin(&format!("{line}?dryrun=true"), &source("d"), 400);
@@ -51,7 +51,7 @@ contract! {
                 });
             }
         });
-        assert_eq!(column(&site.start().get("tenants/acme/sources"), "name").len(), 24);
+        assert_eq!(field_values(&site.start().get("tenants/acme/sources"), "name").len(), 24);
     }
 
     fn a_destination_cannot_be_deleted_while_a_route_names_it(site) {
@@ -85,12 +85,12 @@ contract! {
         assert_eq!(process.follower.deletions(u64::MAX)[0].tenant, "acme");
         process.api.finish_deletion("acme").unwrap();
         assert_eq!(process.get("tenants/acme")["state"], "deleted");
-        assert_eq!(column(&process.get("tenants"), "name"), ["in-file"]);
+        assert_eq!(field_values(&process.get("tenants"), "name"), ["in-file"]);
         process.request_as_admin("PUT tenants/acme", &json!({}), 409);
         site.clock.advance(HOUR);
         process.request_as_admin("GET tenants/acme", &json!({}), 404);
         process.request_as_admin("PUT tenants/acme", &json!({}), 201);
-        assert!(column(&process.get("tenants/acme/sources"), "name").is_empty());
+        assert!(field_values(&process.get("tenants/acme/sources"), "name").is_empty());
         assert!(process.follower.deletions(0).is_empty());
     }
 
@@ -102,7 +102,7 @@ contract! {
         let (mut names, mut after) = (Vec::new(), Some(String::new()));
         while let Some(name) = after {
             let page = process.get(&format!("tenants?limit=2&after={name}"));
-            names.extend(column(&page, "name").into_iter().map(str::to_owned));
+            names.extend(field_values(&page, "name").into_iter().map(str::to_owned));
             after = page["next"].as_str().map(str::to_owned);
         }
         assert_eq!(names, ["a-b", "a0", "in-file", "m", "z"]);
@@ -122,11 +122,11 @@ contract! {
             json!(["acme", "update", "tenants/acme/sources/gh", ["secrets"]])
         );
         let rest = process.get(&format!("audit?tenant=acme&after={}", page["next"].as_str().unwrap()));
-        assert_eq!(column(&rest, "token_name"), ["acme", "api.admin_token", "api.admin_token"]);
+        assert_eq!(field_values(&rest, "token_name"), ["acme", "api.admin_token", "api.admin_token"]);
 
         site.clock.advance(25 * HOUR);
         process.request_as_admin("PUT tenants/acme/limits", &json!({ "rate": 5 }), 200);
-        assert_eq!(column(&process.get("audit"), "object"), ["tenants/acme/limits"]);
+        assert_eq!(field_values(&process.get("audit"), "object"), ["tenants/acme/limits"]);
     }
 }
 
@@ -145,7 +145,7 @@ fn a_tenant_of_the_file_is_shown_and_cannot_be_changed() {
         json!({ "url": "https://example.com/", "headers": { "a": "hidden" }, "proxy": { "stored": "hidden" } })
     );
     assert_eq!(
-        column(&process.get("tenants/in-file/routes"), "name"),
+        field_values(&process.get("tenants/in-file/routes"), "name"),
         ["1"]
     );
     assert_eq!(
@@ -199,8 +199,9 @@ fn a_route_change_warns_of_waiting_events_even_if_they_cannot_be_counted() {
         let deleted = process.send(&token, &line, &[], "");
         assert_eq!(deleted.status, 204);
         let header = deleted.headers.get(WARNINGS_HEADER);
-        let parsed = header.map(|value| serde_json::from_slice::<Value>(value.as_bytes()).unwrap());
-        assert_eq!(parsed, expected.and(Some(warnings)));
+        let header_warnings =
+            header.map(|value| serde_json::from_slice::<Value>(value.as_bytes()).unwrap());
+        assert_eq!(header_warnings, expected.and(Some(warnings)));
     }
 }
 

@@ -6,7 +6,7 @@ impl Process {
     #[track_caller]
     fn upload(&self, target: &str, content: &str, status: u16) -> Value {
         let reply = self.send(
-            ADMIN,
+            ADMIN_TOKEN,
             &format!("PUT plugins/{target}"),
             &[],
             content.to_owned(),
@@ -52,8 +52,8 @@ contract! {
         writer.request_as_admin("POST plugins/github/rollback", &json!({ "digest": second }), 200);
         assert_eq!(reader.plugin_in_use().unwrap(), "abc");
         assert_eq!(writer.request_as_admin("POST plugins/github/rollback", &json!({ "digest": "0" }), 422)["errors"][0]["field"], "digest");
-        assert_eq!(writer.send(ADMIN, "PUT plugins/github", &[("if-match", "\"stale\"")], "new").status, 412);
-        assert_eq!(column(&writer.get("audit"), "action")[..4], ["rollback", "rollback", "upload", "upload"]);
+        assert_eq!(writer.send(ADMIN_TOKEN, "PUT plugins/github", &[("if-match", "\"stale\"")], "new").status, 412);
+        assert_eq!(field_values(&writer.get("audit"), "action")[..4], ["rollback", "rollback", "upload", "upload"]);
     }
 
     fn a_change_that_breaks_a_source_needs_force(site) {

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Returns the ids relative to the time at which the tests begin.
-fn ids(list: &Value) -> Vec<u64> {
+fn relative_job_ids(list: &Value) -> Vec<u64> {
     let items = list["items"].as_array().unwrap().iter();
     items
         .map(|job| job["id"].as_u64().unwrap() - 1_800_000_000_000)
@@ -52,28 +52,28 @@ contract! {
         process.expect(&token, create, &own_settings, 409);
         assert_eq!(process.expect(&token, "POST tenants/acme/replays/1800000000001/cancel", &json!({}), 200)["state"], "cancelled");
         process.expect(&token, create, &own_settings, 201);
-        assert_eq!(column(&process.get("audit"), "object")[..2], ["tenants/acme/replays/1800000000004", "tenants/acme/replays/1800000000001"]);
+        assert_eq!(field_values(&process.get("audit"), "object")[..2], ["tenants/acme/replays/1800000000004", "tenants/acme/replays/1800000000001"]);
     }
 
     fn a_tenant_token_sees_only_the_jobs_of_its_tenants_tokens(site) {
         let (process, _) = (site.start(), site.create_history());
         let tokens = ["acme", "acme-2"].map(|tenant| with_destination(&process, tenant));
         let job = json!({ "filter": {}, "to": "app" });
-        for (token, tenant) in [(&*tokens[0], "acme"), (ADMIN, "acme"), (&tokens[1], "acme-2"), (&tokens[0], "acme")] {
+        for (token, tenant) in [(&*tokens[0], "acme"), (ADMIN_TOKEN, "acme"), (&tokens[1], "acme-2"), (&tokens[0], "acme")] {
             process.expect(token, &format!("POST tenants/{tenant}/replays"), &job, 201);
         }
         let list = |token, query| process.expect(token, &format!("GET tenants/acme/replays{query}"), &json!({}), 200);
-        assert_eq!(ids(&list(ADMIN, "")), [3, 1, 0]);
-        assert_eq!((ids(&list(&tokens[0], "?limit=1")), &list(&tokens[0], "?limit=1")["next"]), (vec![3], &json!("1800000000003")));
-        assert_eq!(ids(&list(&tokens[0], "?after=1800000000003")), [0]);
+        assert_eq!(relative_job_ids(&list(ADMIN_TOKEN, "")), [3, 1, 0]);
+        assert_eq!((relative_job_ids(&list(&tokens[0], "?limit=1")), &list(&tokens[0], "?limit=1")["next"]), (vec![3], &json!("1800000000003")));
+        assert_eq!(relative_job_ids(&list(&tokens[0], "?after=1800000000003")), [0]);
         for line in ["GET tenants/acme/replays/1800000000001", "GET tenants/acme/replays/1800000000002", "POST tenants/acme/replays/1800000000001/cancel", "POST tenants/acme/replays/1800000000002/cancel"] {
             process.expect(&tokens[0], line, &json!({}), 404);
         }
 
         // A later tenant of the same name must not inherit the jobs.
         HistoryStore::open(&site.history()).unwrap().erase_tenant("acme", site.clock.wall_ms(), drop).unwrap();
-        assert_eq!(ids(&list(&tokens[0], "")), [0; 0]);
-        assert_eq!(column(&list(ADMIN, ""), "state"), ["cancelled", "waiting", "cancelled"]);
+        assert_eq!(relative_job_ids(&list(&tokens[0], "")), [0; 0]);
+        assert_eq!(field_values(&list(ADMIN_TOKEN, ""), "state"), ["cancelled", "waiting", "cancelled"]);
     }
 
     fn typed_times_and_rates_are_resolved_and_ambiguous_ones_get_warnings(site) {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::model::to_json;
 
-const PUT: &str = "PUT tenants/acme/destinations/app";
+const PUT_DESTINATION: &str = "PUT tenants/acme/destinations/app";
 
 #[test]
 fn nested_secrets_are_write_only_and_must_be_sent_again_for_another_address() {
@@ -18,7 +18,8 @@ fn nested_secrets_are_write_only_and_must_be_sent_again_for_another_address() {
         },
         "kafka": { "brokers": ["a"], "password": "hush", "certificate_authorities": "hush", "client_certificate": "hush", "client_key": "hush" },
     });
-    let returned_settings = process.request_as_admin(PUT, &settings, 201)["settings"].take();
+    let returned_settings =
+        process.request_as_admin(PUT_DESTINATION, &settings, 201)["settings"].take();
     assert!(
         !returned_settings.to_string().contains("hush"),
         "{returned_settings}"
@@ -27,16 +28,18 @@ fn nested_secrets_are_write_only_and_must_be_sent_again_for_another_address() {
         process.applied_config("acme").unwrap().secrets,
         ["hush"; 10]
     );
-    process.request_as_admin(PUT, &returned_settings, 200);
+    process.request_as_admin(PUT_DESTINATION, &returned_settings, 200);
     for pointer in [
         "/template/path",
         "/refetch/url",
         "/refetch/oauth2/token_url",
         "/kafka/brokers/0",
     ] {
-        let mut moved = returned_settings.clone();
-        *moved.pointer_mut(pointer).unwrap() = "b".into();
-        let error = process.request_as_admin(PUT, &moved, 422).to_string();
+        let mut changed_settings = returned_settings.clone();
+        *changed_settings.pointer_mut(pointer).unwrap() = "b".into();
+        let error = process
+            .request_as_admin(PUT_DESTINATION, &changed_settings, 422)
+            .to_string();
         assert!(error.contains("must be sent again"), "{error}");
     }
 }
@@ -50,23 +53,23 @@ fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
         "template": { "body": "'\"\r\n".repeat(4096) }, "transform": "redact", "notify_after": "5m",
         "transform_options": { "a.b": [1, "x", { "c": [0.5, i64::MAX] }], "": {} },
     });
-    process.expect(&token, PUT, &settings, 201);
+    process.expect(&token, PUT_DESTINATION, &settings, 201);
     let applied = process.applied_config("acme").unwrap();
     assert_eq!(to_json(&applied.section["destinations"]["app"]), settings);
 
-    let nested = (0..8).fold(json!(1), |inner, _| json!([inner]));
-    let reserved = json!({ "$__toml_private_datetime": "x" });
+    let deeply_nested_value = (0..8).fold(json!(1), |inner, _| json!([inner]));
+    let reserved_key_value = json!({ "$__toml_private_datetime": "x" });
     for value in [
         json!(null),
         json!([null]),
         json!(u64::MAX),
         json!(-1e30),
-        nested,
-        reserved,
+        deeply_nested_value,
+        reserved_key_value,
     ] {
         process.expect(
             &token,
-            PUT,
+            PUT_DESTINATION,
             &json!({ "transform_options": { "a": value } }),
             422,
         );
@@ -76,17 +79,18 @@ fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
         json!({ "template": { "headers": { "body": "x".repeat(4097) } } }),
         json!({ "url": " env:URL" }),
     ] {
-        process.request_as_admin(PUT, &settings, 422);
+        process.request_as_admin(PUT_DESTINATION, &settings, 422);
     }
 
     process.request_as_admin(
-        PUT,
+        PUT_DESTINATION,
         &json!({ "transform": "own.wasm", "transform_options": { "a": 1 } }),
         200,
     );
-    let seen = process.expect(&token, "GET tenants/acme/destinations/app", &json!({}), 200);
-    assert_eq!(seen["settings"], json!({}));
-    process.expect(&token, PUT, &json!({}), 403);
+    let visible_destination =
+        process.expect(&token, "GET tenants/acme/destinations/app", &json!({}), 200);
+    assert_eq!(visible_destination["settings"], json!({}));
+    process.expect(&token, PUT_DESTINATION, &json!({}), 403);
 }
 
 /// Earlier releases reject a document with a key that they do not know.
@@ -95,16 +99,16 @@ fn keys_that_are_not_set_are_not_stored() {
     let site = Site::sqlite();
     let process = site.start();
     process.create_tenant("acme");
-    process.request_as_admin(PUT, &json!({}), 201);
+    process.request_as_admin(PUT_DESTINATION, &json!({}), 201);
     process.request_as_admin("PUT tenants/acme/routes/all", &json!({}), 201);
     let row = site.store().tenant("acme").unwrap();
     let plaintext = site
         .settings(&[KEY])
         .keys
         .decrypt(&row.key_id, "acme", &row.document);
-    let stored: Value = serde_json::from_slice(&plaintext.unwrap()).unwrap();
-    assert_eq!(stored["destinations"]["app"], json!({}));
-    assert_eq!(stored["routes"]["all"], json!({}));
+    let stored_document: Value = serde_json::from_slice(&plaintext.unwrap()).unwrap();
+    assert_eq!(stored_document["destinations"]["app"], json!({}));
+    assert_eq!(stored_document["routes"]["all"], json!({}));
 }
 
 #[test]

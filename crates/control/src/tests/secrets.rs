@@ -30,7 +30,7 @@ contract! {
             }
         }
         assert_eq!(process.applied_config("acme").unwrap().secrets.len(), 7);
-        for secret in ["hush", &token[4..], ADMIN, KEY] {
+        for secret in ["hush", &token[4..], ADMIN_TOKEN, KEY] {
             assert!(!text.contains(secret), "{secret} is in {text}");
         }
     }
@@ -93,7 +93,7 @@ fn a_stored_secret_cannot_be_reused_for_another_field_or_url() {
     let site = Site::sqlite();
     let process = site.start();
     let token = process.create_tenant("acme");
-    let put = |name, body: &Value, status| {
+    let put_destination = |name, body: &Value, status| {
         process.expect(
             &token,
             &format!("PUT tenants/acme/destinations/{name}"),
@@ -101,10 +101,10 @@ fn a_stored_secret_cannot_be_reused_for_another_field_or_url() {
             status,
         )
     };
-    let original = json!({ "url": "https://example.com/", "secrets": ["a"], "oauth2": { "token_url": "https://example.com/t", "client_secret": "b" } });
-    let returned_settings = put("app", &original, 201)["settings"].clone();
-    put("app", &returned_settings, 200);
-    put("other", &returned_settings, 422);
+    let original_settings = json!({ "url": "https://example.com/", "secrets": ["a"], "oauth2": { "token_url": "https://example.com/t", "client_secret": "b" } });
+    let returned_settings = put_destination("app", &original_settings, 201)["settings"].clone();
+    put_destination("app", &returned_settings, 200);
+    put_destination("other", &returned_settings, 422);
     for (pointer, value) in [
         ("/url", json!("https://example.net/")),
         ("/oauth2/token_url", json!("https://example.net/t")),
@@ -113,11 +113,11 @@ fn a_stored_secret_cannot_be_reused_for_another_field_or_url() {
             returned_settings["secrets"][0].clone(),
         ),
     ] {
-        let mut changed = returned_settings.clone();
-        *changed.pointer_mut(pointer).unwrap() = value;
-        put("app", &changed, 422);
+        let mut changed_settings = returned_settings.clone();
+        *changed_settings.pointer_mut(pointer).unwrap() = value;
+        put_destination("app", &changed_settings, 422);
     }
-    put(
+    put_destination(
         "app",
         &json!({ "url": "https://example.net/", "secrets": ["c"] }),
         200,
@@ -127,18 +127,18 @@ fn a_stored_secret_cannot_be_reused_for_another_field_or_url() {
 
 #[test]
 fn only_a_signing_secret_is_kept_when_the_url_changes_and_only_within_the_origin() {
-    const PUT: &str = "PUT tenants/acme/destinations/app";
+    const PUT_DESTINATION: &str = "PUT tenants/acme/destinations/app";
     let site = Site::sqlite();
     let process = site.start();
     let token = process.create_tenant("acme");
     let original = json!({ "url": "https://example.com/a", "secrets": ["signing"], "secret_headers": { "x-key": "token" } });
-    let mut changed = process.expect(&token, PUT, &original, 201)["settings"].take();
+    let mut changed = process.expect(&token, PUT_DESTINATION, &original, 201)["settings"].take();
     changed["url"] = "https://example.com/b?c".into();
-    let error = process.expect(&token, PUT, &changed, 422);
+    let error = process.expect(&token, PUT_DESTINATION, &changed, 422);
     assert_eq!(error["errors"][0]["field"], "secret_headers.x-key");
 
     changed["secret_headers"]["x-key"] = "token".into();
-    process.expect(&token, PUT, &changed, 200);
+    process.expect(&token, PUT_DESTINATION, &changed, 200);
     for url in [
         "http://example.com/b",
         "https://example.com:8443/b",
@@ -146,7 +146,7 @@ fn only_a_signing_secret_is_kept_when_the_url_changes_and_only_within_the_origin
         "https://example.com@example.net/b",
     ] {
         changed["url"] = url.into();
-        let error = process.expect(&token, PUT, &changed, 422);
+        let error = process.expect(&token, PUT_DESTINATION, &changed, 422);
         assert_eq!(error["errors"][0]["field"], "secrets", "{url}");
     }
     let secrets = process.applied_config("acme").unwrap().secrets;

@@ -49,7 +49,7 @@ impl Process {
 contract! {
     fn a_session_works_at_every_gateway_until_it_is_ended_or_expires(site) {
         let (first, second) = (site.start(), site.start_with("second", &[KEY]));
-        let [ended, lasting] = [ADMIN, ADMIN].map(|token| first.sign_in(token));
+        let [ended, lasting] = [ADMIN_TOKEN, ADMIN_TOKEN].map(|token| first.sign_in(token));
         assert_eq!(second.visitor(&ended).unwrap().role, Role::Admin);
         second.runtime.block_on(second.api.sign_in().end(&ended)).unwrap();
         assert_eq!([first.status_of(&ended), first.status_of(&lasting)], [401, 200]);
@@ -57,7 +57,7 @@ contract! {
 
         site.clock.advance(12 * HOUR);
         assert_eq!(first.status_of(&lasting), 401);
-        first.sign_in(ADMIN);
+        first.sign_in(ADMIN_TOKEN);
         assert_eq!(site.store().execute("SELECT id FROM {sessions} WHERE id <> ':in-file'").len(), 1);
     }
 
@@ -65,7 +65,7 @@ contract! {
         let gateways = ["a", "b", "c", "d"].map(|snapshot| site.start_with(snapshot, &[KEY]));
         gateways[0].create_tenant("acme");
         for _ in 0..5 {
-            let code = gateways[0].create_link(ADMIN, &json!({}));
+            let code = gateways[0].create_link(ADMIN_TOKEN, &json!({}));
             let mut results = std::thread::scope(|scope| {
                 let threads = gateways.each_ref().map(|gateway| scope.spawn(|| gateway.open_link("acme", &code).err()));
                 threads.map(|thread| thread.join().unwrap())
@@ -78,12 +78,12 @@ contract! {
     fn the_sessions_of_a_tenant_end_on_request_and_with_the_tenant(site) {
         let process = site.start();
         let (token, other) = (process.create_tenant("acme"), process.sign_in(&process.create_tenant("other")));
-        let (sessions, code) = ([process.portal_session(ADMIN), process.sign_in(&token), other], process.create_link(ADMIN, &json!({})));
+        let (sessions, code) = ([process.portal_session(ADMIN_TOKEN), process.sign_in(&token), other], process.create_link(ADMIN_TOKEN, &json!({})));
         process.expect(&token, "DELETE tenants/acme/sessions", &json!({}), 204);
         assert_eq!(sessions.map(|session| process.status_of(&session)), [401, 401, 200]);
         assert_eq!(process.open_link("acme", &code), Err(401));
 
-        let session = process.open_link("acme", &process.create_link(ADMIN, &json!({ "session_duration": "24h" }))).unwrap();
+        let session = process.open_link("acme", &process.create_link(ADMIN_TOKEN, &json!({ "session_duration": "24h" }))).unwrap();
         process.request_as_admin("PUT tenants/acme", &json!({ "state": "disabled" }), 200);
         assert_eq!(process.status_of(&session), 403);
         process.request_as_admin("DELETE tenants/acme", &json!({}), 202);
@@ -99,7 +99,7 @@ fn a_link_gives_the_role_of_its_tenant_for_a_limited_time() {
     let site = Site::sqlite();
     let process = site.start();
     process.create_tenant("acme");
-    let [code, late] = [(); 2].map(|()| process.create_link(ADMIN, &json!({ "user": "u1" })));
+    let [code, late] = [(); 2].map(|()| process.create_link(ADMIN_TOKEN, &json!({ "user": "u1" })));
     assert_eq!(
         (
             process.status_of(&code),
@@ -114,11 +114,11 @@ fn a_link_gives_the_role_of_its_tenant_for_a_limited_time() {
         (actor.role, actor.tenant.as_deref(), &*actor.name),
         (Role::Tenant, Some("acme"), "u1 (portal)")
     );
-    let renewal = Request::post("/api/v1/tenants/acme/portal-links").body(Body::empty());
+    let renewal_request = Request::post("/api/v1/tenants/acme/portal-links").body(Body::empty());
     assert_eq!(
         process
             .runtime
-            .block_on(process.api.respond_as(actor, renewal.unwrap()))
+            .block_on(process.api.respond_as(actor, renewal_request.unwrap()))
             .status(),
         403
     );
@@ -153,12 +153,12 @@ fn a_link_from_the_console_ends_with_the_token_of_the_admin() {
     let process = site.start();
     process.create_tenant("acme");
     let token = process.create_token(&json!({ "name": "support", "role": "admin" }));
-    let admin = process.visitor(&process.sign_in(&token)).unwrap();
+    let admin_actor = process.visitor(&process.sign_in(&token)).unwrap();
     let request = Request::post("/api/v1/tenants/acme/portal-links").body(Body::empty());
     let body = process.runtime.block_on(async {
         let response = process
             .api
-            .respond_as(admin.clone(), request.unwrap())
+            .respond_as(admin_actor.clone(), request.unwrap())
             .await;
         response.into_body().collect().await.unwrap().to_bytes()
     });
@@ -166,7 +166,11 @@ fn a_link_from_the_console_ends_with_the_token_of_the_admin() {
     let (_, code) = link["url"].as_str().unwrap().split_once("#code=").unwrap();
     let session = process.open_link("acme", code).unwrap();
     assert_eq!(process.visitor(&session).unwrap().role, Role::Tenant);
-    process.request_as_admin(&format!("DELETE tokens/{}", admin.id), &json!({}), 204);
+    process.request_as_admin(
+        &format!("DELETE tokens/{}", admin_actor.id),
+        &json!({}),
+        204,
+    );
     assert_eq!(process.status_of(&session), 401);
 }
 
@@ -175,7 +179,7 @@ fn links_and_sessions_end_with_the_token_that_made_them() {
     let site = Site::sqlite();
     let process = site.start();
     let token = process.create_tenant("acme");
-    let [of_stored, of_configured] = [&token, ADMIN].map(|token| {
+    let [of_stored, of_configured] = [&token, ADMIN_TOKEN].map(|token| {
         (
             [process.sign_in(token), process.portal_session(token)],
             process.create_link(token, &json!({})),
@@ -187,7 +191,10 @@ fn links_and_sessions_end_with_the_token_that_made_them() {
             .map(|session| process.status_of(session))
     };
     process.request_as_admin(
-        &format!("DELETE tokens/{}", column(&process.get("tokens"), "id")[0]),
+        &format!(
+            "DELETE tokens/{}",
+            field_values(&process.get("tokens"), "id")[0]
+        ),
         &json!({}),
         204,
     );
@@ -218,16 +225,16 @@ fn only_sessions_of_the_configured_token_work_while_the_store_is_unreachable() {
     let process = site.start();
     let token = process.create_tenant("acme");
     let earlier_sessions = [
-        process.sign_in(ADMIN),
+        process.sign_in(ADMIN_TOKEN),
         process.sign_in(&token),
-        process.portal_session(ADMIN),
+        process.portal_session(ADMIN_TOKEN),
     ];
     let set_store_down = |is_down| {
         site.is_down.store(is_down, SeqCst);
         process.reload(site.settings(&[KEY]));
     };
     set_store_down(true);
-    let outage_session = process.sign_in(ADMIN);
+    let outage_session = process.sign_in(ADMIN_TOKEN);
     assert_eq!(process.status_of(&outage_session), 200);
     assert_eq!(
         earlier_sessions
@@ -248,7 +255,7 @@ fn neither_open_pages_nor_an_ended_session_use_up_the_requests_of_a_tenants_toke
     let site = Site::sqlite();
     let process = site.start();
     let token = process.create_tenant("acme");
-    let [ended, open] = [(); 2].map(|()| process.portal_session(ADMIN));
+    let [ended, open] = [(); 2].map(|()| process.portal_session(ADMIN_TOKEN));
     process
         .runtime
         .block_on(process.api.sign_in().end(&ended))
@@ -290,33 +297,47 @@ fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
     let store = site.store();
     store.execute("BEGIN");
     store.execute("LOCK TABLE {tokens}, {sessions}");
-    let flood = (0..16).map(|number| {
-        let shared = Arc::clone(&process);
+    let concurrent_lookups = (0..16).map(|number| {
+        let shared_process = Arc::clone(&process);
         let token = token.clone();
         let session = session.clone();
         process.runtime.spawn(async move {
             if number % 2 == 0 {
-                return shared.api.sign_in().session_actor(&session).await.is_ok();
+                return shared_process
+                    .api
+                    .sign_in()
+                    .session_actor(&session)
+                    .await
+                    .is_ok();
             }
             let request = Request::get("/api/v1/whoami")
                 .header("authorization", format!("Bearer {token}"))
                 .body(Body::empty());
             let peer = Ipv4Addr::LOCALHOST.into();
-            shared.api.respond(request.unwrap(), peer).await.status() == 200
+            shared_process
+                .api
+                .respond(request.unwrap(), peer)
+                .await
+                .status()
+                == 200
         })
     });
-    let flood: Vec<_> = flood.collect();
+    let concurrent_lookups: Vec<_> = concurrent_lookups.collect();
     let request = Request::get("/api/v1/tenants/other/limits").body(Body::empty());
     // Tasks start in the order in which they were spawned.
-    let shared = Arc::clone(&process);
+    let shared_process = Arc::clone(&process);
     let response = process
         .runtime
-        .spawn(async move { shared.api.respond_as(other, request.unwrap()).await });
+        .spawn(async move { shared_process.api.respond_as(other, request.unwrap()).await });
     assert_eq!(process.runtime.block_on(response).unwrap().status(), 200);
-    assert!(!flood.iter().any(tokio::task::JoinHandle::is_finished));
+    assert!(
+        !concurrent_lookups
+            .iter()
+            .any(tokio::task::JoinHandle::is_finished)
+    );
 
     store.execute("ROLLBACK");
-    for lookup in flood {
+    for lookup in concurrent_lookups {
         assert!(process.runtime.block_on(lookup).unwrap());
     }
 }
@@ -330,5 +351,5 @@ fn failed_logins_from_the_same_address_do_not_keep_anyone_from_the_portal() {
         process.send(&format!("guess-{n}"), "GET whoami", &[], "");
         assert_eq!(process.open_link("acme", &format!("guess-{n}")), Err(401));
     }
-    assert_eq!(process.status_of(&process.portal_session(ADMIN)), 200);
+    assert_eq!(process.status_of(&process.portal_session(ADMIN_TOKEN)), 200);
 }

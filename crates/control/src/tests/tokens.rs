@@ -51,7 +51,7 @@ contract! {
         let secret = non_expiring["secret"].as_str().unwrap();
         assert_eq!(second.expect(secret, "GET whoami", &json!({}), 200)["name"], "ci");
         second.expect(&expiring, "GET whoami", &json!({}), 200);
-        assert_eq!(column(&second.get("tokens"), "name").len(), 2);
+        assert_eq!(field_values(&second.get("tokens"), "name").len(), 2);
 
         first.request_as_admin(&format!("DELETE tokens/{}", non_expiring["token"]["id"].as_str().unwrap()), &json!({}), 204);
         second.expect(secret, "GET whoami", &json!({}), 401);
@@ -105,7 +105,10 @@ fn a_history_outage_blocks_new_tenants_only_if_the_history_was_never_read() {
     let history_was_read = site.start();
     history_was_read.api.read_history_tenants();
     let history = site.history();
-    let catalog = history.directory().unwrap().join(hookgate_history::CATALOG);
+    let catalog = history
+        .directory()
+        .unwrap()
+        .join(hookgate_history::CATALOG_FILE);
     std::fs::write(catalog, [b'x'; 4096]).unwrap();
     let history_never_read = site.start_with("second", &[KEY]);
     history_never_read.request_as_admin("PUT tenants/shop", &json!({}), 503);
@@ -146,19 +149,19 @@ fn an_invalid_token_request_names_its_field() {
 fn failed_logins_are_limited_without_locking_out_a_valid_token() {
     let site = Site::sqlite();
     let process = site.start();
-    let used = process.create_tenant("acme");
-    let unused = process.create_tenant("other");
+    let used_token = process.create_tenant("acme");
+    let unused_token = process.create_tenant("other");
     let status = |token: &str| process.send(token, "GET whoami", &[], "").status;
-    assert_eq!(status(&used), 200);
+    assert_eq!(status(&used_token), 200);
     for n in 0..20 {
         assert_eq!(status(&format!("guess-{n}")), 401);
     }
     assert_eq!(
-        ["guess", &unused, &used, ADMIN].map(status),
+        ["guess", &unused_token, &used_token, ADMIN_TOKEN].map(status),
         [429, 200, 200, 200]
     );
     site.clock.advance(Duration::from_mins(1));
-    assert_eq!(["guess", &unused].map(status), [401, 200]);
+    assert_eq!(["guess", &unused_token].map(status), [401, 200]);
 }
 
 #[test]
@@ -188,10 +191,11 @@ fn a_viewer_gets_no_credential_of_a_public_url() {
     settings.file_tenants = [("in-file".into(), TenantDocument::from_file(&table.into()))].into();
     process.reload(settings.into());
     process.create_tenant("acme");
-    let mut mail = source("a-secret-of-the-source");
-    mail["public_url"] = url.into();
-    let created = process.request_as_admin("PUT tenants/acme/sources/mail", &mail, 201);
-    assert_eq!(created["url"], url);
+    let mut mail_source = source("a-secret-of-the-source");
+    mail_source["public_url"] = url.into();
+    let created_source =
+        process.request_as_admin("PUT tenants/acme/sources/mail", &mail_source, 201);
+    assert_eq!(created_source["url"], url);
     let viewer = process.create_token(&json!({ "name": "n", "role": "viewer" }));
     for tenant in ["acme", "in-file"] {
         let line = format!("GET tenants/{tenant}/sources/mail");

@@ -191,8 +191,8 @@ impl Throttle {
     /// Returns how long a key of a limited tenant should make way for other tenants, if they could send and it cannot. The
     /// time grows with the age of the hold, because each postponement costs a write.
     pub fn postponement(&self, tenant: &str, key: &str) -> Option<Duration> {
-        let current = self.may_be_held.load(Relaxed).then(|| self.lock_hold())?;
-        let hold = current.as_ref()?;
+        let hold_guard = self.may_be_held.load(Relaxed).then(|| self.lock_hold())?;
+        let hold = hold_guard.as_ref()?;
         let key = KeyDigest::new(tenant, key);
         let tenant_hold = hold.tenants.get(&key.tenant)?;
         let now = Instant::now();
@@ -226,14 +226,14 @@ impl Throttle {
 
     /// Returns the id of the event's probe, or `None` when the hold has ended.
     async fn wait(&self, key: KeyDigest, has_failed: bool) -> Option<u64> {
-        let ready = Instant::now() + FAILED_EVENT_DELAY * u32::from(has_failed);
+        let ready_at = Instant::now() + FAILED_EVENT_DELAY * u32::from(has_failed);
         loop {
             let changed = self.changed.notified();
             let next_check = {
                 let mut current = self.lock_hold();
                 let hold = current.as_mut()?;
                 let end = hold.end_times(key.tenant).min()?;
-                let earliest = ready.max(hold.earliest_probe(key));
+                let earliest = ready_at.max(hold.earliest_probe(key));
                 let probe_time = |kind| match kind {
                     ProbeKind::SameTenant => earliest + SAME_TENANT_DELAY,
                     ProbeKind::OtherTenant => earliest,
@@ -419,8 +419,11 @@ mod tests {
         let throttle = held_throttle().await;
         let started_at = Instant::now();
         for key in ["b1", "b2"] {
-            let failed = Err(Failure::transient("500").into());
-            admit(&throttle, key).await.unwrap().record::<()>(&failed);
+            let failed_outcome = Err(Failure::transient("500").into());
+            admit(&throttle, key)
+                .await
+                .unwrap()
+                .record::<()>(&failed_outcome);
         }
         assert_eq!(started_at.elapsed(), PROBE_INTERVAL);
         assert!(admit(&throttle, "b1").await.is_none());

@@ -11,7 +11,7 @@ use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
 
 /// The interval at which a replay job checks whether live events have left any capacity. A job never keeps a live event
 /// waiting for the rate limiter's lock for longer.
-const SPARE_CHECK: Duration = Duration::from_millis(5);
+const SPARE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The concurrency and rate limiter of one destination.
 #[derive(Debug)]
@@ -39,9 +39,9 @@ fn max_replay_permits(max_concurrent: usize) -> usize {
 }
 
 fn get_or_init_timer(line: &mut Option<Interval>, spacing: Duration) -> &mut Interval {
-    let ticks = line.get_or_insert_with(|| interval(spacing));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    ticks
+    let timer = line.get_or_insert_with(|| interval(spacing));
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    timer
 }
 
 impl Pace {
@@ -109,7 +109,7 @@ impl Pace {
                     return (slot, spare_permit);
                 };
                 if timeout(
-                    SPARE_CHECK,
+                    SPARE_CHECK_INTERVAL,
                     self.tick(get_or_init_timer(&mut line, spacing)),
                 )
                 .await
@@ -118,7 +118,7 @@ impl Pace {
                     return (slot, spare_permit);
                 }
             }
-            sleep(SPARE_CHECK).await;
+            sleep(SPARE_CHECK_INTERVAL).await;
         }
     }
 
@@ -181,7 +181,7 @@ impl Pace {
     ) -> (AttemptPermit<'a>, Option<SemaphorePermit<'a>>) {
         loop {
             let permit = breaker.acquire_for(order).await;
-            let slot = self.permits.acquire().await.ok();
+            let concurrency_permit = self.permits.acquire().await.ok();
             if let Some(spacing) = self.spacing {
                 let mut line = self.timer.lock().await;
                 if !permit.is_valid() {
@@ -190,7 +190,7 @@ impl Pace {
                 self.tick(get_or_init_timer(&mut line, spacing)).await;
             }
             if permit.is_valid() {
-                return (permit, slot);
+                return (permit, concurrency_permit);
             }
         }
     }
@@ -232,14 +232,21 @@ mod tests {
     async fn a_free_permit_goes_to_a_live_event_even_if_a_replay_job_has_waited_longer() {
         let pace = Pace::new(1, 0);
         let breaker = Breaker::new(Limits::default());
-        let first = pace.turn(&breaker, live_probe_order(&breaker)).await;
-        let mut replay = pin!(pace.spare_turn());
-        let mut second = pin!(pace.turn(&breaker, live_probe_order(&breaker)));
-        assert!((&mut replay).now_or_never().is_none() && (&mut second).now_or_never().is_none());
-        drop(first);
-        assert!(timeout(Duration::from_secs(9), &mut replay).await.is_err());
-        drop(second.await);
-        drop(replay.await);
+        let first_turn = pace.turn(&breaker, live_probe_order(&breaker)).await;
+        let mut replay_turn = pin!(pace.spare_turn());
+        let mut second_turn = pin!(pace.turn(&breaker, live_probe_order(&breaker)));
+        assert!(
+            (&mut replay_turn).now_or_never().is_none()
+                && (&mut second_turn).now_or_never().is_none()
+        );
+        drop(first_turn);
+        assert!(
+            timeout(Duration::from_secs(9), &mut replay_turn)
+                .await
+                .is_err()
+        );
+        drop(second_turn.await);
+        drop(replay_turn.await);
     }
 
     #[tokio::test(start_paused = true)]

@@ -73,9 +73,9 @@ mod tests {
 
     fn with_each_bit_changed(stored: &[u8]) -> impl Iterator<Item = Vec<u8>> {
         (0..stored.len() * 8).map(|bit| {
-            let mut corrupted = stored.to_vec();
-            corrupted[bit / 8] ^= 1 << (bit % 8);
-            corrupted
+            let mut corrupted_bytes = stored.to_vec();
+            corrupted_bytes[bit / 8] ^= 1 << (bit % 8);
+            corrupted_bytes
         })
     }
 

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 pub use super::change::{Audit, Change, CommandKind, Step};
 use super::view::ParkedView;
-use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError};
+use super::{EVENTS_PAGE_SIZE, Key, KeyState, Parking, ParkingError};
 use crate::clock::milliseconds;
 use crate::event::Event;
 use crate::parking::backlog::parked::ParkedScope;
@@ -217,7 +217,7 @@ impl Command {
                 self.id.as_deref().is_none_or(|id| id == event.id())
             }
         };
-        let matching = match is_match(&first.event) {
+        let matching_event = match is_match(&first.event) {
             true => Some(first),
             false if key.events == 1 => None,
             false => {
@@ -226,12 +226,12 @@ impl Command {
                     .await?
             }
         };
-        let Some(matching) = matching else {
+        let Some(matching_event) = matching_event else {
             return Ok(None);
         };
         if self.what == CommandKind::Show {
             row.all = match self.id {
-                Some(_) => vec![matching],
+                Some(_) => vec![matching_event],
                 None => {
                     parking
                         .events(&group, None, self.events.unwrap_or(DEFAULT_SHOW_LIMIT))
@@ -270,11 +270,13 @@ impl Command {
                 continue;
             }
             if self.what == CommandKind::Skip {
-                let copies = parking
+                let first_event_copies = parking
                     .events_with_destination(&row.key, None, 1)
                     .await?
                     .into_iter();
-                removals.add(copies.filter(|(_, parked)| parked.event.sequence == row.sequence));
+                removals.add(
+                    first_event_copies.filter(|(_, parked)| parked.event.sequence == row.sequence),
+                );
             }
             match self.what {
                 CommandKind::List | CommandKind::Show => {}
@@ -294,8 +296,8 @@ impl Command {
             }
         }
         if !change.steps.is_empty() {
-            let removed = parking.change(&change).await?;
-            removals.record(parking.parking, removed).await;
+            let removed_entries = parking.change(&change).await?;
+            removals.record(parking.parking, removed_entries).await;
         }
         if !plans.is_empty() {
             Box::pin(skip::apply(self, plans, parking, related, now)).await?;
@@ -313,27 +315,27 @@ impl Command {
         change: &mut Change,
         removals: &mut Removals<'_>,
     ) -> Result<(), ParkingError> {
-        let mut remaining = usize::try_from(row.events).unwrap_or(usize::MAX);
-        while remaining > 0 {
+        let mut remaining_events = usize::try_from(row.events).unwrap_or(usize::MAX);
+        while remaining_events > 0 {
             let page = parking
-                .events_with_destination(&row.key, None, remaining.min(EVENTS_PAGE))
+                .events_with_destination(&row.key, None, remaining_events.min(EVENTS_PAGE_SIZE))
                 .await?;
-            remaining = if page.len() < EVENTS_PAGE {
+            remaining_events = if page.len() < EVENTS_PAGE_SIZE {
                 0
             } else {
-                remaining.saturating_sub(page.len())
+                remaining_events.saturating_sub(page.len())
             };
             let events = page
                 .iter()
                 .map(|(_, parked)| (parked.event.sequence.clone(), parked.event.id().to_owned()));
-            let state = if remaining == 0 {
+            let state = if remaining_events == 0 {
                 KeyState::Retry
             } else {
                 KeyState::Parked
             };
             change.add(&row.key, events.collect(), state);
             removals.add(page);
-            if change.audit.removed.len() >= EVENTS_PAGE {
+            if change.audit.removed.len() >= EVENTS_PAGE_SIZE {
                 let removed = parking.change(change).await?;
                 removals.record(parking.parking, removed).await;
                 *change = Change::new(self, change.audit.at);

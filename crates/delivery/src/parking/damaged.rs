@@ -14,7 +14,7 @@ use crate::event::Event;
 const MARKER_ATTRIBUTE: &str = "hookgate-damaged";
 
 /// The error with which a damaged event is parked.
-pub const DAMAGED: &str = "this event is damaged in the queue or the parking store, and cannot be sent: `parked skip` continues its key, \
+pub const DAMAGED_ERROR: &str = "this event is damaged in the queue or the parking store, and cannot be sent: `parked skip` continues its key, \
     and the history may have a copy to replay; for a parking file, then run `hookgate repair`";
 
 /// Reads the JSON at the start of a damaged record, if that is still possible.
@@ -55,7 +55,7 @@ pub fn placeholder(salvaged: Option<Event>, key: &str, position: &str) -> Event 
 /// Returns the failure record of a damaged event.
 pub fn failure() -> FailureRecord {
     FailureRecord {
-        error: DAMAGED.into(),
+        error: DAMAGED_ERROR.into(),
         ..FailureRecord::default()
     }
 }
@@ -63,10 +63,10 @@ pub fn failure() -> FailureRecord {
 /// Reads an event that is parked for all destinations, or returns its placeholder.
 pub fn parked_or_placeholder(key: &str, position: &str, stored: &[u8]) -> ParkedEvent {
     checksum::decode_parked(stored).unwrap_or_else(|_| {
-        let salvaged = salvage::<ParkedEvent>(stored);
+        let salvaged_event = salvage::<ParkedEvent>(stored);
         ParkedEvent {
-            parked_at: salvaged.as_ref().map_or(0, |parked| parked.parked_at),
-            event: placeholder(salvaged.map(|parked| parked.event), key, position),
+            parked_at: salvaged_event.as_ref().map_or(0, |parked| parked.parked_at),
+            event: placeholder(salvaged_event.map(|parked| parked.event), key, position),
             failed: Some(failure()),
             done: Vec::new(),
             // If the queue still has the message, its intact copy must not count as finished.

@@ -63,10 +63,10 @@ pub enum ParkingError {
 }
 
 /// The start of the reason in a [`ParkingError::Table`] that throttling has caused.
-pub const THROTTLED: &str = "DynamoDB is throttling requests";
+pub const THROTTLED_PREFIX: &str = "DynamoDB is throttling requests";
 
 fn table_hint(reason: &str) -> &'static str {
-    if reason.starts_with(THROTTLED) {
+    if reason.starts_with(THROTTLED_PREFIX) {
         "raise the table's capacity, its maximum on-demand throughput, or the account's quota"
     } else {
         "check `parking.table`, the region, and that this worker may use it"

@@ -14,7 +14,7 @@ use tokio::sync::OnceCell;
 
 use super::backlog::record::BacklogId;
 use super::backlog::store::{BacklogStore, after_position};
-use super::{EVENTS_PAGE, ParkingError};
+use super::{EVENTS_PAGE_SIZE, ParkingError};
 use crate::clock::{milliseconds, wall_ms};
 use crate::event::Event;
 use crate::failpoint;
@@ -23,7 +23,7 @@ use crate::failpoint;
 const ID_SETTING: &str = "payloads:";
 
 /// The id of a parking store that cannot hold settings before its migration. Its orphans are never removed.
-const NO_ID: &str = "unmigrated";
+const UNMIGRATED_STORE_ID: &str = "unmigrated";
 
 /// The age up to which a copy's record may still be written. A worker holds a message for at most 12 hours.
 const ORPHAN_GRACE_PERIOD: Duration = Duration::from_hours(24);
@@ -52,8 +52,11 @@ pub enum KeepError {
 /// Returns the ordering key and the time in a copy's name.
 fn parse(name: &str) -> Option<(String, u64)> {
     let mut parts = name.split_once('/')?.1.split('.');
-    let group = BASE64URL_NOPAD.decode(parts.next()?.as_bytes()).ok()?;
-    Some((String::from_utf8(group).ok()?, parts.next()?.parse().ok()?))
+    let group_bytes = BASE64URL_NOPAD.decode(parts.next()?.as_bytes()).ok()?;
+    Some((
+        String::from_utf8(group_bytes).ok()?,
+        parts.next()?.parse().ok()?,
+    ))
 }
 
 /// Returns the tenant of the copy with this name, unless its ordering key is a digest.
@@ -87,7 +90,7 @@ impl KeptBodies {
         if let Some(id) = self
             .store_ids()
             .await?
-            .map_or(Some(NO_ID.into()), |mut ids| ids.pop())
+            .map_or(Some(UNMIGRATED_STORE_ID.into()), |mut ids| ids.pop())
         {
             return Ok(id);
         }
@@ -186,7 +189,7 @@ impl KeptBodies {
         while !names.is_empty() {
             let page = self
                 .parking
-                .events_for_all(group, cursor.as_deref(), EVENTS_PAGE)
+                .events_for_all(group, cursor.as_deref(), EVENTS_PAGE_SIZE)
                 .await?;
             let Some(last) = page.last() else { break };
             cursor = Some(last.event.sequence.clone());
@@ -202,7 +205,7 @@ impl KeptBodies {
             while !names.is_empty() {
                 let page = self
                     .parking
-                    .entries(&record.id, &start_position, EVENTS_PAGE)
+                    .entries(&record.id, &start_position, EVENTS_PAGE_SIZE)
                     .await?;
                 let Some(last) = page.last() else { break };
                 start_position = after_position(&last.position);

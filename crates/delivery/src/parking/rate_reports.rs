@@ -165,7 +165,7 @@ impl ReportExchange {
         }
         // After an outage of the store, the others need a moment to write again.
         if self.failing_since.is_none() || other_reports.len() + 1 >= self.rates.processes() {
-            self.rates.divide(&own_report.limits, other_reports);
+            self.rates.divide_limits(&own_report.limits, other_reports);
         }
         match ended_process {
             Some(process) => store.set_rate_report(group, &process, None).await,

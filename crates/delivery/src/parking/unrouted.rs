@@ -2,19 +2,19 @@
 //!
 //! The text lists the destinations that are owed the event, because every implementation of `Parking` preserves it.
 
-use super::backlog::record::WITHOUT_ROUTE;
+use super::backlog::record::WITHOUT_ROUTE_PREFIX;
 use super::{FailureRecord, ParkedEvent};
-use crate::item::STILL_OWED;
+use crate::item::STILL_OWED_PREFIX;
 
-/// The start of [`NO_ROUTE`] in every release.
+/// The start of [`NO_ROUTE_ERROR`] in every release.
 const NO_ROUTE_START: &str = "no route matches this event: ";
 
 /// The error of an event that no route matches.
-pub const NO_ROUTE: &str = "no route matches this event: add a route that delivers or drops such events, and then retry the key";
+pub const NO_ROUTE_ERROR: &str = "no route matches this event: add a route that delivers or drops such events, and then retry the key";
 
 /// Returns the start of the error of an event that is owed to a destination without a route.
 pub fn unrouted_message(destination: &str) -> String {
-    format!("{WITHOUT_ROUTE} `{destination}` any more")
+    format!("{WITHOUT_ROUTE_PREFIX} `{destination}` any more")
 }
 
 /// Returns the error of an event that is owed to a destination without a route, and to `others`.
@@ -47,17 +47,17 @@ impl FailureRecord {
     /// Returns whether the event continues by itself when the routes of its destinations return.
     #[doc(hidden)]
     pub fn awaits_routes(&self) -> bool {
-        self.error.starts_with(WITHOUT_ROUTE)
+        self.error.starts_with(WITHOUT_ROUTE_PREFIX)
     }
 
     /// Returns the destinations that the error lists as being owed the event.
     #[doc(hidden)]
     pub fn owed_destinations(&self) -> Vec<&str> {
-        let rest = [WITHOUT_ROUTE, STILL_OWED]
+        let error_suffix = [WITHOUT_ROUTE_PREFIX, STILL_OWED_PREFIX]
             .iter()
             .find_map(|start| self.error.strip_prefix(start));
-        let (list, _) = rest
-            .and_then(|rest| rest.split_once(": "))
+        let (list, _) = error_suffix
+            .and_then(|error_suffix| error_suffix.split_once(": "))
             .unwrap_or_default();
         list.split('`').skip(1).step_by(2).collect()
     }
@@ -66,7 +66,11 @@ impl FailureRecord {
     #[doc(hidden)]
     pub fn keep_owed(&mut self, owed: &[&str]) {
         if !owed.is_empty() && !self.awaits_routes() {
-            self.error = format!("{STILL_OWED} `{}`: {}", owed.join("`, `"), self.error);
+            self.error = format!(
+                "{STILL_OWED_PREFIX} `{}`: {}",
+                owed.join("`, `"),
+                self.error
+            );
         }
     }
 }

@@ -7,10 +7,10 @@ use std::collections::HashMap;
 
 use super::backlog::store::BacklogStore;
 pub use super::backlog::usage::{KeyUsage, ParkingUsage, UsageByTenant};
-use super::{KEYS_PAGE, Key, ParkingError};
+use super::{KEYS_PAGE_SIZE, Key, ParkingError};
 
 /// The setting with the time from which events that are parked for all destinations are counted.
-const COUNTED_SINCE: &str = "usage:since";
+const COUNTED_SINCE_SETTING: &str = "usage:since";
 
 /// The number of events that are in memory at a time.
 const PAGE_SIZE: usize = 16;
@@ -109,14 +109,16 @@ impl UsageMeter {
         let Some(settings) = store.overview().await?.settings else {
             return Ok(self.started_at);
         };
-        let stored = settings
-            .get(COUNTED_SINCE)
+        let stored_time = settings
+            .get(COUNTED_SINCE_SETTING)
             .and_then(|time| time.parse().ok());
         // A later time is from before the clock was set back, or from a process that started later.
-        let time = self.started_at.min(stored.unwrap_or(u64::MAX));
-        if stored != Some(time) {
+        let time = self.started_at.min(stored_time.unwrap_or(u64::MAX));
+        if stored_time != Some(time) {
             // A gateway may have only read access, and then leaves this to the workers.
-            let _ = store.put_setting(COUNTED_SINCE, &time.to_string()).await;
+            let _ = store
+                .put_setting(COUNTED_SINCE_SETTING, &time.to_string())
+                .await;
         }
         Ok(*self.counted_since.insert(time))
     }
@@ -130,8 +132,10 @@ impl UsageMeter {
         self.measurements += 1;
         let mut cursor = None::<String>;
         loop {
-            let page = store.keys_for_all(cursor.as_deref(), KEYS_PAGE).await?;
-            cursor = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+            let page = store
+                .keys_for_all(cursor.as_deref(), KEYS_PAGE_SIZE)
+                .await?;
+            cursor = page.get(KEYS_PAGE_SIZE - 1).map(|(group, _)| group.clone());
             for (group, key) in page {
                 let key_usage = self.keys.entry(group.clone()).or_default();
                 key_usage.update(store, &group, &key, counted_since).await?;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::change::Change;
-use super::{EVENTS_PAGE, KEYS_PAGE, Key, ParkedEvent, ParkedTotals, Parking, ParkingError};
+use super::{
+    EVENTS_PAGE_SIZE, KEYS_PAGE_SIZE, Key, ParkedEvent, ParkedTotals, Parking, ParkingError,
+};
 use crate::event::Event;
 use crate::parking::backlog::parked::{self, ParkedKeys, ParkedParts, ParkedScope};
 use crate::parking::backlog::store::BacklogHandle;
@@ -115,19 +117,19 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         }
     }
 
-    /// Calls `see` for every key and returns the totals.
+    /// Calls `visit_key` for every key and returns the totals.
     pub async fn survey<F: Future<Output = ()>>(
         &self,
-        see: impl Fn(String, ParkedParts) -> F,
+        visit_key: impl Fn(String, ParkedParts) -> F,
     ) -> Result<ParkedTotals, ParkingError> {
         let mut totals = ParkedTotals::default();
         let mut cursor = None::<String>;
         loop {
-            let page = self.parked_parts(cursor.as_deref(), KEYS_PAGE).await?;
-            cursor = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+            let page = self.parked_parts(cursor.as_deref(), KEYS_PAGE_SIZE).await?;
+            cursor = page.get(KEYS_PAGE_SIZE - 1).map(|(group, _)| group.clone());
             for (group, parts) in page {
                 totals = parts.combined().iter().fold(totals, ParkedTotals::with);
-                see(group, parts).await;
+                visit_key(group, parts).await;
             }
             if cursor.is_none() {
                 return Ok(totals);
@@ -150,9 +152,11 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         mut is_wanted: impl FnMut(&Event) -> bool,
     ) -> Result<Option<ParkedEvent>, ParkingError> {
         loop {
-            let page = self.events(group, after.as_deref(), EVENTS_PAGE).await?;
+            let page = self
+                .events(group, after.as_deref(), EVENTS_PAGE_SIZE)
+                .await?;
             after = page
-                .get(EVENTS_PAGE - 1)
+                .get(EVENTS_PAGE_SIZE - 1)
                 .map(|last| last.event.sequence.clone());
             let found = page.into_iter().find(|parked| is_wanted(&parked.event));
             if found.is_some() || after.is_none() {

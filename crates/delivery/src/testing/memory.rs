@@ -118,17 +118,19 @@ impl Contents {
 
     /// Adds an event to its key. Returns the key unless the event is already there.
     fn add(&mut self, mut parked: ParkedEvent, link: &dyn StoreLink) -> Option<&mut Key> {
-        let stored = self.parked.get_mut(parked.event.group())?;
-        parked.event.sequence = stored.position(&parked.event);
-        if stored.events.contains_key(&parked.event.sequence) {
+        let stored_key = self.parked.get_mut(parked.event.group())?;
+        parked.event.sequence = stored_key.position(&parked.event);
+        if stored_key.events.contains_key(&parked.event.sequence) {
             return None;
         }
         let event = parked.event.id();
         link.changed(StoreChange::Stored(event, ""));
         self.progress.remove(&parked.event.effect);
-        stored.events.insert(parked.event.sequence.clone(), parked);
-        stored.key.events += 1;
-        Some(&mut stored.key)
+        stored_key
+            .events
+            .insert(parked.event.sequence.clone(), parked);
+        stored_key.key.events += 1;
+        Some(&mut stored_key.key)
     }
 
     fn finish(&mut self, group: &str, sequence: &str, link: &dyn StoreLink) -> bool {

@@ -17,11 +17,11 @@ use tokio_util::task::AbortOnDropHandle;
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The age at which a client is dropped. Its connections then get no further requests.
-const MAX_AGE: Duration = Duration::from_mins(1);
+const MAX_CLIENT_AGE: Duration = Duration::from_mins(1);
 
 type Client = PooledClient<Full<Bytes>>;
 
-/// Creates its client for the first request, and drops it after `MAX_AGE`.
+/// Creates its client for the first request, and drops it after `MAX_CLIENT_AGE`.
 pub struct LazyClient {
     create: Box<dyn Fn() -> Client + Send + Sync>,
     slot: Arc<ArcSwapOption<ExpiringClient>>,
@@ -49,16 +49,16 @@ impl LazyClient {
         let new_client = Arc::new(ExpiringClient {
             client: (self.create)(),
             _expiry: AbortOnDropHandle::new(tokio::spawn(async move {
-                sleep(MAX_AGE).await;
+                sleep(MAX_CLIENT_AGE).await;
                 if let Some(slot) = slot.upgrade() {
                     slot.store(None);
                 }
             })),
         });
-        let empty: Option<Arc<ExpiringClient>> = None;
+        let no_client: Option<Arc<ExpiringClient>> = None;
         let previous_client = self
             .slot
-            .compare_and_swap(&empty, Some(Arc::clone(&new_client)));
+            .compare_and_swap(&no_client, Some(Arc::clone(&new_client)));
         previous_client
             .as_ref()
             .unwrap_or(&new_client)

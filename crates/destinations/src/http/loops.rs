@@ -25,7 +25,7 @@ const MAX_REPEATS: usize = 1;
 const MAX_HOPS_IN_LOOP: usize = 2;
 
 /// How long a destination is known to be part of a loop.
-const LOOP_MEMORY: Duration = Duration::from_mins(1);
+const LOOP_MEMORY_DURATION: Duration = Duration::from_mins(1);
 
 /// The number of hexadecimal digits of a mark.
 const MARK_LENGTH: usize = 8;
@@ -40,8 +40,9 @@ pub struct LoopGuard {
 
 /// Returns the marks with which an event has arrived. Any sender can set the header, so other text is ignored.
 fn via_marks<'a>(event: &'a Received<'_>) -> Vec<&'a str> {
-    let list = event.context.header(header::VIA).unwrap_or_default();
-    list.split('.')
+    let via_header = event.context.header(header::VIA).unwrap_or_default();
+    via_header
+        .split('.')
         .filter(|mark| {
             mark.len() == MARK_LENGTH && mark.bytes().all(|byte| byte.is_ascii_hexdigit())
         })
@@ -78,13 +79,13 @@ impl LoopGuard {
         if hops < MAX_HOPS_IN_LOOP {
             return Ok(());
         }
-        let repeats = (1..hops).filter(|&hop| marks[..hop].contains(&marks[hop]));
+        let repeated_hops = (1..hops).filter(|&hop| marks[..hop].contains(&marks[hop]));
         let mut last_loops = self
             .last_loops
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        last_loops.retain(|_, found_at| found_at.elapsed() <= LOOP_MEMORY);
-        if marks.contains(&self.mark.as_str()) && repeats.count() >= MAX_REPEATS {
+        last_loops.retain(|_, found_at| found_at.elapsed() <= LOOP_MEMORY_DURATION);
+        if marks.contains(&self.mark.as_str()) && repeated_hops.count() >= MAX_REPEATS {
             last_loops.insert(event.tenant.to_owned(), Instant::now());
         } else if hops < MAX_HOPS && !last_loops.contains_key(event.tenant) {
             return Ok(());
@@ -147,8 +148,8 @@ mod tests {
         assert_eq!(forward(&guard, &format!("{0}.{0}", guard.mark)), None);
         let message = sample("a", "e2", 2).whole();
         let mut event = Received::read(&message).unwrap();
-        let chain = (header::VIA.into(), "00000001.00000002".into());
-        event.context.headers.push(chain);
+        let via_header = (header::VIA.into(), "00000001.00000002".into());
+        event.context.headers.push(via_header);
         assert!(guard.check(&event).is_err());
         event.tenant = "globex";
         assert!(guard.check(&event).is_ok());

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use data_encoding::BASE64;
 use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause};
 use hookgate_mask::Masker;
-use hookgate_net::forward::AGENT;
+use hookgate_net::forward::USER_AGENT_VALUE;
 pub use hookgate_schema::ClientAuthentication;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderValue, Request, StatusCode, Uri};
@@ -77,11 +77,11 @@ pub struct OAuth2Settings {
 
 impl OAuth2Settings {
     fn request(&self) -> http::Result<Request<Full<Bytes>>> {
-        let encoded = |text: &[u8]| percent_encode(text, RESERVED_CHARS).to_string();
+        let url_encode = |text: &[u8]| percent_encode(text, RESERVED_CHARS).to_string();
         let mut request = Request::post(transport::without_credentials(self.token_url.clone()))
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json")
-            .header(USER_AGENT, AGENT);
+            .header(USER_AGENT, USER_AGENT_VALUE);
         let id = self.client_id.as_bytes();
         let secret = &self.client_secret[..];
         let scope = self.scopes.join(" ");
@@ -97,16 +97,17 @@ impl OAuth2Settings {
                 form.extend([("client_id", id), ("client_secret", secret)]);
             }
             ClientAuthentication::Basic => {
-                let pair = Zeroizing::new(format!("{}:{}", encoded(id), encoded(secret)));
+                let id_and_secret =
+                    Zeroizing::new(format!("{}:{}", url_encode(id), url_encode(secret)));
                 request = request.header(
                     AUTHORIZATION,
-                    format!("Basic {}", BASE64.encode(pair.as_bytes())),
+                    format!("Basic {}", BASE64.encode(id_and_secret.as_bytes())),
                 );
             }
         }
         let form = form
             .into_iter()
-            .map(|(name, value)| format!("{}={}", encoded(name.as_bytes()), encoded(value)));
+            .map(|(name, value)| format!("{}={}", url_encode(name.as_bytes()), url_encode(value)));
         request.body(Full::from(form.collect::<Vec<_>>().join("&")))
     }
 }
@@ -192,8 +193,8 @@ impl TokenSource {
                 .as_ref()
                 .is_none_or(|(at, _)| at.elapsed() >= RENEWAL_DELAY)
         {
-            let renewed = self.fetch(&mut failure).await;
-            return renewed.or_else(|reason| {
+            let renewal_result = self.fetch(&mut failure).await;
+            return renewal_result.or_else(|reason| {
                 self.valid_token()
                     .ok_or_else(|| unavailable_failure(&reason))
             });
@@ -216,11 +217,11 @@ impl TokenSource {
     async fn obtain_token(&self, deadline: Instant) -> Result<Arc<Token>, FailedAttempt> {
         let requested_at = Instant::now();
         let token_result = timeout_at(deadline, async {
-            let mut failure = self.fetching.lock().await;
-            match (self.valid_token(), &*failure) {
+            let mut last_failure = self.fetching.lock().await;
+            match (self.valid_token(), &*last_failure) {
                 (Some(token), _) => Ok(token),
                 (None, Some((at, reason))) if *at > requested_at => Err(reason.clone()),
-                (None, _) => self.fetch(&mut failure).await,
+                (None, _) => self.fetch(&mut last_failure).await,
             }
         });
         let token_result = token_result
@@ -232,14 +233,14 @@ impl TokenSource {
     /// Requests a token, and stores either the token or the failure.
     async fn fetch(&self, failure: &mut Option<(Instant, String)>) -> Result<Arc<Token>, String> {
         let sent_at = Instant::now();
-        let fetched = timeout_at(sent_at + self.timeout, self.request_token(sent_at)).await;
-        let fetched =
-            fetched.unwrap_or_else(|_| Err(format!("no response within {:?}", self.timeout)));
-        *failure = fetched
+        let fetch_result = timeout_at(sent_at + self.timeout, self.request_token(sent_at)).await;
+        let fetch_result =
+            fetch_result.unwrap_or_else(|_| Err(format!("no response within {:?}", self.timeout)));
+        *failure = fetch_result
             .as_ref()
             .err()
             .map(|reason| (Instant::now(), reason.clone()));
-        let token = Arc::new(fetched?);
+        let token = Arc::new(fetch_result?);
         *self.lock_cached_token() = Some(Arc::clone(&token));
         Ok(token)
     }
@@ -287,7 +288,7 @@ mod tests {
     use crate::http::transport::Transport;
 
     /// Returns a source whose endpoint issues `1` and `2`, each for 100 seconds, and then stops.
-    async fn source() -> TokenSource {
+    async fn test_token_source() -> TokenSource {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let settings = OAuth2Settings {
             token_url: format!("http://{}/", listener.local_addr().unwrap())
@@ -322,7 +323,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_token_is_renewed_before_it_expires_and_outlasts_a_failed_renewal() {
-        let source = source().await;
+        let source = test_token_source().await;
         for (seconds, expected) in [
             (0, Some("1")),
             (60, Some("1")),

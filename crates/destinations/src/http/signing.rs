@@ -51,11 +51,11 @@ impl Secret {
 fn decode_leniently(text: &[u8]) -> Option<Vec<u8>> {
     let mut lenient_base64 = BASE64_NOPAD.specification();
     lenient_base64.check_trailing_bits = false;
-    let unpadded = text.strip_suffix(b"==").or(text.strip_suffix(b"="));
+    let unpadded_text = text.strip_suffix(b"==").or(text.strip_suffix(b"="));
     lenient_base64
         .encoding()
         .ok()?
-        .decode(unpadded.unwrap_or(text))
+        .decode(unpadded_text.unwrap_or(text))
         .ok()
 }
 

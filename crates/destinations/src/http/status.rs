@@ -112,7 +112,7 @@ mod tests {
 
     /// Returns what happens to an event after each of the space-separated statuses.
     fn actions(rules: &StatusRules, statuses: &str) -> Vec<String> {
-        let action =
+        let action_for_status =
             |status: &str| match rules.classify(status.parse().unwrap(), String::new(), None) {
                 FailedAttempt {
                     failure: Failure::Permanent(_),
@@ -124,7 +124,7 @@ mod tests {
                 } => "pause".into(),
                 failed => format!("{:?}", failed.counting),
             };
-        let mut actions: Vec<String> = statuses.split(' ').map(action).collect();
+        let mut actions: Vec<String> = statuses.split(' ').map(action_for_status).collect();
         actions.dedup();
         actions
     }
@@ -146,20 +146,20 @@ mod tests {
 
     #[test]
     fn a_listed_code_overrides_a_listed_class_and_the_default() {
-        let list = |text: &str| {
+        let parse_patterns = |text: &str| {
             text.split(' ')
                 .map(|pattern| StatusPattern::parse(pattern).unwrap())
                 .collect()
         };
         let mut rules = StatusRules {
-            retry: list("4XX 307"),
-            park: list("3xx 422 503"),
+            retry: parse_patterns("4XX 307"),
+            park: parse_patterns("3xx 422 503"),
             limits_server_errors: false,
         };
         assert_eq!(actions(&rules, "400 409 307"), ["WhileOthersSucceed"]);
         assert_eq!(actions(&rules, "301 422 503"), ["park"]);
         assert_eq!(actions(&rules, "429 410"), ["Never", "pause"]);
-        rules.retry = list("410");
+        rules.retry = parse_patterns("410");
         assert_eq!(actions(&rules, "410"), ["WhileOthersSucceed"]);
     }
 

@@ -125,13 +125,13 @@ async fn a_request_has_the_body_the_event_headers_and_a_signature_for_each_secre
         assert_eq!(headers[name], expected, "{name}");
     }
     let timestamp = headers["webhook-timestamp"].to_str().unwrap();
-    let signed = format!("effect%20of%20%C3%A9%201.{timestamp}.body of é 1");
+    let signed_content = format!("effect%20of%20%C3%A9%201.{timestamp}.body of é 1");
     let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
     let expected = [
         key(b"0123456789abcdef"),
         key(b"another-secret-of-some-length"),
     ]
-    .map(|key| BASE64.encode(hmac::sign(&key, signed.as_bytes()).as_ref()));
+    .map(|key| BASE64.encode(hmac::sign(&key, signed_content.as_bytes()).as_ref()));
     let signatures = headers["webhook-signature"].to_str().unwrap();
     assert_eq!(signatures, format!("v1,{} v1,{}", expected[0], expected[1]));
 }
@@ -280,7 +280,7 @@ async fn a_probe_uses_a_new_connection() {
     let message = sample("a", "e1", 1).whole();
     let event = Event::read(&message).unwrap();
     let order = Retries::new(&destination.breaker, false).probe_order("acme", "a");
-    let attempt = async || {
+    let attempt_delivery = async || {
         let turn = destination.turn(order).await;
         let outcome = destination
             .attempt(&event, turn, &mut ResponseCapture::default())
@@ -288,9 +288,15 @@ async fn a_probe_uses_a_new_connection() {
         outcome.map_err(|failed| failed.failure)
     };
     for _ in 0..2 {
-        assert!(attempt().await.unwrap_err().to_string().starts_with("503"));
+        assert!(
+            attempt_delivery()
+                .await
+                .unwrap_err()
+                .to_string()
+                .starts_with("503")
+        );
     }
-    assert_reconnected(attempt().await);
+    assert_reconnected(attempt_delivery().await);
 }
 
 #[tokio::test]
@@ -317,8 +323,8 @@ async fn only_a_429_with_retry_after_throttles_a_refetch_api() {
         let message = sample("a", "e1", 1).whole();
         let event = Event::read(&message).unwrap();
         let order = Retries::new(&refetch.api.breaker, false).probe_order("acme", "a");
-        let fetched = refetch.fetch(&event, &InputCache::default(), order).await;
-        assert!(fetched.err().unwrap().failure.may_pass(), "{head}");
+        let fetch_result = refetch.fetch(&event, &InputCache::default(), order).await;
+        assert!(fetch_result.err().unwrap().failure.may_pass(), "{head}");
         assert_eq!(refetch.api.breaker.throttle.is_held(), is_held, "{head}");
     }
 }

@@ -82,14 +82,14 @@ impl DuckDb {
             .kill_on_drop(true)
             .spawn()
             .map_err(spawn_failure)?;
-        let input = child.stdin.take();
-        let feed = async {
-            input
+        let stdin = child.stdin.take();
+        let write_stdin = async {
+            stdin
                 .ok_or(std::io::ErrorKind::BrokenPipe)?
                 .write_all(lines.concat().as_bytes())
                 .await
         };
-        let (fed, result) = tokio::join!(feed, child.wait_with_output());
+        let (fed, result) = tokio::join!(write_stdin, child.wait_with_output());
         match result.map_err(spawn_failure)? {
             result if result.status.success() => fed.map_err(spawn_failure),
             result => Err(failure_from_stderr(
@@ -101,14 +101,14 @@ impl DuckDb {
 }
 
 fn failure_from_stderr(stderr: &str, status: std::process::ExitStatus) -> Failure {
-    let first = stderr
+    let error_line = stderr
         .lines()
         .find(|line| line.contains("Error"))
         .or(stderr.lines().next());
-    let reason = first.map_or(format!("DuckDB exited with {status}"), |line| {
+    let reason = error_line.map_or(format!("DuckDB exited with {status}"), |line| {
         format!("DuckDB: {line}")
     });
-    if first.is_some_and(|line| {
+    if error_line.is_some_and(|line| {
         PERMANENT_ERRORS
             .iter()
             .any(|prefix| line.starts_with(prefix))

@@ -62,7 +62,12 @@ pub(super) async fn write(
 
 /// Merges an empty batch and rolls back.
 pub(super) async fn check(database: &Database, statements: &Statements) -> Result<(), Failure> {
-    merge(database, statements, &[], hookgate_postgres::STATEMENT)
-        .await
-        .map(drop)
+    merge(
+        database,
+        statements,
+        &[],
+        hookgate_postgres::STATEMENT_TIMEOUT,
+    )
+    .await
+    .map(drop)
 }

@@ -150,7 +150,7 @@ impl Stage {
 
     /// Returns access to the stage's directory. Renews the credentials if they expire soon.
     async fn bucket_access(&self) -> Result<Bucket, Failure> {
-        let calls = ClientSettings {
+        let client_settings = ClientSettings {
             region: self.settings.region.as_deref(),
             endpoint: None,
             key: self.settings.key.clone(),
@@ -159,7 +159,9 @@ impl Stage {
         };
         let environment = self
             .environment
-            .get_or_init(|| Box::pin(calls.config_with_proxy(self.settings.proxy.clone())))
+            .get_or_init(|| {
+                Box::pin(client_settings.config_with_proxy(self.settings.proxy.clone()))
+            })
             .await;
         let region = environment.region().ok_or_else(|| {
             Failure::unavailable("the bucket's region is not known\nhint: set `merge.region`")
@@ -168,13 +170,13 @@ impl Stage {
         let directory = self
             .directory_url(environment, region)
             .map_err(|error| Failure::unavailable(error.to_string()))?;
-        let mut cached = self.credentials.lock().await;
-        let valid_credentials = cached.take().filter(|cached| {
-            cached
+        let mut cached_credentials = self.credentials.lock().await;
+        let valid_credentials = cached_credentials.take().filter(|cached_credentials| {
+            cached_credentials
                 .expiry()
                 .is_none_or(|end| end > now() + RENEWAL_MARGIN)
         });
-        let missing = |cause: String| {
+        let no_credentials_failure = |cause: String| {
             let hint = "set `merge.access_key` and `merge.secret`, or give the worker a role";
             Failure::unavailable(format!(
                 "there are no credentials for the bucket: {cause}\nhint: {hint}"
@@ -185,8 +187,8 @@ impl Stage {
             (None, Some(provider)) => provider
                 .provide_credentials()
                 .await
-                .map_err(|error| missing(chain(&error)))?,
-            (None, None) => return Err(missing("none were found".into())),
+                .map_err(|error| no_credentials_failure(chain(&error)))?,
+            (None, None) => return Err(no_credentials_failure("none were found".into())),
         };
         let name = self.settings.location.path.split('/').next();
         let client = Arc::clone(&self.client);
@@ -194,7 +196,7 @@ impl Stage {
             name: name.unwrap_or_default().to_owned(),
             url: directory.trim_end_matches('/').to_owned(),
             region: region.to_owned(),
-            credentials: cached.insert(credentials).clone(),
+            credentials: cached_credentials.insert(credentials).clone(),
             time: now(),
             send: Arc::new(move |request| client.request(request.map(Full::new))),
         })
@@ -208,7 +210,7 @@ impl Stage {
 
     /// Tries to write an empty file, which adds no rows.
     pub(super) async fn probe(&self, timeout: Duration) -> Probes {
-        let put = async {
+        let put_test_object = async {
             let bucket = self.bucket_access().await?;
             let result = bucket
                 .put("hookgate-check", Vec::new().into(), HeaderMap::new())
@@ -216,7 +218,10 @@ impl Stage {
             result.map_err(|error| Failure::unavailable(error.classify("S3").to_string()))
         };
         let mut probes = Probes::new(self.settings.location.to_string());
-        probes.add("s3:PutObject", super::with_timeout(timeout, put).await);
+        probes.add(
+            "s3:PutObject",
+            super::with_timeout(timeout, put_test_object).await,
+        );
         probes
     }
 
@@ -282,10 +287,10 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
         let connections = Arc::new(AtomicUsize::new(0));
-        let counter = Arc::clone(&connections);
+        let connection_count = Arc::clone(&connections);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                counter.fetch_add(1, Ordering::SeqCst);
+                connection_count.fetch_add(1, Ordering::SeqCst);
                 let service = service_fn(|request: Request<Incoming>| async move {
                     let (head, body) = request.into_parts();
                     let body = body.collect().await.unwrap().to_bytes();

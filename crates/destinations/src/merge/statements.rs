@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-use hookgate_postgres::is_plain;
+use hookgate_postgres::is_plain_identifier;
 
 use super::Location;
 
@@ -184,7 +184,7 @@ impl Statements {
         let seen_at = dialect.field_expression(seen_at);
         let names = join_fields(&|(name, _)| name.into(), ", ");
         let source_columns = join_fields(&|(name, _)| format!("s.{name}"), ", ");
-        let repeat = dialect.when_matched_clause();
+        let when_matched_clause = dialect.when_matched_clause();
         let merge = format!(
             "MERGE INTO {table} AS t
 USING (
@@ -197,7 +197,7 @@ USING (
         FROM {lines}
     ) AS copies WHERE nth = 1
 ) AS s ON t.effect = s.effect
-WHEN MATCHED {repeat}
+WHEN MATCHED {when_matched_clause}
 WHEN NOT MATCHED THEN INSERT ({names})
     VALUES ({source_columns})"
         );
@@ -218,7 +218,7 @@ impl fmt::Display for Statements {
 /// Validates that a table name can be used in SQL without quotes, and returns the trimmed name.
 pub fn table_name(written: &str) -> Result<&str, &'static str> {
     let name = written.trim();
-    (name.split('.').count() <= 3 && name.split('.').all(is_plain))
+    (name.split('.').count() <= 3 && name.split('.').all(is_plain_identifier))
         .then_some(name)
         .ok_or(
             "the value is not a valid table name\n\

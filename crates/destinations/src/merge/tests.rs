@@ -75,12 +75,12 @@ async fn deliver_all(to: &Merge, events: impl Iterator<Item = Event>) -> Vec<Res
 #[tokio::test]
 async fn an_event_is_stored_unchanged_in_one_row_and_a_duplicate_updates_only_its_last_marker() {
     let unusual_id = r#""id":"a\u0000'ä","generation""#;
-    let mut first = sample("ann", "e'1", 1)
+    let mut first_event = sample("ann", "e'1", 1)
         .with("identity", "base64")
         .with("\"generation\"", unusual_id);
-    first.body = "AP8n".into();
+    first_event.body = "AP8n".into();
     let other_body = sample("ann", "e'1", 2);
-    let large = Event {
+    let large_event = Event {
         body: "x".repeat(1 << 20),
         ..sample("bob", "e2", 3)
     };
@@ -88,8 +88,8 @@ async fn an_event_is_stored_unchanged_in_one_row_and_a_duplicate_updates_only_it
         let settings = warehouse.settings();
         let batch = [
             line_seen_at(&other_body, 20),
-            line_seen_at(&first, 10),
-            line_seen_at(&large, 15),
+            line_seen_at(&first_event, 10),
+            line_seen_at(&large_event, 15),
         ];
         for batch in [&batch[..], &[line_seen_at(&other_body, 30)], &batch] {
             settings.write(batch).await.unwrap();
@@ -125,7 +125,7 @@ async fn the_table_lock_ignores_spelling_but_distinguishes_schemas() {
     let Warehouse::Postgres(sql, _) = &warehouse else {
         unreachable!()
     };
-    let write = async |table| {
+    let write_to_table = async |table| {
         let settings = MergeSettings {
             statements: Statements::new(Dialect::Postgres, table),
             ..warehouse.settings()
@@ -147,10 +147,10 @@ async fn the_table_lock_ignores_spelling_but_distinguishes_schemas() {
             "SELECT pg_advisory_lock(hashtextextended('{lock}', 0))"
         ))
         .await;
-        tokio::join!(write(table), async {
+        tokio::join!(write_to_table(table), async {
             let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory' AND datname = current_database()";
             until(sql, waiting, "1").await;
-            write("other.events").await;
+            write_to_table("other.events").await;
             sql.query("SELECT pg_advisory_unlock_all()").await;
         });
     }
@@ -174,11 +174,11 @@ async fn a_rejected_event_does_not_fail_other_events() {
             _ => event,
         });
         let results = deliver_all(&destination, events).await;
-        let rejected = results
+        let rejection_flags = results
             .iter()
             .map(|result| u8::from(matches!(result, Err(Failure::Permanent(_)))));
         assert_eq!(
-            rejected.collect::<Vec<_>>(),
+            rejection_flags.collect::<Vec<_>>(),
             [0, 1, 0, 0, 0, 0, 1, 0],
             "{results:?}"
         );

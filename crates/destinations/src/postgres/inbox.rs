@@ -81,13 +81,13 @@ impl BatchedInbox {
             .map(|text| text.map(str::to_owned)),
             body: event.body.to_vec(),
         });
-        let run = |rows: Vec<_>| async move {
+        let insert_batch = |rows: Vec<_>| async move {
             match self.insert_all(&rows).await {
                 Ok(repeats) => repeats.into_iter().map(Ok).collect(),
                 Err(failed) => vec![Err(failed); rows.len()],
             }
         };
-        self.batcher.call(row, run).await
+        self.batcher.call(row, insert_batch).await
     }
 
     /// Returns no results if the events must be inserted separately.
@@ -104,12 +104,12 @@ impl BatchedInbox {
         let statement = database.sql(INSERT_SQL);
         let connection = database.connection().await;
         let connection = connection.map_err(FailedAttempt::unreachable)?;
-        let inserted = with_timeout(
+        let insert_result = with_timeout(
             self.timeout,
             connection.query_typed(&statement, &parameters),
         )
         .await;
-        match connection.end(inserted) {
+        match connection.end(insert_result) {
             Ok(results) => {
                 self.has_triggers.fetch_or(results.is_empty(), Relaxed);
                 Ok(results.iter().map(|result| result.get(0)).collect())

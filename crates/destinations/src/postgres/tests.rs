@@ -67,11 +67,11 @@ async fn the_inbox_stores_an_event_unchanged_and_once_per_destination() {
     }
     let rows = "SELECT position, destination, effect, key, tenant, source, id, type, extract(epoch FROM time)::int,
         subject IS NULL, context->>'id', body FROM hookgate.webhook_events ORDER BY 1";
-    let rest =
+    let common_columns =
         "effect of e1|ann|acme|orders|e1|hmac.paid|1700000000|t|a\u{fffd}b\\u0000'|\\x00ff27";
     assert_eq!(
         sql.query(rows).await,
-        format!("1|shop|{rest}\n2|audit|{rest}")
+        format!("1|shop|{common_columns}\n2|audit|{common_columns}")
     );
 }
 
@@ -80,8 +80,9 @@ async fn concurrent_attempts_apply_an_event_once_without_errors_or_exceeding_the
     let (sql, mut database) = migrated().await;
     database.max_connections = 3;
     sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
-    let slow = "PERFORM pg_sleep(0.2); UPDATE wallet SET balance = balance + 100";
-    let destination = Postgres::new(settings_with_function(&sql, database, slow).await);
+    let slow_function_body = "PERFORM pg_sleep(0.2); UPDATE wallet SET balance = balance + 100";
+    let destination =
+        Postgres::new(settings_with_function(&sql, database, slow_function_body).await);
     let result = join_all((0..20).map(|_| deliver(&destination, sample("a", "e1", 1)))).await;
     assert_eq!(result, vec![Ok(()); 20]);
     let state_query = "SELECT balance, repeats, (
@@ -140,8 +141,8 @@ async fn each_error_is_classified_and_rolls_back() {
 async fn a_slow_statement_is_cancelled_directly_or_by_the_role_timeout_behind_a_pooler() {
     let (sql, direct) = migrated().await;
     let pooler = Server::shared().pooler().unwrap();
-    let pooled = DatabaseSettings::from_url(&pooler.url(&sql.name)).unwrap();
-    for (database, limit) in [(direct, "0"), (pooled, "3s")] {
+    let pooled_database = DatabaseSettings::from_url(&pooler.url(&sql.name)).unwrap();
+    for (database, limit) in [(direct, "0"), (pooled_database, "3s")] {
         sql.query(&format!(
             "ALTER ROLE postgres IN DATABASE {} SET statement_timeout = '{limit}'",
             sql.name
@@ -242,9 +243,9 @@ async fn a_failure_to_connect_uses_up_no_attempts_while_the_circuit_is_closed() 
     let event = Event::read(&message).unwrap();
     let mut retries = Retries::new(&destination.breaker, false);
     for _ in 0..=backoff.attempts {
-        let failed = destination.call.try_deliver(&event).await.unwrap_err();
-        let next = retries.record(&failed, &destination, &backoff);
-        assert!(matches!(next, NextStep::Retry(_)), "{next:?}");
+        let failed_attempt = destination.call.try_deliver(&event).await.unwrap_err();
+        let next_step = retries.record(&failed_attempt, &destination, &backoff);
+        assert!(matches!(next_step, NextStep::Retry(_)), "{next_step:?}");
     }
 }
 
@@ -289,13 +290,13 @@ async fn batched_events_share_a_transaction_and_get_the_same_rows_as_unbatched_o
     assert_eq!(sql.query(TRANSACTION_COUNT_SQL).await, "3|2");
 
     let rows = "SELECT to_jsonb(e) - 'position' FROM hookgate.webhook_events e ORDER BY position";
-    let batched = sql.query(rows).await;
+    let batched_rows = sql.query(rows).await;
     sql.query("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
         .await;
     for event in events {
         deliver(&destination, event).await.unwrap();
     }
-    assert_eq!(sql.query(rows).await, batched);
+    assert_eq!(sql.query(rows).await, batched_rows);
 }
 
 #[tokio::test]

@@ -11,15 +11,15 @@ const STATE_SQL: &str =
 
 /// Credits 100, then succeeds or fails in the way that the event's id selects.
 async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Failure> {
-    let credit = "UPDATE wallet SET balance = balance + $1";
-    transaction.execute(credit, &[&100]).await?;
+    let credit_sql = "UPDATE wallet SET balance = balance + $1";
+    transaction.execute(credit_sql, &[&100]).await?;
     match &*event.id {
         "refuses" => return Err(Failure::Permanent("no".into())),
         "defers" => return Err(Failure::transient("later")),
         "panics" => panic!("no"),
         "hangs" => std::future::pending().await,
         "fails" => transaction.batch_execute("SELECT 1 / 0").await?,
-        "mistypes" => drop(transaction.execute(credit, &[&"text"]).await?),
+        "mistypes" => drop(transaction.execute(credit_sql, &[&"text"]).await?),
         "swallows" => drop(transaction.batch_execute("SELECT 1 / 0").await),
         "rolls back" => transaction.batch_execute("ROLLBACK").await?,
         _ => {}
@@ -63,9 +63,9 @@ async fn only_one_of_two_concurrent_handlers_applies_an_event() {
     sql.query("BEGIN; LOCK wallet").await;
     let destination = wallet_destination(database, 30);
     let wait_until_both_block = async {
-        let waiting = "SELECT pg_stat_clear_snapshot();
+        let lock_waiters_sql = "SELECT pg_stat_clear_snapshot();
             SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-        until(&sql, waiting, "\n2").await;
+        until(&sql, lock_waiters_sql, "\n2").await;
         sql.query("COMMIT").await;
     };
     let result = tokio::join!(

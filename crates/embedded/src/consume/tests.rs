@@ -53,7 +53,7 @@ async fn receive(embedded: &Embedded, queue: QueueId) -> Vec<ReceivedMessage> {
     embedded.receive(queue, &request).await.unwrap()
 }
 
-fn keys(received: &[ReceivedMessage]) -> Vec<&str> {
+fn deduplication_ids(received: &[ReceivedMessage]) -> Vec<&str> {
     let keys = received.iter();
     keys.map(|received| received.stored.message.deduplication_id.as_str())
         .collect()
@@ -77,25 +77,25 @@ async fn an_in_flight_message_and_its_handle_survive_a_restart() {
         max: 1,
         ..receive_request(Duration::ZERO)
     };
-    let received = embedded.receive(QueueId::Events, &request).await.unwrap();
-    assert_eq!(keys(&received), ["a1"]);
-    assert_eq!(&received[0].stored.message.body[..], b"body of a1");
+    let received_messages = embedded.receive(QueueId::Events, &request).await.unwrap();
+    assert_eq!(deduplication_ids(&received_messages), ["a1"]);
+    assert_eq!(&received_messages[0].stored.message.body[..], b"body of a1");
     drop(embedded);
 
     let embedded = open(directory.path(), &clock);
     assert!(receive(&embedded, QueueId::Events).await.is_empty());
     assert_eq!(embedded.state(QueueId::Events).depth.in_flight, 1);
-    assert_eq!(delete(&embedded, &received[0]).await, Ok(()));
-    let next = receive(&embedded, QueueId::Events).await;
-    assert_eq!(keys(&next), ["a2"]);
-    assert_eq!(delete(&embedded, &next[0]).await, Ok(()));
+    assert_eq!(delete(&embedded, &received_messages[0]).await, Ok(()));
+    let next_messages = receive(&embedded, QueueId::Events).await;
+    assert_eq!(deduplication_ids(&next_messages), ["a2"]);
+    assert_eq!(delete(&embedded, &next_messages[0]).await, Ok(()));
     drop(embedded);
 
     let embedded = open(directory.path(), &clock);
     assert_eq!(embedded.state(QueueId::Events), QueueState::default());
     let unissued_handle = ReceiptHandle {
         sequence: 99,
-        ..received[0].handle
+        ..received_messages[0].handle
     };
     let results = embedded
         .delete(QueueId::Events, vec![unissued_handle])
@@ -114,11 +114,11 @@ async fn a_long_poll_returns_new_messages_and_messages_that_become_visible_again
         send(&embedded, "k", "a")
     );
     let received = received.unwrap();
-    assert_eq!(keys(&received), ["k"]);
-    let release = vec![(received[0].handle, Duration::ZERO)];
+    assert_eq!(deduplication_ids(&received), ["k"]);
+    let visibility_changes = vec![(received[0].handle, Duration::ZERO)];
     let (repeated, hidden) = tokio::join!(
         embedded.receive(QueueId::Events, &request),
-        embedded.hide(QueueId::Events, release)
+        embedded.hide(QueueId::Events, visibility_changes)
     );
     assert_eq!(hidden.unwrap(), [Ok(())]);
     assert_eq!(repeated.unwrap()[0].stored.receives, 2);
@@ -137,7 +137,7 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
     }
     for _ in 0..2 {
         assert_eq!(
-            keys(&receive(&embedded, QueueId::Events).await),
+            deduplication_ids(&receive(&embedded, QueueId::Events).await),
             ["a1", "a2"]
         );
         clock.advance(Duration::from_secs(30));
@@ -146,7 +146,7 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
     drop(embedded);
     let embedded = open(directory.path(), &clock);
     let dead_letters = receive(&embedded, QueueId::Dead).await;
-    assert_eq!(keys(&dead_letters), ["a1", "a2"]);
+    assert_eq!(deduplication_ids(&dead_letters), ["a1", "a2"]);
     assert_eq!(
         (dead_letters[0].since, dead_letters[0].stored.receives),
         (NOON + 60_000, 3)
@@ -198,7 +198,10 @@ async fn unreceived_messages_expire_and_are_no_longer_counted() {
     clock.advance(QueuePolicy::default().retention / 2);
     let state = embedded.state_after_sweep(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 1);
-    assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["new"]);
+    assert_eq!(
+        deduplication_ids(&receive(&embedded, QueueId::Events).await),
+        ["new"]
+    );
 }
 
 /// A backlog that built up while there were no consumers, or while the gateway was stopped, must not expire before
@@ -213,8 +216,9 @@ async fn messages_that_could_not_be_received_do_not_expire() {
         is_consumed: false,
         ..QueuePolicy::default()
     };
-    let window = Duration::from_secs(300);
-    let embedded = Embedded::open_with(directory.path(), shared, window, policy).unwrap();
+    let deduplication_window = Duration::from_secs(300);
+    let embedded =
+        Embedded::open_with(directory.path(), shared, deduplication_window, policy).unwrap();
     send(&embedded, "old", "a").await;
     clock.advance(2 * retention);
     let state = embedded.state_after_sweep(QueueId::Events).await.unwrap();
@@ -405,16 +409,20 @@ async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
     embedded.submit(WriteOperation::Open).await.unwrap();
 
     // A copy of the open database is what a kill leaves behind.
-    let killed = tempfile::tempdir().unwrap();
-    std::fs::create_dir(killed.path().join("segments")).unwrap();
+    let killed_run_directory = tempfile::tempdir().unwrap();
+    std::fs::create_dir(killed_run_directory.path().join("segments")).unwrap();
     for name in crate::snapshot::stored_files(directory.path()).unwrap() {
-        std::fs::copy(directory.path().join(&name), killed.path().join(&name)).unwrap();
+        std::fs::copy(
+            directory.path().join(&name),
+            killed_run_directory.path().join(&name),
+        )
+        .unwrap();
     }
     clock.advance(2 * HOUR);
-    let restarted = open(killed.path(), &clock);
-    assert_eq!(retained_count(&restarted, QueueId::Events).await, 1);
+    let restarted_queue = open(killed_run_directory.path(), &clock);
+    assert_eq!(retained_count(&restarted_queue, QueueId::Events).await, 1);
     clock.advance(HOUR);
-    assert_eq!(retained_count(&restarted, QueueId::Events).await, 0);
+    assert_eq!(retained_count(&restarted_queue, QueueId::Events).await, 0);
 }
 
 #[tokio::test]
@@ -442,10 +450,11 @@ async fn a_run_without_limits_does_not_count_toward_retention() {
         ..QueuePolicy::default()
     };
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
-    let unlimited = Embedded::open_with(directory.path(), shared, Duration::ZERO, policy).unwrap();
+    let unlimited_queue =
+        Embedded::open_with(directory.path(), shared, Duration::ZERO, policy).unwrap();
     clock.advance(2 * QueuePolicy::default().retention);
-    send(&unlimited, "new", "b").await;
-    drop(unlimited);
+    send(&unlimited_queue, "new", "b").await;
+    drop(unlimited_queue);
     assert_eq!(
         retained_count(&open(directory.path(), &clock), QueueId::Events).await,
         2
@@ -477,7 +486,10 @@ async fn a_visibility_timeout_keeps_its_length_when_the_clock_is_set_back() {
         let clock = ManualClock::at(NOON);
         let mut embedded = open(directory.path(), &clock);
         send(&embedded, "a1", "a").await;
-        assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["a1"]);
+        assert_eq!(
+            deduplication_ids(&receive(&embedded, QueueId::Events).await),
+            ["a1"]
+        );
         clock.set_wall(NOON - millis(HOUR));
         if restarts {
             drop(embedded);
@@ -487,7 +499,10 @@ async fn a_visibility_timeout_keeps_its_length_when_the_clock_is_set_back() {
             assert!(receive(&embedded, QueueId::Events).await.is_empty());
             clock.advance(Duration::from_secs(seconds));
         }
-        assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["a1"]);
+        assert_eq!(
+            deduplication_ids(&receive(&embedded, QueueId::Events).await),
+            ["a1"]
+        );
     }
 }
 
@@ -497,7 +512,7 @@ async fn a_large_body_is_in_use_until_its_dead_letter_is_deleted() {
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     let context = r#"{"v":2,"object":{"size":9,"sha256":"digest","body_size":9}}"#;
-    let pointer = Message {
+    let pointer_message = Message {
         deduplication_id: "a1".into(),
         group_id: "a".into(),
         attributes: vec![
@@ -507,7 +522,7 @@ async fn a_large_body_is_in_use_until_its_dead_letter_is_deleted() {
         body: "pointer".into(),
     };
     let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
-    embedded.send(&pointer, &lease).await.unwrap();
+    embedded.send(&pointer_message, &lease).await.unwrap();
     let mut scan = PointerScan::default();
     for _ in 0..3 {
         receive(&embedded, QueueId::Events).await;
@@ -517,8 +532,8 @@ async fn a_large_body_is_in_use_until_its_dead_letter_is_deleted() {
         );
         clock.advance(Duration::from_secs(31));
     }
-    let letter = receive(&embedded, QueueId::Dead).await.remove(0);
-    delete(&embedded, &letter).await.unwrap();
+    let dead_letter = receive(&embedded, QueueId::Dead).await.remove(0);
+    delete(&embedded, &dead_letter).await.unwrap();
     assert_eq!(scan.update(&embedded).unwrap(), Some([].into()));
 }
 

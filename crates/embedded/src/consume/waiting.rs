@@ -53,8 +53,8 @@ impl WaitingReceives {
 
     /// Removes a receive. Returns false if the writer has taken it, in which case it may get messages.
     fn remove(&mut self, id: u64) -> bool {
-        let found = self.receives.iter().position(|other| other.id == id);
-        found.map(|at| self.receives.remove(at)).is_some()
+        let position = self.receives.iter().position(|other| other.id == id);
+        position.map(|at| self.receives.remove(at)).is_some()
     }
 
     /// Applies the receives that would find a message, and returns their results.
@@ -62,25 +62,26 @@ impl WaitingReceives {
         &mut self,
         batch: &mut WriteBatch<'_, '_>,
     ) -> Result<Vec<(WriteResultSender, WriteResult)>, RecordError> {
-        let mut served = Vec::new();
+        let mut replies = Vec::new();
         let mut position = 0;
-        while let Some(waiting) = self.receives.get(position) {
-            let (is_ready, next_expiry) = waiting.operation.is_ready(batch.index, batch.now);
+        while let Some(waiting_receive) = self.receives.get(position) {
+            let (is_ready, next_expiry) =
+                waiting_receive.operation.is_ready(batch.index, batch.now);
             let expires_sooner =
-                next_expiry.unwrap_or(u64::MAX) < waiting.next_expiry.unwrap_or(u64::MAX);
+                next_expiry.unwrap_or(u64::MAX) < waiting_receive.next_expiry.unwrap_or(u64::MAX);
             if !is_ready && !expires_sooner {
                 position += 1;
                 continue;
             }
-            let waiting = self.receives.remove(position);
-            if is_ready && !waiting.result.is_closed() {
-                let received = ConsumeResult::Received(batch.receive(&waiting.operation)?);
-                served.push((waiting.result, WriteResult::Consumed(received)));
+            let waiting_receive = self.receives.remove(position);
+            if is_ready && !waiting_receive.result.is_closed() {
+                let received = ConsumeResult::Received(batch.receive(&waiting_receive.operation)?);
+                replies.push((waiting_receive.result, WriteResult::Consumed(received)));
                 // The earlier receives do not know the new visibility timeouts yet.
                 position = 0;
             }
         }
-        Ok(served)
+        Ok(replies)
     }
 }
 
@@ -90,7 +91,7 @@ impl Embedded {
         &self,
         operation: ReceiveOperation,
         request: &ReceiveRequest,
-        ends: Instant,
+        deadline: Instant,
     ) -> Result<Option<ConsumeResult>, QueueError> {
         let (sender, mut result) = oneshot::channel();
         let waiting = {
@@ -100,7 +101,7 @@ impl Embedded {
             // The first receive puts the limits into effect.
             if is_ready || index.limits_status() == LimitsStatus::Pending {
                 Err(operation)
-            } else if Instant::now() >= ends {
+            } else if Instant::now() >= deadline {
                 return Ok(None);
             } else {
                 let id = self
@@ -121,9 +122,9 @@ impl Embedded {
             }
         };
         // No commit signals that a visibility timeout has expired.
-        let wakes = delay.map_or(ends, |delay| ends.min(Instant::now() + delay));
-        let waited = timeout_at(wakes, request.stop.run_until_cancelled(&mut result)).await;
-        let received = match waited {
+        let wake_at = delay.map_or(deadline, |delay| deadline.min(Instant::now() + delay));
+        let wait_result = timeout_at(wake_at, request.stop.run_until_cancelled(&mut result)).await;
+        let received = match wait_result {
             Ok(Some(received)) => received,
             _ if self.queues.lock_waiting().remove(id) => return Ok(None),
             _ => result.await,

@@ -23,7 +23,7 @@ const FIXTURE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../tests/compatibility/embedded-2"
 );
-const VISIBILITY: Duration = Duration::from_secs(30);
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
     let policy = QueuePolicy {
@@ -34,7 +34,7 @@ fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
     Embedded::open_with(directory, clock, Duration::from_secs(300), policy).unwrap()
 }
 
-fn event(key: &str) -> AcceptRequest {
+fn sample_request(key: &str) -> AcceptRequest {
     let mut request = accept_request(key, key, NOON);
     let response = request.claim.response.as_mut().unwrap();
     (response.status, response.headers) = (Some(204), vec![("x-key".into(), key.into())]);
@@ -46,7 +46,7 @@ async fn receive(embedded: &Embedded, queue: QueueId) -> ReceivedMessage {
         max: 1,
         capacity: None,
         skipped: Vec::new(),
-        visibility: VISIBILITY,
+        visibility: VISIBILITY_TIMEOUT,
         wait: Duration::ZERO,
         attempt: None,
         stop: CancellationToken::new(),
@@ -55,8 +55,8 @@ async fn receive(embedded: &Embedded, queue: QueueId) -> ReceivedMessage {
 }
 
 async fn send(embedded: &Embedded) -> SendResult {
-    let lease = Deadline::start(&embedded.clock, VISIBILITY);
-    EventQueue::send(embedded, &event("sent").message, &lease)
+    let lease = Deadline::start(&embedded.clock, VISIBILITY_TIMEOUT);
+    EventQueue::send(embedded, &sample_request("sent").message, &lease)
         .await
         .unwrap()
 }
@@ -69,11 +69,11 @@ async fn record_the_fixture_of_a_new_format() {
     assert!(!directory.exists(), "a fixture is never regenerated");
     let embedded = open(directory, &clock);
     for key in ["dead", "deleted"] {
-        embedded.accept(event(key)).await.unwrap();
+        embedded.accept(sample_request(key)).await.unwrap();
     }
     receive(&embedded, QueueId::Events).await;
-    clock.advance(VISIBILITY);
-    let deleted = receive(&embedded, QueueId::Events).await;
+    clock.advance(VISIBILITY_TIMEOUT);
+    let message_to_delete = receive(&embedded, QueueId::Events).await;
     drop(embedded);
 
     // The changes so far go into a checkpoint and a record file, and the rest stays in the log.
@@ -84,17 +84,21 @@ async fn record_the_fixture_of_a_new_format() {
         None,
         NOON,
     );
-    let pending = open_database
+    let pending_checkpoint = open_database
         .log
         .prepare_checkpoint(index.queued_messages(), |_| true);
-    open_database.log.database.checkpoint(pending).unwrap();
+    open_database
+        .log
+        .database
+        .checkpoint(pending_checkpoint)
+        .unwrap();
 
     let embedded = open(directory, &clock);
     embedded
-        .delete(QueueId::Events, vec![deleted.handle])
+        .delete(QueueId::Events, vec![message_to_delete.handle])
         .await
         .unwrap();
-    embedded.accept(event("received")).await.unwrap();
+    embedded.accept(sample_request("received")).await.unwrap();
     receive(&embedded, QueueId::Events).await;
     send(&embedded).await;
     drop(embedded);
@@ -108,29 +112,29 @@ async fn record_the_fixture_of_a_new_format() {
 async fn the_fixture_has_its_claims_messages_and_receive_states() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON + 30_000);
-    fs::create_dir(directory.path().join(LOG)).unwrap();
+    fs::create_dir(directory.path().join(LOG_DIRECTORY)).unwrap();
     for name in stored_files(Path::new(FIXTURE)).unwrap() {
         fs::copy(Path::new(FIXTURE).join(&name), directory.path().join(&name)).unwrap();
     }
     let embedded = open(directory.path(), &clock);
     for key in ["dead", "deleted", "received"] {
-        let found = ClaimStore::get_claim(&embedded, key)
+        let stored_claim = ClaimStore::get_claim(&embedded, key)
             .await
             .unwrap()
             .unwrap();
-        let mut expected = event(key).claim;
-        expected.token = found.token;
-        assert_eq!(found, expected);
+        let mut expected = sample_request(key).claim;
+        expected.token = stored_claim.token;
+        assert_eq!(stored_claim, expected);
     }
     assert_eq!(bodies(&embedded), ["received", "sent"]);
-    let stored = embedded.list(0, 1).unwrap().remove(0);
-    assert_eq!(stored.message, event("received").message);
+    let stored_message = embedded.list(0, 1).unwrap().remove(0);
+    assert_eq!(stored_message.message, sample_request("received").message);
     assert_eq!(
         (
-            stored.sequence,
-            stored.sent_at,
-            stored.receives,
-            stored.visible_at
+            stored_message.sequence,
+            stored_message.sent_at,
+            stored_message.receives,
+            stored_message.visible_at
         ),
         (4, NOON + 30_000, 1, NOON + 60_000)
     );
@@ -141,7 +145,7 @@ async fn the_fixture_has_its_claims_messages_and_receive_states() {
             dead_letter.stored.receives,
             dead_letter.since
         ),
-        (event("dead").message, 2, NOON + 30_000)
+        (sample_request("dead").message, 2, NOON + 30_000)
     );
     assert_eq!(send(&embedded).await, SendResult::Deduplicated);
 }

@@ -112,18 +112,18 @@ mod tests {
 
     #[test]
     fn sequence_map_behaves_like_a_btree_map() {
-        let mut random = fastrand::Rng::with_seed(1);
+        let mut rng = fastrand::Rng::with_seed(1);
         let mut map = SequenceMap::default();
         let mut model = BTreeMap::new();
         for step in 0..6_000 {
-            let key = random.u64(..200);
-            if random.u64(..4_000) > step {
+            let key = rng.u64(..200);
+            if rng.u64(..4_000) > step {
                 map.insert(key, step);
                 model.insert(key, step);
             } else {
                 assert_eq!(map.remove(key), model.remove(&key));
             }
-            let key = random.u64(..200);
+            let key = rng.u64(..200);
             assert_eq!(map.get(key), model.get(&key));
             assert!(
                 map.starting_at(key)

@@ -175,11 +175,13 @@ impl QueueIndex {
         self.deadlines.remove(&(receive.hidden_until, sequence));
         self.ready.remove(entry.tenant, sequence);
         self.by_group.remove(&(entry.group, sequence));
-        let first = self.group(entry.group).next();
-        match first.and_then(|first| Some((first, self.get(first)?))) {
+        let first_in_group = self.group(entry.group).next();
+        match first_in_group
+            .and_then(|first_in_group| Some((first_in_group, self.get(first_in_group)?)))
+        {
             None => self.group_count -= 1,
             Some((_, state)) if state.is_hidden() => {}
-            Some((first, state)) => self.ready.insert(state.entry.tenant, first),
+            Some((first_in_group, state)) => self.ready.insert(state.entry.tenant, first_in_group),
         }
         Some(MessageState { entry, receive })
     }
@@ -222,11 +224,11 @@ impl QueueIndex {
     /// Makes messages visible again whose visibility timeout has expired. If the clock was set back, the other messages
     /// keep their remaining time. `now` must be read while the index is locked, because a stale time looks like such a step.
     pub(super) fn wake(&mut self, now: u64) {
-        let step = self.checked_at.saturating_sub(now);
+        let clock_step_back = self.checked_at.saturating_sub(now);
         self.checked_at = now;
-        if step > 0 {
+        if clock_step_back > 0 {
             for (_, sequence) in std::mem::take(&mut self.deadlines) {
-                self.update(sequence, now, |state| state.rewind(step));
+                self.update(sequence, now, |state| state.rewind(clock_step_back));
             }
         }
         while let Some((until, sequence)) = self.deadlines.first().copied()
@@ -269,10 +271,10 @@ impl QueueIndex {
     /// Returns the messages that this attempt id received earlier, if the attempt can still be repeated.
     pub(super) fn repeat_attempt(&self, attempt: &str, now: u64) -> Option<Vec<u64>> {
         let attempt = self.attempts.get(attempt)?;
-        let selected = attempt.messages.iter().map(|(sequence, _)| *sequence);
+        let selected_sequences = attempt.messages.iter().map(|(sequence, _)| *sequence);
         attempt
             .is_repeatable(&self.received, now)
-            .then(|| selected.collect())
+            .then(|| selected_sequences.collect())
     }
 
     /// Records the messages that were returned for an attempt id, unless there were none.

@@ -50,24 +50,28 @@ fn sequences(picked: &[(u64, ReceiptHandle)]) -> Vec<u64> {
 #[test]
 fn a_group_with_a_message_in_flight_delivers_nothing_and_the_others_do() {
     let mut index = index_with_groups(&["a", "b", "a", "b", "a"]);
-    let first = select_messages(&mut index, 2, NOON);
-    assert_eq!(sequences(&first), [1, 3], "as many of one group as fit");
+    let first_batch = select_messages(&mut index, 2, NOON);
+    assert_eq!(
+        sequences(&first_batch),
+        [1, 3],
+        "as many of one group as fit"
+    );
     assert_eq!(sequences(&select_messages(&mut index, 10, NOON)), [2, 4]);
     assert!(select_messages(&mut index, 10, NOON).is_empty());
-    assert_eq!(delete(&mut index, first[0].1, NOON), Ok(true));
+    assert_eq!(delete(&mut index, first_batch[0].1, NOON), Ok(true));
     assert!(
         select_messages(&mut index, 10, NOON).is_empty(),
         "3 is in flight"
     );
-    assert_eq!(delete(&mut index, first[1].1, NOON), Ok(true));
+    assert_eq!(delete(&mut index, first_batch[1].1, NOON), Ok(true));
     assert_eq!(sequences(&select_messages(&mut index, 10, NOON)), [5]);
 }
 
 #[test]
 fn redelivered_messages_keep_their_order() {
     let mut index = index_with_groups(&["a", "a", "a"]);
-    let received = select_messages(&mut index, 2, NOON);
-    assert!(index.hide(received[1].1, 0, NOON).is_ok());
+    let received_messages = select_messages(&mut index, 2, NOON);
+    assert!(index.hide(received_messages[1].1, 0, NOON).is_ok());
     assert!(
         select_messages(&mut index, 10, NOON).is_empty(),
         "1 is in flight"
@@ -87,7 +91,7 @@ fn a_receipt_handle_is_invalid_after_its_visibility_timeout_or_the_next_receive(
         delete(&mut index, first, expiry_time),
         Err(HandleError::Expired)
     );
-    let second = select_messages(&mut index, 1, expiry_time)[0].1;
+    let second_handle = select_messages(&mut index, 1, expiry_time)[0].1;
     assert_eq!(
         delete(&mut index, first, expiry_time),
         Err(HandleError::Expired)
@@ -96,9 +100,9 @@ fn a_receipt_handle_is_invalid_after_its_visibility_timeout_or_the_next_receive(
         index.hide(first, 10, expiry_time).map(drop),
         Err(HandleError::Expired)
     );
-    assert_eq!(delete(&mut index, second, expiry_time), Ok(true));
+    assert_eq!(delete(&mut index, second_handle, expiry_time), Ok(true));
     assert_eq!(
-        delete(&mut index, second, expiry_time),
+        delete(&mut index, second_handle, expiry_time),
         Ok(false),
         "it is gone already"
     );
@@ -128,12 +132,12 @@ fn a_message_received_too_often_is_dead_lettered_and_unblocks_its_group() {
         .iter()
         .map(|(sequence, _)| *sequence)
         .collect();
-    let selected: Vec<u64> = selection
+    let selected_sequences: Vec<u64> = selection
         .messages
         .iter()
         .map(|(sequence, _)| *sequence)
         .collect();
-    assert_eq!((dead_sequences, selected), (vec![1], vec![2]));
+    assert_eq!((dead_sequences, selected_sequences), (vec![1], vec![2]));
 }
 
 #[test]
@@ -155,9 +159,12 @@ fn a_repeated_receive_attempt_returns_the_same_messages_if_nothing_changed() {
             .collect::<Vec<_>>()
     };
     let first = receive(&mut index, NOON);
-    let repeated = receive(&mut index, NOON + 500);
-    assert_eq!(repeated[0].1, first[0].1, "the same handle");
-    assert_eq!((repeated[0].2, repeated[0].3), (1, NOON + 1_500));
+    let repeated_receive = receive(&mut index, NOON + 500);
+    assert_eq!(repeated_receive[0].1, first[0].1, "the same handle");
+    assert_eq!(
+        (repeated_receive[0].2, repeated_receive[0].3),
+        (1, NOON + 1_500)
+    );
     let handle = ReceiptHandle {
         queue: QueueId::Events,
         sequence: first[0].0,
@@ -194,8 +201,11 @@ fn a_queue_is_purged_once_a_minute() {
     assert!(index.may_purge(QueueId::Events, NOON));
     assert!(!index.may_purge(QueueId::Events, NOON + 59_999));
     assert!(index.may_purge(QueueId::Events, NOON + 60_000));
-    let purged = index.purge(QueueId::Events, 2, 10);
-    assert!(matches!(purged[..], [(1, _)]), "{purged:?}");
+    let purged_messages = index.purge(QueueId::Events, 2, 10);
+    assert!(
+        matches!(purged_messages[..], [(1, _)]),
+        "{purged_messages:?}"
+    );
     assert_eq!(index.state(QueueId::Events, NOON).depth.total(), 1);
 }
 

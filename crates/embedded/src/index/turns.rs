@@ -109,14 +109,14 @@ mod tests {
         for (tenant, first) in [(0, 1), (1, 2), (1, 3)] {
             ready.insert(tenants[tenant], first);
         }
-        let found = [0, 1, 2].map(|count| ready.first_except(&tenants[..count]));
-        assert_eq!(found, [Some(1), Some(2), None]);
+        let first_sequences = [0, 1, 2].map(|count| ready.first_except(&tenants[..count]));
+        assert_eq!(first_sequences, [Some(1), Some(2), None]);
     }
 
     #[test]
     fn a_tenant_with_few_groups_gets_every_second_turn_among_many_bursts() {
-        let groups = [[10].as_slice(), &[100; 100]].concat();
-        let turns = served_tenants(&groups, 20);
+        let group_counts = [[10].as_slice(), &[100; 100]].concat();
+        let turns = served_tenants(&group_counts, 20);
         assert_eq!(turns.iter().filter(|tenant| **tenant == 0).count(), 10);
     }
 

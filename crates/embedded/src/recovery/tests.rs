@@ -12,7 +12,7 @@ use crate::storage::records::merge;
 use crate::storage::records::record::RecordValue;
 
 /// The smallest unit that a disk writes.
-const SECTOR: usize = 512;
+const SECTOR_SIZE: usize = 512;
 
 fn new_log() -> (TempDir, Log) {
     let directory = tempfile::tempdir().unwrap();
@@ -52,8 +52,8 @@ fn keys(records: &Records) -> Vec<String> {
 }
 
 fn checkpoint(log: &mut Log) {
-    let pending = log.prepare_checkpoint(QueuedMessages::default(), |_| false);
-    log.database.checkpoint(pending).unwrap();
+    let pending_checkpoint = log.prepare_checkpoint(QueuedMessages::default(), |_| false);
+    log.database.checkpoint(pending_checkpoint).unwrap();
 }
 
 /// Returns the segment before and after a commit of `b1` to `b3` that follows one of `a`, and the start of that commit.
@@ -78,19 +78,24 @@ fn a_commit_counts_only_if_all_of_its_sectors_were_written_in_whatever_order() {
     let (before, after, start) = two_commits(&mut log);
     let path = log.database.layout.path(DataFile::Segment(0));
     drop(log);
-    let sectors = after.len().div_ceil(SECTOR) - start / SECTOR;
+    let sectors = after.len().div_ceil(SECTOR_SIZE) - start / SECTOR_SIZE;
     assert!(sectors >= 6, "{sectors}");
     for written in 0..1_u32 << sectors {
-        let pieces = before.chunks(SECTOR).zip(after.chunks(SECTOR)).enumerate();
-        let pieces = pieces.map(|(at, (old, new))| match at.checked_sub(start / SECTOR) {
-            Some(sector) if written & (1 << sector) != 0 => new,
-            _ => old,
-        });
-        let torn = pieces.collect::<Vec<_>>().concat();
-        fs::write(&path, &torn).unwrap();
+        let pieces = before
+            .chunks(SECTOR_SIZE)
+            .zip(after.chunks(SECTOR_SIZE))
+            .enumerate();
+        let pieces = pieces.map(
+            |(at, (old, new))| match at.checked_sub(start / SECTOR_SIZE) {
+                Some(sector) if written & (1 << sector) != 0 => new,
+                _ => old,
+            },
+        );
+        let torn_bytes = pieces.collect::<Vec<_>>().concat();
+        fs::write(&path, &torn_bytes).unwrap();
         // The next commit overwrites the start of the torn one, whose rest must not come back.
         commit(&mut reopen(directory.path()), &["c1"]);
-        let expected: &[&str] = if torn == after {
+        let expected: &[&str] = if torn_bytes == after {
             &["a", "b1", "b2", "b3", "c1"]
         } else {
             &["a", "c1"]
@@ -108,11 +113,11 @@ fn a_commit_that_ends_early_or_in_garbage_is_discarded() {
     let (directory, mut log) = new_log();
     let (_, after, start) = two_commits(&mut log);
     let path = log.database.layout.path(DataFile::Segment(0));
-    let mut random = fastrand::Rng::with_seed(1);
+    let mut rng = fastrand::Rng::with_seed(1);
     for end in (start..after.len() - 4).step_by(13) {
-        let mut garbled = after.clone();
-        random.fill(&mut garbled[end..]);
-        for torn in [&after[..end], &garbled] {
+        let mut garbled_bytes = after.clone();
+        rng.fill(&mut garbled_bytes[end..]);
+        for torn in [&after[..end], &garbled_bytes] {
             fs::write(&path, torn).unwrap();
             assert_eq!(
                 keys(&RecoveredDatabase::read(directory.path()).unwrap().records),
@@ -172,10 +177,10 @@ fn damage_to_a_record_file_or_the_checkpoint_is_an_error() {
     ] {
         let intact_bytes = fs::read(&path).unwrap();
         for at in 0..intact_bytes.len() {
-            let mut damaged = intact_bytes.clone();
-            damaged[at] ^= 1;
-            for damaged in [&damaged, &intact_bytes[..at]] {
-                fs::write(&path, damaged).unwrap();
+            let mut damaged_bytes = intact_bytes.clone();
+            damaged_bytes[at] ^= 1;
+            for damaged_bytes in [&damaged_bytes, &intact_bytes[..at]] {
+                fs::write(&path, damaged_bytes).unwrap();
                 assert!(RecoveredDatabase::read(directory.path()).is_err(), "{at}");
             }
         }
@@ -188,7 +193,7 @@ fn records_behave_like_a_map_across_checkpoints_merges_and_restarts() {
     let (directory, mut log) = new_log();
     let mut random = fastrand::Rng::with_seed(1);
     let mut model = BTreeMap::<String, (u64, Vec<u8>)>::new();
-    let mut merges = 0;
+    let mut merge_count = 0;
     for now in 0..200 {
         log.segment_size = 20_000;
         log.begin().unwrap();
@@ -212,22 +217,22 @@ fn records_behave_like_a_map_across_checkpoints_merges_and_restarts() {
             log.database
                 .merge(range, now, &AtomicBool::new(false))
                 .unwrap();
-            merges += 1;
+            merge_count += 1;
         }
         for key in (0..30).map(|_| random.u32(..600).to_string()) {
-            let found = log
+            let stored_record = log
                 .get(&claim_key(&key))
                 .unwrap()
                 .map(|value| (value.keep_until, value.bytes));
             let is_unexpired = |(until, _): &(u64, Vec<u8>)| *until > now;
             assert_eq!(
-                found.filter(is_unexpired),
+                stored_record.filter(is_unexpired),
                 model.get(&key).cloned().filter(is_unexpired),
                 "{key} at {now}"
             );
         }
     }
-    assert!(merges > 10, "{merges}");
+    assert!(merge_count > 10, "{merge_count}");
 
     checkpoint(&mut log);
     while let Some(range) =
@@ -251,14 +256,14 @@ fn no_file_is_deleted_while_a_snapshot_exists() {
     log.segment_size = 1;
     commit(&mut log, &["a"]);
     let snapshot = log.database.snapshot();
-    let first = directory.path().join(DataFile::Segment(0).name());
+    let first_segment_path = directory.path().join(DataFile::Segment(0).name());
     commit(&mut log, &["b"]);
     checkpoint(&mut log);
-    assert!(first.exists());
+    assert!(first_segment_path.exists());
     drop(snapshot);
     assert!(log.database.has_obsolete_files());
     checkpoint(&mut log);
-    assert!(!first.exists());
+    assert!(!first_segment_path.exists());
 }
 
 #[test]

@@ -31,7 +31,7 @@ impl LostMessages {
         database: &DamagedDatabase,
         report: &mut Vec<String>,
     ) -> Result<RecordNames, FileError> {
-        let mut omitted = RecordNames::new();
+        let mut omitted_names = RecordNames::new();
         if let Some(&first) = self.names.keys().next() {
             let (claims, sent_ids) = self.possible_records(database, first)?;
             let is_identified = self
@@ -45,12 +45,12 @@ impl LostMessages {
                         claims.len()
                     ));
                 }
-                omitted.extend(claims.into_iter().chain(sent_ids));
+                omitted_names.extend(claims.into_iter().chain(sent_ids));
             }
         }
-        omitted.extend(self.names.into_values().flatten());
-        omitted.extend(self.uncommitted_claim);
-        Ok(omitted)
+        omitted_names.extend(self.names.into_values().flatten());
+        omitted_names.extend(self.uncommitted_claim);
+        Ok(omitted_names)
     }
 
     /// Returns the claims and the deduplication ids that may belong to the lost messages, which begin at `first`.
@@ -59,14 +59,14 @@ impl LostMessages {
         database: &DamagedDatabase,
         first: u64,
     ) -> Result<(RecordNames, RecordNames), FileError> {
-        let mut intact = RecordNames::new();
+        let mut intact_message_ids = RecordNames::new();
         for &segment in &database.segments {
             scan(&database.layout, DataFile::Segment(segment), |_, part| {
                 if let FilePart::Frame(payload) = part
                     && let Ok(stored) = decode_message(&Bytes::copy_from_slice(payload))
                     && (!self.may_be_moved || database.survey.queued.contains_key(&stored.sequence))
                 {
-                    intact.insert(stored.message.deduplication_id.into());
+                    intact_message_ids.insert(stored.message.deduplication_id.into());
                 }
                 Ok(())
             })?;
@@ -74,7 +74,7 @@ impl LostMessages {
         let mut claims = RecordNames::new();
         let mut sent_ids = RecordNames::new();
         let mut visit = |(key, value): Record| -> Result<(), FileError> {
-            let has_message = intact.contains(&key.name);
+            let has_message = intact_message_ids.contains(&key.name);
             if key.kind == RecordKind::Claim {
                 // Only the message of generation 0 has the name of its claim.
                 let is_possible = decode_claim(&value).map_or(!has_message, |claim| {

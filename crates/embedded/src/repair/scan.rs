@@ -5,13 +5,13 @@ use std::io::ErrorKind;
 use std::os::unix::fs::FileExt as _;
 
 use crate::storage::error::FileError;
-use crate::storage::frame::HEADER;
+use crate::storage::frame::HEADER_SIZE;
 use crate::storage::layout::{DataFile, Layout};
 
 /// An upper bound on the length of a frame.
-const MAX_FRAME: usize = 4 * hookgate_message::MAX_MESSAGE;
+const MAX_FRAME_BYTES: usize = 4 * hookgate_message::MAX_MESSAGE;
 
-const SECTOR: usize = 4096;
+const SECTOR_SIZE: usize = 4096;
 
 /// A part of a file.
 #[derive(Clone, Copy)]
@@ -27,7 +27,10 @@ pub(super) enum FilePart<'a> {
 pub fn read_or_zero(file: &File, offset: u64, length: usize) -> Vec<u8> {
     let mut bytes = vec![0; length];
     if file.read_exact_at(&mut bytes, offset).is_err() {
-        for (sector, at) in bytes.chunks_mut(SECTOR).zip((offset..).step_by(SECTOR)) {
+        for (sector, at) in bytes
+            .chunks_mut(SECTOR_SIZE)
+            .zip((offset..).step_by(SECTOR_SIZE))
+        {
             let _ = file.read_exact_at(sector, at);
         }
     }
@@ -50,10 +53,10 @@ pub(super) fn scan(
     let mut follows_frame = true;
     while start < size {
         let remaining_bytes = usize::try_from(size - start).unwrap_or(usize::MAX);
-        let window = read_or_zero(&file, start, remaining_bytes.min(4 * MAX_FRAME));
+        let window = read_or_zero(&file, start, remaining_bytes.min(4 * MAX_FRAME_BYTES));
         let mut position = 0;
-        while position < window.len().min(3 * MAX_FRAME) {
-            let bytes = &window[position..window.len().min(position + MAX_FRAME)];
+        while position < window.len().min(3 * MAX_FRAME_BYTES) {
+            let bytes = &window[position..window.len().min(position + MAX_FRAME_BYTES)];
             let offset = start + position as u64;
             let payload = seed.parse(bytes, offset);
             if let Some(payload) = payload {
@@ -61,11 +64,11 @@ pub(super) fn scan(
             } else if follows_frame {
                 visit(
                     offset,
-                    FilePart::Invalid(bytes.get(HEADER..).unwrap_or_default()),
+                    FilePart::Invalid(bytes.get(HEADER_SIZE..).unwrap_or_default()),
                 )?;
             }
             follows_frame = payload.is_some();
-            position += payload.map_or(1, |payload| HEADER + payload.len());
+            position += payload.map_or(1, |payload| HEADER_SIZE + payload.len());
         }
         start += position as u64;
     }

@@ -15,7 +15,7 @@ use super::scan::FilePart;
 use crate::record::decode_message;
 use crate::storage::checkpoint::LogState;
 use crate::storage::entry::{Counters, Location, LogEntry, ReceiveState};
-use crate::storage::frame::{HEADER, decode};
+use crate::storage::frame::{HEADER_SIZE, decode};
 use crate::storage::records::record::EncodedRecord;
 
 #[derive(Default)]
@@ -87,7 +87,7 @@ impl LogSurvey {
                 self.advance_to(header.sequence);
                 self.counters.next = self.counters.next.max(header.sequence + 1);
                 if is_recent || self.queued.contains_key(&header.sequence) {
-                    let location = Location::new(segment, offset, HEADER + payload.len());
+                    let location = Location::new(segment, offset, HEADER_SIZE + payload.len());
                     self.queued.insert(header.sequence, Some(location));
                 }
             }
@@ -169,7 +169,7 @@ impl LogSurvey {
     /// to have reached.
     pub fn report_losses(&mut self, next: u64, report: &mut Vec<String>) -> LostMessages {
         self.narrow_gaps();
-        let lost = self
+        let lost_messages = self
             .queued
             .iter()
             .filter(|(_, location)| location.is_none());
@@ -178,12 +178,12 @@ impl LogSurvey {
             uncommitted_claim: self.pending_claim.take(),
             may_be_moved: self.may_hide_move,
         };
-        let mut unnamed: Vec<_> = self
+        let mut unnamed_ranges: Vec<_> = self
             .gaps
             .iter()
             .map(|(&start, &end)| (start, end - 1))
             .collect();
-        for (sequence, _) in lost {
+        for (sequence, _) in lost_messages {
             losses.may_be_moved |= self
                 .received
                 .get(sequence)
@@ -191,7 +191,7 @@ impl LogSurvey {
             let names = losses.names.entry(*sequence).or_default();
             names.extend(self.claims.remove(sequence));
             let Some(message) = self.remains.get(sequence) else {
-                unnamed.push((*sequence, *sequence));
+                unnamed_ranges.push((*sequence, *sequence));
                 continue;
             };
             names.push(message.deduplication_id.as_str().into());
@@ -202,8 +202,8 @@ impl LogSurvey {
                 source.trim_start_matches('/')
             ));
         }
-        unnamed.sort_unstable();
-        let consecutive_ranges = unnamed
+        unnamed_ranges.sort_unstable();
+        let consecutive_ranges = unnamed_ranges
             .chunk_by(|before, after| before.1 + 1 == after.0)
             .map(|run| (run[0].0, run[run.len() - 1].1));
         for (first, last) in consecutive_ranges

@@ -12,7 +12,7 @@ use crate::storage::checkpoint::QueuedMessages;
 use crate::storage::entry::MessageHeader;
 use crate::storage::records::record::RecordValue;
 
-const SEGMENT: &str = "segments/0000000000.segment";
+const FIRST_SEGMENT_PATH: &str = "segments/0000000000.segment";
 
 /// Creates messages 1 to 5 with claims. Message 1 is removed before a checkpoint, and 3 after it. Returns their frames.
 fn database() -> (TempDir, Vec<Range<usize>>) {
@@ -56,8 +56,8 @@ fn database() -> (TempDir, Vec<Range<usize>>) {
                 sequences: vec![(0, 1 << 2)],
                 received: Vec::new(),
             };
-            let pending = log.prepare_checkpoint(messages, |_| true);
-            log.database.checkpoint(pending).unwrap();
+            let pending_checkpoint = log.prepare_checkpoint(messages, |_| true);
+            log.database.checkpoint(pending_checkpoint).unwrap();
         }
     }
     open_database.mark.set(log.counters).unwrap();
@@ -71,10 +71,11 @@ fn name(sequence: u64) -> String {
 /// Returns the numbers of events and dead letters, the messages that have a claim, and the report.
 fn repair(directory: &Path) -> ([u64; 2], Vec<u64>, String) {
     assert!(verify(directory).is_err());
-    let copy = tempfile::tempdir().unwrap();
+    let repaired_directory = tempfile::tempdir().unwrap();
     let mut report = Vec::new();
-    assert!(salvage(directory, copy.path(), &mut report).unwrap());
-    let recovered = RecoveredDatabase::read(&copy.path().join(LOG)).unwrap();
+    assert!(salvage(directory, repaired_directory.path(), &mut report).unwrap());
+    let recovered =
+        RecoveredDatabase::read(&repaired_directory.path().join(LOG_DIRECTORY)).unwrap();
     assert_eq!(recovered.end.counters.next, 6);
     let claims = (1..=5).filter(|sequence| {
         recovered
@@ -94,15 +95,15 @@ fn repair(directory: &Path) -> ([u64; 2], Vec<u64>, String) {
 fn repair_of_a_flipped_bit_loses_only_the_message_that_contains_it() {
     let (directory, frames) = database();
     verify(directory.path()).unwrap();
-    let path = directory.path().join(SEGMENT);
-    let original = fs::read(&path).unwrap();
-    for at in (0..original.len()).step_by(5) {
-        let mut bytes = original.clone();
+    let path = directory.path().join(FIRST_SEGMENT_PATH);
+    let original_bytes = fs::read(&path).unwrap();
+    for at in (0..original_bytes.len()).step_by(5) {
+        let mut bytes = original_bytes.clone();
         bytes[at] ^= 1 << (at % 8);
         fs::write(&path, bytes).unwrap();
         let ([events, dead], claims, report) = repair(directory.path());
-        let hit = (1..).zip(&frames).find(|(_, frame)| frame.contains(&at));
-        if let Some((sequence @ (2 | 4 | 5), _)) = hit {
+        let damaged_frame = (1..).zip(&frames).find(|(_, frame)| frame.contains(&at));
+        if let Some((sequence @ (2 | 4 | 5), _)) = damaged_frame {
             assert_eq!((events + dead, claims.len()), (2, 4), "{at}: {report}");
             assert!(!claims.contains(&sequence), "{at}");
             assert!(
@@ -123,7 +124,7 @@ fn repair_of_a_flipped_bit_loses_only_the_message_that_contains_it() {
 fn no_message_or_claim_is_lost_with_the_checkpoint_or_a_recent_record_file() {
     for file in [CHECKPOINT, "0000000000.records"] {
         let (directory, _) = database();
-        fs::remove_file(directory.path().join(LOG).join(file)).unwrap();
+        fs::remove_file(directory.path().join(LOG_DIRECTORY).join(file)).unwrap();
         let (counts, claims, _) = repair(directory.path());
         assert_eq!((counts, claims.len()), ([2, 1], 5), "{file}");
     }
@@ -132,7 +133,7 @@ fn no_message_or_claim_is_lost_with_the_checkpoint_or_a_recent_record_file() {
 #[test]
 fn the_messages_after_the_end_of_a_truncated_log_are_reported() {
     let (directory, frames) = database();
-    let path = directory.path().join(SEGMENT);
+    let path = directory.path().join(FIRST_SEGMENT_PATH);
     fs::write(&path, &fs::read(&path).unwrap()[..frames[3].start + 3]).unwrap();
     let (counts, claims, report) = repair(directory.path());
     assert_eq!((counts, claims), ([2, 0], vec![1, 2, 3]));
@@ -155,14 +156,14 @@ fn repair_of_a_damaged_sequence_file_loses_no_data() {
 #[test]
 fn a_message_that_is_erased_with_its_id_loses_its_saved_claim() {
     let (directory, frames) = database();
-    let path = directory.path().join(SEGMENT);
+    let path = directory.path().join(FIRST_SEGMENT_PATH);
     let mut bytes = fs::read(&path).unwrap();
     bytes[frames[1].start..frames[2].start].fill(0);
     fs::write(&path, bytes).unwrap();
     let (counts, claims, report) = repair(directory.path());
     assert_eq!((counts, claims), ([1, 1], vec![1, 3, 4, 5]), "{report}");
 
-    fs::remove_file(directory.path().join(LOG).join(CHECKPOINT)).unwrap();
+    fs::remove_file(directory.path().join(LOG_DIRECTORY).join(CHECKPOINT)).unwrap();
     let (_, claims, report) = repair(directory.path());
     assert!(!claims.contains(&2) && claims.contains(&5), "{report}");
 }
@@ -170,7 +171,7 @@ fn a_message_that_is_erased_with_its_id_loses_its_saved_claim() {
 #[test]
 fn a_huge_gap_in_the_sequence_numbers_is_reported_as_ranges() {
     let (directory, _) = database();
-    let checkpoint = Checkpoint::read(&directory.path().join(LOG)).unwrap();
+    let checkpoint = Checkpoint::read(&directory.path().join(LOG_DIRECTORY)).unwrap();
     let mut survey = LogSurvey::new(&checkpoint.log);
     let end = |commit| {
         LogEntry::Commit(Counters {

@@ -16,14 +16,14 @@ use hookgate_backend::failpoint;
 use super::checkpoint::{CHECKPOINT, Checkpoint, LogEnd, LogState};
 use super::entry::Location;
 use super::error::FileError;
-use super::frame::HEADER;
+use super::frame::HEADER_SIZE;
 use super::layout::{DataFile, Layout, remove_file, replace_file, sync_directory};
 use super::records::file::{RecordFile, RecordFileWriter};
 use super::records::merge::MergedRecords;
 use super::records::{RecordMap, Records};
 
 /// The maximum number of segments that stay open for reading.
-const OPEN_SEGMENTS: usize = 16;
+const MAX_OPEN_SEGMENTS: usize = 16;
 
 pub struct Database {
     /// Where the files are.
@@ -105,7 +105,7 @@ impl Database {
             .segment(at.segment)
             .and_then(read_frame)
             .map_err(self.layout.error(name))?;
-        Ok(Bytes::from(frame).slice(HEADER..))
+        Ok(Bytes::from(frame).slice(HEADER_SIZE..))
     }
 
     fn segment(&self, number: u32) -> io::Result<Arc<File>> {
@@ -122,7 +122,7 @@ impl Database {
             open_segments.clear();
             File::open(&path)
         })?);
-        open_segments.truncate(OPEN_SEGMENTS - 1);
+        open_segments.truncate(MAX_OPEN_SEGMENTS - 1);
         open_segments.push_front((number, Arc::clone(&file)));
         Ok(file)
     }
@@ -193,7 +193,7 @@ impl Database {
         let mut files = self.records.files().to_vec();
         let replaced = replaced.unwrap_or(files.len()..files.len());
         let replaced: Vec<_> = files.splice(replaced, added.clone()).collect();
-        let old = Arc::clone(&saved.checkpoint.log);
+        let old_log = Arc::clone(&saved.checkpoint.log);
         let checkpoint = Checkpoint {
             salt: self.layout.salt,
             next_file: self.next_file.load(Relaxed),
@@ -201,7 +201,7 @@ impl Database {
                 .iter()
                 .map(|file| (file.number, file.size()))
                 .collect(),
-            log: log.unwrap_or_else(|| Arc::clone(&old)),
+            log: log.unwrap_or_else(|| Arc::clone(&old_log)),
         };
         failpoint::here(failpoint::BEFORE_CHECKPOINT);
         if let Err(error) = replace_file(
@@ -213,22 +213,25 @@ impl Database {
             return Err(error);
         }
         self.records.set_files(files);
-        let segments = old
+        let segments = old_log
             .segments
             .keys()
             .copied()
-            .chain(old.end.segment..checkpoint.log.end.segment);
-        let unused = segments.filter(|number| !checkpoint.log.segments.contains_key(number));
-        saved.obsolete.extend(unused.map(DataFile::Segment));
+            .chain(old_log.end.segment..checkpoint.log.end.segment);
+        let unused_segments =
+            segments.filter(|number| !checkpoint.log.segments.contains_key(number));
+        saved
+            .obsolete
+            .extend(unused_segments.map(DataFile::Segment));
         saved
             .obsolete
             .extend(replaced.iter().map(|file| DataFile::Records(file.number)));
         saved.checkpoint = checkpoint;
-        let deleted =
+        let delete_result =
             sync_directory(&self.layout.directory).and_then(|()| self.delete(&mut saved.obsolete));
         self.has_obsolete_files
             .store(!saved.obsolete.is_empty(), Relaxed);
-        deleted
+        delete_result
     }
 
     fn delete(&self, obsolete: &mut Vec<DataFile>) -> Result<(), FileError> {

@@ -15,8 +15,8 @@ pub fn fail_syncs(directory: &Path, error: Option<io::ErrorKind>) {
 
 pub(super) fn before_sync(directory: &Path) -> io::Result<()> {
     let failing_directories = FAILING.lock().unwrap();
-    let found = failing_directories
+    let injected_fault = failing_directories
         .iter()
         .find(|(path, _)| directory.starts_with(path));
-    found.map_or(Ok(()), |(_, error)| Err((*error).into()))
+    injected_fault.map_or(Ok(()), |(_, error)| Err((*error).into()))
 }

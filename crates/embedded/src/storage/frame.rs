@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::damage_error;
 
-pub const HEADER: usize = 8;
+pub const HEADER_SIZE: usize = 8;
 
 /// The size of a sequential read. It fits into the processor's cache.
 const READ_SIZE: usize = 256 << 10;
@@ -28,8 +28,8 @@ impl Seed {
 
     fn checksum(self, offset: u64, payload: &[u8]) -> u32 {
         // Fibonacci hashing, which lets every input bit affect the upper half.
-        let initial = (self.0 ^ offset).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
-        let mut hasher = crc32fast::Hasher::new_with_initial(initial as u32);
+        let initial_crc = (self.0 ^ offset).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        let mut hasher = crc32fast::Hasher::new_with_initial(initial_crc as u32);
         hasher.update(payload);
         hasher.finalize()
     }
@@ -37,9 +37,9 @@ impl Seed {
     /// Appends a frame whose payload `write` appends. `buffer` will be written to the file at `start`.
     pub fn append(self, buffer: &mut Vec<u8>, start: u64, write: impl FnOnce(&mut Vec<u8>)) {
         let frame_start = buffer.len();
-        buffer.extend([0; HEADER]);
+        buffer.extend([0; HEADER_SIZE]);
         write(buffer);
-        let (header, payload) = buffer[frame_start..].split_at_mut(HEADER);
+        let (header, payload) = buffer[frame_start..].split_at_mut(HEADER_SIZE);
         let length = u32::try_from(payload.len()).expect("a frame is smaller than 4 GiB");
         header[..4].copy_from_slice(&length.to_le_bytes());
         header[4..].copy_from_slice(
@@ -51,8 +51,8 @@ impl Seed {
 
     /// Returns the payload if `bytes`, which were read at `offset`, begin with a valid frame.
     pub fn parse(self, bytes: &[u8], offset: u64) -> Option<&[u8]> {
-        let payload = bytes.get(HEADER..frame_length(bytes)?)?;
-        (bytes[4..HEADER] == self.checksum(offset, payload).to_le_bytes()).then_some(payload)
+        let payload = bytes.get(HEADER_SIZE..frame_length(bytes)?)?;
+        (bytes[4..HEADER_SIZE] == self.checksum(offset, payload).to_le_bytes()).then_some(payload)
     }
 
     /// Reads and checks a frame of known length. The result includes the header.
@@ -67,7 +67,7 @@ impl Seed {
 
 fn frame_length(bytes: &[u8]) -> Option<usize> {
     let length = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
-    length.checked_add(HEADER).filter(|_| length > 0)
+    length.checked_add(HEADER_SIZE).filter(|_| length > 0)
 }
 
 /// Returns the error for a place at which a valid frame must be.
@@ -119,7 +119,7 @@ impl FrameReader {
 
     /// Returns the next payload, or `None` if the file ends or no valid frame follows.
     pub fn try_read(&mut self) -> io::Result<Option<&[u8]>> {
-        self.fill(HEADER)?;
+        self.fill(HEADER_SIZE)?;
         let Some(length) = frame_length(&self.buffer[self.position..]) else {
             return Ok(None);
         };

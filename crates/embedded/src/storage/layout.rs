@@ -96,16 +96,16 @@ pub fn sync_directory(directory: &Path) -> Result<(), FileError> {
 /// Replaces a file atomically, so that after an error it is unchanged. The new file survives a power failure only after
 /// [`sync_directory`].
 pub fn replace_file(path: &Path, contents: &[u8]) -> Result<(), FileError> {
-    let temporary = path.with_extension("new");
-    let replaced = File::create(&temporary).and_then(|mut file| {
+    let temporary_path = path.with_extension("new");
+    let replace_result = File::create(&temporary_path).and_then(|mut file| {
         io::Write::write_all(&mut file, contents)?;
         file.sync_all()?;
-        fs::rename(&temporary, path)
+        fs::rename(&temporary_path, path)
     });
-    if replaced.is_err() {
-        let _ = fs::remove_file(&temporary);
+    if replace_result.is_err() {
+        let _ = fs::remove_file(&temporary_path);
     }
-    replaced.map_err(FileError::at(path))
+    replace_result.map_err(FileError::at(path))
 }
 
 /// Removes a file, if it exists.
@@ -125,17 +125,17 @@ pub struct DiskSpace {
 impl DiskSpace {
     /// Returns the space as `df` reports it. A file system that reports no size is treated as unlimited.
     pub fn for_path(path: &Path) -> Self {
-        let disk = rustix::fs::statvfs(path)
+        let filesystem = rustix::fs::statvfs(path)
             .ok()
-            .filter(|disk| disk.f_blocks > 0);
-        disk.map_or(
+            .filter(|filesystem| filesystem.f_blocks > 0);
+        filesystem.map_or(
             Self {
                 total: u64::MAX,
                 free: u64::MAX,
             },
-            |disk| Self {
-                total: disk.f_blocks.saturating_mul(disk.f_frsize),
-                free: disk.f_bavail.saturating_mul(disk.f_frsize),
+            |filesystem| Self {
+                total: filesystem.f_blocks.saturating_mul(filesystem.f_frsize),
+                free: filesystem.f_bavail.saturating_mul(filesystem.f_frsize),
             },
         )
     }

@@ -12,7 +12,7 @@ use super::checkpoint::{LogEnd, LogState, QueuedMessages};
 use super::database::{Database, PendingCheckpoint};
 use super::entry::{Counters, Location, LogEntry};
 use super::error::FileError;
-use super::frame::{HEADER, encode};
+use super::frame::{HEADER_SIZE, encode};
 use super::layout::{DataFile, DiskSpace};
 use super::records::RecordMap;
 use super::records::record::{EncodedRecord, RecordKey, RecordValue};
@@ -156,7 +156,7 @@ impl Log {
         let start = start.filter(|_| at.segment == self.end.segment);
         match start.and_then(|start| usize::try_from(start).ok()) {
             Some(start) => Ok(Bytes::copy_from_slice(
-                &self.buffer[start..][HEADER..at.length as usize],
+                &self.buffer[start..][HEADER_SIZE..at.length as usize],
             )),
             None => self.database.read(at),
         }
@@ -242,11 +242,11 @@ impl Log {
     /// After a failed write, this must succeed before the database is opened again. When a sync fails, Linux can keep
     /// the data readable without ever writing it, and a retry of the event would then pass for a duplicate.
     pub fn truncate(&self) -> Result<(), FileError> {
-        let truncated = self
+        let truncate_result = self
             .file
             .set_len(self.end.offset)
             .and_then(|()| self.sync());
-        truncated.map_err(self.database.layout.error(self.name()))
+        truncate_result.map_err(self.database.layout.error(self.name()))
     }
 
     /// Fixes the contents of a checkpoint at the last commit. `is_used` tells whether a segment contains one of the

@@ -24,10 +24,10 @@ use crate::storage::records::merge;
 const LOG_TARGET: &str = "hookgate::embedded::writer::space";
 
 /// The memory of new records that causes a checkpoint, in bytes.
-const RECORD_MEMORY: usize = 4 << 20;
+const RECORD_MEMORY_BYTES: usize = 4 << 20;
 
 /// The number of new segments that causes a checkpoint.
-const CHECKPOINT_SEGMENTS: u32 = 8;
+const SEGMENTS_PER_CHECKPOINT: u32 = 8;
 
 /// The cooldown after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -85,9 +85,9 @@ impl Job {
         self.0.is_none()
     }
 
-    /// Returns whether a thread has just succeeded, and waits for it if `waits` is true.
-    fn collect(&mut self, waits: bool) -> Result<bool, FileError> {
-        let Some(thread) = self.0.take_if(|thread| waits || thread.is_finished()) else {
+    /// Returns whether a thread has just succeeded, and waits for it if `should_wait` is true.
+    fn collect(&mut self, should_wait: bool) -> Result<bool, FileError> {
+        let Some(thread) = self.0.take_if(|thread| should_wait || thread.is_finished()) else {
             return Ok(false);
         };
         thread
@@ -147,14 +147,15 @@ impl Maintenance {
             (self.seeks_sparse, self.relocation) = (true, None);
         }
         if !self.relocation_cooldown.is_running() {
-            let mut relocated = self.relocate(log, queues, is_full);
-            while is_full && relocated.is_ok() && self.relocation.is_some() {
-                relocated = self.relocate(log, queues, true);
+            let mut relocation_result = self.relocate(log, queues, is_full);
+            while is_full && relocation_result.is_ok() && self.relocation.is_some() {
+                relocation_result = self.relocate(log, queues, true);
             }
-            if let Err(error) = relocated {
-                let failed = self.relocation.take().map(|relocation| relocation.segment);
-                self.damaged
-                    .extend(failed.filter(|_| error.reason.kind() == io::ErrorKind::InvalidData));
+            if let Err(error) = relocation_result {
+                let failed_segment = self.relocation.take().map(|relocation| relocation.segment);
+                self.damaged.extend(
+                    failed_segment.filter(|_| error.reason.kind() == io::ErrorKind::InvalidData),
+                );
                 self.sparse.clear();
                 self.relocation_cooldown.start(error, log, queues, clock)?;
             }
@@ -233,14 +234,14 @@ impl Maintenance {
                     .any(|segment| index.bytes_in(*segment) == 0)
         };
         let is_due = is_retry
-            || log.database.records.recent_bytes() >= RECORD_MEMORY
-            || log.end().segment >= self.checkpoint_segment + CHECKPOINT_SEGMENTS
+            || log.database.records.recent_bytes() >= RECORD_MEMORY_BYTES
+            || log.end().segment >= self.checkpoint_segment + SEGMENTS_PER_CHECKPOINT
             || ((is_full || (!self.has_work() && std::mem::take(&mut self.seeks_unused)))
                 && has_unused());
         if !is_due {
             return Ok(());
         }
-        let pending = {
+        let pending_checkpoint = {
             let index = queues.index();
             log.prepare_checkpoint(index.queued_messages(), |segment| {
                 index.bytes_in(segment) > 0
@@ -248,7 +249,7 @@ impl Maintenance {
         };
         self.checkpoint_segment = log.end().segment;
         self.checkpoint.start("store-checkpoint", log, |database| {
-            database.checkpoint(pending)
+            database.checkpoint(pending_checkpoint)
         })?;
         self.seeks_merge |= self.checkpoint.collect(is_full)?;
         Ok(())
@@ -267,7 +268,7 @@ impl Maintenance {
         {
             return Ok(());
         }
-        let available = if is_full && log.database.has_snapshot() {
+        let available_bytes = if is_full && log.database.has_snapshot() {
             0
         } else {
             DiskSpace::for_path(&log.database.layout.directory).free / 2
@@ -277,8 +278,8 @@ impl Maintenance {
             .as_ref()
             .filter(|(_, until)| until.is_running());
         let files = log.database.records.files();
-        let available = limit.map_or(available, |(size, _)| available.min(*size));
-        if let Some(range) = merge::choose_files_to_merge(&files, now, available) {
+        let available_bytes = limit.map_or(available_bytes, |(size, _)| available_bytes.min(*size));
+        if let Some(range) = merge::choose_files_to_merge(&files, now, available_bytes) {
             self.merge_size = files[range.clone()].iter().map(|file| file.size()).sum();
             let stop = Arc::clone(&self.stop);
             self.merge.start("store-merge", log, move |database| {
@@ -337,14 +338,17 @@ fn sparse_segments(
         }
         is_selected
     };
-    let mut sparse: Vec<_> = segments
+    let mut sparse_segments: Vec<_> = segments
         .filter(|(segment, used, size)| {
             (1..=available).contains(used)
                 && (is_worth_relocating(*used, *size) || is_erased(*segment, *used))
         })
         .collect();
-    sparse.sort_unstable_by_key(|(_, used, _)| Reverse(*used));
-    Ok(sparse.into_iter().map(|(segment, ..)| segment).collect())
+    sparse_segments.sort_unstable_by_key(|(_, used, _)| Reverse(*used));
+    Ok(sparse_segments
+        .into_iter()
+        .map(|(segment, ..)| segment)
+        .collect())
 }
 
 #[cfg(test)]

@@ -7,11 +7,11 @@ use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
 use hookgate_delivery::parking::backlog::store::{BacklogStore, after_position, waiting_keys};
-use hookgate_delivery::parking::{EVENTS_PAGE, KEYS_PAGE, ParkingError};
+use hookgate_delivery::parking::{EVENTS_PAGE_SIZE, KEYS_PAGE_SIZE, ParkingError};
 use serde_json::Value;
 
 use super::store::{Incident, due_incidents};
-use crate::routing::route::SYSTEM;
+use crate::routing::route::SYSTEM_NAME;
 
 /// Removes a tenant's incidents, and the operator's notifications about it. The tenant's own notifications are discarded like
 /// its other events.
@@ -53,14 +53,14 @@ async fn remove_incident(
 
 /// Returns the waiting and parked keys of the notifications that no tenant owns.
 async fn operator_keys(store: &dyn BacklogStore) -> Result<BTreeSet<BacklogId>, ParkingError> {
-    let prefix = format!("{SYSTEM}.");
-    let mut keys = BTreeSet::from_iter(waiting_keys(store, SYSTEM).await?);
+    let prefix = format!("{SYSTEM_NAME}.");
+    let mut keys = BTreeSet::from_iter(waiting_keys(store, SYSTEM_NAME).await?);
     keys.retain(|id| id.key.starts_with(&prefix));
     let mut cursor = Some(BacklogId::new(&prefix, ""));
     while let Some(after) = cursor {
-        let mut page = store.parked(&after, KEYS_PAGE).await?;
+        let mut page = store.parked(&after, KEYS_PAGE_SIZE).await?;
         page.retain(|record| record.id.key.starts_with(&prefix));
-        cursor = page.get(KEYS_PAGE - 1).map(|last| last.id.clone());
+        cursor = page.get(KEYS_PAGE_SIZE - 1).map(|last| last.id.clone());
         keys.extend(page.into_iter().map(|record| record.id));
     }
     Ok(keys)
@@ -72,7 +72,7 @@ async fn remove_entries(mut key: KeyBacklog, tenant: &str) -> Result<(), Parking
     loop {
         let page = key
             .store()
-            .entries(key.id(), &start_position, EVENTS_PAGE)
+            .entries(key.id(), &start_position, EVENTS_PAGE_SIZE)
             .await?;
         let Some(last) = page.last() else { break };
         start_position = after_position(&last.position);

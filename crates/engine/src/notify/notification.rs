@@ -9,7 +9,7 @@ use hookgate_message::{Message, attribute};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::routing::route::SYSTEM;
+use crate::routing::route::SYSTEM_NAME;
 
 /// The occasion of a notification.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub struct ReportedUsage {
 #[serde(default)]
 pub(crate) struct Notification {
     pub kind: NotificationKind,
-    /// The tenant that may subscribe to it, or [`SYSTEM`].
+    /// The tenant that may subscribe to it, or [`SYSTEM_NAME`].
     pub owner: String,
     /// The start of the incident.
     pub since: u64,
@@ -132,19 +132,22 @@ impl Notification {
         let digest =
             |value: serde_json::Value| sha256_hex(value.to_string().as_bytes())[..32].to_owned();
         let kind = self.kind.name();
-        let incident = digest(json!([
+        let incident_id = digest(json!([
             self.since,
             self.tenant,
             self.destination,
             self.source,
             self.usage.as_ref().map_or(&self.key, |usage| &usage.limit)
         ]));
-        let id = format!("{incident}-{}", kind.rsplit('.').next().unwrap_or_default());
+        let id = format!(
+            "{incident_id}-{}",
+            kind.rsplit('.').next().unwrap_or_default()
+        );
         // An earlier release may have stored the incident.
         let error = String::from(Step::mask(&self.error));
         let fields = [
             ("type", kind),
-            ("incident", &incident),
+            ("incident", &incident_id),
             ("summary", &self.summary()),
             ("since", &rfc3339(self.since)),
             ("tenant", &self.tenant),
@@ -176,7 +179,7 @@ impl Notification {
         let attributes = [
             (attribute::SPECVERSION, "1.0".to_owned()),
             (attribute::ID, id.clone()),
-            (attribute::SOURCE, format!("/{}/{SYSTEM}", self.owner)),
+            (attribute::SOURCE, format!("/{}/{SYSTEM_NAME}", self.owner)),
             (attribute::TYPE, kind.to_owned()),
             (attribute::TIME, rfc3339(self.at)),
             (attribute::SUBJECT, subject.clone()),
@@ -185,7 +188,7 @@ impl Notification {
         ];
         let message = Message {
             deduplication_id: id,
-            group_id: format!("{}.{SYSTEM}.{subject}", self.owner),
+            group_id: format!("{}.{SYSTEM_NAME}.{subject}", self.owner),
             attributes: attributes.map(|(name, value)| (name.into(), value)).into(),
             body: bytes::Bytes::new(),
         };

@@ -216,8 +216,8 @@ mod tests {
     }
 
     async fn is_silent(store: &dyn BacklogStore, last_event_at: u64, now: u64) -> bool {
-        let recorded = record_activity(store, SOURCE, observation(last_event_at, now));
-        recorded.await.unwrap().unwrap().is_silent
+        let recorded_activity = record_activity(store, SOURCE, observation(last_event_at, now));
+        recorded_activity.await.unwrap().unwrap().is_silent
     }
 
     /// Returns the kind, the start and the time in hours of each incident, and removes it.
@@ -274,12 +274,12 @@ mod tests {
         let (work, _directory) = processor(Declaration::default());
         let worker = work.backlog_worker().unwrap();
         let store = &*worker.runtime.backlog.store;
-        let stored = serde_json::json!({ "last_event_at": HOUR, "is_silent": true, "unreported": [HOUR, 11 * HOUR] });
+        let old_format_record = serde_json::json!({ "last_event_at": HOUR, "is_silent": true, "unreported": [HOUR, 11 * HOUR] });
         let record = SourceRecords::of_activity(store)
             .read("acme/orders")
             .await
             .unwrap();
-        assert!(record.replace(Some(&stored)).await.unwrap());
+        assert!(record.replace(Some(&old_format_record)).await.unwrap());
         assert!(!is_silent(store, 12, 12).await);
         let expected = [
             (NotificationKind::Silent, 1, 11),
@@ -299,8 +299,8 @@ mod tests {
         let end = notification(SOURCE, false, (HOUR, 12 * HOUR));
         assert!(is_start_unsent(store, &end).await.unwrap());
         let incidents = take_incidents(store).await;
-        let starts: Vec<_> = incidents.iter().map(|(_, since, _)| *since).collect();
-        assert_eq!(starts, [1, 1, 12, 12]);
+        let start_times: Vec<_> = incidents.iter().map(|(_, since, _)| *since).collect();
+        assert_eq!(start_times, [1, 1, 12, 12]);
         assert!(!is_start_unsent(store, &end).await.unwrap());
     }
 

@@ -22,26 +22,32 @@ async fn a_paused_destination_is_not_reported_as_recovered() {
     let routing = work.routing.load_full();
     let store = &*worker.runtime.backlog.store;
     let key = ReservedKey::DestinationIncident("app").encode();
-    let failure = Notification {
-        owner: SYSTEM.into(),
+    let failure_notification = Notification {
+        owner: SYSTEM_NAME.into(),
         at: wall_ms() - 2 * MIN_RECOVERY_DELAY_MS,
         ..Notification::default()
     };
     let mut incident = Incident::read(store, &key).await.unwrap();
     incident
-        .write(IncidentStage::Open, &failure, failure.at)
+        .write(
+            IncidentStage::Open,
+            &failure_notification,
+            failure_notification.at,
+        )
         .await
         .unwrap();
 
     let mut notifier = Notifier::new(&worker);
-    let active = routing.get("app").unwrap();
-    active.health.delivered(failure.at + 1);
-    active.destination.breaker.pause();
+    let active_destination = routing.get("app").unwrap();
+    active_destination
+        .health
+        .delivered(failure_notification.at + 1);
+    active_destination.destination.breaker.pause();
     Box::pin(notifier.advance_incidents(&routing))
         .await
         .unwrap();
     assert_eq!(stage(store, &key).await, IncidentStage::Open);
-    active.destination.breaker.resume();
+    active_destination.destination.breaker.resume();
     Box::pin(notifier.advance_incidents(&routing))
         .await
         .unwrap();
@@ -50,7 +56,7 @@ async fn a_paused_destination_is_not_reported_as_recovered() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rejecting_source_is_reported_again_only_after_its_incident_has_ended() {
-    const KEY: &str = "(source)acme/orders";
+    const INCIDENT_KEY: &str = "(source)acme/orders";
     let (work, _directory) = processor(Declaration::default());
     let worker = work.backlog_worker().unwrap();
     let routing = work.routing.load_full();
@@ -63,13 +69,13 @@ async fn a_rejecting_source_is_reported_again_only_after_its_incident_has_ended(
 
     // A restarted gateway does not know that the source has been reported.
     assert!(report(true).await.unwrap());
-    assert_eq!(stage(store, KEY).await, IncidentStage::Reported);
+    assert_eq!(stage(store, INCIDENT_KEY).await, IncidentStage::Reported);
 
     assert!(report(false).await.unwrap());
     assert!(!report(true).await.unwrap());
     tokio::time::advance(Duration::from_millis(2 * MAX_FAILURE_GAP)).await;
     assert!(report(true).await.unwrap());
-    assert_eq!(stage(store, KEY).await, IncidentStage::Pending);
+    assert_eq!(stage(store, INCIDENT_KEY).await, IncidentStage::Pending);
 }
 
 #[tokio::test(start_paused = true)]
@@ -82,7 +88,7 @@ async fn incidents_continue_after_the_clock_was_set_back() {
         let key = ReservedKey::DestinationIncident("app").encode();
         let health = &routing.get("app").unwrap().health;
         let failure = Notification {
-            owner: SYSTEM.into(),
+            owner: SYSTEM_NAME.into(),
             at: wall_ms() + 40 * DAY,
             ..Notification::default()
         };
@@ -142,7 +148,7 @@ async fn only_the_notifications_about_a_deleted_tenant_are_erased() {
             .await
             .unwrap();
         let notification = Notification {
-            owner: SYSTEM.into(),
+            owner: SYSTEM_NAME.into(),
             tenant: tenant.into(),
             since: at,
             at,
@@ -155,7 +161,7 @@ async fn only_the_notifications_about_a_deleted_tenant_are_erased() {
             ("rejecting", AddReason::Failed(FailureRecord::default())),
         ] {
             let route = EntryRoute {
-                tenant: SYSTEM.into(),
+                tenant: SYSTEM_NAME.into(),
                 ..EntryRoute::default()
             };
             let mut key = backlog.open(&group, name).await.unwrap();
@@ -187,11 +193,11 @@ async fn only_the_notifications_about_a_deleted_tenant_are_erased() {
 
 #[test]
 fn an_incident_of_an_earlier_release_is_sent_without_the_token_in_its_error() {
-    let stored = Notification {
+    let stored_notification = Notification {
         error: "500 from https://app.test/?token=hush".into(),
         ..Notification::default()
     };
-    let body = stored.event(None).body;
+    let body = stored_notification.event(None).body;
     assert!(
         body.contains("?token=***") && !body.contains("hush"),
         "{body}"

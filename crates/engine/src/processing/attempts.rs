@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use age_record::AgeRecord;
-use hookgate_delivery::backoff::CONFLICTS;
+use hookgate_delivery::backoff::CONFLICT_BACKOFF;
 use hookgate_delivery::destination::{Deliver, Destination};
-use hookgate_delivery::history::loggable;
+use hookgate_delivery::history::loggable_part;
 use hookgate_delivery::outcome::{Failure, FailureCause};
 use hookgate_delivery::parking::backlog::record::FailureHistory;
 use hookgate_delivery::parking::{FailureRecord, Parking};
@@ -31,7 +31,7 @@ use crate::routing::tenant::{TenantMode, held_backlog};
 const MAX_ERROR_BYTES: usize = 16 << 10;
 
 /// The interval at which a waiting event checks whether the queue will soon delete it, until the retention is known.
-const RETENTION_CHECK: Duration = Duration::from_secs(1);
+const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a failure must last before an event is parked because of the queue's retention.
 const MIN_FAILURE_DURATION: Duration = Duration::from_mins(10);
@@ -127,8 +127,8 @@ impl Selection<'_> {
         let name = self.name;
         loop {
             let Some(active) = work.routing.load().get(name).cloned() else {
-                let failed = unattempted_failure_at(name, removal_message(name, ""));
-                return Err(Undelivered::Failed(failed));
+                let failure_record = unattempted_failure_at(name, removal_message(name, ""));
+                return Err(Undelivered::Failed(failure_record));
             };
             match self.run_series(work, &active, event, origin, lease).await {
                 Ok(()) => return Ok(()),
@@ -162,8 +162,8 @@ impl Selection<'_> {
             work.routing.load().filters(event, name)
         };
         let filters_digest = (!has_passed).then(|| digest_of(&filters));
-        let small = message.object().is_none().then_some(cache);
-        match decide(&filters, event, small, Instant::now()) {
+        let cache_if_small = message.object().is_none().then_some(cache);
+        match decide(&filters, event, cache_if_small, Instant::now()) {
             Some(true) => filters.clear(),
             Some(false) => return Err(SeriesEnd::Undelivered(Undelivered::Filtered)),
             None => {}
@@ -223,13 +223,13 @@ impl Selection<'_> {
 
 /// Returns the error of an event whose destination was removed. `error` is the error of its last attempt, if any.
 pub(super) fn removal_message(name: &str, error: &str) -> String {
-    let last = if error.is_empty() {
+    let last_attempt_prefix = if error.is_empty() {
         ""
     } else {
         "; the last attempt failed: "
     };
     format!(
-        "the destination `{name}` was removed from the configuration while this event was waiting for it{last}{error}"
+        "the destination `{name}` was removed from the configuration while this event was waiting for it{last_attempt_prefix}{error}"
     )
 }
 
@@ -247,7 +247,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         let started_at = Instant::now();
         tokio::select! {
             biased;
-            () = lease.over().cancelled() => Err(CANCELLED),
+            () = lease.cancellation().cancelled() => Err(CANCELLED),
             () = lease.deferred(waiting) => Err(self.defer(waiting.delay.saturating_sub(started_at.elapsed()), error.to_owned())),
             result = work => Ok(result),
             end = self.wait_for_reload(error) => Err(end),
@@ -262,7 +262,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         let destination = self.destination;
         let event = self.event;
         let mut delay = Duration::ZERO;
-        let mut conflicts = 0;
+        let mut conflict_count = 0;
         let mut has_failed = false;
         let mut error = self.error.clone();
         loop {
@@ -275,37 +275,37 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 single::TurnResult::Failed(failed, result) => (failed, result),
             };
             (delay, error) = (Duration::ZERO, failed.failure.to_string());
-            let logged = match failed.cause {
-                None | Some(FailureCause::Status(_)) => loggable(&error, event),
+            let loggable_error = match failed.cause {
+                None | Some(FailureCause::Status(_)) => loggable_part(&error, event),
                 Some(_) => &error,
             };
             if matches!(failed.failure, Failure::Gone(_)) {
-                self.report_pause(logged);
+                self.report_pause(loggable_error);
                 continue;
             }
             // If the backlog has stored this conflict as a failure, its quick retries were used up before the event moved.
             let is_new_conflict =
                 matches!(failed.failure, Failure::Conflict(_)) && error != self.error;
-            if is_new_conflict && conflicts < CONFLICTS.attempts {
-                conflicts += 1;
-                tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, error = %logged, "a conflict");
-                delay = CONFLICTS.wait(conflicts, None);
+            if is_new_conflict && conflict_count < CONFLICT_BACKOFF.attempts {
+                conflict_count += 1;
+                tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, error = %loggable_error, "a conflict");
+                delay = CONFLICT_BACKOFF.wait(conflict_count, None);
                 continue;
             }
             if failed.has_advanced {
                 self.retries.restart(&destination.breaker);
             }
             has_failed = true;
-            let next = self
-                .retries
-                .record(&failed, destination, &self.work.routing.load().backoff);
+            let next_step =
+                self.retries
+                    .record(&failed, destination, &self.work.routing.load().backoff);
             tracing::warn!(
-                target: LOG_TARGET, id = event.id, destination = name, attempts = self.retries.counted, error = %logged, result,
+                target: LOG_TARGET, id = event.id, destination = name, attempts = self.retries.counted, error = %loggable_error, result,
                 "an attempt failed"
             );
             let is_stuck = matches!(failed.failure, Failure::OutOfOrder(_))
                 && destination.call.guards_sequence();
-            match next {
+            match next_step {
                 NextStep::Retry(wait) if !is_stuck => delay = wait,
                 NextStep::Retry(_) | NextStep::Park => return Err(self.end_with_failure(error)),
                 NextStep::Expire => return Err(self.expire(&error)),
@@ -341,7 +341,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     /// retention period. The queue would soon delete the event, whereas a parked event is kept.
     async fn wait_until_retention_nearly_ends(&self, lease: &impl WorkLease) {
         let breaker = &self.destination.breaker;
-        let mut interval = RETENTION_CHECK;
+        let mut interval = RETENTION_CHECK_INTERVAL;
         while self.destination.call.max_age().is_some() {
             if let Some(failing) = breaker.time_open().max(self.retries.age(breaker))
                 && let Some(retention) = Box::pin(lease.retention()).await
@@ -353,7 +353,8 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 {
                     return;
                 }
-                interval = (retention / 100).clamp(RETENTION_CHECK / 10, MIN_FAILURE_DURATION);
+                interval =
+                    (retention / 100).clamp(RETENTION_CHECK_INTERVAL / 10, MIN_FAILURE_DURATION);
             }
             sleep(interval).await;
         }
@@ -414,9 +415,9 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     /// Returns whether to save the age now, so that it survives a crash. Brief failures cost no write.
     fn is_save_due(&self) -> bool {
-        let threshold = self.destination.call.max_age().map(|max_age| max_age / 100);
+        let age_threshold = self.destination.call.max_age().map(|max_age| max_age / 100);
         self.record.as_ref().is_some_and(|record| !record.exists())
-            && self.retries.age(&self.destination.breaker) >= threshold
+            && self.retries.age(&self.destination.breaker) >= age_threshold
     }
 
     /// Does nothing with a backlog, to which a failing event moves with its age.
@@ -436,12 +437,12 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     }
 
     fn defer(&self, delay: Duration, error: String) -> SeriesEnd {
-        let saved = self
+        let saved_retries = self
             .retries
             .save(&self.destination.breaker, self.time_paused());
-        let history = saved.map(|saved| FailureHistory {
+        let history = saved_retries.map(|saved_retries| FailureHistory {
             latest: self.record_of(error),
-            retries: Some(saved),
+            retries: Some(saved_retries),
         });
         SeriesEnd::Undelivered(Undelivered::Deferred(delay, history))
     }

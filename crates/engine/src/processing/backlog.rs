@@ -40,7 +40,7 @@ use arc_swap::ArcSwap;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::record::BacklogId;
-use hookgate_delivery::parking::{KEYS_PAGE, Parking};
+use hookgate_delivery::parking::{KEYS_PAGE_SIZE, Parking};
 use scheduler::{Drains, KEYS_PER_SLOT};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -52,7 +52,7 @@ use super::shared_message::{SharedMessage, WeakMap};
 use crate::limits::Limits;
 
 /// The total size of the entries that are being written. Other tenants' writes wait for about this much.
-const WRITE_BYTES: usize = 4 << 20;
+const MAX_PENDING_WRITE_BYTES: usize = 4 << 20;
 
 /// Keeps space in the parking store reserved until it is dropped.
 pub type SpaceReservation = Box<dyn Send + Sync>;
@@ -107,7 +107,7 @@ pub struct BacklogRuntime {
 impl BacklogRuntime {
     /// Returns `None` if the store has no backlog.
     pub fn of(parking: &impl Parking, limits: &Limits) -> Option<Arc<Self>> {
-        let (sender, receiver) = mpsc::channel(KEYS_PAGE);
+        let (sender, receiver) = mpsc::channel(KEYS_PAGE_SIZE);
         Some(Arc::new(Self {
             retries: (sender, receiver.into()),
             backlog: Backlog::new(parking.backlog()?.0),
@@ -129,7 +129,11 @@ impl BacklogRuntime {
                 Excess::Bounded,
             ),
             draining: FairBudget::new(limits.max_bytes, usize::MAX, Excess::OnePerDestination),
-            writing: FairBudget::new(WRITE_BYTES, usize::MAX, Excess::OnePerDestination),
+            writing: FairBudget::new(
+                MAX_PENDING_WRITE_BYTES,
+                usize::MAX,
+                Excess::OnePerDestination,
+            ),
             messages: WeakMap::default(),
             load: patience::WorkerLoad::new(limits.max_in_flight),
         }))

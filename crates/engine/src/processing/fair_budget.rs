@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
 /// A destination that holds nothing always gets this many bytes.
-const SMALL_DEMAND: usize = 64 << 10;
+const SMALL_DEMAND_BYTES: usize = 64 << 10;
 
 /// A destination may exceed its tenant's share only up to its own share of the bytes divided by this number. Even 100
 /// destinations that start one after another then add only half of the tenant's share.
@@ -219,7 +219,7 @@ impl FairBudget {
                 Some(queue) => ledger.waiting[queue].1.push_back((demand, reply)),
                 None => ledger.waiting.push((user, [(demand, reply)].into())),
             }
-            self.serve(ledger);
+            self.grant_waiting(ledger);
             granted
         };
         grant_receiver
@@ -249,7 +249,7 @@ impl FairBudget {
         let is_bounded = self.excess == Excess::Bounded;
         // Otherwise a stream of small demands could starve a large one.
         let is_first_excess = total.bytes.max(bytes) <= limit.bytes;
-        if is_idle && (!is_bounded || bytes <= SMALL_DEMAND || is_first_excess) {
+        if is_idle && (!is_bounded || bytes <= SMALL_DEMAND_BYTES || is_first_excess) {
             return true;
         }
         let tenants = ledger.tenants.0.len() + usize::from(tenant.slots == 0);
@@ -258,10 +258,10 @@ impl FairBudget {
             || total.slots < limit.slots
             || tenant.slots < limit.slots / tenants
             || destination.slots < limit.slots / tenants / destinations;
-        let share = limit.bytes / tenants;
+        let tenant_share = limit.bytes / tenants;
         let is_within_share = tenant.slots == 0
-            || tenant.bytes + bytes <= share
-            || destination.bytes + bytes <= share / destinations / DESTINATION_DIVISOR;
+            || tenant.bytes + bytes <= tenant_share
+            || destination.bytes + bytes <= tenant_share / destinations / DESTINATION_DIVISOR;
         let may_exceed = !is_bounded || total.bytes / 2 <= limit.bytes;
         has_slot
             && (bytes == 0 || total.bytes + bytes <= limit.bytes || (is_within_share && may_exceed))
@@ -274,11 +274,11 @@ impl FairBudget {
     }
 
     /// Grants all demands that are admitted, those of the smallest users first.
-    fn serve(self: &Arc<Self>, mut ledger: MutexGuard<'_, Ledger>) {
+    fn grant_waiting(self: &Arc<Self>, mut ledger: MutexGuard<'_, Ledger>) {
         let mut grants = Vec::new();
         loop {
             ledger.prune();
-            let next = (ledger.waiting.iter().enumerate())
+            let next_to_serve = (ledger.waiting.iter().enumerate())
                 .filter(|(_, (user, waiters))| self.can_grant(&ledger, *user, waiters[0].0))
                 .min_by_key(|(_, (user, _))| {
                     [
@@ -287,7 +287,9 @@ impl FairBudget {
                     ]
                     .map(|usage| self.dominant_share(usage))
                 });
-            let Some((queue, _)) = next else { break };
+            let Some((queue, _)) = next_to_serve else {
+                break;
+            };
             // The queue moves to the back, so that equal users take turns.
             let (user, mut waiters) = ledger.waiting.remove(queue);
             if let Some((demand, reply)) = waiters.pop_front() {
@@ -307,7 +309,7 @@ impl Drop for Grant {
     fn drop(&mut self) {
         let mut ledger = self.budget.ledger();
         ledger.subtract(self.user, self.demand);
-        self.budget.serve(ledger);
+        self.budget.grant_waiting(ledger);
     }
 }
 
@@ -337,8 +339,8 @@ impl EqualShares {
 
     /// Returns a destination's part of `limit`, which is at least 1.
     pub fn share(&self, destination: &str, limit: usize) -> usize {
-        let siblings = self.0.get(owner_prefix(destination)).copied().unwrap_or(1);
-        (limit / self.0.len().max(1) / siblings).max(1)
+        let sibling_count = self.0.get(owner_prefix(destination)).copied().unwrap_or(1);
+        (limit / self.0.len().max(1) / sibling_count).max(1)
     }
 }
 
@@ -351,7 +353,7 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     /// Takes grants of 1 MiB until the next one would wait.
-    fn fill(budget: &Arc<FairBudget>, tenant: &str, destination: &str) -> Vec<Grant> {
+    fn acquire_until_full(budget: &Arc<FairBudget>, tenant: &str, destination: &str) -> Vec<Grant> {
         let acquire = || budget.acquire(tenant, destination, Demand::unshared(MIB));
         std::iter::from_fn(|| acquire().now_or_never()).collect()
     }
@@ -360,11 +362,11 @@ mod tests {
     fn a_single_tenant_gets_the_whole_budget_and_a_second_one_still_gets_half() {
         for (bytes, slots) in [(64 * MIB, 1000), (1000 * MIB, 64)] {
             let budget = FairBudget::new(bytes, slots, Excess::Bounded);
-            let mut first = fill(&budget, "first", "app");
-            let second = fill(&budget, "second", "app");
+            let mut first = acquire_until_full(&budget, "first", "app");
+            let second = acquire_until_full(&budget, "second", "app");
             assert_eq!((first.len(), second.len()), (64, 32));
             first.truncate(30);
-            assert_eq!(fill(&budget, "first", "app").len(), 2);
+            assert_eq!(acquire_until_full(&budget, "first", "app").len(), 2);
             drop((first, second));
             let ledger = budget.ledger();
             assert!(
@@ -377,10 +379,10 @@ mod tests {
     fn a_tenant_with_more_destinations_does_not_reduce_another_tenants_budget() {
         let budget = FairBudget::new(64 * MIB, 400, Excess::Bounded);
         let held_grants: Vec<_> = (0..100)
-            .flat_map(|n| fill(&budget, "wide", &n.to_string()))
+            .flat_map(|n| acquire_until_full(&budget, "wide", &n.to_string()))
             .collect();
         assert!(held_grants.len() < 80, "{}", held_grants.len());
-        assert_eq!(fill(&budget, "other", "app").len(), 32);
+        assert_eq!(acquire_until_full(&budget, "other", "app").len(), 32);
 
         let mut shares = EqualShares::default();
         for name in ["wide/a", "wide/b", "wide/c", "other/app"] {
@@ -408,7 +410,7 @@ mod tests {
         let mut held_grants: Vec<_> = (0..100).map(|n| acquire(n).unwrap()).collect();
         for (grants, free) in [(100, 3), (1, 3), (0, 4)] {
             held_grants.drain(..held_grants.len() - grants);
-            assert_eq!(fill(&budget, "acme", "app").len(), free);
+            assert_eq!(acquire_until_full(&budget, "acme", "app").len(), free);
         }
     }
 
@@ -418,7 +420,7 @@ mod tests {
         let acquire =
             |destination| Box::pin(budget.acquire("acme", destination, Demand::unshared(MIB)));
         let _small = acquire("small").now_or_never().unwrap();
-        let mut large = fill(&budget, "acme", "large");
+        let mut large = acquire_until_full(&budget, "acme", "large");
         let mut waiters = ["large", "small"].map(acquire);
         assert!(
             waiters

@@ -55,8 +55,8 @@ impl SentBatches {
     }
 
     fn take(&self, destination: &str, event: &Event) -> Vec<String> {
-        let mut keys = self.lock();
-        if keys.is_empty() {
+        let mut sent_batch_keys = self.lock();
+        if sent_batch_keys.is_empty() {
             return Vec::new();
         }
         let idempotency_key = event.idempotency_key();
@@ -66,13 +66,13 @@ impl SentBatches {
         ];
         progress_keys
             .into_iter()
-            .filter(|key| keys.remove(key))
+            .filter(|key| sent_batch_keys.remove(key))
             .collect()
     }
 }
 
 /// Returns the digest of each item together with the items before it. A single item needs none.
-fn digests(items: &Items) -> Vec<String> {
+fn cumulative_digests(items: &Items) -> Vec<String> {
     let mut digest = Context::new(&SHA256);
     match items {
         Items::Transformed(output) if items.len() > 1 => output
@@ -139,12 +139,12 @@ impl BatchState {
         position: ItemPosition,
         item: &Received<'_>,
     ) -> Option<Vec<String>> {
-        let finished = self
+        let last_finished_digest = self
             .digest_before(position)
             .or_else(|| finished_digest(&self.progress));
-        let values = finished.cloned().into_iter();
-        let progress: Vec<_> = values.chain([mark(position, item)]).collect();
-        (progress != self.progress).then_some(progress)
+        let values = last_finished_digest.cloned().into_iter();
+        let new_progress: Vec<_> = values.chain([mark(position, item)]).collect();
+        (new_progress != self.progress).then_some(new_progress)
     }
 }
 
@@ -163,20 +163,20 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
         lease: &impl WorkLease,
     ) -> Result<BatchState, ParkingError> {
         let mut state = BatchState {
-            digests: digests(batch.items),
+            digests: cumulative_digests(batch.items),
             ..BatchState::default()
         };
         if state.digests.is_empty() {
             return Ok(state);
         }
         let key = ReservedKey::SentItems(batch.replay, batch.name, &event.effect()).encode();
-        let read = || self.store.parking.done(&key);
-        state.progress = Box::pin(self.store.retry(event.group, lease, read)).await?;
+        let read_progress = || self.store.parking.done(&key);
+        state.progress = Box::pin(self.store.retry(event.group, lease, read_progress)).await?;
         state.key = Some(key);
         if batch.replay.is_none() {
             let key = ReservedKey::SkippedItems(batch.name, &event.effect()).encode();
-            let read = || self.store.parking.done(&key);
-            state.skipped = Box::pin(self.store.retry(event.group, lease, read)).await?;
+            let read_progress = || self.store.parking.done(&key);
+            state.skipped = Box::pin(self.store.retry(event.group, lease, read_progress)).await?;
         }
         Ok(state)
     }
@@ -200,17 +200,17 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
         let destination = &active.destination;
         let reshaper = active.declaration.reshaper.as_ref()?;
         let state = self.batch_state(&batch, event, lease).await.ok()?;
-        let first = state.start_index();
-        let is_restarted = first == 0 && finished_digest(&state.progress).is_some();
+        let start_index = state.start_index();
+        let is_restarted = start_index == 0 && finished_digest(&state.progress).is_some();
         let mut has_sent = false;
-        for index in first..items.len() {
+        for index in start_index..items.len() {
             let item = items.event(event, index);
             let position = items.position(index);
             if state.is_skipped(position, &item) {
                 continue;
             }
             *response = ResponseCapture::new(response.wants_body);
-            let rendered = lease.over().run_until_cancelled(async {
+            let rendered = lease.cancellation().run_until_cancelled(async {
                 if let Some(pace) = destination.call.pace() {
                     if has_sent {
                         pace.next_request().await;
@@ -220,7 +220,7 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
                 reshaper.render(items, &item, cache).await
             });
             let send_result = match rendered.await? {
-                Ok(_) if destination.breaker.is_paused() || !lease.lasts().await => return None,
+                Ok(_) if destination.breaker.is_paused() || !lease.is_valid().await => return None,
                 Ok(_) if has_sent && !self.routing.is_current(name, active) => return None,
                 Ok(_) if !permit.is_valid() => return None,
                 Ok(rendered) => {
@@ -237,7 +237,7 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
                 }
                 if let Some(key) = state.key.as_ref().filter(|_| replay.is_none())
                     && let Some(progress) = state.progress_after_failure(position, &item)
-                    && lease.lasts().await
+                    && lease.is_valid().await
                 {
                     self.save(key, &progress, event, lease).await?;
                 }

@@ -99,10 +99,10 @@ impl LargeBodies {
         let bytes = u32::try_from(message.object()?.size)
             .unwrap_or(half_budget)
             .min(half_budget);
-        let share = active
+        let memory_semaphore = active
             .large_memory
             .get_or_init(|| Semaphore::new(half_budget as usize));
-        share.acquire_many(bytes).await.ok()
+        memory_semaphore.acquire_many(bytes).await.ok()
     }
 
     /// Waits for memory and fetches the body of a pointer message. Returns `None` for any other message.
@@ -120,18 +120,18 @@ impl LargeBodies {
         // The context has the delivery's id and the body's digest.
         let name = [attribute::SOURCE, attribute::ID, attribute::HOOKGATE]
             .map(|name| message.attribute(name).unwrap_or_default());
-        let cell = self
+        let body_cell = self
             .fetched
             .get_or_insert(&name.join(" "), BodyCell::default);
         let limit = self.max_bytes as usize;
         let size = object.size.min(limit);
         let demand = Demand {
             own: active.unshared_bytes(size).min(limit),
-            shared: Some((Arc::as_ptr(&cell).addr(), size)),
+            shared: Some((Arc::as_ptr(&body_cell).addr(), size)),
         };
         let grant = self.memory.acquire(tenant, destination, demand).await;
-        let mut fetched = cell.lock().await;
-        let body = if let Some(body) = fetched.upgrade() {
+        let mut cached_body = body_cell.lock().await;
+        let body = if let Some(body) = cached_body.upgrade() {
             body
         } else {
             let shared_message = SharedMessage::new(store.resolve(message).await?);
@@ -141,13 +141,13 @@ impl LargeBodies {
                 telemetry: Arc::clone(telemetry),
             })
         };
-        *fetched = Arc::downgrade(&body);
-        drop(fetched);
+        *cached_body = Arc::downgrade(&body);
+        drop(cached_body);
         store.mark_fetched(message).await;
         Ok(Some(FetchedMessage {
             body,
             _memory: (grant, share),
-            _cell: cell,
+            _cell: body_cell,
         }))
     }
 

@@ -239,7 +239,7 @@ impl<D: Deliver> LiveRouting<D> {
         if !routing.has_guard {
             return None;
         }
-        let guards = |name: &str| {
+        let guards_sequence = |name: &str| {
             routing
                 .get(name)
                 .is_some_and(|to| to.destination.call.guards_sequence())
@@ -249,7 +249,7 @@ impl<D: Deliver> LiveRouting<D> {
         let sequence = guard::sequence(&event).ok()?;
         names
             .into_iter()
-            .any(guards)
+            .any(guards_sequence)
             .then(|| guard::sequence_position(sequence))
     }
 

@@ -98,13 +98,15 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
         let Self { work, event, lease } = *self;
         let store = work.store();
         let key = event.group();
-        let read = || store.look_up(event);
+        let look_up_key = || store.look_up(event);
         if let Some(runtime) = &work.backlog {
             if !runtime.loaded.is_cancelled() {
-                let loaded = lease.over().run_until_cancelled(runtime.loaded.cancelled());
+                let loaded = lease
+                    .cancellation()
+                    .run_until_cancelled(runtime.loaded.cancelled());
                 loaded.await.ok_or(WorkError::Stopping)?;
             }
-            let lookup = store.retry(key, &**lease, read).await?;
+            let lookup = store.retry(key, &**lease, look_up_key).await?;
             if !lookup.may_be_parked {
                 return Ok(Some(lookup));
             }
@@ -113,7 +115,9 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
             return Ok(None);
         }
         // The retry of the key has just ended, and may have added its events to backlogs.
-        Ok(Some(Box::pin(store.retry(key, &**lease, read)).await?))
+        Ok(Some(
+            Box::pin(store.retry(key, &**lease, look_up_key)).await?,
+        ))
     }
 
     /// Returns `false` if [`Self::set_aside`] would certainly do nothing, which saves most events an allocation.
@@ -176,7 +180,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
                 return Ok(progress.ok().map(|progress| progress.done));
             }
             lease
-                .over()
+                .cancellation()
                 .run_until_cancelled(sleep(RETRY_DELAY))
                 .await
                 .ok_or(WorkError::Stopping)?;

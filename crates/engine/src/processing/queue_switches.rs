@@ -46,12 +46,13 @@ impl QueueSwitches {
         tenant: &str,
         at: u64,
     ) -> Result<(), ParkingError> {
-        let mut times = self.0.load().get(tenant).cloned().unwrap_or_default();
-        if times.last() >= Some(&at) {
+        let mut switch_times = self.0.load().get(tenant).cloned().unwrap_or_default();
+        if switch_times.last() >= Some(&at) {
             return Ok(());
         }
-        times.push(at);
-        let kept_times: Vec<_> = times[times.len().saturating_sub(MAX_SWITCH_TIMES)..]
+        switch_times.push(at);
+        let kept_times: Vec<_> = switch_times
+            [switch_times.len().saturating_sub(MAX_SWITCH_TIMES)..]
             .iter()
             .map(u64::to_string)
             .collect();
@@ -124,7 +125,7 @@ mod tests {
                 since: 0,
             }),
         };
-        let original = sample("acme.orders.1", "1", 1).received(2000);
+        let original_event = sample("acme.orders.1", "1", 1).received(2000);
         for (is_reachable, stored, is_repositioned) in [
             (true, Some(&assignment), false),
             (true, None, true),
@@ -136,9 +137,9 @@ mod tests {
                 moves.assign(&tenant, stored);
                 is_reachable
             };
-            let mut event = original.clone();
+            let mut event = original_event.clone();
             switches.reposition(&mut event, &moves, refresh).await;
-            assert_eq!(event.sequence > original.sequence, is_repositioned);
+            assert_eq!(event.sequence > original_event.sequence, is_repositioned);
         }
     }
 }

@@ -17,11 +17,11 @@ impl RateSchedule {
         let Some(spacing) = Duration::from_secs(1).checked_div(rate) else {
             return;
         };
-        let mut next = self.0.lock().await;
-        let due_at = next
-            .filter(|next| next.elapsed() <= MAX_TIMER_DELAY)
+        let mut next_turn_at = self.0.lock().await;
+        let due_at = next_turn_at
+            .filter(|next_turn_at| next_turn_at.elapsed() <= MAX_TIMER_DELAY)
             .unwrap_or_else(Instant::now);
         sleep_until(due_at).await;
-        *next = Some(due_at + spacing);
+        *next_turn_at = Some(due_at + spacing);
     }
 }

@@ -1,7 +1,7 @@
 //! Describes, counts and logs the results of events.
 
 use hookgate_delivery::event::Event;
-use hookgate_delivery::history::loggable;
+use hookgate_delivery::history::loggable_part;
 use hookgate_delivery::parking::FailureRecord;
 use hookgate_delivery::parking::damaged;
 use hookgate_delivery::{clock, program};
@@ -48,7 +48,7 @@ pub(crate) fn unreadable_failure(event: &Event, error: &ReadError) -> FailureRec
 
 fn logged_error<'a>(event: &Event, failed: &'a FailureRecord) -> &'a str {
     match Received::read_unresolved(&event.message) {
-        Ok(received) if !failed.has_no_route() => loggable(&failed.error, &received),
+        Ok(received) if !failed.has_no_route() => loggable_part(&failed.error, &received),
         _ => &failed.error,
     }
 }

@@ -107,9 +107,9 @@ impl<T> WeakMap<T> {
 impl WeakMap<SharedMessage> {
     /// Returns an event's message with its body.
     pub fn share(&self, event: &Event) -> Arc<SharedMessage> {
-        let create = || SharedMessage::new(event.whole());
+        let create_message = || SharedMessage::new(event.whole());
         if event.body.len() >= MIN_SHARED_BYTES {
-            let shared_message = self.get_or_insert(event.idempotency_key(), create);
+            let shared_message = self.get_or_insert(event.idempotency_key(), create_message);
             // A duplicate has the same idempotency key, but can differ in its flags, headers and body.
             let message = shared_message.message();
             if message.attributes == event.message.attributes
@@ -119,6 +119,6 @@ impl WeakMap<SharedMessage> {
                 return shared_message;
             }
         }
-        Arc::new(create())
+        Arc::new(create_message())
     }
 }

@@ -63,7 +63,7 @@ impl<P: Parking> StoreAccess<'_, P> {
                     self.back_off(event.group(), lease, error).await?;
                 }
                 Err(KeepError::Payloads(_)) => lease
-                    .over()
+                    .cancellation()
                     .run_until_cancelled(sleep(broker::RETRY_DELAY))
                     .await
                     .ok_or(WorkError::Stopping)?,
@@ -92,7 +92,7 @@ impl<P: Parking> StoreAccess<'_, P> {
             );
         }
         lease
-            .over()
+            .cancellation()
             .run_until_cancelled(sleep(RETRY_DELAY))
             .await
             .ok_or(error)

@@ -11,7 +11,7 @@ use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::record::{KeyRecord, RetryRate};
 use hookgate_delivery::parking::backlog::store::KeyLookup;
-use hookgate_delivery::parking::damaged::DAMAGED;
+use hookgate_delivery::parking::damaged::DAMAGED_ERROR;
 use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 use hookgate_interfaces::payloads::PayloadError;
 
@@ -49,8 +49,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         let done_before = lookup.done.len();
         work.telemetry.history.event(event);
         if work.large.cannot_copy(event) {
-            let failed = unattempted_failure(PayloadError::NotConfigured.to_string());
-            return self.record_failure(parked, failed, lookup.done).await;
+            let failure = unattempted_failure(PayloadError::NotConfigured.to_string());
+            return self.record_failure(parked, failure, lookup.done).await;
         }
         let was_routed = parked
             .failed
@@ -95,8 +95,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
                 }
                 Ok(progress) => lookup.done = progress.done,
                 Err(_) if !owed_destinations.is_empty() => {}
-                Err(failed) => {
-                    return self.record_failure(parked, failed, lookup.done).await;
+                Err(failure) => {
+                    return self.record_failure(parked, failure, lookup.done).await;
                 }
             }
         }
@@ -115,7 +115,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
                 work.telemetry.event("retried");
                 Ok(has_more)
             }
-            DeliveryResult::Dead(failed, done) => self.record_failure(parked, failed, done).await,
+            DeliveryResult::Dead(failure, done) => self.record_failure(parked, failure, done).await,
         }
     }
 
@@ -154,7 +154,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             return self.unpark(&parked, &[], 0, false).await;
         }
         let done = parked.done.clone();
-        self.record_failure(parked, unattempted_failure(DAMAGED.into()), done)
+        self.record_failure(parked, unattempted_failure(DAMAGED_ERROR.into()), done)
             .await
     }
 

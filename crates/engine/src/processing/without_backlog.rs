@@ -10,7 +10,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::record::EntryRoute;
-use hookgate_delivery::parking::unrouted::{NO_ROUTE, unrouted_error};
+use hookgate_delivery::parking::unrouted::{NO_ROUTE_ERROR, unrouted_error};
 use hookgate_delivery::parking::{FailureRecord, Parking, is_finished};
 use hookgate_interfaces::history::StepKind;
 use hookgate_message::Received;
@@ -115,9 +115,9 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
                     Err(Undelivered::RoutesChanged) => {
                         pending.push(name);
                         // A deleted route has no filter that could exclude the event later.
-                        let small = (!event.is_large()).then_some(&cache);
+                        let cache = (!event.is_large()).then_some(&cache);
                         for (name, filters) in &filters {
-                            if decide(filters, &received, small, Instant::now()) == Some(false) {
+                            if decide(filters, &received, cache, Instant::now()) == Some(false) {
                                 pending.retain(|other| other != name);
                             }
                         }
@@ -162,10 +162,10 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
             "for its turn at this destination",
         );
         history.flush().await;
-        let write = || self.work.parking.progress(event.idempotency_key(), done);
+        let write_progress = || self.work.parking.progress(event.idempotency_key(), done);
         self.work
             .store()
-            .retry(event.group(), self.lease, write)
+            .retry(event.group(), self.lease, write_progress)
             .await?;
         failpoint::here(failpoint::AFTER_PROGRESS);
         Ok(())
@@ -196,22 +196,22 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
     ) -> Result<u64, FailureRecord> {
         let routing = self.work.routing.load();
         let matched_names = match routing.route(received) {
-            None if pending.is_empty() => return Err(unattempted_failure(NO_ROUTE.into())),
+            None if pending.is_empty() => return Err(unattempted_failure(NO_ROUTE_ERROR.into())),
             matched => matched.unwrap_or_default(),
         };
-        let mut unrouted = Vec::new();
+        let mut unrouted_destinations = Vec::new();
         pending.retain(|name| !matched_names.contains(&name.as_str()));
         for name in std::mem::take(pending) {
-            let exists = routing.get(&name).is_some();
+            let is_configured = routing.get(&name).is_some();
             let replacement = routing.replacement(&EntryRoute::of(received), &[], 0, &name);
-            if exists && replacement.is_certain && !replacement.successors.is_empty() {
+            if is_configured && replacement.is_certain && !replacement.successors.is_empty() {
                 self.work.telemetry.history.rerouted(event, &name);
-            } else if exists
+            } else if is_configured
                 && !routing
                     .source_routes(received.tenant, received.source)
                     .names(&name)
             {
-                unrouted.push(name);
+                unrouted_destinations.push(name);
             } else {
                 pending.push(name);
             }
@@ -222,7 +222,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
                 .filter(|name| !done.iter().any(|done| done == name))
                 .map(str::to_owned),
         );
-        match unrouted.split_first() {
+        match unrouted_destinations.split_first() {
             Some((name, rest)) => Err(unattempted_failure_at(
                 name,
                 unrouted_error(name, &[rest, pending].concat()),

@@ -73,7 +73,7 @@ impl InFlightBudget {
     /// Waits for free capacity and returns how many messages to request, up to `max`. `requested` is the number of messages that pending
     /// pulls have already requested. An additional concurrent pull is started only for a large batch.
     pub async fn wait_for_pull_capacity(&self, requested: usize, max: usize) -> usize {
-        let min = if requested == 0 {
+        let min_capacity = if requested == 0 {
             1
         } else {
             BATCH_SIZE.max(max / 2)
@@ -84,7 +84,7 @@ impl InFlightBudget {
                 .total
                 .remaining_capacity(self.limits.max_in_flight, self.limits.max_bytes);
             let capacity = free_capacity.saturating_sub(requested);
-            if capacity >= min {
+            if capacity >= min_capacity {
                 return capacity.min(max);
             }
             self.freed.notified().await;
@@ -100,18 +100,23 @@ impl InFlightBudget {
             max_bytes,
             ..
         } = self.limits;
-        let extended = |limit: usize| limit.saturating_add(limit / RESERVE_DIVISOR);
+        let with_reserve = |limit: usize| limit.saturating_add(limit / RESERVE_DIVISOR);
         let usage = self.usage();
         let free_capacity = usage
             .total
-            .remaining_capacity(extended(max_in_flight), extended(max_bytes));
-        let large = usage.tenants.iter().filter(|(_, held)| {
+            .remaining_capacity(with_reserve(max_in_flight), with_reserve(max_bytes));
+        let large_tenants = usage.tenants.iter().filter(|(_, held)| {
             held.events > max_in_flight / SMALL_TENANT_DIVISOR
                 || held.bytes > max_bytes / SMALL_TENANT_DIVISOR
         });
         // Half of the room, so that one tenant's batch cannot fill it.
-        let max = free_capacity.div_ceil(2).min(BATCH_SIZE);
-        (max > 0).then(|| (max, large.map(|(name, _)| name.clone()).collect()))
+        let batch_size = free_capacity.div_ceil(2).min(BATCH_SIZE);
+        (batch_size > 0).then(|| {
+            (
+                batch_size,
+                large_tenants.map(|(name, _)| name.clone()).collect(),
+            )
+        })
     }
 
     /// Returns whether no further message can be requested now.

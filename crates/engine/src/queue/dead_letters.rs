@@ -136,7 +136,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         if lost_routes.is_none() && mode.is_some() && self.work.routing.should_skip(event, &done) {
             return Ok(skip_unmatched(&self.work.telemetry, event));
         }
-        let failed = lost_routes
+        let failure_record = lost_routes
             .unwrap_or_else(|| unacknowledged_failure(event, "it came by the dead-letter queue"));
         if let Some(backlog) = self
             .work
@@ -144,8 +144,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .filter(|_| mode.is_some() && self.work.is_backlog_enabled())
             && !is_finished(&done)
             && !is_parked
-            && let Some(at) =
-                park_at_destinations(&backlog, event, after.clone(), &failed, done.clone()).await?
+            && let Some(at) = park_at_destinations(
+                &backlog,
+                event,
+                after.clone(),
+                &failure_record,
+                done.clone(),
+            )
+            .await?
         {
             return Ok(WorkOutcome::Done { at, is_noted: true });
         }
@@ -155,7 +161,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         };
         if !is_finished(&done) {
             let kept_event = self.work.large.keep(event).await?;
-            park(parking, &self.work.telemetry, &kept_event, failed, done).await?;
+            park(
+                parking,
+                &self.work.telemetry,
+                &kept_event,
+                failure_record,
+                done,
+            )
+            .await?;
         }
         Ok(WorkOutcome::Parked)
     }
@@ -182,7 +195,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
     let mut positions = Vec::new();
     work.telemetry
         .record_filtered(received, &without(&routed.excluded, &done));
-    let letter = RoutedEvent {
+    let dead_letter = RoutedEvent {
         routing: &routing,
         received,
         routed,
@@ -192,7 +205,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             destination: name.to_owned(),
             ..failed.clone()
         };
-        let mut new_entry = letter.entry(
+        let mut new_entry = dead_letter.entry(
             &*work.large.keep(event).await?,
             name,
             AddReason::Failed(failed.clone()),
@@ -233,18 +246,25 @@ async fn find_position(
     let mut preceding_position = after.clone();
     let received_at = letter.received_at();
     let is_same_event = |event: &Event| event.idempotency_key() == letter.idempotency_key();
-    let found = parked.find(letter.group(), after, |event| {
+    let parked_search = parked.find(letter.group(), after, |event| {
         let is_later = (event.received_at(), &event.sequence) > (received_at, &letter.sequence);
         if !is_later {
             preceding_position = Some(event.sequence.clone());
         }
         is_later || is_same_event(event)
     });
-    if let Some(parked) = found.await?.filter(|parked| is_same_event(&parked.event)) {
+    if let Some(parked) = parked_search
+        .await?
+        .filter(|parked| is_same_event(&parked.event))
+    {
         return Ok(parked.event.sequence);
     }
-    let anchor = preceding_position
+    let base_position = preceding_position
         .as_deref()
         .and_then(|position| position.split('.').next());
-    Ok(format!("{}.{}", anchor.unwrap_or("0"), letter.sequence))
+    Ok(format!(
+        "{}.{}",
+        base_position.unwrap_or("0"),
+        letter.sequence
+    ))
 }

@@ -115,13 +115,14 @@ impl<B: Broker> Lease<B> {
     /// Renews the visibility timeout each time a third of it has passed, until the lease is lost.
     pub async fn keep_renewing(self: Arc<Self>) {
         let mut expires_at = self.state().until;
-        let last = expires_at - self.visibility + MAX_VISIBILITY_TIMEOUT - VISIBILITY_MARGIN;
-        while expires_at < last {
+        let max_expires_at =
+            expires_at - self.visibility + MAX_VISIBILITY_TIMEOUT - VISIBILITY_MARGIN;
+        while expires_at < max_expires_at {
             sleep_until(expires_at - self.visibility * 2 / 3).await;
             if !self.is_held() {
                 return self.mark_lost();
             }
-            let visibility_timeout = self.visibility.min(last - Instant::now());
+            let visibility_timeout = self.visibility.min(max_expires_at - Instant::now());
             match self.heartbeat(visibility_timeout, expires_at).await {
                 Ok(extended) if self.is_held() => {
                     expires_at = extended;
@@ -214,11 +215,11 @@ impl<B: Broker> Lease<B> {
 }
 
 impl<B: Broker> WorkLease for Lease<B> {
-    fn over(&self) -> &CancellationToken {
+    fn cancellation(&self) -> &CancellationToken {
         &self.cancellation
     }
 
-    async fn lasts(&self) -> bool {
+    async fn is_valid(&self) -> bool {
         self.is_held() && !self.cancellation.is_cancelled()
     }
 

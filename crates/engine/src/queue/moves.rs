@@ -141,8 +141,8 @@ impl<'a> MoveWatcher<'a> {
             let receives: Vec<_> = queues.iter().map(take_receives).collect();
             let unfinished = self.moves.unfinished_moves();
             for moving in unfinished.iter().filter(|moving| !moving.is_drained()) {
-                let mut logs = queues.iter().zip(&receives);
-                let evidence = match logs.find(|(log, _)| log.queue == moving.from) {
+                let mut receive_logs = queues.iter().zip(&receives);
+                let evidence = match receive_logs.find(|(log, _)| log.queue == moving.from) {
                     _ if wall_ms() < moving.switch_time() => Evidence::Restart,
                     Some((log, receives)) => log.drain_evidence(receives, moving),
                     // Only workers that read the queue can know better.
@@ -170,8 +170,8 @@ impl<'a> MoveWatcher<'a> {
         if std::mem::replace(epoch, moving.since) != moving.since {
             *quiet = Duration::ZERO;
         }
-        let recorded = self.switches.record(self.store, tenant, moving.since).await;
-        recorded.inspect_err(|_| *quiet = Duration::ZERO)?;
+        let record_result = self.switches.record(self.store, tenant, moving.since).await;
+        record_result.inspect_err(|_| *quiet = Duration::ZERO)?;
         match evidence {
             Evidence::EarlierEvents => {
                 *quiet = Duration::ZERO;

@@ -17,7 +17,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
 use hookgate_delivery::parking::view::ParkedView;
-use hookgate_delivery::parking::{KEYS_PAGE, KeyState, Parking, ParkingError, lease_duration};
+use hookgate_delivery::parking::{KEYS_PAGE_SIZE, KeyState, Parking, ParkingError, lease_duration};
 use hookgate_message::MAX_MESSAGE;
 use operator_keys::OperatorKeys;
 use queues::RetryQueues;
@@ -52,7 +52,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .limits
             .max_in_flight
             .min(self.limits.max_bytes / MAX_MESSAGE);
-        let (found, mut receiver) = mpsc::channel(KEYS_PAGE);
+        let (found, mut receiver) = mpsc::channel(KEYS_PAGE_SIZE);
         let mut queues = RetryQueues::default();
         let mut running_retries = HashMap::new();
         let mut tasks = JoinSet::new();
@@ -155,14 +155,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let stopped_keys = &Mutex::new(Vec::new());
         let operator_keys = &Mutex::new(OperatorKeys::default());
         let has_found = &AtomicBool::new(false);
-        let send = &|id| {
+        let send_for_retry = &|id| {
             has_found.store(true, Relaxed);
             found.send(id)
         };
         let totals = parked.survey(|group, parts| async move {
             match &parts.for_all {
                 Some(key) if key.state == KeyState::Retry => {
-                    let _ = send(BacklogId::new(&group, "")).await;
+                    let _ = send_for_retry(BacklogId::new(&group, "")).await;
                 }
                 Some(key) => stopped_keys.lock().await.push((group.clone(), key.since)),
                 None => {}
@@ -171,7 +171,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 if record.state == BacklogState::Retry
                     || backlog.is_some_and(|backlog| backlog.may_resume(record, &parts.records))
                 {
-                    let _ = send(record.id.clone()).await;
+                    let _ = send_for_retry(record.id.clone()).await;
                 }
             }
             let mut operator_keys = operator_keys.lock().await;
@@ -314,11 +314,11 @@ impl<P: Parking> RetryLease<P> {
 }
 
 impl<P: Parking> WorkLease for RetryLease<P> {
-    fn over(&self) -> &CancellationToken {
+    fn cancellation(&self) -> &CancellationToken {
         &self.cancellation
     }
 
-    async fn lasts(&self) -> bool {
+    async fn is_valid(&self) -> bool {
         (self.since.elapsed() < RECHECK_AFTER || self.renew().await)
             && !self.cancellation.is_cancelled()
     }

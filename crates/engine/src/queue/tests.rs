@@ -2,8 +2,8 @@ mod backlog;
 mod log;
 mod outages;
 mod parked;
+mod queue_failures;
 mod rate_limits;
-mod troubles;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -82,7 +82,7 @@ impl FakeBroker {
     }
 
     fn take(&self, max: usize, skipped: &[String]) -> Vec<Pulled> {
-        let mut pulled = Vec::new();
+        let mut pulled_events = Vec::new();
         let mut state = self.state();
         let busy_groups: Vec<String> = state
             .in_flight
@@ -91,7 +91,7 @@ impl FakeBroker {
             .collect();
         let waiting_events = std::mem::take(&mut state.waiting);
         for event in waiting_events {
-            if pulled.len() == max.min(10)
+            if pulled_events.len() == max.min(10)
                 || skipped.iter().any(|tenant| tenant == source_of(&event).0)
                 || busy_groups.iter().any(|group| group == event.group())
             {
@@ -101,10 +101,10 @@ impl FakeBroker {
             state.receipts += 1;
             let receipt = state.receipts.to_string();
             state.in_flight.insert(receipt.clone(), event.clone());
-            pulled.push(Pulled { event, receipt });
+            pulled_events.push(Pulled { event, receipt });
         }
         state.max_in_flight = state.max_in_flight.max(state.in_flight.len());
-        pulled
+        pulled_events
     }
 
     fn is_empty(&self) -> bool {
@@ -162,10 +162,12 @@ impl Broker for FakeBroker {
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
         let mut state = self.state();
         state.check_receipt(receipt)?;
-        let deleted = state.in_flight.remove(receipt);
+        let deleted_event = state.in_flight.remove(receipt);
         drop(state);
         self.0.changed.notify_waiters();
-        deleted.map(drop).ok_or(BrokerError::Lost("gone".into()))
+        deleted_event
+            .map(drop)
+            .ok_or(BrokerError::Lost("gone".into()))
     }
 }
 
@@ -213,8 +215,8 @@ impl Deliver for Effects {
             in_flight.0 += 1;
             in_flight.1 = in_flight.1.max(in_flight.0);
         }
-        let buffer = (event.body.as_ptr().addr(), event.body.len());
-        self.buffers.lock().unwrap().push(buffer);
+        let body_address_and_length = (event.body.as_ptr().addr(), event.body.len());
+        self.buffers.lock().unwrap().push(body_address_and_length);
         assert!(event.id != "panic", "a bug");
         sleep(self.slow).await;
         self.in_flight.lock().unwrap().0 -= 1;
@@ -405,13 +407,17 @@ async fn transient_failures_are_retried_and_persistent_ones_are_parked_with_thei
     harness.queue.send(sample("b", "b0", 2));
     harness.run_until(async || harness.queue.is_empty()).await;
     assert_eq!(harness.effects.delivered_ids(), ["a0"]);
-    let failed = parking::first(&*harness.parking, "b").await;
-    let failed = failed.unwrap().unwrap().failed.unwrap();
+    let failure_record = parking::first(&*harness.parking, "b").await;
+    let failure_record = failure_record.unwrap().unwrap().failed.unwrap();
     assert_eq!(
-        (failed.attempts, failed.destination.as_str()),
+        (failure_record.attempts, failure_record.destination.as_str()),
         (3, "orders")
     );
-    assert!(failed.error.contains("b-1"), "{}", failed.error);
+    assert!(
+        failure_record.error.contains("b-1"),
+        "{}",
+        failure_record.error
+    );
 }
 
 #[tokio::test]
@@ -459,11 +465,11 @@ async fn an_event_whose_receipt_was_lost_is_not_delivered_twice() {
         .await;
     assert!(!harness.queue.is_empty(), "it was not acknowledged");
     // Simulate redelivery after the visibility timeout expires.
-    let redelivered: Vec<Event> = std::mem::take(&mut harness.queue.state().in_flight)
+    let redelivered_events: Vec<Event> = std::mem::take(&mut harness.queue.state().in_flight)
         .into_values()
         .collect();
     harness.queue.state().loses_receipts = false;
-    for event in redelivered {
+    for event in redelivered_events {
         harness.queue.send(event);
     }
     harness.stop = CancellationToken::new();
@@ -503,9 +509,9 @@ async fn shutdown_releases_waiting_events_and_loses_none() {
     harness
         .run_until(async || !harness.effects.delivered_ids().is_empty())
         .await;
-    let done = harness.effects.delivered_ids().len();
-    assert!(done < 5, "{done}");
-    assert_eq!(harness.queue.state().waiting.len() + done, 5);
+    let delivered_count = harness.effects.delivered_ids().len();
+    assert!(delivered_count < 5, "{delivered_count}");
+    assert_eq!(harness.queue.state().waiting.len() + delivered_count, 5);
     harness.stop = CancellationToken::new();
     harness.run_until(async || harness.queue.is_empty()).await;
     assert_eq!(harness.effects.delivered_ids(), numbered_ids("a", 5));

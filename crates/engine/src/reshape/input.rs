@@ -22,7 +22,7 @@ const BODY_HEADERS: [&str; 5] = [
 ];
 
 /// How long a parsed body is kept for the event's other destinations.
-const PARSED_LIFETIME: Duration = Duration::from_millis(250);
+const PARSED_BODY_LIFETIME: Duration = Duration::from_millis(250);
 
 /// The size from which attempts from different backlogs share a body. Copying a smaller one costs less than finding the shared one.
 pub(crate) const MIN_SHARED_BYTES: usize = 16 << 10;
@@ -61,7 +61,7 @@ impl InputCache {
             if self.body.len() < MIN_SHARED_BYTES {
                 std::future::pending::<()>().await;
             }
-            tokio::time::sleep(PARSED_LIFETIME).await;
+            tokio::time::sleep(PARSED_BODY_LIFETIME).await;
             self.clear();
         }
     }

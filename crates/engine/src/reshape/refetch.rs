@@ -33,8 +33,8 @@ impl Refetch {
     ) -> Result<Item, FailedAttempt> {
         let path = self.path.text(event, cache).await?;
         let (permit, _slot) = self.api.fetch_turn(order).await;
-        let mut fetched = self.api.call.fetch(&path, self.max_body).await;
-        match &mut fetched {
+        let mut fetch_result = self.api.call.fetch(&path, self.max_body).await;
+        match &mut fetch_result {
             // The API works. The resource may be too new to be visible, or it may have been deleted.
             Err(FailedAttempt {
                 cause: Some(FailureCause::Status(StatusCode::NOT_FOUND)),
@@ -53,7 +53,7 @@ impl Refetch {
             }
             other => report(permit, other),
         }
-        let (head, body) = fetched
+        let (head, body) = fetch_result
             .map_err(|failed| failed.in_step(ReshapeStep::Refetch))?
             .into_parts();
         let body = coding::decoded(&head.headers, &body, self.max_body).unwrap_or(Ok(body));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hookgate_config::problem::{CERTAIN_FAILURE, nearest};
+use hookgate_config::problem::{CERTAIN_FAILURE, nearest_name_hint};
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ReshapeStep};
 use hookgate_message::{MAX_LARGE_BODY, MAX_MESSAGE, Received};
 use hookgate_template::program::{Item, Program, ProgramError};
@@ -39,7 +39,7 @@ pub struct ScriptOutput {
 }
 
 /// Output that exceeds the event's body by no more than this is not counted.
-const FREE_GROWTH: usize = 16 << 10;
+const UNCOUNTED_GROWTH_BYTES: usize = 16 << 10;
 
 /// Returns a number that changes when the filters do.
 pub(crate) fn digest_of(filters: &[Script]) -> u64 {
@@ -81,7 +81,7 @@ impl Script {
     /// Returns a message with a hint for each probable mistake.
     pub fn warnings(&self) -> Vec<String> {
         let unknown = self.analysis.unknown_fields.iter().map(|name| {
-            let hint = nearest(name, "fields of `event`", EVENT_FIELDS);
+            let hint = nearest_name_hint(name, "fields of `event`", EVENT_FIELDS);
             format!(
                 "`event` has no field `{}`, and the provider's data is in `body`\nhint: {hint}",
                 name.escape_debug()
@@ -102,9 +102,9 @@ impl Script {
 
     /// Describes a call that fails for every event.
     pub fn certain_failure(&self) -> Option<String> {
-        let call = self.analysis.certain_failure.as_ref()?;
+        let failing_call = self.analysis.certain_failure.as_ref()?;
         Some(format!(
-            "{CERTAIN_FAILURE}: {call}\nhint: correct the call's arguments"
+            "{CERTAIN_FAILURE}: {failing_call}\nhint: correct the call's arguments"
         ))
     }
 
@@ -151,19 +151,19 @@ impl Script {
                     .map(String::len)
                     .sum::<usize>()
         };
-        let growth = items
+        let growth_bytes = items
             .iter()
             .map(size)
             .sum::<usize>()
             .saturating_sub(event.body.len());
-        if growth <= FREE_GROWTH {
+        if growth_bytes <= UNCOUNTED_GROWTH_BYTES {
             return Ok(ScriptOutput {
                 items,
                 _memory: None,
             });
         }
         let memory = self.share(event).memory_semaphore(self.step);
-        let bytes = u32::try_from(growth)
+        let bytes = u32::try_from(growth_bytes)
             .unwrap_or(MAX_OUTPUT_GROWTH)
             .min(MAX_OUTPUT_GROWTH);
         if let Ok(permit) = Arc::clone(&memory).try_acquire_many_owned(bytes) {
@@ -213,10 +213,16 @@ impl Script {
         let keeps_charset = self.keeps_charset;
         let run_result = self.share(event).run(|| {
             let program = Arc::clone(&self.program);
-            let encoded = input.is_none().then(|| copy(event, &event.body));
+            let undecoded_event = input.is_none().then(|| copy(event, &event.body));
             move || {
                 let input = input.map_or_else(
-                    || decode(encoded.unwrap_or_default(), MAX_LARGE_BODY, keeps_charset),
+                    || {
+                        decode(
+                            undecoded_event.unwrap_or_default(),
+                            MAX_LARGE_BODY,
+                            keeps_charset,
+                        )
+                    },
                     Ok,
                 )?;
                 Ok((program.run(&input)?, input))

@@ -66,9 +66,9 @@ impl<'a> Period<'a> {
     /// Returns the destinations of an event's routes, sorted.
     fn matched_destinations(&self, event: &EntryRoute) -> Vec<&'a str> {
         let routes = self.routes(&event.tenant);
-        let matching =
+        let matching_routes =
             routes.filter(|route| route.matches(&event.tenant, &event.source, &event.kind));
-        let mut names = select(matching).unwrap_or_default();
+        let mut names = select(matching_routes).unwrap_or_default();
         names.sort_unstable();
         names
     }
@@ -115,8 +115,8 @@ impl<D: Deliver> Routing<D> {
     /// Returns the known periods that began with `version` or later, in order.
     fn periods_from(&self, tenant: &str, version: u64) -> Vec<Period<'_>> {
         let all_versions = self.histories(tenant).flat_map(|history| history.0.iter());
-        let starts: BTreeSet<_> = all_versions.map(|routes| routes.since).collect();
-        let later_starts = starts.range(version..);
+        let period_starts: BTreeSet<_> = all_versions.map(|routes| routes.since).collect();
+        let later_starts = period_starts.range(version..);
         later_starts
             .filter_map(|since| self.period(tenant, *since))
             .collect()
@@ -144,19 +144,19 @@ impl<D: Deliver> Routing<D> {
         let period = self
             .period(tenant, self.version)
             .unwrap_or(Period(Vec::new()));
-        let mut types = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut types_by_destination = BTreeMap::<_, BTreeSet<_>>::new();
         for route in period
             .routes(tenant)
             .filter(|route| route.matches_source(source))
         {
             for name in &route.to {
-                types
+                types_by_destination
                     .entry(name.as_str())
                     .or_default()
                     .extend(route.kinds());
             }
         }
-        SourceRoutes::new(types, period.loaded_at())
+        SourceRoutes::new(types_by_destination, period.loaded_at())
     }
 
     /// Returns whether a route with `to = []` matches an event.
@@ -204,10 +204,14 @@ impl<D: Deliver> Routing<D> {
         let mut successors = without(&matched_by_period[change], before);
         // A successor may have been replaced in turn.
         for pair in matched_by_period[change..].windows(2) {
-            let removed = without(&pair[0], &pair[1]);
+            let removed_destinations = without(&pair[0], &pair[1]);
             let added_names = without(&pair[1], &pair[0]);
-            if !added_names.is_empty() && successors.iter().any(|name| removed.contains(name)) {
-                successors = without(&successors, &removed);
+            if !added_names.is_empty()
+                && successors
+                    .iter()
+                    .any(|name| removed_destinations.contains(name))
+            {
+                successors = without(&successors, &removed_destinations);
                 successors.extend(added_names);
             }
         }

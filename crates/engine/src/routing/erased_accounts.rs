@@ -21,9 +21,9 @@ impl ErasedAccounts {
         for (source, accounts) in accounts {
             let deletions = self.0.get_or_init(RwLock::default);
             let mut deletions = deletions.write().unwrap_or_else(PoisonError::into_inner);
-            let times = deletions.entry(source.clone()).or_default();
+            let deleted_at_by_account = deletions.entry(source.clone()).or_default();
             for account in accounts {
-                let time = times.entry(account.clone()).or_default();
+                let time = deleted_at_by_account.entry(account.clone()).or_default();
                 *time = deleted_at.max(*time);
             }
         }

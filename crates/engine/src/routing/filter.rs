@@ -164,13 +164,13 @@ impl<D: Deliver> Routing<D> {
                 }
                 passes != Some(false)
             });
-            let reshapes = |name: &&str| {
+            let has_reshaper = |name: &&str| {
                 self.get(name)
                     .is_some_and(|to| to.declaration.reshaper.is_some())
             };
-            if let Some(cache) = cache
-                .filter(|_| result.undecided.is_empty() && !result.selected.iter().any(reshapes))
-            {
+            if let Some(cache) = cache.filter(|_| {
+                result.undecided.is_empty() && !result.selected.iter().any(has_reshaper)
+            }) {
                 cache.clear();
             }
         }

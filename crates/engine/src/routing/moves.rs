@@ -30,7 +30,7 @@ impl QueueMove {
     /// Returns the time of the switch. If the clock has been set back since, that is earlier than `since`.
     pub fn switch_time(&self) -> u64 {
         let known_at = wall_ms().saturating_sub(milliseconds(self.known_at.elapsed()));
-        self.since.min(known_at + QueueAssignment::MAX_LEAD)
+        self.since.min(known_at + QueueAssignment::MAX_LEAD_MS)
     }
 
     pub fn is_drained(&self) -> bool {

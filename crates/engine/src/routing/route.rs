@@ -11,7 +11,7 @@ use unmatched::UnmatchedRules;
 use crate::reshape::script::Script;
 
 /// The source of notifications, and the tenant of those that concern no tenant. It is not a valid name for either.
-pub const SYSTEM: &str = "_hookgate";
+pub const SYSTEM_NAME: &str = "_hookgate";
 
 /// Separates the patterns of a list in the fields of [`Route`], which are released as strings.
 pub const LIST_SEPARATOR: char = '\n';
@@ -85,13 +85,13 @@ impl Route {
     pub fn matches_type(&self, source: &str, kind: &str) -> bool {
         self.kinds().any(|pattern| {
             matches_pattern(pattern, kind)
-                && (source != SYSTEM || pattern.starts_with(NOTIFICATION_PREFIX))
+                && (source != SYSTEM_NAME || pattern.starts_with(NOTIFICATION_PREFIX))
         })
     }
 
     /// Returns whether the route can match any event of a source.
     pub(crate) fn matches_source(&self, source: &str) -> bool {
-        self.names_source(source) && (source != SYSTEM || self.names_notifications())
+        self.names_source(source) && (source != SYSTEM_NAME || self.names_notifications())
     }
 
     pub(crate) fn matches(&self, tenant: &str, source: &str, kind: &str) -> bool {
@@ -150,7 +150,7 @@ pub struct RouteIndex {
 impl RouteIndex {
     /// Returns the number of tenants that a route names without a wildcard.
     pub(crate) fn named_tenant_count(&self) -> usize {
-        self.by_tenant.len() - usize::from(self.by_tenant.contains_key(SYSTEM))
+        self.by_tenant.len() - usize::from(self.by_tenant.contains_key(SYSTEM_NAME))
     }
 
     /// Indexes routes that have no filters.
@@ -252,8 +252,8 @@ mod tests {
             ("stripe", "stripe.parked", true),
             ("github", "github.parked", false),
             ("shop", "hmac.paid", false),
-            (SYSTEM, "hookgate.source.rejecting", true),
-            (SYSTEM, "hookgate.key.parked", false),
+            (SYSTEM_NAME, "hookgate.source.rejecting", true),
+            (SYSTEM_NAME, "hookgate.key.parked", false),
         ] {
             assert_eq!(
                 route.matches("acme", source, kind),
@@ -265,7 +265,7 @@ mod tests {
 
     #[test]
     fn a_route_for_the_operators_notifications_names_no_tenant() {
-        let routes = ["acme", SYSTEM, "*"].map(|tenant| Route {
+        let routes = ["acme", SYSTEM_NAME, "*"].map(|tenant| Route {
             tenant: tenant.into(),
             ..Route::all_to("app")
         });
@@ -293,27 +293,26 @@ mod tests {
 
     #[test]
     fn the_index_selects_the_same_destinations_in_the_same_order_as_a_scan() {
-        let mut random = fastrand::Rng::with_seed(7);
-        let mut pattern = || {
-            random
-                .choice(["a", "ab", "b", "a*", "*b", "*"])
+        let mut rng = fastrand::Rng::with_seed(7);
+        let mut random_pattern = || {
+            rng.choice(["a", "ab", "b", "a*", "*b", "*"])
                 .unwrap()
                 .to_owned()
         };
         for count in (0..8).cycle().take(400) {
             let route = |n: usize| Route {
-                tenant: pattern(),
-                source: pattern(),
-                kind: pattern(),
+                tenant: random_pattern(),
+                source: random_pattern(),
+                kind: random_pattern(),
                 to: vec![(n % 5).to_string()],
             };
             let routes: Vec<_> = (0..count).map(route).collect();
             let index = RouteIndex::new(routes.clone());
             for tenant in ["a", "ab", "b", "c"] {
-                let scanned = destinations(&routes, tenant, "ab", "a");
+                let linear_scan_result = destinations(&routes, tenant, "ab", "a");
                 assert_eq!(
                     select(index.matching(tenant, "ab", "a").map(|(route, _)| route)),
-                    scanned,
+                    linear_scan_result,
                     "{tenant} {routes:?}"
                 );
             }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::routes::{FIXED, Rule, Sample, Table};
+use super::routes::{FIXED_DESTINATIONS, Rule, Sample, Table};
 use super::scenario::{Action, Scenario};
 use super::trace::{Fact, Observation, Violation, actions, violation};
 
 /// The longest time in milliseconds that a healthy destination may wait for its next event. Each event before it can
 /// wait a second for another destination.
-const MAX_DELAY: u128 = 8000;
+const MAX_DELAY_MS: u128 = 8000;
 
 /// The time in milliseconds within which a worker acts on a change of the routes.
 const REACTION_TIME_MS: u128 = 3000;
@@ -64,9 +64,9 @@ fn may_be_overtaken(past: &[Observation], arrival: Arrival<'_>, later: Arrival<'
     let changes = count_route_changes(past, arrival);
     // An entry cannot precede a request that began before the change which hands it over.
     let is_moved_later = !loaded_tables(&past[later.start_index..], None).is_empty();
-    let overlaps =
+    let has_overlapping_changes =
         has_action(is_partial_change) || (changes > 1 && has_action(Action::forgets_routes));
-    (changes > 0 && (is_moved_later || overlaps || has_action(is_command) || has_action(Action::breaks_leases)))
+    (changes > 0 && (is_moved_later || has_overlapping_changes || has_action(is_command) || has_action(Action::breaks_leases)))
         || past.iter().any(|seen| matches!(seen.fact, Fact::DeadLettered(event) if event == arrival.event.number || event == later.event.number))
         || past
             .iter()
@@ -85,7 +85,7 @@ fn may_be_repeated(past: &[Observation], arrival: Arrival<'_>, line: &[Arrival<'
     let kills = actions(past)
         .filter(|action| matches!(action, Action::Kill(..)))
         .count();
-    let repeats = line
+    let repeat_count = line
         .windows(2)
         .filter(|pair| pair[0].rank() == pair[1].rank())
         .count();
@@ -102,7 +102,7 @@ fn may_be_repeated(past: &[Observation], arrival: Arrival<'_>, line: &[Arrival<'
         .any(|seen| matches!(seen.fact, Fact::DeadLettered(_)));
     (changes > 0 && overlaps)
         || has_action(Action::breaks_leases)
-        || (repeats < kills && !was_recorded && (is_latest || is_dead_letter))
+        || (repeat_count < kills && !was_recorded && (is_latest || is_dead_letter))
 }
 
 /// Returns whether an action can delay the events of every destination.
@@ -121,16 +121,16 @@ fn is_late(trace: &[Observation], arrival: Arrival<'_>) -> bool {
         Action::SetHealth(name, _) | Action::SetPaused(name, _) => *name == arrival.at,
         other => delays_all(other),
     });
-    let progress = past_trace.iter().rfind(|seen| match &seen.fact {
+    let last_progress = past_trace.iter().rfind(|seen| match &seen.fact {
         Fact::Performed(Action::Send(event)) | Fact::Acknowledged(event) => {
             *event <= arrival.event.number
         }
         Fact::Arrived { at, .. } => at == arrival.at,
         _ => false,
     });
-    FIXED.contains(&arrival.at)
+    FIXED_DESTINATIONS.contains(&arrival.at)
         && is_healthy
-        && trace[arrival.index].time > progress.unwrap().time + MAX_DELAY
+        && trace[arrival.index].time > last_progress.unwrap().time + MAX_DELAY_MS
 }
 
 fn check_arrival(
@@ -148,7 +148,7 @@ fn check_arrival(
         .last()
         .is_some_and(|table| matches!(table.rule(at), Rule::Types(..)));
     let is_wanted = loaded_tables(past_trace, None).iter().any(|table| {
-        let may_be_undecided = event.is_large && !FIXED.contains(&at);
+        let may_be_undecided = event.is_large && !FIXED_DESTINATIONS.contains(&at);
         table.rule(at).matches(event) && (may_be_undecided || !table.rule(at).excludes(event))
     });
     let mut later_arrivals = line.iter().filter(|other| other.rank() > arrival.rank());

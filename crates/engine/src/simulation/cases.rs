@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::routes::{MOVABLE, Rule, Sample, Table};
+use super::routes::{MOVABLE_DESTINATIONS, Rule, Sample, Table};
 use super::scenario::{Action, Health, Scenario, Setup};
 use super::trace::Fact;
 use super::{arrivals, debts, simulate};
@@ -71,7 +71,7 @@ fn workers_share_a_destinations_rate_and_take_over_a_stopped_workers_share() {
         let mut scenario = scenario(workers, 20);
         scenario.setup.interval = Duration::from_millis(500);
         scenario.send(100, keys, Duration::ZERO);
-        scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 20);
+        scenario.add_action(Action::SetHealth(MOVABLE_DESTINATIONS[0], Health::Up), 20);
         scenario.add_action(Action::Restart(0), 0);
         let times = scenario.arrival_times();
         let seconds = (times[99] - times[0]) / 1000;
@@ -95,7 +95,7 @@ fn events_in_the_new_queue_wait_for_a_deep_old_queue_and_for_a_killed_worker() {
         }
         scenario.send(10, 2, Duration::from_secs(1));
         // With this latency, one worker needs about two seconds for each held event.
-        scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 300);
+        scenario.add_action(Action::SetHealth(MOVABLE_DESTINATIONS[0], Health::Up), 300);
         assert!(scenario.arrival_times().len() >= 170);
     }
 }
@@ -104,19 +104,19 @@ fn events_in_the_new_queue_wait_for_a_deep_old_queue_and_for_a_killed_worker() {
 fn a_move_keeps_the_order_if_the_clock_was_set_back_before_it() {
     let mut scenario = scenario(1, 1);
     scenario.setup.latency = 200;
-    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 1);
+    scenario.add_action(Action::SetHealth(MOVABLE_DESTINATIONS[0], Health::Up), 1);
     scenario.send(30, 1, Duration::ZERO);
     scenario.add_action(Action::StepClock(-3600), 0);
     scenario.add_action(Action::MoveQueue, 0);
     scenario.send(3, 1, Duration::from_secs(1));
-    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Up), 120);
+    scenario.add_action(Action::SetHealth(MOVABLE_DESTINATIONS[0], Health::Up), 120);
     assert_eq!(scenario.arrival_times().len(), 33);
 }
 
 #[test]
 fn a_backlog_keeps_its_order_when_its_tenant_moves_to_another_queue_and_back() {
     let mut scenario = scenario(2, 20);
-    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Down), 0);
+    scenario.add_action(Action::SetHealth(MOVABLE_DESTINATIONS[0], Health::Down), 0);
     for count in [9, 5] {
         scenario.send(count, 1, Duration::ZERO);
         scenario.add_action(Action::MoveQueue, 0);
@@ -128,7 +128,7 @@ fn a_backlog_keeps_its_order_when_its_tenant_moves_to_another_queue_and_back() {
 #[test]
 fn a_backlog_keeps_its_order_when_the_control_store_forgets_a_move() {
     let mut scenario = scenario(2, 20);
-    scenario.add_action(Action::SetHealth(MOVABLE[0], Health::Down), 1);
+    scenario.add_action(Action::SetHealth(MOVABLE_DESTINATIONS[0], Health::Down), 1);
     for action in [Action::MoveQueue, Action::ForgetMoves, Action::MoveQueue] {
         scenario.add_action(action, 1);
         scenario.send(2, 1, Duration::from_secs(30));

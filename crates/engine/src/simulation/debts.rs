@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hookgate_delivery::parking::command::CommandKind;
 use hookgate_interfaces::history::State;
 
-use super::routes::{FIXED, MOVABLE, Rule, Sample, Table};
+use super::routes::{FIXED_DESTINATIONS, MOVABLE_DESTINATIONS, Rule, Sample, Table};
 use super::scenario::{Action, Scenario, item_count};
 use super::trace::{FOR_ALL, Fact, HELD, Observation, Violation, violation};
 use crate::routing::tenant::TenantMode;
@@ -69,7 +69,7 @@ impl Account<'_> {
 
     fn check_end(&self, event: Sample) -> Result<(), Violation> {
         for destination in self.tables[0].matched(event) {
-            if FIXED.contains(&destination)
+            if FIXED_DESTINATIONS.contains(&destination)
                 && !self.is_audited
                 && !self.is_covered(event, destination)
             {
@@ -80,13 +80,17 @@ impl Account<'_> {
     }
 
     fn check_history(&self, event: Sample) -> Result<(), Violation> {
-        for destination in MOVABLE.into_iter().chain(FIXED).chain([HELD, FOR_ALL]) {
+        for destination in MOVABLE_DESTINATIONS
+            .into_iter()
+            .chain(FIXED_DESTINATIONS)
+            .chain([HELD, FOR_ALL])
+        {
             let has_arrived = self.arrived.iter().any(|(at, _)| *at == destination);
             let state = self.history.get(destination);
             let is_true = match state {
                 Some(State::Delivered) => has_arrived || self.is_audited,
                 Some(State::Waiting | State::Parked | State::Queued) => false,
-                _ if has_arrived && FIXED.contains(&destination) => self.is_audited,
+                _ if has_arrived && FIXED_DESTINATIONS.contains(&destination) => self.is_audited,
                 Some(State::Filtered) if [HELD, FOR_ALL].contains(&destination) => {
                     self.tables.iter().any(|table| table.skips(event))
                 }
@@ -126,7 +130,9 @@ impl Ledger<'_> {
             return true;
         }
         let tables = self.loaded.get(&process).map_or(&[][..], Vec::as_slice);
-        let is_covered_elsewhere = MOVABLE.iter().any(|other| account.is_covered(event, other));
+        let is_covered_elsewhere = MOVABLE_DESTINATIONS
+            .iter()
+            .any(|other| account.is_covered(event, other));
         let is_retried = |table: &Table| {
             let rule = table.rule(destination);
             let is_requested = self
@@ -152,7 +158,7 @@ impl Ledger<'_> {
 }
 
 /// Applies a step to an event's states as the history store does.
-fn record<'a>(states: &mut BTreeMap<&'a str, State>, destination: &'a str, state: State) {
+fn apply_step<'a>(states: &mut BTreeMap<&'a str, State>, destination: &'a str, state: State) {
     if destination != FOR_ALL || state == State::Rerouted {
         states.retain(|destination, state| *destination != FOR_ALL || state.is_final());
         if destination == FOR_ALL {
@@ -163,9 +169,9 @@ fn record<'a>(states: &mut BTreeMap<&'a str, State>, destination: &'a str, state
             *other = state;
         }
     }
-    let current = states.entry(destination).or_insert(state);
-    if state.replaces(*current) {
-        *current = state;
+    let current_state = states.entry(destination).or_insert(state);
+    if state.replaces(*current_state) {
+        *current_state = state;
     }
 }
 
@@ -218,7 +224,7 @@ pub fn check(scenario: &Scenario, trace: &[Observation]) -> Result<(), Violation
             Fact::Audited(_) => account.is_audited = true,
             Fact::Arrived { at, item, .. } => _ = account.arrived.insert((at, *item)),
             Fact::Recorded(_, destination, state) => {
-                record(&mut account.history, destination, *state);
+                apply_step(&mut account.history, destination, *state);
             }
             Fact::Stored(_, destination) => *account.stored.entry(destination).or_default() += 1,
             Fact::Removed(_, destination) => *account.stored.entry(destination).or_default() -= 1,

@@ -12,17 +12,17 @@ use hookgate_delivery::parking::command::{CommandKind, RelatedStores};
 use hookgate_delivery::testing::memory::MemoryParking;
 use hookgate_delivery::testing::{command, sample};
 use hookgate_message::ObjectDigest;
-use hookgate_payloads::{LARGE, sha256_hex};
+use hookgate_payloads::{LARGE_PREFIX, sha256_hex};
 use hookgate_schema::{QueueAssignment, QueuePeriod};
 use tokio::time::{Instant, sleep};
 
 use super::link::Link;
 use super::queue::FifoQueue;
-use super::routes::{FIXED, MOVABLE, Rule, Sample, Table};
+use super::routes::{FIXED_DESTINATIONS, MOVABLE_DESTINATIONS, Rule, Sample, Table};
 use super::scenario::{Action, Scenario};
 use super::services::{HistoryBuffer, payload_store};
 use super::trace::{Fact, HELD, Observation, event_number, without_tenant};
-use super::worker::{Environment, SEPARATE, Worker, full_name};
+use super::worker::{Environment, SEPARATE_QUEUE, Worker, full_name};
 use crate::routing::tenant::TenantMode;
 
 /// How often a process that has ended is started again.
@@ -121,12 +121,12 @@ impl Fleet<'_> {
 
     /// Returns the period in which new events are sent.
     fn period(&self) -> QueuePeriod {
-        let initial = QueuePeriod {
+        let initial_period = QueuePeriod {
             queue: None,
             since: 0,
         };
         let assignment = self.environment.assignment.clone();
-        assignment.map_or(initial, |assignment| assignment.current)
+        assignment.map_or(initial_period, |assignment| assignment.current)
     }
 
     fn assign(&mut self, current: QueuePeriod, previous: Option<QueuePeriod>) {
@@ -142,12 +142,15 @@ impl Fleet<'_> {
     fn move_queue(&mut self) {
         let assignment = self.environment.assignment.as_ref();
         if assignment.is_none_or(|assignment| assignment.previous.is_none()) {
-            let previous = self.period();
-            let current = QueuePeriod {
-                queue: previous.queue.is_none().then(|| SEPARATE.into()),
-                since: wall_ms().max(previous.since + 1),
+            let previous_period = self.period();
+            let current_period = QueuePeriod {
+                queue: previous_period
+                    .queue
+                    .is_none()
+                    .then(|| SEPARATE_QUEUE.into()),
+                since: wall_ms().max(previous_period.since + 1),
             };
-            self.assign(current, Some(previous));
+            self.assign(current_period, Some(previous_period));
         }
     }
 
@@ -202,20 +205,21 @@ impl Fleet<'_> {
 
     async fn send(&self, event: Sample) {
         let id = event.number.to_string();
-        let mut queued = sample(&format!("acme.orders.{}", event.key), &id, 0)
+        let mut queued_event = sample(&format!("acme.orders.{}", event.key), &id, 0)
             .with("hmac.paid", &format!("hmac.{}{id}", event.class))
             .received(wall_ms());
         if self.scenario.setup.has_api {
-            queued = queued.with("\"generation\"", "\"tenant_version\":1,\"generation\"");
+            queued_event =
+                queued_event.with("\"generation\"", "\"tenant_version\":1,\"generation\"");
         }
         let QueuePeriod { queue, since } = self.period();
         if since > 0 {
-            queued = queued.with(
+            queued_event = queued_event.with(
                 "\"generation\"",
                 &format!("\"queue_epoch\":{since},\"generation\""),
             );
         }
-        let mut message = queued.message;
+        let mut message = queued_event.message;
         message.body = id.into();
         if event.is_large {
             let object = ObjectDigest {
@@ -239,8 +243,8 @@ impl Fleet<'_> {
         let store = &self.environment.store;
         let mut settings = BacklogSettings::read(store).await.unwrap();
         let name = full_name(name);
-        let stored = settings.set_paused(store, &name, is_paused, wall_ms());
-        stored.await.unwrap();
+        let store_write = settings.set_paused(store, &name, is_paused, wall_ms());
+        store_write.await.unwrap();
     }
 
     async fn run_command(&self, kind: CommandKind, destination: Option<&str>) {
@@ -274,11 +278,12 @@ impl Fleet<'_> {
     }
 
     async fn observe_waiting(&mut self) {
-        let mut waiting = Vec::new();
+        let mut waiting_entries = Vec::new();
         // Workers with different routes can move entries indefinitely.
         for _ in 0..3 {
-            let previously_waiting = std::mem::replace(&mut waiting, self.waiting_entries());
-            if previously_waiting == waiting {
+            let previously_waiting =
+                std::mem::replace(&mut waiting_entries, self.waiting_entries());
+            if previously_waiting == waiting_entries {
                 return previously_waiting
                     .into_iter()
                     .for_each(|fact| self.operator.observe(fact));
@@ -289,7 +294,7 @@ impl Fleet<'_> {
 
     async fn repair(&mut self) {
         self.environment.health.lock().unwrap().clear();
-        for name in MOVABLE.into_iter().chain(FIXED) {
+        for name in MOVABLE_DESTINATIONS.into_iter().chain(FIXED_DESTINATIONS) {
             self.set_paused(name, false).await;
         }
         if self.mode != Some(TenantMode::Deliver) {
@@ -318,12 +323,12 @@ impl Fleet<'_> {
                     && record.id.destination == full_name(name)
             })
         };
-        let parked = MOVABLE
+        let parked_destinations = MOVABLE_DESTINATIONS
             .into_iter()
-            .chain(FIXED)
+            .chain(FIXED_DESTINATIONS)
             .chain([HELD])
             .filter(is_parked);
-        let scopes = parked
+        let scopes = parked_destinations
             .map(Some)
             .chain((!contents.parked.is_empty()).then_some(None));
         scopes
@@ -345,7 +350,7 @@ impl Fleet<'_> {
                 let mut bucket = environment.bucket.lock().unwrap();
                 let is_running = |worker: &Worker| worker.link.faults().suspended_until.is_none();
                 if self.workers.iter().all(is_running) {
-                    bucket.retain(|key, _| !key.starts_with(LARGE));
+                    bucket.retain(|key, _| !key.starts_with(LARGE_PREFIX));
                 }
                 let contents = environment.store.contents();
                 if contents.records.is_empty() && contents.parked.is_empty() {

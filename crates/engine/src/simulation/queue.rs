@@ -11,9 +11,9 @@ use tokio::time::{Instant, timeout_at};
 use super::link::Link;
 use super::trace::{Fact, event_number};
 
-pub const VISIBILITY: Duration = Duration::from_secs(12);
+pub const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(12);
 
-const LONG_POLL: Duration = Duration::from_secs(5);
+const LONG_POLL_DURATION: Duration = Duration::from_secs(5);
 
 struct QueuedMessage {
     event: Event,
@@ -78,9 +78,11 @@ impl FifoQueue {
         let blocked_groups: Vec<_> = in_flight
             .map(|message| message.event.message.group_id.clone())
             .collect();
-        let mut pulled = Vec::new();
+        let mut pulled_events = Vec::new();
         queued_messages.retain_mut(|message| {
-            if pulled.len() == max || blocked_groups.contains(&message.event.message.group_id) {
+            if pulled_events.len() == max
+                || blocked_groups.contains(&message.event.message.group_id)
+            {
                 return true;
             }
             if let Some((max_receives, dead_letters)) = &self.redrive
@@ -91,14 +93,14 @@ impl FifoQueue {
                 return false;
             }
             message.event.receives += 1;
-            message.visible_at = now + VISIBILITY;
-            pulled.push(Pulled {
+            message.visible_at = now + VISIBILITY_TIMEOUT;
+            pulled_events.push(Pulled {
                 event: message.event.clone(),
                 receipt: message.receipt(),
             });
             true
         });
-        pulled
+        pulled_events
     }
 }
 
@@ -134,7 +136,7 @@ impl QueueClient {
 impl Broker for QueueClient {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let Self(queue, link) = self;
-        let deadline = Instant::now() + LONG_POLL;
+        let deadline = Instant::now() + LONG_POLL_DURATION;
         loop {
             let changed = queue.changed.notified();
             let pulled = link.call(|| queue.receive(max.min(BATCH_SIZE), link)).await;

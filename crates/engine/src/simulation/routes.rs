@@ -12,10 +12,10 @@ pub struct Sample {
 }
 
 /// The destinations whose routes change.
-pub const MOVABLE: [&str; 3] = ["a", "b", "c"];
+pub const MOVABLE_DESTINATIONS: [&str; 3] = ["a", "b", "c"];
 
 /// The destinations whose routes never change. `billing` has a filter, and `parts` splits its events.
-pub const FIXED: [&str; 3] = ["archive", "billing", "parts"];
+pub const FIXED_DESTINATIONS: [&str; 3] = ["archive", "billing", "parts"];
 
 /// The route of one destination.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,19 +55,25 @@ pub struct Table {
 impl Table {
     pub fn rules(&self) -> impl Iterator<Item = (&'static str, Rule)> + use<> {
         let rules = [Rule::ALL, Rule::Types("", Some(1)), Rule::ALL];
-        let fixed_rules = FIXED.into_iter().zip(rules).zip(self.has_fixed);
+        let fixed_rules = FIXED_DESTINATIONS
+            .into_iter()
+            .zip(rules)
+            .zip(self.has_fixed);
         let fixed_rules = fixed_rules.filter_map(|(rule, exists)| exists.then_some(rule));
-        MOVABLE.into_iter().zip(self.movable).chain(fixed_rules)
+        MOVABLE_DESTINATIONS
+            .into_iter()
+            .zip(self.movable)
+            .chain(fixed_rules)
     }
 
     pub fn rule(&self, destination: &str) -> Rule {
-        let found = self.rules().find(|(name, _)| *name == destination);
-        found.map_or(Rule::Removed, |(_, rule)| rule)
+        let matching_rule = self.rules().find(|(name, _)| *name == destination);
+        matching_rule.map_or(Rule::Removed, |(_, rule)| rule)
     }
 
     pub fn matched(&self, event: Sample) -> Vec<&'static str> {
-        let matching = self.rules().filter(|(_, rule)| rule.matches(event));
-        matching.map(|(name, _)| name).collect()
+        let matching_rules = self.rules().filter(|(_, rule)| rule.matches(event));
+        matching_rules.map(|(name, _)| name).collect()
     }
 
     /// Returns whether an event is skipped, because only other types have routes.

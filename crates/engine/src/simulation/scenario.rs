@@ -8,7 +8,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use hookgate_delivery::parking::command::CommandKind;
 
-use super::routes::{FIXED, MOVABLE, Rule, Sample, Table};
+use super::routes::{FIXED_DESTINATIONS, MOVABLE_DESTINATIONS, Rule, Sample, Table};
 use crate::routing::tenant::TenantMode;
 
 /// Returns the number of requests that an event causes at a destination.
@@ -160,7 +160,11 @@ impl Generator {
     }
 
     fn random_destination(&mut self) -> &'static str {
-        let names = if self.chance(80) { MOVABLE } else { FIXED };
+        let names = if self.chance(80) {
+            MOVABLE_DESTINATIONS
+        } else {
+            FIXED_DESTINATIONS
+        };
         self.pick(names)
     }
 
@@ -270,7 +274,7 @@ impl Scenario {
     /// Adds an action, with a fault right after the first write that it causes. Random timing rarely hits that moment.
     fn add_interrupted_action(&mut self, generator: &mut Generator, action: Action, before: Table) {
         let worker = generator.random_worker();
-        let second = Duration::from_secs(1);
+        let one_second = Duration::from_secs(1);
         let is_change = before != generator.table;
         let fault = if is_change && generator.chance(70) {
             Some(Action::Suspend(worker, 0, generator.random_duration()))
@@ -280,22 +284,22 @@ impl Scenario {
         };
         self.actions
             .extend(fault.map(|fault| (fault, Duration::ZERO)));
-        self.actions.push((action, second));
+        self.actions.push((action, one_second));
         if is_change && generator.chance(70) {
             generator.table = before;
-            self.actions.push((Action::Route(before), 3 * second));
+            self.actions.push((Action::Route(before), 3 * one_second));
         }
     }
 
     fn fill(&mut self, generator: &mut Generator) {
-        let used = ACTION_KINDS.iter().filter(|kind| generator.chance(kind.0));
-        let action_makers: Vec<_> = used
+        let enabled_kinds = ACTION_KINDS.iter().filter(|kind| generator.chance(kind.0));
+        let action_makers: Vec<_> = enabled_kinds
             .flat_map(|(_, weight, make)| std::iter::repeat_n(make, *weight))
             .collect();
-        let interrupts = generator.chance(20);
+        let has_interruptions = generator.chance(20);
         let keys = generator.pick([1, 1, 2, 6]);
         // Route changes matter only while events are waiting.
-        for name in MOVABLE {
+        for name in MOVABLE_DESTINATIONS {
             if generator.chance(50) {
                 let outage = Action::SetHealth(name, Health::Down);
                 self.actions.push((outage, Duration::ZERO));
@@ -307,7 +311,7 @@ impl Scenario {
             if let Some(make) = action_maker.filter(|_| generator.chance(60)) {
                 let old_table = generator.table;
                 let action = make(generator);
-                if interrupts && generator.chance(60) {
+                if has_interruptions && generator.chance(60) {
                     self.add_interrupted_action(generator, action, old_table);
                 } else {
                     self.actions.push((action, delay));
@@ -315,8 +319,8 @@ impl Scenario {
                 continue;
             }
             // A key record lists at most 16 types.
-            let burst = if generator.chance(2) { 18 } else { 1 };
-            for _ in 0..burst {
+            let burst_size = if generator.chance(2) { 18 } else { 1 };
+            for _ in 0..burst_size {
                 let number = self.events.len();
                 self.events.push(Sample {
                     number,
@@ -324,7 +328,8 @@ impl Scenario {
                     class: generator.pick(["x", "y"]),
                     is_large: generator.chance(15),
                 });
-                self.actions.push((Action::Send(number), delay / burst));
+                self.actions
+                    .push((Action::Send(number), delay / burst_size));
             }
         }
     }

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::link::Link;
-use super::queue::{FifoQueue, QueueClient, VISIBILITY};
+use super::queue::{FifoQueue, QueueClient, VISIBILITY_TIMEOUT};
 use super::routes::{Rule, Table};
 use super::scenario::{Setup, item_count};
 use super::services::{Application, Bucket, HealthByName, HistoryBuffer, payload_store};
@@ -40,13 +40,13 @@ const BACKOFF: Backoff = Backoff {
     most: Duration::from_secs(8),
 };
 
-pub const SEPARATE: &str = "large";
+pub const SEPARATE_QUEUE: &str = "large";
 
 /// The parts that outlive the workers.
 pub struct Environment {
     pub setup: Setup,
     pub queue: Arc<FifoQueue>,
-    /// The separate queue [`SEPARATE`].
+    /// The separate queue [`SEPARATE_QUEUE`].
     pub second_queue: Arc<FifoQueue>,
     /// The tenant's queue, as the control store has it.
     pub assignment: Option<QueueAssignment>,
@@ -72,11 +72,11 @@ impl<F: Fn(usize) -> usize + Send + Sync> Program for Copies<F> {
     fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
         let body = &input.event().body;
         let count = self.0(event_number(str::from_utf8(body).unwrap()));
-        let copy = |_| Item {
+        let make_item = |_| Item {
             body: body.clone(),
             ..Item::default()
         };
-        Ok((0..count).map(copy).collect())
+        Ok((0..count).map(make_item).collect())
     }
 
     fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
@@ -112,7 +112,7 @@ impl Worker {
         let limits = Limits {
             max_in_flight: setup.max_in_flight,
             max_bytes: setup.max_bytes,
-            visibility: VISIBILITY,
+            visibility: VISIBILITY_TIMEOUT,
             ..Limits::default()
         };
         let store = Arc::new(
@@ -152,7 +152,7 @@ impl Worker {
             Arc::clone(&work),
             limits,
         );
-        let second = || engine.for_queue(SEPARATE, client(&environment.second_queue), None);
+        let second = || engine.for_queue(SEPARATE_QUEUE, client(&environment.second_queue), None);
         let other_engines = Vec::from_iter(setup.has_second_queue.then(second));
         let mut worker = Self {
             task: AbortOnDropHandle::new(tokio::spawn(async move {
@@ -238,14 +238,14 @@ fn configure(
         route.to.clear();
         routes.push((route, None));
     }
-    let splitting = Declaration {
+    let splitting_declaration = Declaration {
         reshaper: Some(Box::new(Reshaper {
             transform: Some(script(0, |event| item_count(event, "parts"))),
             ..Reshaper::default()
         })),
         ..Declaration::default()
     };
-    let declarations = [(full_name("parts"), splitting)].into();
+    let declarations = [(full_name("parts"), splitting_declaration)].into();
     let mut index = RouteIndex::with_filters(routes);
     if table.skips {
         index.unmatched.default = Unmatched::Skip;

@@ -11,9 +11,9 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
-use crate::routing::route::SYSTEM;
+use crate::routing::route::SYSTEM_NAME;
 
-const MAX_WAITING: usize = 10_000;
+const MAX_WAITING_NOTIFICATIONS: usize = 10_000;
 
 /// The maximum length of an error in a notification.
 const MAX_ERROR_LENGTH: usize = 500;
@@ -78,18 +78,20 @@ impl NotificationFeed {
         let (tenant, source) = received
             .as_ref()
             .map_or(("", ""), |event| (event.tenant, event.source));
-        match self.lock().as_mut().filter(|_| source != SYSTEM) {
-            Some(waiting) if waiting.len() < MAX_WAITING => waiting.push_back(NewlyParked {
-                tenant: tenant.to_owned(),
-                source: source.to_owned(),
-                key: event.group().to_owned(),
-                event_id: event.id().to_owned(),
-                destination: failed.destination.clone(),
-                is_unrouted: failed.has_no_route()
-                    && (!failed.was_routed() || failed.destination == held_backlog(tenant)),
-                error: received.and_then(|event| error_excerpt(&failed.error, &event)),
-                at: hookgate_delivery::clock::wall_ms(),
-            }),
+        match self.lock().as_mut().filter(|_| source != SYSTEM_NAME) {
+            Some(waiting) if waiting.len() < MAX_WAITING_NOTIFICATIONS => {
+                waiting.push_back(NewlyParked {
+                    tenant: tenant.to_owned(),
+                    source: source.to_owned(),
+                    key: event.group().to_owned(),
+                    event_id: event.id().to_owned(),
+                    destination: failed.destination.clone(),
+                    is_unrouted: failed.has_no_route()
+                        && (!failed.was_routed() || failed.destination == held_backlog(tenant)),
+                    error: received.and_then(|event| error_excerpt(&failed.error, &event)),
+                    at: hookgate_delivery::clock::wall_ms(),
+                });
+            }
             Some(_) => _ = self.dropped.inc(),
             None => {}
         }

@@ -23,11 +23,11 @@ use hookgate_freshness::{ComeAgain, LastWrites, Replicas, Settings, Token};
 use prometheus_client::registry::Registry;
 use redis::aio::ConnectionManager;
 
-const TABLE: &str = "CREATE TABLE IF NOT EXISTS payments (customer text NOT NULL, amount integer NOT NULL, effect text UNIQUE)";
+const CREATE_TABLE_SQL: &str = "CREATE TABLE IF NOT EXISTS payments (customer text NOT NULL, amount integer NOT NULL, effect text UNIQUE)";
 /// Inserts a payment. A duplicate deliberately rewrites the existing row, because a commit that wrote nothing would not
 /// wait for a synchronous standby, and that standby may not have the row yet.
-const PAY: &str = "INSERT INTO payments VALUES ($1, $2, $3) ON CONFLICT (effect) DO UPDATE SET amount = payments.amount";
-const PAID: &str = "SELECT coalesce(sum(amount), 0) FROM payments WHERE customer = $1";
+const INSERT_PAYMENT_SQL: &str = "INSERT INTO payments VALUES ($1, $2, $3) ON CONFLICT (effect) DO UPDATE SET amount = payments.amount";
+const TOTAL_PAID_SQL: &str = "SELECT coalesce(sum(amount), 0) FROM payments WHERE customer = $1";
 
 struct Shop {
     replicas: Replicas<Pool>,
@@ -64,7 +64,7 @@ impl Shop {
         let transaction = client.transaction().await?;
         transaction
             .execute(
-                PAY,
+                INSERT_PAYMENT_SQL,
                 &[&payment.customer.0, &payment.amount, &idempotency_key],
             )
             .await?;
@@ -80,7 +80,7 @@ impl Shop {
 
 /// Handles a payment made with the page's button. The browser receives the token as a cookie, and the customer's other
 /// devices get it from Redis.
-async fn button(
+async fn handle_button(
     State(shop): State<Arc<Shop>>,
     Path(customer): Path<Customer>,
     uri: Uri,
@@ -102,7 +102,7 @@ async fn button(
 
 /// Handles a payment delivered by `hookgate-worker`. There is no browser to receive a cookie, so the token is stored
 /// only in Redis. If this handler fails, the worker retries.
-async fn hook(
+async fn handle_webhook(
     State(shop): State<Arc<Shop>>,
     headers: HeaderMap,
     body: Bytes,
@@ -150,14 +150,14 @@ async fn show(
             .collect();
         shop.replicas.read(tokens).await?
     };
-    let paid = route
+    let total_paid = route
         .pool()
         .get()
         .await?
-        .query_one(PAID, &[&customer])
+        .query_one(TOTAL_PAID_SQL, &[&customer])
         .await?
         .try_get(0)?;
-    let page = page::account(&customer, paid, route.server(), is_naive);
+    let page = page::account(&customer, total_paid, route.server(), is_naive);
     Ok(([(CACHE_CONTROL, "no-store")], Html(page)).into_response())
 }
 
@@ -193,7 +193,7 @@ impl IntoResponse for Failure {
     }
 }
 
-fn variable(name: &str) -> anyhow::Result<String> {
+fn required_variable(name: &str) -> anyhow::Result<String> {
     let value = std::env::var(name)
         .ok()
         .map(|value| value.trim().to_owned());
@@ -203,7 +203,7 @@ fn variable(name: &str) -> anyhow::Result<String> {
 }
 
 fn pool(name: &str) -> anyhow::Result<Pool> {
-    let config = variable(name)?
+    let config = required_variable(name)?
         .parse()
         .with_context(|| format!("{name} is not a valid PostgreSQL URL"))?;
     Ok(Pool::builder(Manager::new(config, NoTls)).build()?)
@@ -220,11 +220,11 @@ async fn main() -> anyhow::Result<()> {
         .init();
     let primary = pool("PRIMARY_URL")?;
     let replica = pool("REPLICA_URL")?;
-    let secret = variable("TOKEN_SECRET")?;
-    let hook_secret = signature::Secret::new(&variable("HOOK_SECRET")?)?;
-    let redis = redis::Client::open(variable("REDIS_URL")?)
+    let secret = required_variable("TOKEN_SECRET")?;
+    let hook_secret = signature::Secret::new(&required_variable("HOOK_SECRET")?)?;
+    let redis = redis::Client::open(required_variable("REDIS_URL")?)
         .context("REDIS_URL is not a valid Redis URL")?;
-    let port = variable("PORT")
+    let port = required_variable("PORT")
         .map_or(Ok(3000), |port| port.parse())
         .context("PORT is not a valid port number")?;
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
@@ -236,7 +236,7 @@ async fn main() -> anyhow::Result<()> {
         .get()
         .await
         .context("cannot connect to PRIMARY_URL")?
-        .batch_execute(TABLE)
+        .batch_execute(CREATE_TABLE_SQL)
         .await?;
     let replicas = Replicas::start(
         primary,
@@ -259,8 +259,8 @@ async fn main() -> anyhow::Result<()> {
 
     let routes = Router::new()
         .route("/", get(async || Redirect::to("/customers/ann")))
-        .route("/customers/{customer}", get(show).post(button))
-        .route("/hooks", post(hook))
+        .route("/customers/{customer}", get(show).post(handle_button))
+        .route("/hooks", post(handle_webhook))
         .route("/metrics", get(metrics));
     println!("ready: http://{}", listener.local_addr()?);
     Ok(axum::serve(listener, routes.with_state(Arc::new(shop))).await?)

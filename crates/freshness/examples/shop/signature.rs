@@ -29,7 +29,7 @@ impl Secret {
         let header = |name| headers.get(name)?.to_str().ok();
         let id = header("webhook-id")?;
         let timestamp = header("webhook-timestamp")?.parse::<u64>().ok()?;
-        let signed = [format!("{id}.{timestamp}.").as_bytes(), body].concat();
+        let signed_content = [format!("{id}.{timestamp}.").as_bytes(), body].concat();
         let mut tags = header("webhook-signature")?
             .split(' ')
             .filter_map(|signature| {
@@ -37,7 +37,7 @@ impl Secret {
                     .decode(signature.strip_prefix("v1,")?.as_bytes())
                     .ok()
             });
-        tags.any(|tag| hmac::verify(&self.0, &signed, &tag).is_ok())
+        tags.any(|tag| hmac::verify(&self.0, &signed_content, &tag).is_ok())
             .then_some(id)
     }
 }

@@ -13,13 +13,13 @@ use deadpool_postgres::{Manager, Pool};
 use hookgate_backends::postgres::Postgres;
 use hookgate_freshness::projection::{Metrics, Projection, Reading, Settings};
 
-use model::{TABLES, Totals};
+use model::{CREATE_TABLES_SQL, Totals};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let server = Postgres::start("", &[])?;
     let pool = Pool::builder(Manager::new(server.url("postgres").parse()?, NoTls)).build()?;
-    pool.get().await?.batch_execute(TABLES).await?;
+    pool.get().await?.batch_execute(CREATE_TABLES_SQL).await?;
     let metrics = Metrics::default();
     let totals = Projection::start("totals", Totals(pool), Settings::default(), &metrics)?;
 

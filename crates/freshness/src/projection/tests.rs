@@ -132,7 +132,7 @@ fn alarm_state(metrics: &Metrics) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_ends_when_the_version_arrives_or_within_500_ms() {
-    let failed = "reads result=after-wait 1, failures call=projected 1";
+    let expected_metrics = "reads result=after-wait 1, failures call=projected 1";
     for (read_steps, expected, ms, calls, counted) in [
         (
             &[Version(5)][..],
@@ -160,7 +160,7 @@ async fn a_wait_ends_when_the_version_arrives_or_within_500_ms() {
             fresh_reading(5),
             30,
             3,
-            failed,
+            expected_metrics,
         ),
         (
             &[Version(4)],
@@ -345,7 +345,7 @@ async fn projections_share_metrics_by_name_and_remove_gauges_and_polls_on_drop()
         (count("TYPE hookgate_projection_late "), count("_late{")),
         (1, 2)
     );
-    let manual = include_str!("../../README.md");
+    let readme = include_str!("../../README.md");
     for series in scrape(&metrics)
         .lines()
         .filter(|line| !line.starts_with('#'))
@@ -353,7 +353,7 @@ async fn projections_share_metrics_by_name_and_remove_gauges_and_polls_on_drop()
         let (name, _) = series["hookgate_projection_".len()..]
             .split_once('{')
             .unwrap();
-        assert!(manual.contains(&format!("| `{name}{{projection")), "{name}");
+        assert!(readme.contains(&format!("| `{name}{{projection")), "{name}");
     }
 
     let model = Arc::downgrade(&first.model);

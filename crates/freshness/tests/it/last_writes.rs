@@ -25,7 +25,7 @@ async fn last_writes(redis: &Redis) -> LastWrites<ConnectionManager> {
 
 #[tokio::test]
 async fn another_device_sees_the_write_and_reads_the_primary_while_redis_is_unresponsive() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let redis = Redis::start(&[]).unwrap();
     let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let mut last_writes = last_writes(&redis).await;
@@ -99,17 +99,31 @@ async fn the_later_token_wins_in_either_order_and_replaces_invalid_text() {
             [later; 2]
         );
     }
-    let small = token(7, 1, 1);
-    assert_eq!(kept_token(token(8, 9, 9), small).await, small);
-    assert_eq!(kept_token(Token::UNKNOWN, small).await, small);
-    assert_eq!(kept_token(small, Token::UNKNOWN).await, Token::UNKNOWN);
+    let low_position_token = token(7, 1, 1);
+    assert_eq!(
+        kept_token(token(8, 9, 9), low_position_token).await,
+        low_position_token
+    );
+    assert_eq!(
+        kept_token(Token::UNKNOWN, low_position_token).await,
+        low_position_token
+    );
+    assert_eq!(
+        kept_token(low_position_token, Token::UNKNOWN).await,
+        Token::UNKNOWN
+    );
     redis
         .execute(&[
             "SET",
             "last_write:ann",
-            &small.to_string().replace("00000001", "zzzzzzzz"),
+            &low_position_token
+                .to_string()
+                .replace("00000001", "zzzzzzzz"),
         ])
         .unwrap();
-    last_writes.remember("ann", small).await.unwrap();
-    assert_eq!(last_writes.recall("ann").await, Some(small));
+    last_writes
+        .remember("ann", low_position_token)
+        .await
+        .unwrap();
+    assert_eq!(last_writes.recall("ann").await, Some(low_position_token));
 }

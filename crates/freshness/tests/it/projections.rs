@@ -14,13 +14,13 @@ use hookgate_freshness::projection::{
 };
 use tokio::time::sleep;
 
-use crate::world::{DEADLINE, keep_log, logged, pool, run_sql, until};
-use model::{TABLES, Totals};
+use crate::world::{DEADLINE, count_in_log, keep_log, pool, run_sql, until};
+use model::{CREATE_TABLES_SQL, Totals};
 
 async fn start() -> (Postgres, Projection<Totals>) {
     keep_log();
     let server = Postgres::start("", &[]).expect("a server");
-    run_sql(&server, TABLES).await;
+    run_sql(&server, CREATE_TABLES_SQL).await;
     let mut settings = Settings::default();
     settings.poll_interval = Duration::from_millis(100);
     (settings.timeout, settings.merge_share) = (DEADLINE, 1.0);
@@ -42,7 +42,7 @@ async fn ten_thousand_merged_reads_racing_the_projector_are_never_stale_or_wrong
     let user = async |user: u32| {
         let name = user.to_string();
         let mut version = 0;
-        let mut naive = 0;
+        let mut stale_read_count = 0;
         for read in 0..500 {
             if read % 5 == 0 {
                 version = model.pay(&name, 10).await.unwrap();
@@ -50,9 +50,9 @@ async fn ten_thousand_merged_reads_racing_the_projector_are_never_stale_or_wrong
             let (plain, seen) =
                 tokio::join!(model.projected(&name), totals.read_or_merge(&name, version));
             assert_eq!(seen.unwrap(), Reading::Fresh(total_at_version(version)));
-            naive += usize::from(plain.unwrap().version < version);
+            stale_read_count += usize::from(plain.unwrap().version < version);
         }
-        naive
+        stale_read_count
     };
     let projector = async {
         loop {
@@ -60,12 +60,12 @@ async fn ten_thousand_merged_reads_racing_the_projector_are_never_stale_or_wrong
             model.project().await.unwrap();
         }
     };
-    let naive: usize = tokio::select! {
+    let stale_read_count: usize = tokio::select! {
         users = join_all((0..20).map(user)) => users.iter().sum(),
         never = projector => never,
     };
-    println!("of 10,000 reads none stale with min_version, {naive} stale without");
-    assert!((1..10_000).contains(&naive));
+    println!("of 10,000 reads none stale with min_version, {stale_read_count} stale without");
+    assert!((1..10_000).contains(&stale_read_count));
 }
 
 #[tokio::test]
@@ -98,10 +98,10 @@ async fn a_bad_version_shows_all_writes_and_a_broken_write_model_falls_back_to_t
         assert_eq!(read.unwrap(), Reading::Behind(total_at_version(0)));
     }
     assert_eq!(
-        logged("a call of a model failed projection=\"totals\" call=\"merged\""),
+        count_in_log("a call of a model failed projection=\"totals\" call=\"merged\""),
         1
     );
-    assert_eq!(logged("column \"amount\" does not exist"), 1);
+    assert_eq!(count_in_log("column \"amount\" does not exist"), 1);
 }
 
 #[tokio::test]
@@ -122,7 +122,7 @@ async fn merges_do_not_hide_a_lag_of_minutes() {
 
     // Read from a spawned task, as a request handler would.
     let shared_totals = Arc::clone(&totals);
-    let reads = tokio::spawn(async move {
+    let read_task = tokio::spawn(async move {
         [
             shared_totals.read_or_merge("ann", 1).await.unwrap(),
             shared_totals.read_or_wait("ann", 1).await.unwrap(),
@@ -132,13 +132,16 @@ async fn merges_do_not_hide_a_lag_of_minutes() {
         Reading::Fresh(total_at_version(1)),
         Reading::Behind(total_at_version(0)),
     ];
-    assert_eq!(reads.await.unwrap(), expected);
+    assert_eq!(read_task.await.unwrap(), expected);
     assert!(totals.late_by().is_some());
-    assert_eq!(logged("a projection is late projection=\"totals\" lag="), 1);
+    assert_eq!(
+        count_in_log("a projection is late projection=\"totals\" lag="),
+        1
+    );
 
     totals.model().project().await.unwrap();
     until("the alarm ends", async || totals.late_by().is_none()).await;
-    assert_eq!(logged("a projection has caught up"), 1);
+    assert_eq!(count_in_log("a projection has caught up"), 1);
     let read = totals.read_or_wait("ann", 1).await;
     assert_eq!(read.unwrap(), Reading::Fresh(total_at_version(1)));
 }

@@ -12,7 +12,8 @@ use crate::world::*;
 async fn only_a_token_taken_after_the_commit_shows_the_new_row() {
     // The replica applies no commit during this test, so autovacuum is disabled to keep other commits from blocking its
     // replay.
-    let (primary, replica) = pair("recovery_min_apply_delay = 1h\nautovacuum = off").await;
+    let (primary, replica) =
+        primary_and_replica("recovery_min_apply_delay = 1h\nautovacuum = off").await;
     let short_wait_service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let long_wait_service =
         Service::for_servers(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
@@ -31,14 +32,14 @@ async fn only_a_token_taken_after_the_commit_shows_the_new_row() {
          hint: create the token after COMMIT"
     );
     assert_eq!(
-        logged(
+        count_in_log(
             "cannot create a token for a write error=cannot create a token inside a transaction"
         ),
         1
     );
     let early_token = replicas.token(&mut other_connection).await.unwrap();
     writer.batch_execute("COMMIT").await.unwrap();
-    let right = replicas.token(&mut writer).await.unwrap();
+    let commit_token = replicas.token(&mut writer).await.unwrap();
 
     assert_eq!(
         long_wait_service.read(7, &[early_token]).await,
@@ -49,7 +50,11 @@ async fn only_a_token_taken_after_the_commit_shows_the_new_row() {
         async || short_wait_service.read(7, &[early_token]).await == Ok((0, "a", None)),
     )
     .await;
-    for tokens in [&[right][..], &[early_token, right], &[right, early_token]] {
+    for tokens in [
+        &[commit_token][..],
+        &[early_token, commit_token],
+        &[commit_token, early_token],
+    ] {
         assert_eq!(
             short_wait_service.read(7, tokens).await,
             Ok((1, "primary", None))
@@ -69,7 +74,7 @@ async fn only_a_token_taken_after_the_commit_shows_the_new_row() {
 
 #[tokio::test]
 async fn a_read_waits_up_to_max_wait_for_a_lagging_replica_and_then_uses_the_primary() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let short_wait_service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let long_wait_service =
         Service::for_servers(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
@@ -85,7 +90,7 @@ async fn a_read_waits_up_to_max_wait_for_a_lagging_replica_and_then_uses_the_pri
             Ok((1, "primary", None))
         );
         assert!((200..10_000).contains(&started.elapsed().as_millis()));
-        run_sql(&replica, RESUME).await;
+        run_sql(&replica, RESUME_REPLAY_SQL).await;
     });
     assert_eq!(waited, Ok((1, "a", None)));
     assert_eq!(long_wait_service.read(7, &tokens).await, Ok((1, "a", None)));
@@ -105,27 +110,28 @@ async fn a_read_waits_up_to_max_wait_for_a_lagging_replica_and_then_uses_the_pri
 /// `write_every`-th read. Returns the number of stale reads with a token, stale direct reads, and reads served by the
 /// primary.
 async fn run_ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usize; 3] {
-    let (primary, replica) = pair(replica_settings).await;
+    let (primary, replica) = primary_and_replica(replica_settings).await;
     let service =
         Service::for_servers(&primary, &[&replica], settings(|s| s.primary_share = 1.0)).await;
-    let naive = pool(&replica);
+    let replica_pool = pool(&replica);
     let user = async |user| {
         let mut counts = [0; 3];
-        let mut written = 0;
+        let mut written_version = 0;
         let mut token = Token::UNKNOWN;
         for read in 0..25 {
             if read % write_every == 0 {
-                (written, token) = service.write(user).await;
+                (written_version, token) = service.write(user).await;
             }
             let tokens = [Token::parse(token.to_string())];
-            let (plain, seen) = tokio::join!(version(&naive, user), service.read(user, &tokens));
+            let (plain, seen) =
+                tokio::join!(version(&replica_pool, user), service.read(user, &tokens));
             let (seen, server, doubt) = seen.expect("a server");
             assert_eq!(doubt, None);
-            for (count, applies) in
-                counts
-                    .iter_mut()
-                    .zip([seen < written, plain < written, server == "primary"])
-            {
+            for (count, applies) in counts.iter_mut().zip([
+                seen < written_version,
+                plain < written_version,
+                server == "primary",
+            ]) {
                 *count += usize::from(applies);
             }
         }
@@ -157,12 +163,13 @@ async fn ten_thousand_reads_racing_the_replay_are_never_stale() {
 
 #[tokio::test]
 async fn a_token_covers_a_commit_that_the_primary_has_not_flushed() {
-    let (primary, replica) = pair("synchronous_commit = off\nwal_writer_delay = 10s").await;
+    let (primary, replica) =
+        primary_and_replica("synchronous_commit = off\nwal_writer_delay = 10s").await;
     let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     for _ in 0..5 {
         // A synchronous commit lets the replica catch up with everything on the primary's disk.
-        let flush = "BEGIN; SET LOCAL synchronous_commit = on; UPDATE users SET version = version + 1 WHERE id = 1; COMMIT";
-        run_sql(&primary, flush).await;
+        let synchronous_write_sql = "BEGIN; SET LOCAL synchronous_commit = on; UPDATE users SET version = version + 1 WHERE id = 1; COMMIT";
+        run_sql(&primary, synchronous_write_sql).await;
         let (written, token) = service.write(7).await;
         assert_eq!(service.read(7, &[token]).await.unwrap().0, written);
     }
@@ -170,7 +177,7 @@ async fn a_token_covers_a_commit_that_the_primary_has_not_flushed() {
 
 #[tokio::test]
 async fn a_token_at_a_page_boundary_matches_the_replicas_position() {
-    let (primary, replica) = pair("autovacuum = off").await;
+    let (primary, replica) = primary_and_replica("autovacuum = off").await;
     let service =
         Service::for_servers(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
     let mut client = service.0.primary().get().await.unwrap();
@@ -255,7 +262,7 @@ impl Pool for Counted {
 
 #[tokio::test]
 async fn reads_query_no_server_and_polling_stops_on_drop() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let started = Instant::now();
     let polled_pool = pool(&replica);
     let pools = [("a", Counted(polled_pool.clone()))];
@@ -302,7 +309,7 @@ async fn a_read_with_a_cookie_header_can_move_between_threads() {
 
 #[tokio::test]
 async fn a_busy_pool_is_not_mistaken_for_an_unresponsive_server() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let busy_pool = pool(&replica);
     let _all = join_all((0..busy_pool.status().max_size).map(|_| busy_pool.get())).await;
     let service = Service::start(pool(&primary), [busy_pool.clone()], settings(|_| {})).await;

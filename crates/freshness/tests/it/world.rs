@@ -12,8 +12,8 @@ use prometheus_client::registry::Registry;
 
 pub const SECRET: &str = "a secret of the tests";
 pub const APPLY_DELAY_SETTING: &str = "recovery_min_apply_delay = 2s";
-pub const PAUSE: &str = "SELECT pg_wal_replay_pause()";
-pub const RESUME: &str = "SELECT pg_wal_replay_resume()";
+pub const PAUSE_REPLAY_SQL: &str = "SELECT pg_wal_replay_pause()";
+pub const RESUME_REPLAY_SQL: &str = "SELECT pg_wal_replay_resume()";
 
 /// The timeout for waits. It is generous so that a busy machine does not fail a test.
 pub const DEADLINE: Duration = Duration::from_mins(1);
@@ -35,7 +35,7 @@ async fn with_users(primary: Postgres) -> Postgres {
     primary
 }
 
-pub async fn pair(settings: &str) -> (Postgres, Postgres) {
+pub async fn primary_and_replica(settings: &str) -> (Postgres, Postgres) {
     let primary = primary(settings).await;
     let replica = standby(&primary).await;
     (primary, replica)
@@ -61,7 +61,7 @@ pub async fn run_sql(server: &Postgres, statements: &str) -> String {
 
 /// Pauses WAL replay on a replica. The replica continues to receive WAL.
 pub async fn pause(replica: &Postgres) {
-    run_sql(replica, PAUSE).await;
+    run_sql(replica, PAUSE_REPLAY_SQL).await;
     until("replay is paused", async || {
         run_sql(replica, "SELECT pg_get_wal_replay_pause_state()").await == "paused"
     })
@@ -143,9 +143,10 @@ impl Service {
     /// Increments a user's version. Returns the new version and the write's token.
     pub async fn write(&self, user: i32) -> (i32, Token) {
         let mut client = self.0.primary().get().await.expect("a connection");
-        let raise = "UPDATE users SET version = version + 1 WHERE id = $1 RETURNING version";
+        let increment_sql =
+            "UPDATE users SET version = version + 1 WHERE id = $1 RETURNING version";
         let version = client
-            .query_one(raise, &[&user])
+            .query_one(increment_sql, &[&user])
             .await
             .expect("a write")
             .get(0);
@@ -185,10 +186,10 @@ impl Service {
         let mut text = String::new();
         self.0.register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).expect("metrics");
-        let begin = format!("hookgate_freshness_{series} ");
+        let line_prefix = format!("hookgate_freshness_{series} ");
         let value = text
             .lines()
-            .find_map(|line| line.strip_prefix(&begin)?.parse().ok());
+            .find_map(|line| line.strip_prefix(&line_prefix)?.parse().ok());
         value.unwrap_or_else(|| panic!("no {series} in {text}"))
     }
 
@@ -231,7 +232,7 @@ impl io::Write for Log {
     }
 }
 
-/// Starts capturing log output for [`logged`].
+/// Starts capturing log output for [`count_in_log`].
 pub fn keep_log() {
     let _ = tracing_subscriber::fmt()
         .with_writer(|| Log)
@@ -240,6 +241,6 @@ pub fn keep_log() {
 }
 
 /// Returns how often `words` appears in this test's log.
-pub fn logged(words: &str) -> usize {
+pub fn count_in_log(words: &str) -> usize {
     LOG.with_borrow(|log| String::from_utf8_lossy(log).matches(words).count())
 }

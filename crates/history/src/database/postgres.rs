@@ -15,7 +15,7 @@ use crate::error::{HistoryError, Result};
 use crate::settings::Connect;
 
 /// The first key of the advisory lock on the catalog. The value is `hist` in ASCII.
-const LOCK: i32 = 0x6869_7374;
+const ADVISORY_LOCK_KEY: i32 = 0x6869_7374;
 
 /// Makes searches follow an index in order and stop at the end of the page. New partitions have no statistics, so the
 /// planner would otherwise expect few rows and sort all of them.
@@ -91,13 +91,18 @@ impl Postgres {
 
 impl Database for Postgres {
     fn begin(&mut self, access: Access) -> Result<()> {
-        let lock = |function| format!("SELECT {function}({LOCK}, hashtext('{}'))", self.schema);
-        let first = match access {
+        let lock = |function| {
+            format!(
+                "SELECT {function}({ADVISORY_LOCK_KEY}, hashtext('{}'))",
+                self.schema
+            )
+        };
+        let first_statement = match access {
             Access::Read => READ_IN_INDEX_ORDER.into(),
             Access::Write => lock("pg_advisory_xact_lock_shared"),
             Access::Exclusive => lock("pg_advisory_xact_lock"),
         };
-        Ok(self.connection.begin(&first)?)
+        Ok(self.connection.begin(&first_statement)?)
     }
 
     fn commit(&mut self) -> Result<()> {

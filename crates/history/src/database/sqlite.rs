@@ -20,7 +20,7 @@ use crate::error::{HistoryError, Result};
 use crate::settings::Location;
 
 /// The file that every history directory has.
-pub const CATALOG: &str = "catalog.sqlite";
+pub const CATALOG_FILE: &str = "catalog.sqlite";
 
 /// With pages of 4 KiB, a typical payload would leave half of its page empty.
 pub(crate) const NEW_FILE_PRAGMAS: &str = "PRAGMA page_size = 8192; PRAGMA journal_mode = WAL;";
@@ -36,7 +36,7 @@ const CATALOG_PRAGMAS: &str =
     "PRAGMA wal_autocheckpoint = 125; PRAGMA journal_size_limit = 1048576;";
 
 /// The number of files that stay open between transactions.
-const MAX_OPEN: usize = 4;
+const MAX_OPEN_FILES: usize = 4;
 
 /// Records are not written if less than this many bytes, and less than a twentieth of the disk, are free.
 const MIN_FREE_BYTES: u64 = 1 << 30;
@@ -53,7 +53,7 @@ pub(crate) struct Sqlite {
 
 pub(crate) fn file_name(scope: Scope) -> String {
     match scope {
-        Scope::Catalog => CATALOG.into(),
+        Scope::Catalog => CATALOG_FILE.into(),
         Scope::Partition(id) => format!("{id}.sqlite"),
     }
 }
@@ -75,7 +75,7 @@ fn size_with_log(connection: &Connection) -> Result<u64> {
 }
 
 pub(crate) fn translate(sql: &str, columns: usize) -> String {
-    let expanded = expand(sql, |name| match name {
+    let expanded_sql = expand(sql, |name| match name {
         "values" => format!("VALUES ({})", parameter_list(columns)),
         "key" => "= $1".into(),
         "row" => format!("= ({})", parameter_list(columns)),
@@ -85,7 +85,7 @@ pub(crate) fn translate(sql: &str, columns: usize) -> String {
         "id" => String::new(),
         table => table.into(),
     });
-    expanded.replace('$', "?")
+    expanded_sql.replace('$', "?")
 }
 
 impl Sqlite {
@@ -102,7 +102,7 @@ impl Sqlite {
             .partition_files()
             .is_ok_and(|files| !files.is_empty())
             && !directory
-                .join(CATALOG)
+                .join(CATALOG_FILE)
                 .metadata()
                 .is_ok_and(|file| file.len() > 0)
         {
@@ -118,13 +118,13 @@ impl Sqlite {
     fn create_file(&mut self, scope: Scope) -> Result<()> {
         create_private_file(&self.directory.join(file_name(scope)))?;
         self.connection(scope)?.execute_batch(NEW_FILE_PRAGMAS)?;
-        let synced =
+        let sync_result =
             fs::File::open(self.directory.join(".")).and_then(|directory| directory.sync_all());
-        synced.map_err(HistoryError::at(&self.directory))
+        sync_result.map_err(HistoryError::at(&self.directory))
     }
 
     fn connection(&mut self, scope: Scope) -> Result<&Connection> {
-        if self.connections.len() >= MAX_OPEN && !self.connections.contains_key(&scope) {
+        if self.connections.len() >= MAX_OPEN_FILES && !self.connections.contains_key(&scope) {
             self.connections.retain(|scope, connection| {
                 *scope == Scope::Catalog || !connection.is_autocommit()
             });
@@ -206,11 +206,11 @@ impl Sqlite {
 
     /// Returns the free and the total bytes of the disk.
     fn disk_space(&self) -> Result<(u64, u64)> {
-        let disk = rustix::fs::statvfs(self.directory.join("."))
+        let filesystem = rustix::fs::statvfs(self.directory.join("."))
             .map_err(|error| HistoryError::at(&self.directory)(error.into()))?;
         Ok((
-            disk.f_bavail.saturating_mul(disk.f_frsize),
-            disk.f_blocks.saturating_mul(disk.f_frsize),
+            filesystem.f_bavail.saturating_mul(filesystem.f_frsize),
+            filesystem.f_blocks.saturating_mul(filesystem.f_frsize),
         ))
     }
 
@@ -235,27 +235,27 @@ impl Sqlite {
 
     /// Replaces a partition with a compact copy, unless it changes meanwhile. Returns whether it was replaced.
     fn replace_with_copy(&mut self, id: i64, blocks_writers: bool) -> Result<bool> {
-        let original = Scope::Partition(id);
+        let original_scope = Scope::Partition(id);
         // The version belongs to the connection, which must therefore not be closed to make room for another.
         self.connections.clear();
         self.begin(Access::Exclusive)?;
         let new_id = self.unused_partition_id()?;
         let path = self.directory.join(file_name(Scope::Partition(new_id)));
         create_private_file(&path)?;
-        let version = self.data_version(original)?;
+        let version = self.data_version(original_scope)?;
         if !blocks_writers {
             self.commit()?;
         }
-        let copied = self
-            .copy_file(original, &path)
+        let copy_result = self
+            .copy_file(original_scope, &path)
             .and_then(|()| self.create_file(Scope::Partition(new_id)));
-        if let Err(error) = copied {
+        if let Err(error) = copy_result {
             return self.remove_partition(new_id).and(Err(error));
         }
         self.begin(Access::Exclusive)?;
         // Once a higher id is listed, any process may remove the copy as a leftover.
         let sql = "UPDATE {partitions} SET id = $2 WHERE id = $1 AND $2 > (SELECT max(id) FROM {partitions}) RETURNING id";
-        let is_replaced = self.data_version(original)? == version
+        let is_replaced = self.data_version(original_scope)? == version
             && path.exists()
             && !self
                 .query(Scope::Catalog, sql, &[id.into(), new_id.into()])?
@@ -284,7 +284,7 @@ impl Sqlite {
 impl Database for Sqlite {
     fn begin(&mut self, access: Access) -> Result<()> {
         // Records would otherwise be written to unlinked files after an operator has removed the directory.
-        if !self.directory.join(CATALOG).exists() {
+        if !self.directory.join(CATALOG_FILE).exists() {
             self.connections.clear();
         }
         // A removed file keeps its space while it is open.
@@ -418,11 +418,11 @@ impl Database for Sqlite {
         if total == 0 {
             return Ok(u64::MAX);
         }
-        let used: u64 = self.partition_sizes()?.iter().map(|(_, size)| size).sum();
-        let available = free
-            .saturating_add(used)
+        let used_bytes: u64 = self.partition_sizes()?.iter().map(|(_, size)| size).sum();
+        let capacity_bytes = free
+            .saturating_add(used_bytes)
             .saturating_sub((total / 3).min(2 * MIN_FREE_BYTES));
-        Ok(available.max(total / 10).max(MIN_CAPACITY))
+        Ok(capacity_bytes.max(total / 10).max(MIN_CAPACITY))
     }
 
     fn check_space(&mut self) -> Result<()> {
@@ -443,7 +443,7 @@ impl Database for Sqlite {
 pub(crate) fn copy_store(directory: &Path, target: &Path) -> Result<u64> {
     const TIMEOUT: Duration = Duration::from_secs(10);
     let mut original = Sqlite::open(directory, false, TIMEOUT)?;
-    let mut copy = Sqlite::open(target, false, TIMEOUT)?;
+    let mut target_database = Sqlite::open(target, false, TIMEOUT)?;
     let partitions_sql = "SELECT id, start, created_at FROM {partitions}";
     // Trimming moves records between files. An open file stays readable after its removal, so all are opened first.
     let (rows, files) = loop {
@@ -463,17 +463,19 @@ pub(crate) fn copy_store(directory: &Path, target: &Path) -> Result<u64> {
     let mut events = 0;
     for (scope, mut file) in std::iter::once((Scope::Catalog, original)).chain(files) {
         file.copy_file(scope, &target.join(file_name(scope)))?;
-        copy.connection(scope)?.execute_batch(NEW_FILE_PRAGMAS)?;
+        target_database
+            .connection(scope)?
+            .execute_batch(NEW_FILE_PRAGMAS)?;
         if scope != Scope::Catalog {
-            events +=
-                copy.query(scope, "SELECT count(*) FROM {events}", &[])?[0].unsigned::<u64>(0)?;
+            events += target_database.query(scope, "SELECT count(*) FROM {events}", &[])?[0]
+                .unsigned::<u64>(0)?;
         }
     }
-    copy.begin(Access::Exclusive)?;
-    copy.query(Scope::Catalog, "DELETE FROM {partitions}", &[])?;
-    copy.write(
+    target_database.begin(Access::Exclusive)?;
+    target_database.query(Scope::Catalog, "DELETE FROM {partitions}", &[])?;
+    target_database.write(
         Scope::Catalog,
         &[("INSERT INTO {partitions} {values}", rows)],
     )?;
-    copy.commit().map(|()| events)
+    target_database.commit().map(|()| events)
 }

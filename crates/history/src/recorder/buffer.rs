@@ -66,10 +66,11 @@ impl Buffer {
 
     /// Returns whether a tenant may add `size` bytes to the full buffer. It must leave twice as much as it takes.
     fn take_reserve(&mut self, tenant: &str, size: usize) -> bool {
-        let used = self.reserve_use.get(tenant).copied().unwrap_or(0) + size;
-        let has_capacity = self.bytes + size + 2 * used <= MAX_BYTES + RESERVE_BYTES;
+        let used_reserve_bytes = self.reserve_use.get(tenant).copied().unwrap_or(0) + size;
+        let has_capacity = self.bytes + size + 2 * used_reserve_bytes <= MAX_BYTES + RESERVE_BYTES;
         if has_capacity {
-            self.reserve_use.insert(tenant.to_owned(), used);
+            self.reserve_use
+                .insert(tenant.to_owned(), used_reserve_bytes);
         }
         has_capacity
     }
@@ -120,10 +121,10 @@ impl Buffer {
     /// Adds the period from `from` to `now`, and a number of lost records, to the gap.
     pub fn extend_gap(&mut self, from: u64, now: u64, lost: u64) {
         let is_unstored = self.unstored_gap().is_some();
-        let current = self
+        let current_gap = self
             .gap
             .filter(|(_, gap)| is_unstored || now < gap.to + GAP_MERGE_WINDOW_MS);
-        let (id, gap) = current.unwrap_or_else(|| {
+        let (id, gap) = current_gap.unwrap_or_else(|| {
             (
                 fastrand::i64(..),
                 Gap {

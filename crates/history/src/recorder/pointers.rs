@@ -57,7 +57,7 @@ impl Recorder {
 
     /// Waits for a pointer message, and until the record of its event has been written.
     pub(crate) async fn next_pointer(&self) -> Option<(Uuid, Message)> {
-        let first = self
+        let first_pointer = self
             .0
             .pointers
             .subscribe()
@@ -66,15 +66,15 @@ impl Recorder {
             .ok()?
             .front()?
             .clone();
-        let target = self.request_flush();
+        let flush_target = self.request_flush();
         self.0
             .shared
             .progress
             .subscribe()
-            .wait_for(|progress| progress.finished >= target)
+            .wait_for(|progress| progress.finished >= flush_target)
             .await
             .ok()?;
-        Some(first)
+        Some(first_pointer)
     }
 
     /// Removes the first pointer message, and counts a gap unless its body `is_stored`.
@@ -93,12 +93,12 @@ impl Recorder {
             return self.flush().await;
         };
         let mut pointers = self.0.pointers.subscribe();
-        let copied = async {
+        let body_copied = async {
             timeout(FLUSH_TIMEOUT, pointers.wait_for(|all| !contains(all, key)))
                 .await
                 .is_ok()
         };
-        tokio::join!(self.flush(), copied);
+        tokio::join!(self.flush(), body_copied);
     }
 
     /// Waits a moment for the remaining bodies, and counts a gap for the others.

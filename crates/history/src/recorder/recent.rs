@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use hookgate_message::{Message, attribute};
 
 /// The number of events that can be remembered. A new one may displace any other.
-const SLOTS: u16 = u16::MAX;
+const SLOT_COUNT: u16 = u16::MAX;
 
 /// Identifies an event until the next [`RecentEvents::forget_all`].
 #[derive(Clone, Copy)]
@@ -32,9 +32,9 @@ impl RecentEvents {
     }
 
     fn slot(&self, hash: EventHash) -> &AtomicU64 {
-        let create = || (0..SLOTS).map(|_| AtomicU64::new(0)).collect();
-        let index = usize::try_from(hash.0 % u64::from(SLOTS)).unwrap_or_default();
-        &self.slots.get_or_init(create)[index]
+        let create_slots = || (0..SLOT_COUNT).map(|_| AtomicU64::new(0)).collect();
+        let index = usize::try_from(hash.0 % u64::from(SLOT_COUNT)).unwrap_or_default();
+        &self.slots.get_or_init(create_slots)[index]
     }
 
     /// Call this after the event's record has been buffered, with a hash from before that.

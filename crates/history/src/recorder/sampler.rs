@@ -121,23 +121,23 @@ mod tests {
             max_age: Duration::from_hours(30),
             max_size: 300 * 8000,
         });
-        let admitted = |class: &str, now| {
+        let count_admitted = |class: &str, now| {
             (0..1000)
                 .filter(|_| sampler.admits("busy", class, now))
                 .inspect(|_| sampler.count_bytes("busy", 100))
                 .count()
         };
         assert_eq!(
-            ["a", "a", "b", "c", "d"].map(|class| admitted(class, Duration::ZERO)),
+            ["a", "a", "b", "c", "d"].map(|class| count_admitted(class, Duration::ZERO)),
             [20, 0, 20, 10, 0]
         );
         assert_eq!(
-            [1, 2, 3, 60].map(|minutes| admitted("a", MINUTE * minutes)),
+            [1, 2, 3, 60].map(|minutes| count_admitted("a", MINUTE * minutes)),
             [20, 10, 0, 20]
         );
         for minutes in [60, 61] {
             assert_eq!(
-                ["b", "c", "d"].map(|class| admitted(class, MINUTE * minutes))[2],
+                ["b", "c", "d"].map(|class| count_admitted(class, MINUTE * minutes))[2],
                 0
             );
             assert!(sampler.admits("quiet", "e", MINUTE * minutes));

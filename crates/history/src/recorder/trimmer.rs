@@ -139,7 +139,7 @@ fn run(
     expires_notifications: bool,
 ) -> Option<Duration> {
     let started = Instant::now();
-    let trimmed = HistoryStore::open(location).and_then(|mut store| {
+    let trim_result = HistoryStore::open(location).and_then(|mut store| {
         let evictions = store.trim(limits, &*shared.clock)?;
         let max_age = hookgate_process::clock::millis(limits.retention.max_age);
         store.expire_accounts(shared.clock.wall_ms().saturating_sub(max_age))?;
@@ -148,7 +148,7 @@ fn run(
         }
         Ok(evictions)
     });
-    match trimmed {
+    match trim_result {
         Ok(evictions) => {
             report_early_removal(shared, evictions);
             Some(started.elapsed())

@@ -20,7 +20,7 @@ const LINGER: Duration = Duration::from_millis(100);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// How long a batch is retried, so that one that can never be written does not block the later ones.
-const MAX_RETRY: Duration = Duration::from_mins(2);
+const MAX_RETRY_DURATION: Duration = Duration::from_mins(2);
 
 /// The longest and the shortest interval between checks of the partitions.
 const MAINTENANCE_INTERVALS: (Duration, Duration) =
@@ -104,7 +104,7 @@ impl Writer {
         if self.unwritten.0.is_empty() {
             self.unwritten = std::mem::take(&mut self.shared.tally());
         }
-        let part = self.unwritten.split_off(TENANTS_AT_ONCE);
+        let tally_batch = self.unwritten.split_off(TENANTS_AT_ONCE);
         if self.unwritten.0.is_empty() {
             self.next_activity = Instant::now() + ACTIVITY_INTERVAL;
         }
@@ -112,8 +112,8 @@ impl Writer {
         let store = self
             .store
             .as_mut()
-            .filter(|_| may_create && !part.0.is_empty());
-        if let Some(Err(error)) = store.map(|store| store.write_activity(&part)) {
+            .filter(|_| may_create && !tally_batch.0.is_empty());
+        if let Some(Err(error)) = store.map(|store| store.write_activity(&tally_batch)) {
             self.store = None;
             tracing::warn!(%error, "the counts of the last seconds cannot be written to the history");
         }
@@ -122,23 +122,23 @@ impl Writer {
     /// Waits until records or other work are due. Also returns whether this is the last batch.
     fn next_batch(&self) -> (Batch, bool) {
         let shared = &self.shared;
-        let mut idle = self
+        let mut idle_timeout = self
             .next_maintenance
             .min(self.next_activity)
             .saturating_duration_since(Instant::now());
         if shared.progress.borrow().is_behind {
-            idle = idle.min(LINGER);
+            idle_timeout = idle_timeout.min(LINGER);
         }
-        let waited = shared
+        let wait_result = shared
             .wake
-            .wait_timeout_while(shared.buffer(), idle, |buffer| {
+            .wait_timeout_while(shared.buffer(), idle_timeout, |buffer| {
                 buffer.is_empty() && !buffer.is_urgent() && buffer.unstored_gap().is_none()
             });
-        let (buffer, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let waited = shared.wake.wait_timeout_while(buffer, LINGER, |buffer| {
+        let (buffer, _) = wait_result.unwrap_or_else(PoisonError::into_inner);
+        let wait_result = shared.wake.wait_timeout_while(buffer, LINGER, |buffer| {
             !buffer.is_empty() && !buffer.is_urgent()
         });
-        let (mut buffer, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let (mut buffer, _) = wait_result.unwrap_or_else(PoisonError::into_inner);
         (buffer.take_batch(), buffer.is_closed && buffer.is_empty())
     }
 
@@ -177,7 +177,7 @@ impl Writer {
             if was_open {
                 continue;
             }
-            shared.fall_behind(started_at);
+            shared.mark_behind(started_at);
             if let Some(line) = shared.outage.failed("write") {
                 tracing::warn!(%error, left_out = line.suppressed, "the history cannot be written: events are still delivered");
             }
@@ -187,7 +187,7 @@ impl Writer {
                     !buffer.is_closed && buffer.change.is_none()
                 });
             let is_closed = waited.unwrap_or_else(PoisonError::into_inner).0.is_closed;
-            if is_closed || batch.records.is_empty() || started.elapsed() >= MAX_RETRY {
+            if is_closed || batch.records.is_empty() || started.elapsed() >= MAX_RETRY_DURATION {
                 let earliest_time = batch.records.iter().filter_map(Record::time).min();
                 let lost = batch.records.len() as u64;
                 shared.recent.forget_all();
@@ -308,12 +308,17 @@ mod tests {
 
     #[test]
     fn deleted_events_are_described_only_when_the_retention_is_shortened() {
-        let minutes = |count| Retention {
+        let retention_of_minutes = |count| Retention {
             max_age: Duration::from_mins(count),
             max_size: 1,
         };
-        let change_to =
-            |count| describe_shorter_retention(minutes(60), minutes(count), 1_798_812_000_000);
+        let change_to = |count| {
+            describe_shorter_retention(
+                retention_of_minutes(60),
+                retention_of_minutes(count),
+                1_798_812_000_000,
+            )
+        };
         assert!(
             change_to(3)
                 .unwrap()

@@ -74,10 +74,10 @@ impl TableShape {
         }
         self.scan(from, &format!("ORDER BY {key} DESC"), None, visit)?;
         let mut last_key_read = end.last_key;
-        let mut distance = 0;
+        let mut skip_exponent = 0;
         while let Some(target) = last_key_read
             .as_ref()
-            .and_then(|key| advance_key(key, distance))
+            .and_then(|key| advance_key(key, skip_exponent))
         {
             end = self.scan(
                 from,
@@ -85,12 +85,15 @@ impl TableShape {
                 Some(&target),
                 visit,
             )?;
-            distance += 1;
+            skip_exponent += 1;
             if end.is_complete {
                 break;
             }
             // A damaged key must not lead the search backwards.
-            if let Some(last) = end.last_key.filter(|last| number(last) >= number(&target)) {
+            if let Some(last) = end
+                .last_key
+                .filter(|last| key_as_number(last) >= key_as_number(&target))
+            {
                 self.scan(
                     from,
                     &format!("WHERE {key} < ?1 ORDER BY {key} DESC"),
@@ -98,7 +101,7 @@ impl TableShape {
                     visit,
                 )?;
                 last_key_read = Some(last);
-                distance = 0;
+                skip_exponent = 0;
             }
         }
         Ok(false)
@@ -129,7 +132,7 @@ impl TableShape {
                 break;
             };
             let mut values: Vec<_> = (0..columns)
-                .map(|column| value(row, column).unwrap_or(Value::Null))
+                .map(|column| column_value(row, column).unwrap_or(Value::Null))
                 .collect();
             visit(&values[1..])?;
             end.last_key = Some(values.swap_remove(0));
@@ -138,7 +141,7 @@ impl TableShape {
     }
 }
 
-fn value(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Value> {
+fn column_value(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Value> {
     match row.get_ref(column)?.data_type() {
         // Reading a string rejects invalid UTF-8.
         rusqlite::types::Type::Text => row.get(column).map(Value::Text),
@@ -147,7 +150,7 @@ fn value(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Value> {
 }
 
 /// Returns a number that sorts like a key. Events' keys begin with a time, so their first bit is 0.
-fn number(key: &Value) -> Option<i128> {
+fn key_as_number(key: &Value) -> Option<i128> {
     match key {
         Value::Integer(number) => Some((*number).into()),
         Value::Blob(bytes) => Some(i128::from_be_bytes(*bytes.first_chunk()?)),
@@ -157,9 +160,9 @@ fn number(key: &Value) -> Option<i128> {
 
 /// Returns the key that is larger by 2 to the power of `distance`, if there is one.
 fn advance_key(key: &Value, distance: u32) -> Option<Value> {
-    let sum = number(key)?.checked_add(2_i128.checked_pow(distance)?)?;
+    let advanced_key = key_as_number(key)?.checked_add(2_i128.checked_pow(distance)?)?;
     Some(match key {
-        Value::Integer(_) => Value::Integer(sum.try_into().ok()?),
-        _ => Value::Blob(sum.to_be_bytes().into()),
+        Value::Integer(_) => Value::Integer(advanced_key.try_into().ok()?),
+        _ => Value::Blob(advanced_key.to_be_bytes().into()),
     })
 }

@@ -94,7 +94,7 @@ fn copy_field() -> (String, String) {
 }
 
 /// Converts an original's key to that of a tenant's copy, or back. The time, the version and the variant stay the same.
-fn counterpart(key: Uuid, tenant: &str) -> Uuid {
+fn counterpart_key(key: Uuid, tenant: &str) -> Uuid {
     let mask = key::field_term(COPY_FIELD.0, tenant).cast_unsigned() >> 2;
     Uuid::from_u128(key.as_u128() ^ u128::from(mask))
 }
@@ -119,12 +119,12 @@ fn copy_records(
     (tenant, source): (&str, &Name),
     now: u64,
 ) -> [Record; 3] {
-    let mark = Record::Event(EventRecord {
+    let copied_marker = Record::Event(EventRecord {
         message: message.clone(),
         queued_at: 0,
         fields: [tenant, ""].map(|to| (COPIED_TO.into(), to.into())).into(),
     });
-    let key = counterpart(original.delivery, tenant);
+    let key = counterpart_key(original.delivery, tenant);
     let kept_names = KeptNames::of(&message);
     message.edit_context(|context| {
         context.insert("delivery".into(), key.to_string().into());
@@ -144,7 +144,7 @@ fn copy_records(
     }
     let reason = "the event arrived before its account was bound, and has been copied for a replay";
     [
-        mark,
+        copied_marker,
         Record::Event(EventRecord {
             message,
             queued_at: original.queued_at.unwrap_or_default(),
@@ -300,7 +300,7 @@ impl HistoryStore {
     ) -> Result<()> {
         let source = event.source.rsplit('/').next().unwrap_or_default();
         if let Some((owner, _)) = Name::split_shared(source) {
-            let key = counterpart(event.delivery, tenant_of(&event.source));
+            let key = counterpart_key(event.delivery, tenant_of(&event.source));
             self.delete_event(
                 &key.to_string(),
                 &Filter::for_tenant(owner.as_str()),
@@ -317,7 +317,7 @@ impl HistoryStore {
         filter: &Filter,
         delete: impl Fn(&mut Self, &EventSummary, &mut BTreeSet<i64>) -> Result<()>,
     ) -> Result<()> {
-        let mut changed = BTreeSet::new();
+        let mut changed_partitions = BTreeSet::new();
         let mut search = Search {
             filter,
             order: Order::OldestFirst,
@@ -330,13 +330,13 @@ impl HistoryStore {
                 search.run(database, partitions)
             })?;
             let Some(last) = events.last() else {
-                return changed
+                return changed_partitions
                     .into_iter()
                     .try_for_each(|id| self.finish_erasure(id));
             };
             search.after = Some(last.delivery);
             for event in &events {
-                delete(self, event, &mut changed)?;
+                delete(self, event, &mut changed_partitions)?;
             }
         }
     }

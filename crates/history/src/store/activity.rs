@@ -27,7 +27,7 @@ const SET_FAILURE: &str = "
         is_circuit_open = excluded.is_circuit_open
     WHERE excluded.failed_at > h.failed_at";
 
-const HEALTH: &str = "SELECT tenant, name, succeeded_at, failed_at, cause, status, event, is_circuit_open FROM {health}";
+const SELECT_HEALTH: &str = "SELECT tenant, name, succeeded_at, failed_at, cause, status, event, is_circuit_open FROM {health}";
 
 /// A range of slots, each of which holds the counts of `span` milliseconds.
 #[derive(Clone, Copy)]
@@ -37,12 +37,12 @@ struct Ring {
     slots: u64,
 }
 
-const MINUTES: Ring = Ring {
+const MINUTE_RING: Ring = Ring {
     span: MINUTE,
     first_slot: 0,
     slots: 60,
 };
-const HOURS: Ring = Ring {
+const HOUR_RING: Ring = Ring {
     span: HOUR,
     first_slot: 60,
     slots: 7 * 24,
@@ -96,12 +96,20 @@ fn count_rows(tally: &Tally, is_erased: impl Fn(&str, u64) -> bool) -> Vec<Row> 
             for (tenant, ring) in tenant_name
                 .into_iter()
                 .chain([""])
-                .flat_map(|name| [(name, MINUTES), (name, HOURS)])
+                .flat_map(|name| [(name, MINUTE_RING), (name, HOUR_RING)])
             {
                 let slot = ring.first_slot + minute / ring.span % ring.slots;
                 let start = minute - minute % ring.span;
-                let sum = slots.entry((tenant, slot, measure)).or_insert((start, 0));
-                *sum = (start, count + if sum.0 == start { sum.1 } else { 0 });
+                let slot_total = slots.entry((tenant, slot, measure)).or_insert((start, 0));
+                *slot_total = (
+                    start,
+                    count
+                        + if slot_total.0 == start {
+                            slot_total.1
+                        } else {
+                            0
+                        },
+                );
             }
         }
     }
@@ -183,10 +191,13 @@ impl HistoryStore {
             .0
             .values()
             .flat_map(|tenant_tally| tenant_tally.counts.keys());
-        let earliest = minutes.map(|(minute, _)| *minute).min().unwrap_or(0);
+        let earliest_minute = minutes.map(|(minute, _)| *minute).min().unwrap_or(0);
         self.transact(Access::Write, |database, _| {
-            let erasures =
-                Erasures::read(database, key::first_key_at(earliest), uuid::Uuid::max())?;
+            let erasures = Erasures::read(
+                database,
+                key::first_key_at(earliest_minute),
+                uuid::Uuid::max(),
+            )?;
             let is_erased =
                 |tenant: &str, at| erasures.covers_on_request(tenant, key::first_key_at(at));
             let is_not_erased = |tenant: &str, health: &Health| {
@@ -225,9 +236,9 @@ impl HistoryStore {
         now: u64,
     ) -> Result<Activity> {
         let (ring, step, steps) = match period {
-            Period::Hour => (MINUTES, MINUTE, 60),
-            Period::Day => (HOURS, HOUR, 24),
-            Period::Week => (HOURS, 4 * HOUR, 42),
+            Period::Hour => (MINUTE_RING, MINUTE, 60),
+            Period::Day => (HOUR_RING, HOUR, 24),
+            Period::Week => (HOUR_RING, 4 * HOUR, 42),
         };
         let start = (now / step + 1).saturating_sub(steps as u64) * step;
         let mut activity = Activity {
@@ -266,7 +277,7 @@ impl HistoryStore {
         tenant: Option<&str>,
         endpoint: Endpoint,
     ) -> Result<Vec<EndpointHealth>> {
-        let sql = format!("{HEALTH} WHERE tenant = $1 AND endpoint = $2 ORDER BY name");
+        let sql = format!("{SELECT_HEALTH} WHERE tenant = $1 AND endpoint = $2 ORDER BY name");
         let rows = self.read_activity(&sql, &row![tenant.unwrap_or_default(), endpoint as i64])?;
         rows.iter().map(endpoint_health).collect()
     }
@@ -280,7 +291,7 @@ impl HistoryStore {
         limit: usize,
     ) -> Result<Vec<EndpointHealth>> {
         let sql = format!(
-            "{HEALTH} WHERE failed_at > succeeded_at AND endpoint = $1 AND failed_at >= $2 AND tenant <> ''
+            "{SELECT_HEALTH} WHERE failed_at > succeeded_at AND endpoint = $1 AND failed_at >= $2 AND tenant <> ''
              ORDER BY failed_at DESC LIMIT {limit}"
         );
         self.read_activity(&sql, &row![endpoint as i64, since])?

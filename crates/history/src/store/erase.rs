@@ -70,9 +70,9 @@ impl HistoryStore {
 
     /// Erases the events that [`Self::timelines`] finds, with their deliveries, attempts and notifications. Returns their number.
     pub fn erase_event(&mut self, id: &str, within: &Filter, now: u64) -> Result<u64> {
-        let mut changed = BTreeSet::new();
-        let erased = self.delete_event(id, within, now, &mut changed)?;
-        for partition in changed {
+        let mut changed_partitions = BTreeSet::new();
+        let erased = self.delete_event(id, within, now, &mut changed_partitions)?;
+        for partition in changed_partitions {
             self.finish_erasure(partition)?;
         }
         Ok(erased)
@@ -90,25 +90,25 @@ impl HistoryStore {
         let own_key = id.parse::<Uuid>().ok();
         // A lookup returns a limited number of deliveries, so the records through which it finds them are deleted last.
         loop {
-            let found = self.transact(Access::Read, |database, partitions| {
+            let matching_events = self.transact(Access::Read, |database, partitions| {
                 Lookup {
                     database,
                     partitions,
                 }
                 .find(id, within)
             })?;
-            if found.is_empty() {
+            if matching_events.is_empty() {
                 return Ok(erased);
             }
-            let deliveries = found
+            let deliveries = matching_events
                 .iter()
                 .flat_map(|event| &event.deliveries)
                 .filter_map(|entry| entry.delivery);
             let mut keys: Vec<_> = deliveries.filter(|key| Some(*key) != own_key).collect();
             let mut ranges = Vec::new();
             if keys.is_empty() {
-                erased += found.len() as u64;
-                for event in &found {
+                erased += matching_events.len() as u64;
+                for event in &matching_events {
                     let tenant = event.source.split('/').next().unwrap_or_default();
                     for message in &event.messages {
                         let key = message.delivery;
@@ -150,10 +150,10 @@ impl HistoryStore {
                     by_partition.entry(previous.id).or_default().extend(own);
                 }
             }
-            let deleted = by_partition.iter().map(|(id, keys)| {
+            let changed_partitions = by_partition.iter().map(|(id, keys)| {
                 delete(database, Scope::Partition(*id), &statements, keys).map(|()| *id)
             });
-            deleted.collect()
+            changed_partitions.collect()
         })
     }
 
@@ -167,11 +167,11 @@ impl HistoryStore {
     ) -> Result<u64> {
         self.disown_replays(tenant, now)?;
         self.erase_originals(tenant, now)?;
-        let last = key::first_key_at(now + 1);
+        let end_key = key::first_key_at(now + 1);
         self.transact(Access::Exclusive, |database, _| {
             database.write(
                 Scope::Catalog,
-                &[(ADD_ERASURE, vec![row![last, Uuid::nil(), tenant, now]])],
+                &[(ADD_ERASURE, vec![row![end_key, Uuid::nil(), tenant, now]])],
             )?;
             if database.has_table("health")? {
                 let sql = "DELETE FROM {counts} WHERE tenant = $1";
@@ -187,27 +187,27 @@ impl HistoryStore {
         })?;
         self.erase_notifications(tenant, None, now)?;
         // After a gap, an event can have steps but no row that names its tenant.
-        let orphans = "SELECT event FROM {states} s WHERE NOT EXISTS (SELECT 1 FROM {events} e WHERE e.event = s.event)";
+        let orphans_sql = "SELECT event FROM {states} s WHERE NOT EXISTS (SELECT 1 FROM {events} e WHERE e.event = s.event)";
         let mut erased = 0;
-        let mut visited = BTreeSet::new();
+        let mut visited_partitions = BTreeSet::new();
         // Trimming may replace a partition meanwhile.
         while let Some(id) = self.transact(Access::Read, |_, partitions| {
             let mut ids = partitions
-                .between(Uuid::nil(), last)
+                .between(Uuid::nil(), end_key)
                 .iter()
                 .map(|partition| partition.id);
-            Ok(ids.find(|id| !visited.contains(id)))
+            Ok(ids.find(|id| !visited_partitions.contains(id)))
         })? {
-            self.delete_until(id, &BTreeMap::from([(tenant, last)]), |count| {
+            self.delete_until(id, &BTreeMap::from([(tenant, end_key)]), |count| {
                 erased += count;
                 progress(erased);
             })?;
             let keys = self.in_partition(id, Access::Read, |database, scope| {
-                database.query(scope, orphans, &[])
+                database.query(scope, orphans_sql, &[])
             })?;
             self.delete_in_chunks(id, &keys, &DELETE_STEPS)?;
             self.finish_erasure(id)?;
-            visited.insert(id);
+            visited_partitions.insert(id);
         }
         Ok(erased)
     }
@@ -245,9 +245,9 @@ impl HistoryStore {
         }
         // No index has the tenants of the deliveries, so they are read once for all tenants.
         let sql = "SELECT delivery, tenant FROM {deliveries} WHERE delivery <= $1";
-        let latest = last_keys.values().copied().max().unwrap_or_default();
+        let latest_key = last_keys.values().copied().max().unwrap_or_default();
         let rows = self.in_partition(id, Access::Read, |database, scope| {
-            database.query(scope, sql, &row![latest].0)
+            database.query(scope, sql, &row![latest_key].0)
         })?;
         let mut deliveries = Vec::new();
         for row in rows {

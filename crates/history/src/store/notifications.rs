@@ -21,7 +21,7 @@ use crate::record::{Record, StepKind};
 const SYSTEM_NAME: &str = "_hookgate";
 
 /// The number of notifications that are handled at once.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 /// How far the time of a notification may be from that of the attempt that it reports, in milliseconds.
 const TIME_TOLERANCE_MS: u64 = 1000;
@@ -122,7 +122,7 @@ pub(super) fn exclude_erased<'a>(
             Some((key, event.tenant, serde_json::from_slice(&event.body).ok()?))
         })
         .collect();
-    for page in notifications.chunks(PAGE) {
+    for page in notifications.chunks(PAGE_SIZE) {
         let markers: Vec<Value> = page
             .iter()
             .map(|(_, _, topic)| topic.event_marker().as_str().into())
@@ -131,10 +131,10 @@ pub(super) fn exclude_erased<'a>(
             "SELECT tenant FROM {{erasures}} WHERE tenant IN ({})",
             parameter_list(markers.len())
         );
-        let erased = database.query(Scope::Catalog, &sql, &markers)?;
+        let erasure_rows = database.query(Scope::Catalog, &sql, &markers)?;
         let mut ranges = Vec::new();
         for ((key, owner, topic), marker) in page.iter().zip(&markers) {
-            if erased.iter().any(|row| row.0.contains(marker))
+            if erasure_rows.iter().any(|row| row.0.contains(marker))
                 || erasures.covers_on_request(&topic.tenant, *key)
                 || (topic.quotes_unnamed_event()
                     && erasures.covers(&failure_marker(&topic.destination), *key))
@@ -159,7 +159,7 @@ impl HistoryStore {
     ) -> Result<()> {
         let marker = event.map(|event| event_marker(&event.source, &event.id));
         let mut failures: Option<FailurePeriods> = None;
-        let mut changed = BTreeSet::new();
+        let mut changed_partitions = BTreeSet::new();
         for owner in event.map(|_| tenant).into_iter().chain([SYSTEM_NAME]) {
             let filter = Filter {
                 source: Some(SYSTEM_NAME.into()),
@@ -167,7 +167,7 @@ impl HistoryStore {
             };
             let mut cursor = None;
             loop {
-                let page = self.search(&filter, Order::OldestFirst, cursor, PAGE)?;
+                let page = self.search(&filter, Order::OldestFirst, cursor, PAGE_SIZE)?;
                 let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
                 let mut erased = Vec::new();
                 // This omits damaged notifications, which must not keep a tenant from being deleted.
@@ -199,7 +199,7 @@ impl HistoryStore {
                         .iter()
                         .map(|key| row![*key, *key, owner, now])
                         .collect();
-                    changed.extend(self.delete_keys(&erased, ranges)?);
+                    changed_partitions.extend(self.delete_keys(&erased, ranges)?);
                 }
                 cursor = page.next;
                 if cursor.is_none() {
@@ -207,7 +207,7 @@ impl HistoryStore {
                 }
             }
         }
-        changed
+        changed_partitions
             .into_iter()
             .try_for_each(|id| self.finish_erasure(id))
     }
@@ -227,21 +227,21 @@ impl HistoryStore {
         let mut changed = BTreeSet::new();
         let mut cursor = None;
         loop {
-            let page = self.search(&filter, Order::OldestFirst, cursor, PAGE)?;
+            let page = self.search(&filter, Order::OldestFirst, cursor, PAGE_SIZE)?;
             let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
-            let mut expired = Vec::new();
+            let mut expired_keys = Vec::new();
             for (key, message) in self.messages(&keys)? {
                 let max_age = retentions.get(&Topic::of(&message).tenant);
                 if max_age.is_some_and(|max_age| key::time(key) < cutoff(max_age)) {
-                    expired.push(key);
+                    expired_keys.push(key);
                 }
             }
-            if !expired.is_empty() {
-                let ranges = expired
+            if !expired_keys.is_empty() {
+                let ranges = expired_keys
                     .iter()
                     .map(|key| row![*key, *key, SYSTEM_NAME, now])
                     .collect();
-                changed.extend(self.delete_keys(&expired, ranges)?);
+                changed.extend(self.delete_keys(&expired_keys, ranges)?);
             }
             cursor = page.next;
             if cursor.is_none() {

@@ -21,7 +21,7 @@ pub(super) const PARTS_BY_AGE: u64 = 30;
 const PARTS_BY_SIZE: u64 = 16;
 
 /// How far ahead of this machine's clock another process may have stored records, in milliseconds.
-pub(super) const MAX_SKEW: u64 = 10 * 60 * 1000;
+pub(super) const MAX_SKEW_MS: u64 = 10 * 60 * 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Partition {
@@ -47,14 +47,14 @@ impl Partitions {
             "SELECT id, start, created_at FROM {partitions} ORDER BY start",
             &[],
         )?;
-        let all = rows.iter().map(|row| {
+        let partitions = rows.iter().map(|row| {
             Ok(Partition {
                 id: row.int(0)?,
                 start: row.unsigned(1)?,
                 created_at: row.unsigned(2)?,
             })
         });
-        all.collect::<Result<_>>().map(Self)
+        partitions.collect::<Result<_>>().map(Self)
     }
 
     pub fn all(&self) -> &[Partition] {
@@ -77,9 +77,9 @@ impl Partitions {
 
     /// Returns the partitions that can have keys from `low` to `high`.
     pub fn between(&self, low: Uuid, high: Uuid) -> &[Partition] {
-        let first = self.count_until(key::time(low)).saturating_sub(1);
+        let start_index = self.count_until(key::time(low)).saturating_sub(1);
         let end = self.count_until(key::time(high));
-        self.0.get(first..end).unwrap_or_default()
+        self.0.get(start_index..end).unwrap_or_default()
     }
 
     /// Returns the partition at whose start this one ends.
@@ -137,16 +137,16 @@ impl Retention {
 
 /// Returns the time of a partition's last record.
 pub(super) fn last_time(database: &mut dyn Database, partition: Partition) -> Result<Option<u64>> {
-    let mut last = None;
+    let mut latest_time = None;
     for sql in [
         "SELECT event FROM {events} ORDER BY event DESC LIMIT 1",
         "SELECT delivery FROM {deliveries} ORDER BY delivery DESC LIMIT 1",
     ] {
         for row in database.query(partition.scope(), sql, &[])? {
-            last = last.max(Some(key::time(row.key(0)?)));
+            latest_time = latest_time.max(Some(key::time(row.key(0)?)));
         }
     }
-    Ok(last)
+    Ok(latest_time)
 }
 
 /// Returns the partitions that should exist now.
@@ -163,18 +163,18 @@ fn plan_partitions(
         .cast_signed()
         .max(sizes.keys().copied().fold(current.last_id(), i64::max) + 1);
     // Partitions beyond this one were started while a clock was far ahead.
-    let mut planned = current.0.clone();
-    let in_use_count = current.count_until(now + MAX_SKEW);
-    if let Some(&latest) = planned[..in_use_count].last()
+    let mut planned_partitions = current.0.clone();
+    let in_use_count = current.count_until(now + MAX_SKEW_MS);
+    if let Some(&latest) = planned_partitions[..in_use_count].last()
         && (size(&latest) >= retention.partition_size()
-            || !(now.saturating_sub(retention.partition_span())..now + MAX_SKEW)
+            || !(now.saturating_sub(retention.partition_span())..now + MAX_SKEW_MS)
                 .contains(&latest.created_at))
         && let Some(last) = last_time(database, latest)?
-        && planned
+        && planned_partitions
             .get(in_use_count)
             .is_none_or(|next| last + 1 < next.start)
     {
-        planned.insert(
+        planned_partitions.insert(
             in_use_count,
             Partition {
                 id: new_id,
@@ -184,23 +184,23 @@ fn plan_partitions(
         );
     }
     let mut result = Maintenance {
-        size: planned.iter().map(size).sum(),
+        size: planned_partitions.iter().map(size).sum(),
         removed_early: 0,
     };
-    while let [oldest, next, ..] = planned[..] {
+    while let [oldest, next, ..] = planned_partitions[..] {
         let is_expired = next.start <= retention.cutoff(now);
         if !is_expired && result.size <= size_limit {
             break;
         }
         result.removed_early += u64::from(!is_expired);
         result.size -= size(&oldest);
-        planned.remove(0);
+        planned_partitions.remove(0);
     }
-    if planned
+    if planned_partitions
         .first()
-        .is_none_or(|oldest| oldest.start > now + MAX_SKEW)
+        .is_none_or(|oldest| oldest.start > now + MAX_SKEW_MS)
     {
-        planned.insert(
+        planned_partitions.insert(
             0,
             Partition {
                 id: new_id + 1,
@@ -209,7 +209,7 @@ fn plan_partitions(
             },
         );
     }
-    Ok((Partitions(planned), result))
+    Ok((Partitions(planned_partitions), result))
 }
 
 /// Removes a partition from the catalog.

@@ -74,23 +74,23 @@ impl HistoryStore {
         limit: usize,
     ) -> Result<Vec<Json>> {
         self.transact(Access::Read, |database, partitions| {
-            let mut found = Vec::new();
+            let mut rejections = Vec::new();
             for partition in partitions.between(Uuid::nil(), before).iter().rev() {
                 let (matching, parameters) = filter.sql(before.min(partitions.end_key(*partition)));
-                let remaining_limit = u32::try_from(limit - found.len()).unwrap_or(u32::MAX);
+                let remaining_limit = u32::try_from(limit - rejections.len()).unwrap_or(u32::MAX);
                 let sql = format!(
                     "SELECT rejection {matching} ORDER BY delivery DESC LIMIT {remaining_limit}"
                 );
                 for row in database.query(partition.scope(), &sql, &parameters)? {
-                    found.push(
+                    rejections.push(
                         serde_json::from_slice(row.bytes(0)?).map_err(|_| HistoryError::Damaged)?,
                     );
                 }
-                if found.len() == limit {
+                if rejections.len() == limit {
                     break;
                 }
             }
-            Ok(found)
+            Ok(rejections)
         })
     }
 

@@ -92,18 +92,18 @@ impl HistoryStore {
                 return Ok(false);
             }
             partitions::remove_from_catalog(database, from)?;
-            let target = if let Some(previous) = previous {
+            let target_partition = if let Some(previous) = previous {
                 previous
             } else {
-                let new = Partition {
+                let new_partition = Partition {
                     id: database.unused_partition_id()?,
                     ..from
                 };
-                partitions::create(database, new)?;
-                new
+                partitions::create(database, new_partition)?;
+                new_partition
             };
-            copy_records(database, from, target.scope(), removed)?;
-            usage::forget(database, &[from.id, target.id]).map(|()| true)
+            copy_records(database, from, target_partition.scope(), removed)?;
+            usage::forget(database, &[from.id, target_partition.id]).map(|()| true)
         })?;
         if is_moved {
             self.database.remove_partition(from.id)?;

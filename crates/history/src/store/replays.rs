@@ -19,7 +19,7 @@ const COLUMNS: &str =
 const SINCE_VERSION: i64 = 2;
 
 /// The start of a job's request, which includes the name of its tenant.
-const REQUEST_START: &str = "substr(request, 1, 96)";
+const REQUEST_START_SQL: &str = "substr(request, 1, 96)";
 
 /// The number of a tenant's newest jobs beyond which those that it has created itself are removed once they have ended.
 const MAX_PER_TENANT: usize = 1000;
@@ -35,13 +35,13 @@ pub struct ReplayFailure {
     pub attempt: Option<TimelineEntry>,
 }
 
-fn json(value: &impl Serialize) -> Vec<u8> {
+fn to_json_bytes(value: &impl Serialize) -> Vec<u8> {
     // Writing strings and numbers to a `Vec` cannot fail.
     serde_json::to_vec(value).unwrap_or_default()
 }
 
 fn replay_from_row(row: &Row) -> Result<Replay> {
-    let time = |column| {
+    let optional_time = |column| {
         row.unsigned::<u64>(column)
             .map(|at| Some(at).filter(|at| *at != 0))
     };
@@ -52,8 +52,8 @@ fn replay_from_row(row: &Row) -> Result<Replay> {
     Ok(Replay {
         id: row.unsigned(0)?,
         created_at: row.unsigned(1)?,
-        cancelled: time(2)?.zip(Some(row.text(3)?.to_owned())),
-        finished_at: time(4)?,
+        cancelled: optional_time(2)?.zip(Some(row.text(3)?.to_owned())),
+        finished_at: optional_time(4)?,
         renewal: (renewal.owner != 0).then_some(renewal),
         request: serde_json::from_slice(row.bytes(7)?).map_err(|_| HistoryError::Damaged)?,
         progress: serde_json::from_slice(row.bytes(8)?).map_err(|_| HistoryError::Damaged)?,
@@ -77,7 +77,12 @@ fn insert(
     now: u64,
 ) -> Result<u64> {
     let sql = "INSERT INTO {replays} SELECT coalesce(max(id) + 1, $4), $1, 0, '', 0, 0, 0, $2, $3 FROM {replays} WHERE id >= $4 RETURNING id";
-    let parameters = row![now, json(request), json(&ReplayProgress::default()), min_id];
+    let parameters = row![
+        now,
+        to_json_bytes(request),
+        to_json_bytes(&ReplayProgress::default()),
+        min_id
+    ];
     let rows = database.query(Scope::Catalog, sql, &parameters.0)?;
     Ok(rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)?)
 }
@@ -143,7 +148,7 @@ impl HistoryStore {
         }
         // The index belongs to no schema version, and earlier releases ignore it.
         let index = format!(
-            "CREATE INDEX IF NOT EXISTS replays_by_tenant ON {{replays}} ({REQUEST_START})"
+            "CREATE INDEX IF NOT EXISTS replays_by_tenant ON {{replays}} ({REQUEST_START_SQL})"
         );
         self.in_catalog(Access::Exclusive, |database| {
             database.query(Scope::Catalog, &index, &[])?;
@@ -154,15 +159,15 @@ impl HistoryStore {
     /// Removes some of the jobs that ended before `cutoff`. The table `counts` must exist.
     pub(super) fn expire_replays(&mut self, cutoff: u64) -> Result<()> {
         let sql = "SELECT id FROM {replays} WHERE id < $1 AND finished_at BETWEEN 1 AND $1 ORDER BY id LIMIT 200";
-        let expired = self.in_catalog(Access::Read, |database| {
+        let expired_rows = self.in_catalog(Access::Read, |database| {
             database.query(Scope::Catalog, sql, &[cutoff.into()])
         })?;
-        let Some(last) = expired.last() else {
+        let Some(last) = expired_rows.last() else {
             return Ok(());
         };
         self.in_catalog(Access::Exclusive, |database| {
             usage::set_last_expired_replay(database, last.unsigned(0)?)?;
-            for row in &expired {
+            for row in &expired_rows {
                 remove(database, row.unsigned(0)?)?;
             }
             Ok(())
@@ -189,11 +194,11 @@ impl HistoryStore {
 
     /// Returns up to `limit` of the jobs whose filter names a tenant and whose ids are below `before`, newest first.
     pub fn tenant_replays(&mut self, tenant: &str, before: u64, limit: u64) -> Result<Vec<Replay>> {
-        let start = [br#"{"filter":{"tenant":"#, &*json(&tenant)].concat();
+        let start = [br#"{"filter":{"tenant":"#, &*to_json_bytes(&tenant)].concat();
         let end = [&*start, &[u8::MAX]].concat();
         // `+ 0` keeps the planners from reading all jobs in the order of their ids.
         let condition = format!(
-            "{REQUEST_START} BETWEEN $1 AND $2 AND id + 0 < $3 ORDER BY id + 0 DESC LIMIT $4"
+            "{REQUEST_START_SQL} BETWEEN $1 AND $2 AND id + 0 < $3 ORDER BY id + 0 DESC LIMIT $4"
         );
         self.replays_where(&condition, &row![start, end, before, limit].0)
     }
@@ -212,7 +217,7 @@ impl HistoryStore {
                 self.cancel_replay(id, "hookgate", now)?;
                 let sql = "UPDATE {replays} SET request = $2 WHERE id = $1";
                 self.in_catalog(Access::Write, |database| {
-                    database.query(Scope::Catalog, sql, &row![id, json(&request)].0)
+                    database.query(Scope::Catalog, sql, &row![id, to_json_bytes(&request)].0)
                 })?;
             }
         }

@@ -230,7 +230,7 @@ impl Filter {
     /// Conditions on other tables are scalar subqueries, which no planner turns into a join.
     fn conditions(&self, parameters: &mut Vec<Value>) -> String {
         let mut sql = String::new();
-        let mut add = |condition: &str, values: &[Value]| {
+        let mut add_condition = |condition: &str, values: &[Value]| {
             let mut condition = condition.to_owned();
             for (value, placeholder) in values.iter().zip(["$a", "$b"]) {
                 parameters.push(value.clone());
@@ -239,40 +239,42 @@ impl Filter {
             let _ = write!(sql, " AND ({condition})");
         };
         if let Some(tenant) = self.tenant.as_deref() {
-            add("e.tenant = $a", &[tenant.into()]);
+            add_condition("e.tenant = $a", &[tenant.into()]);
         }
         match self.source.as_deref() {
             Some(source) if source.contains('*') => {
                 let tenant = if source.contains('/') { "" } else { "*/" };
-                add(
+                add_condition(
                     "e.source LIKE $a ESCAPE '!'",
                     &[like_pattern(&format!("{tenant}{source}"))],
                 );
             }
-            Some(source) if source.contains('/') => add("e.source = $a", &[source.into()]),
-            Some(source) => add("e.source = e.tenant || '/' || $a", &[source.into()]),
+            Some(source) if source.contains('/') => {
+                add_condition("e.source = $a", &[source.into()]);
+            }
+            Some(source) => add_condition("e.source = e.tenant || '/' || $a", &[source.into()]),
             None => {}
         }
         match self.kind.as_deref() {
             Some(kind) if kind.contains('*') => {
-                add("e.kind LIKE $a ESCAPE '!'", &[like_pattern(kind)]);
+                add_condition("e.kind LIKE $a ESCAPE '!'", &[like_pattern(kind)]);
             }
-            Some(kind) => add("e.kind = $a", &[kind.into()]),
+            Some(kind) => add_condition("e.kind = $a", &[kind.into()]),
             None => {}
         }
         match self.id.as_deref() {
-            Some(id) if key::base_id(id) == id => add(
+            Some(id) if key::base_id(id) == id => add_condition(
                 "e.id_term = $a OR e.provider_id = $b",
                 &[key::id_term(id).into(), id.into()],
             ),
-            Some(id) => add("e.id = $a OR e.provider_id = $a", &[id.into()]),
+            Some(id) => add_condition("e.id = $a OR e.provider_id = $a", &[id.into()]),
             None => {}
         }
         if let Some(name) = self.key.as_deref() {
-            add("e.subject = $a OR e.message_group = $a", &[name.into()]);
+            add_condition("e.subject = $a OR e.message_group = $a", &[name.into()]);
         }
         for (pointer, value) in &self.fields {
-            add(
+            add_condition(
                 "(SELECT 1 FROM {terms} t WHERE t.term = $a AND t.event = e.event) = 1",
                 &[key::field_term(pointer, value).into()],
             );
@@ -283,13 +285,13 @@ impl Filter {
             )
         };
         match (self.state.map(State::name), self.destination.as_deref()) {
-            (Some(state), Some(name)) => add(
+            (Some(state), Some(name)) => add_condition(
                 &state_subquery("s.state = $a AND s.destination = $b"),
                 &[state.into(), name.into()],
             ),
             (Some(state), None) => match &self.among {
                 // Names contain no line feed. The empty name, which stands for all destinations, is always in the list.
-                Some(names) => add(
+                Some(names) => add_condition(
                     &state_subquery(
                         "s.state = $a AND replace($b, '\n' || s.destination || '\n', '') <> $b",
                     ),
@@ -298,9 +300,11 @@ impl Filter {
                         format!("\n\n{}\n", names.join("\n")).as_str().into(),
                     ],
                 ),
-                None => add(&state_subquery("s.state = $a"), &[state.into()]),
+                None => add_condition(&state_subquery("s.state = $a"), &[state.into()]),
             },
-            (None, Some(name)) => add(&state_subquery("s.destination = $a"), &[name.into()]),
+            (None, Some(name)) => {
+                add_condition(&state_subquery("s.destination = $a"), &[name.into()]);
+            }
             (None, None) => {}
         }
         sql
@@ -320,12 +324,12 @@ pub(super) struct Search<'a> {
 impl Search<'_> {
     /// Returns the keys between which the events are. Neither is included.
     fn range(&self) -> (Uuid, Uuid) {
-        let low = key::last_key_before(self.filter.since.unwrap_or(0));
-        let high = self.filter.until.map_or(Uuid::max(), key::first_key_at);
+        let low_key = key::last_key_before(self.filter.since.unwrap_or(0));
+        let high_key = self.filter.until.map_or(Uuid::max(), key::first_key_at);
         match (self.after, self.order) {
-            (None, _) => (low, high),
-            (Some(after), Order::NewestFirst) => (low, high.min(after)),
-            (Some(after), Order::OldestFirst) => (low.max(after), high),
+            (None, _) => (low_key, high_key),
+            (Some(after), Order::NewestFirst) => (low_key, high_key.min(after)),
+            (Some(after), Order::OldestFirst) => (low_key.max(after), high_key),
         }
     }
 
@@ -356,7 +360,7 @@ impl Search<'_> {
 
     /// Returns a query that tells whether a partition has an id at all. Most do not, and PostgreSQL takes longer to plan
     /// the whole statement than to run this one.
-    fn probe(&self, (table, column, value): &IndexEntry) -> Option<(String, Value)> {
+    fn existence_query(&self, (table, column, value): &IndexEntry) -> Option<(String, Value)> {
         let sql = format!("SELECT {column} FROM {table} WHERE {column} = $1 LIMIT 1");
         self.filter.id.is_some().then(|| (sql, value.clone()))
     }
@@ -368,7 +372,7 @@ impl Search<'_> {
     ) -> Result<Vec<EventSummary>> {
         let entries = self.filter.index_entries().into_iter();
         let mut statements: Vec<_> = entries
-            .map(|entry| (self.probe(&entry), self.statement(Some(entry))))
+            .map(|entry| (self.existence_query(&entry), self.statement(Some(entry))))
             .collect();
         if statements.is_empty() {
             statements.push((None, self.statement(None)));
@@ -413,7 +417,7 @@ impl Search<'_> {
 }
 
 fn summary_from_row(row: &Row) -> Result<EventSummary> {
-    let optional = |column| {
+    let optional_text = |column| {
         row.text(column)
             .map(|text| Some(text.to_owned()).filter(|text| !text.is_empty()))
     };
@@ -427,8 +431,8 @@ fn summary_from_row(row: &Row) -> Result<EventSummary> {
         source: row.text(3)?.to_owned(),
         kind: row.text(4)?.to_owned(),
         id: id.to_owned(),
-        provider_id: optional(6)?.unwrap_or_else(|| key::base_id(id).to_owned()),
-        key: optional(7)?,
+        provider_id: optional_text(6)?.unwrap_or_else(|| key::base_id(id).to_owned()),
+        key: optional_text(7)?,
         group: row.text(8)?.to_owned(),
         effect: row.text(9)?.to_owned(),
         // The last of all states, which any stored one replaces.

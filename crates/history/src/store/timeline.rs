@@ -99,7 +99,7 @@ fn stored_delivery(row: &Row) -> Result<StoredDelivery> {
     let delivery = row.key(0)?;
     let status = Some(row.unsigned(3)?).filter(|status| *status != 0);
     let rejection: serde_json::Value = serde_json::from_slice(row.bytes(4)?).unwrap_or_default();
-    let cause: Vec<_> = ["kind", "reason"]
+    let cause_parts: Vec<_> = ["kind", "reason"]
         .iter()
         .filter_map(|field| rejection[field].as_str())
         .collect();
@@ -116,7 +116,7 @@ fn stored_delivery(row: &Row) -> Result<StoredDelivery> {
             .as_str()
             .and_then(|text| text.parse().ok()),
         status,
-        detail: cause.join(": "),
+        detail: cause_parts.join(": "),
         ..TimelineEntry::default()
     };
     Ok((row.text(1)?.to_owned(), row.text(2)?.to_owned(), entry))
@@ -132,7 +132,7 @@ impl Lookup<'_> {
     /// Finds the events that have `id` as their `ce-id`, the provider's id, or the id of one of their deliveries. Only
     /// the tenant and the source of `within` apply. The newest event is first.
     pub fn find(&mut self, id: &str, within: &Filter) -> Result<Vec<EventRecords>> {
-        let mut found = self.find_records_with_id(id, within, (None, None))?;
+        let mut matching_events = self.find_records_with_id(id, within, (None, None))?;
         if let Ok(delivery) = id.parse::<Uuid>()
             && let Some(partition) = self.partitions.containing(delivery)
         {
@@ -142,11 +142,13 @@ impl Lookup<'_> {
                 &format!("{SELECT_DELIVERIES} WHERE delivery = $1"),
                 &[delivery.into()],
             )?;
-            let other = rows.first().map(stored_delivery).transpose()?;
+            let matching_delivery = rows.first().map(stored_delivery).transpose()?;
             let source_and_id = message
                 .as_ref()
                 .map(|message| (&message.source, &message.id))
-                .or(other.as_ref().map(|(source, id, _)| (source, id)));
+                .or(matching_delivery
+                    .as_ref()
+                    .map(|(source, id, _)| (source, id)));
             if let Some((source, id)) =
                 source_and_id.map(|(source, id)| (source.clone(), id.clone()))
             {
@@ -154,19 +156,19 @@ impl Lookup<'_> {
                     source: Some(source),
                     ..Filter::default()
                 };
-                let related = self
-                    .find_records_with_id(&id, &own_source, (message, other))?
+                let related_events = self
+                    .find_records_with_id(&id, &own_source, (message, matching_delivery))?
                     .into_iter();
-                let mut related = related.filter(|event| {
+                let mut related_events = related_events.filter(|event| {
                     event.keys().any(|key| key == delivery)
                         && source_matches_filter(&event.source, within)
                 });
-                found.retain(|event| event.keys().all(|key| key != delivery));
-                found.extend(related.next());
+                matching_events.retain(|event| event.keys().all(|key| key != delivery));
+                matching_events.extend(related_events.next());
             }
         }
-        found.sort_by_key(|event| std::cmp::Reverse(event.keys().min()));
-        Ok(found)
+        matching_events.sort_by_key(|event| std::cmp::Reverse(event.keys().min()));
+        Ok(matching_events)
     }
 
     /// Groups the newest messages and deliveries that have an event's id, together with two that are already known.
@@ -193,15 +195,15 @@ impl Lookup<'_> {
                 has_copies: true,
             };
             messages.extend(search.run(self.database, self.partitions)?);
-            let mut terms: Vec<_> = messages
+            let mut id_terms: Vec<_> = messages
                 .iter()
                 .map(|message| &*message.id)
                 .chain([id])
                 .map(key::id_term)
                 .collect();
-            terms.sort_unstable();
-            terms.dedup();
-            for term in terms {
+            id_terms.sort_unstable();
+            id_terms.dedup();
+            for term in id_terms {
                 deliveries.extend(self.deliveries(term, within)?);
             }
             deliveries.retain(|(source, other, _)| {
@@ -353,14 +355,14 @@ fn group_by_event(
     deliveries: Vec<StoredDelivery>,
 ) -> Vec<EventRecords> {
     let mut by_id = BTreeMap::<(String, String), Vec<EventRecords>>::new();
-    let new = |(source, id): &(String, String)| EventRecords {
+    let new_event_records = |(source, id): &(String, String)| EventRecords {
         source: source.clone(),
         id: id.clone(),
         ..EventRecords::default()
     };
     for message in messages {
         let name = (message.source.clone(), message.id.clone());
-        let mut event = new(&name);
+        let mut event = new_event_records(&name);
         let events = by_id.entry(name).or_default();
         if let Some(known) = events
             .iter_mut()
@@ -375,7 +377,7 @@ fn group_by_event(
     for (source, id, entry) in deliveries {
         let events = by_id
             .entry((source, id))
-            .or_insert_with_key(|name| vec![new(name)]);
+            .or_insert_with_key(|name| vec![new_event_records(name)]);
         let earlier_count = events.partition_point(|event| {
             event
                 .messages

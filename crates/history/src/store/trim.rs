@@ -10,7 +10,7 @@ use hookgate_process::clock::{Clock, millis};
 
 use super::HistoryStore;
 use super::activity::has_tables;
-use super::partitions::{MAX_SKEW, PARTS_BY_AGE, Partition, Partitions};
+use super::partitions::{MAX_SKEW_MS, PARTS_BY_AGE, Partition, Partitions};
 use super::usage::{self, Measurement, StoredUsage};
 use crate::database::Access;
 use crate::error::Result;
@@ -58,14 +58,14 @@ impl SurveyedPartition {
 
     fn needs_measuring(&self, retention: Retention, now: u64, is_first_step: bool) -> bool {
         let age = now.abs_diff(self.measured.at);
-        let growth = self.size.abs_diff(self.measured.size);
+        let size_change = self.size.abs_diff(self.measured.size);
         let Some(next) = self.next else {
             return is_first_step
-                && (growth > self.size / 4 || age >= self.size / MEASURED_BYTES_PER_MS);
+                && (size_change > self.size / 4 || age >= self.size / MEASURED_BYTES_PER_MS);
         };
         // A closed partition still gets attempts and late records.
         self.measured.at == 0
-            || growth > (self.size / 16).min(MAX_MOVED_BYTES)
+            || size_change > (self.size / 16).min(MAX_MOVED_BYTES)
             || (is_first_step
                 && (self.measured.at <= next.created_at || age > retention.partition_span()))
     }
@@ -95,12 +95,12 @@ impl Survey {
     }
 
     /// Returns the new cutoffs of the tenants that have expired records.
-    fn expired(&self, limits: &TrimLimits, now: u64) -> BTreeMap<&str, u64> {
+    fn expiry_cutoffs(&self, limits: &TrimLimits, now: u64) -> BTreeMap<&str, u64> {
         let portions = self
             .partitions
             .iter()
             .flat_map(|surveyed| &surveyed.measured.tenants);
-        let expired = portions.filter_map(|(tenant, portion)| {
+        let cutoffs = portions.filter_map(|(tenant, portion)| {
             let max_age = *limits
                 .tenants
                 .get(tenant)
@@ -110,7 +110,7 @@ impl Survey {
             let cutoff = exact_cutoff - exact_cutoff % (millis(max_age) / PARTS_BY_AGE).max(1);
             (portion.oldest.max(self.cutoff(tenant)) < cutoff).then_some((tenant.as_str(), cutoff))
         });
-        expired.collect()
+        cutoffs.collect()
     }
 }
 
@@ -141,7 +141,7 @@ impl HistoryStore {
         }
         self.expire_replays(limits.retention.cutoff(started_at))?;
         let mut evictions = 0;
-        let mut locked = HashSet::new();
+        let mut locked_partitions = HashSet::new();
         for step in 0..MAX_STEPS {
             let now = clock.wall_ms();
             self.set_trimming(Some(now))?;
@@ -149,19 +149,20 @@ impl HistoryStore {
             if survey
                 .cutoffs
                 .values()
-                .any(|cutoff| *cutoff > now + MAX_SKEW)
+                .any(|cutoff| *cutoff > now + MAX_SKEW_MS)
             {
                 self.withdraw_future_cutoffs(now)?;
                 continue;
             }
             if self.update_measurements(&survey, limits.retention, now, step == 0)?
-                || self.free_space(&survey, limits.retention, now, &mut locked)?
+                || self.free_space(&survey, limits.retention, now, &mut locked_partitions)?
             {
                 continue;
             }
-            let mut cutoffs = survey.expired(limits, started_at);
+            let mut cutoffs = survey.expiry_cutoffs(limits, started_at);
             if cutoffs.is_empty() {
-                cutoffs = self.cutoffs_for_space(&survey, limits.retention, now, &locked)?;
+                cutoffs =
+                    self.cutoffs_for_space(&survey, limits.retention, now, &locked_partitions)?;
                 if cutoffs.is_empty() {
                     break;
                 }
@@ -186,10 +187,10 @@ impl HistoryStore {
             measured: stored.partitions.remove(&partition.id).unwrap_or_default(),
         });
         let partitions = partitions.collect();
-        let removed: Vec<_> = stored.partitions.into_keys().collect();
-        if !removed.is_empty() {
+        let removed_partitions: Vec<_> = stored.partitions.into_keys().collect();
+        if !removed_partitions.is_empty() {
             self.transact(Access::Exclusive, |database, _| {
-                usage::forget(database, &removed)
+                usage::forget(database, &removed_partitions)
             })?;
         }
         Ok(Survey {
@@ -234,11 +235,11 @@ impl HistoryStore {
             } = surveyed;
             let end = surveyed.next.map_or(u64::MAX, |next| next.start);
             let mut removed = Vec::new();
-            let mut affected_partitions = BTreeMap::new();
+            let mut last_keys_by_tenant = BTreeMap::new();
             let mut kept_bytes = 0;
             for (tenant, portion) in &measured.tenants {
                 if survey.cutoff(tenant) > portion.oldest {
-                    affected_partitions
+                    last_keys_by_tenant
                         .insert(tenant.as_str(), key::last_key_before(survey.cutoff(tenant)));
                 }
                 if survey.cutoff(tenant) >= end {
@@ -250,16 +251,17 @@ impl HistoryStore {
             let is_closed = surveyed.next.is_some();
             let is_sparse = is_closed && kept_bytes < measured.peak_bytes - measured.peak_bytes / 8;
             // Without merging, a few records of a quiet tenant would keep any number of partitions alive.
-            let previous = survey.partitions[..index].last();
-            let target = previous
-                .filter(|previous| is_closed && previous.can_absorb(kept_bytes, end, retention));
+            let previous_partition = survey.partitions[..index].last();
+            let merge_target = previous_partition.filter(|previous_partition| {
+                is_closed && previous_partition.can_absorb(kept_bytes, end, retention)
+            });
             if kept_bytes <= MAX_MOVED_BYTES.min(retention.partition_size() / 2)
-                && (is_sparse || target.is_some())
+                && (is_sparse || merge_target.is_some())
             {
-                let target = target.map(|target| target.partition);
-                self.move_records(&survey.catalog, *partition, target, &removed)?;
-            } else if !affected_partitions.is_empty() {
-                self.delete_until(partition.id, &affected_partitions, drop)?;
+                let merge_target = merge_target.map(|merge_target| merge_target.partition);
+                self.move_records(&survey.catalog, *partition, merge_target, &removed)?;
+            } else if !last_keys_by_tenant.is_empty() {
+                self.delete_until(partition.id, &last_keys_by_tenant, drop)?;
                 self.clean_up(partition.id, PURGE_TIMEOUT)?;
                 self.measure(partition.id, surveyed.size, now)?;
             } else if is_sparse && !locked.contains(&partition.id) {
@@ -300,18 +302,22 @@ impl HistoryStore {
         if size <= retention.max_size {
             return Ok(cutoffs);
         }
-        let closed = || {
+        let closed_partitions = || {
             survey
                 .partitions
                 .iter()
                 .filter_map(|surveyed| Some((surveyed, surveyed.next?.start)))
         };
         let mut totals = HashMap::<&str, u64>::new();
-        for (tenant, portion) in closed().flat_map(|(surveyed, _)| &surveyed.measured.tenants) {
+        for (tenant, portion) in
+            closed_partitions().flat_map(|(surveyed, _)| &surveyed.measured.tenants)
+        {
             *totals.entry(tenant).or_default() += portion.bytes;
         }
         // The measurements are estimates, so they shrink by the same factor as the size must.
-        let bytes: u64 = closed().map(|(surveyed, _)| surveyed.bytes()).sum();
+        let bytes: u64 = closed_partitions()
+            .map(|(surveyed, _)| surveyed.bytes())
+            .sum();
         let wanted_size = retention.max_size - retention.partition_size() / 2;
         let capacity = u128::from(bytes) * u128::from(wanted_size) / u128::from(size);
         let share = fair_share(
@@ -319,7 +325,7 @@ impl HistoryStore {
             capacity.try_into().unwrap_or(bytes),
         );
         for (tenant, mut total) in totals {
-            for (surveyed, end) in closed() {
+            for (surveyed, end) in closed_partitions() {
                 let Some(portion) = surveyed
                     .measured
                     .tenants
@@ -328,11 +334,11 @@ impl HistoryStore {
                 else {
                     continue;
                 };
-                let excess = total - share;
+                let excess_bytes = total - share;
                 total -= portion.bytes;
                 // Removing all of its records from a partition is cheapest, but must not leave it far below its share.
                 let partial_cutoff = if total < share - share / 4 {
-                    self.cutoff_within(surveyed.partition, tenant, excess)?
+                    self.cutoff_within(surveyed.partition, tenant, excess_bytes)?
                 } else {
                     None
                 };

@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 use super::HistoryStore;
 use super::activity::has_tables;
-use super::partitions::{MAX_SKEW, Partition, Partitions};
+use super::partitions::{MAX_SKEW_MS, Partition, Partitions};
 use super::ranges::ADD_ERASURE;
 use crate::database::{Access, Database, Scope, row};
 use crate::error::Result;
@@ -136,10 +136,10 @@ pub(super) fn last_expired_replay(database: &mut dyn Database) -> Result<u64> {
         return Ok(0);
     }
     let sql = "SELECT total FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 2";
-    let found = database
+    let stored_row = database
         .query(Scope::Catalog, sql, &row![ALL_TENANTS].0)?
         .pop();
-    Ok(found.map_or(Ok(0), |row| row.unsigned::<u64>(0))?)
+    Ok(stored_row.map_or(Ok(0), |row| row.unsigned::<u64>(0))?)
 }
 
 /// Raises [`last_expired_replay`] to `id`.
@@ -234,8 +234,10 @@ impl HistoryStore {
              FROM ({SELECT_EVENT_SIZES} UNION ALL {SELECT_DELIVERY_SIZES}) AS records WHERE tenant = $1) AS sums WHERE so_far >= $2 ORDER BY record LIMIT 1"
         );
         self.in_partition(partition.id, Access::Read, |database, scope| {
-            let last = database.query(scope, &sql, &row![tenant, bytes].0)?.pop();
-            last.map(|row| Ok(key::time(row.key(0)?) + 1)).transpose()
+            let last_row = database.query(scope, &sql, &row![tenant, bytes].0)?.pop();
+            last_row
+                .map(|row| Ok(key::time(row.key(0)?) + 1))
+                .transpose()
         })
     }
 
@@ -246,8 +248,8 @@ impl HistoryStore {
         cutoffs: &BTreeMap<&str, u64>,
         previous: &HashMap<String, u64>,
     ) -> Result<()> {
-        let latest = cutoffs.values().copied().max().unwrap_or(0);
-        let mut rows = vec![row![ALL_TENANTS, 0_i64, 0_i64, latest, 0_i64]];
+        let latest_cutoff = cutoffs.values().copied().max().unwrap_or(0);
+        let mut rows = vec![row![ALL_TENANTS, 0_i64, 0_i64, latest_cutoff, 0_i64]];
         let mut ranges = Vec::new();
         let mut replaced = Vec::new();
         for (&tenant, &cutoff) in cutoffs {
@@ -281,7 +283,7 @@ impl HistoryStore {
     pub(super) fn withdraw_future_cutoffs(&mut self, now: u64) -> Result<()> {
         let ranges = "DELETE FROM {erasures} WHERE last_key > $1 AND erased_at = 0";
         let cutoffs = "UPDATE {counts} SET start = $1 WHERE tenant >= ':' AND tenant < ';' AND slot = 0 AND measure = 0 AND start > $2";
-        let latest = now + MAX_SKEW;
+        let latest = now + MAX_SKEW_MS;
         self.transact(Access::Exclusive, |database, _| {
             database.query(
                 Scope::Catalog,
@@ -297,12 +299,12 @@ impl HistoryStore {
     /// Returns whether another process is trimming. This only saves work, because concurrent trimming is safe.
     pub(super) fn is_being_trimmed(&mut self, now: u64) -> Result<bool> {
         let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 1 AND start BETWEEN $2 AND $3";
-        let recent = row![
+        let parameters = row![
             ALL_TENANTS,
             now.saturating_sub(TRIM_LEASE_MS),
             now + TRIM_LEASE_MS
         ];
-        Ok(!self.read_activity(sql, &recent)?.is_empty())
+        Ok(!self.read_activity(sql, &parameters)?.is_empty())
     }
 
     /// Records that this process is trimming at the time `at`, or that it has finished.

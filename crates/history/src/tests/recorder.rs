@@ -9,7 +9,7 @@ use tokio::runtime::{Builder, Runtime};
 use super::*;
 
 fn recorder(location: &Location) -> (Recorder, Runtime) {
-    let recorder = Recorder::new(ManualClock::at(START + 5000), RecorderMetrics::default());
+    let recorder = Recorder::new(ManualClock::at(START_MS + 5000), RecorderMetrics::default());
     recorder.configure(Some(HistorySettings {
         location: location.clone(),
         retention: RETENTION,
@@ -66,7 +66,7 @@ contract! {
             recorder.should_sample_duplicate((&format!("t{tenant}"), "x"), "a");
         }
         runtime.block_on(recorder.close());
-        let total = store.activity(None, true, Period::Hour, START + 5000).unwrap().total;
+        let total = store.activity(None, true, Period::Hour, START_MS + 5000).unwrap().total;
         assert_eq!((total.accepted, total.duplicate), (1, 250));
     }
 
@@ -109,9 +109,9 @@ fn records_beyond_the_buffer_are_counted_in_a_gap_that_covers_them() {
     let Location::Postgres { schema, connect } = site.location.clone() else {
         unreachable!()
     };
-    let switch = Arc::clone(&is_up);
+    let is_database_up = Arc::clone(&is_up);
     let connect = move || {
-        if switch.load(Relaxed) {
+        if is_database_up.load(Relaxed) {
             connect()
         } else {
             Box::pin(async { Err("down".to_owned()) })
@@ -134,8 +134,8 @@ fn records_beyond_the_buffer_are_counted_in_a_gap_that_covers_them() {
     assert_eq!(
         gap_after_recovery(&site, &runtime, 1),
         Gap {
-            from: START + 7,
-            to: START + 5000,
+            from: START_MS + 7,
+            to: START_MS + 5000,
             lost: 1
         }
     );

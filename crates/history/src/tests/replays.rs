@@ -4,7 +4,7 @@ use super::*;
 
 fn item(n: u64, group: i64) -> ReplayItem {
     ReplayItem {
-        event: delivery_at(START + n),
+        event: delivery_at(START_MS + n),
         group,
         body_bytes: n,
     }
@@ -20,15 +20,18 @@ fn items_for_destination(destination: &str, items: &[ReplayItem]) -> Vec<(String
 /// Creates a job and takes it.
 fn new_job(store: &mut HistoryStore) -> (u64, ReplayLease) {
     let id = store
-        .create_replay(&ReplayRequest::default(), START)
+        .create_replay(&ReplayRequest::default(), START_MS)
         .unwrap();
-    let seen = store.replay(id).unwrap().unwrap();
-    (id, store.take_replay(&seen, START).unwrap().unwrap().0)
+    let stored_job = store.replay(id).unwrap().unwrap();
+    (
+        id,
+        store.take_replay(&stored_job, START_MS).unwrap().unwrap().0,
+    )
 }
 
 fn update(store: &mut HistoryStore, lease: ReplayLease, changes: &ItemChanges) -> LeaseStatus {
     store
-        .update_replay(lease, &ReplayProgress::default(), changes, START + 1)
+        .update_replay(lease, &ReplayProgress::default(), changes, START_MS + 1)
         .unwrap()
 }
 
@@ -41,9 +44,9 @@ contract! {
         let filter = Filter { kind: Some("a'\0*".into()), state: Some(State::Parked), fields: vec![("/a".into(), "$1".into())], ..Filter::default() };
         let request = ReplayRequest { filter, arrived_before: 9, to: Some("app".into()), rate: 5, new_key: true, who: "ü".into(), reason: "{replays}".into(), by_tenant: true };
         let mut store = site.store();
-        assert_eq!([0, 1, 2].map(|n| store.create_replay(&request, START + n).unwrap()), [1, 2, 3]);
+        assert_eq!([0, 1, 2].map(|n| store.create_replay(&request, START_MS + n).unwrap()), [1, 2, 3]);
         let listed_jobs = store.replays(2).unwrap().into_iter().map(|replay| (replay.id, replay.created_at, replay.request));
-        assert_eq!(listed_jobs.collect::<Vec<_>>(), [(3, START + 2, request.clone()), (2, START + 1, request)]);
+        assert_eq!(listed_jobs.collect::<Vec<_>>(), [(3, START_MS + 2, request.clone()), (2, START_MS + 1, request)]);
         assert_eq!(store.replay(u64::MAX).unwrap(), None);
     }
 
@@ -52,15 +55,15 @@ contract! {
         let (id, first) = new_job(&mut store);
         let before_renewal = store.replay(id).unwrap().unwrap();
         assert_eq!(update(&mut store, first, &ItemChanges::default()), LeaseStatus::Held);
-        assert!(store.take_replay(&before_renewal, START + 2).unwrap().is_none());
-        assert_eq!([state(&mut store, id, START), state(&mut store, id, START + DAY)], [ReplayState::Selecting, ReplayState::Waiting]);
+        assert!(store.take_replay(&before_renewal, START_MS + 2).unwrap().is_none());
+        assert_eq!([state(&mut store, id, START_MS), state(&mut store, id, START_MS + DAY)], [ReplayState::Selecting, ReplayState::Waiting]);
 
         let seen = store.replay(id).unwrap().unwrap();
-        let (second, _) = store.take_replay(&seen, START + 1).unwrap().unwrap();
-        assert!(store.take_replay(&seen, START + 1).unwrap().is_none());
+        let (second, _) = store.take_replay(&seen, START_MS + 1).unwrap().unwrap();
+        assert!(store.take_replay(&seen, START_MS + 1).unwrap().is_none());
         let late_changes = ItemChanges { added: items_for_destination("app", &[item(0, 1)]), ..ItemChanges::default() };
         assert_eq!(update(&mut store, first, &late_changes), LeaseStatus::Lost);
-        assert_eq!(store.finish_replay(first, START).unwrap(), Some(LeaseStatus::Lost));
+        assert_eq!(store.finish_replay(first, START_MS).unwrap(), Some(LeaseStatus::Lost));
         assert!(store.replay_destinations(id).unwrap().is_empty());
         store.release_replay(second).unwrap();
         assert_eq!(store.unfinished_replays().unwrap()[0].renewal, None);
@@ -85,23 +88,23 @@ contract! {
         let ((id, lease), (ended, other_lease)) = (new_job(&mut store), new_job(&mut store));
         update(&mut store, lease, &ItemChanges { added: items_for_destination("app", &items), ..ItemChanges::default() });
         for who in ["first", "second"] {
-            assert_eq!(store.cancel_replay(id, who, START + 5).unwrap().unwrap().cancelled, Some((START + 5, "first".into())));
+            assert_eq!(store.cancel_replay(id, who, START_MS + 5).unwrap().unwrap().cancelled, Some((START_MS + 5, "first".into())));
         }
         assert_eq!(update(&mut store, lease, &ItemChanges::default()), LeaseStatus::Cancelled);
-        assert_eq!([0, 1].map(|_| store.finish_replay(lease, START + 6).unwrap()), [None, Some(LeaseStatus::Cancelled)]);
+        assert_eq!([0, 1].map(|_| store.finish_replay(lease, START_MS + 6).unwrap()), [None, Some(LeaseStatus::Cancelled)]);
         assert!(store.replay_items(id, "app", Uuid::nil(), 9).unwrap().is_empty() && store.replay_destinations(id).unwrap().is_empty());
 
-        store.finish_replay(other_lease, START + 6).unwrap();
-        store.cancel_replay(ended, "late", START + 7).unwrap();
+        store.finish_replay(other_lease, START_MS + 6).unwrap();
+        store.cancel_replay(ended, "late", START_MS + 7).unwrap();
         assert!(store.unfinished_replays().unwrap().is_empty());
-        assert_eq!([id, ended].map(|id| state(&mut store, id, START)), [ReplayState::Cancelled, ReplayState::Completed]);
+        assert_eq!([id, ended].map(|id| state(&mut store, id, START_MS)), [ReplayState::Cancelled, ReplayState::Completed]);
     }
 
     fn a_failure_shows_its_own_attempt_until_the_event_is_erased(site) {
         let (event, mut store) = (Sample::new("a", 0), site.store());
         let (id, lease) = new_job(&mut store);
         let attempt = |after, replay, kind, detail| Record::Step {
-            event: event.delivery, tenant: "acme".into(), at: START + after, serial: 0, step: Step { replay, ..Step::new(kind, "app", detail) },
+            event: event.delivery, tenant: "acme".into(), at: START_MS + after, serial: 0, step: Step { replay, ..Step::new(kind, "app", detail) },
         };
         store.write(&[event.record(), attempt(1, None, StepKind::Parked, ""), attempt(2, Some(id), StepKind::Failed, "own"), attempt(3, Some(9), StepKind::Delivered, "")]).unwrap();
         let timeline = timelines(&mut store, "a").remove(0);
@@ -111,7 +114,7 @@ contract! {
         update(&mut store, lease, &ItemChanges { failed: items_for_destination("app", &[ReplayItem::from(&summary)]), ..ItemChanges::default() });
         let last = store.replay_failures(id, 9).unwrap().remove(0).attempt.unwrap();
         assert_eq!([last.what, last.detail], ["replay-failed", "own"]);
-        store.erase_event("a", &Filter::default(), START).unwrap();
+        store.erase_event("a", &Filter::default(), START_MS).unwrap();
         assert!(store.replay_failures(id, 9).unwrap().is_empty());
     }
 
@@ -122,7 +125,7 @@ contract! {
         let (private, mut store) = (Sample { context: json!({ "flags": ["metadata-only"] }), ..Sample::new("b", 0) }, site.store());
         for (day, event) in (1..).zip(&events) {
             store.write(&[event.record(), private.record()]).unwrap();
-            store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
+            store.maintain(RETENTION, START_MS + 2 * day * DAY).unwrap();
         }
         let keys: Vec<_> = events.iter().chain([&private]).map(|event| event.delivery).collect();
         assert_eq!(store.messages(&keys).unwrap(), events.iter().map(|event| (event.delivery, event.message())).collect());
@@ -132,7 +135,7 @@ contract! {
 
     fn a_recorder_upgrades_version_1_and_keeps_its_events(site) {
         let event = Sample::new("a", 0);
-        HistoryStore::create_version_1(&site.location, &event.record(), START);
+        HistoryStore::create_version_1(&site.location, &event.record(), START_MS);
         let mut old = HistoryStore::open(&site.location).unwrap();
         assert!(matches!(old.replays(9), Err(HistoryError::NotUpgraded)));
         let old_timelines = json!(timelines(&mut old, "a"));

@@ -19,8 +19,8 @@ fn filter(conditions: &str) -> Filter {
             "key" => filter.key = text,
             "state" => filter.state = Some(value.parse().unwrap()),
             "destination" => filter.destination = text,
-            "since" => filter.since = Some(START + value.parse::<u64>().unwrap()),
-            "until" => filter.until = Some(START + value.parse::<u64>().unwrap()),
+            "since" => filter.since = Some(START_MS + value.parse::<u64>().unwrap()),
+            "until" => filter.until = Some(START_MS + value.parse::<u64>().unwrap()),
             pointer => filter.fields.push((pointer.into(), value.into())),
         }
     }
@@ -39,7 +39,7 @@ contract! {
         ];
         let mut store = site.store();
         store.write(&[a.record(), b.record(), a.step(1, Delivered, "app", ""), a.step(2, Parked, "crm", "")]).unwrap();
-        store.maintain(RETENTION, START + 2 * DAY).unwrap();
+        store.maintain(RETENTION, START_MS + 2 * DAY).unwrap();
         store.write(&[c.record(), d.record(), b.step(1, Delivered, "app", ""), c.step(1, Failed, "crm", "")]).unwrap();
         for (conditions, expected) in [
             ("", "abcd"), ("tenant=acme", "acd"), ("tenant=acm", ""), ("source=acme/orders", "ad"), ("source=orders", "abd"),
@@ -68,7 +68,7 @@ contract! {
         for (day, events) in (1..).zip(samples.chunks(7)) {
             let records = events.iter().flat_map(|event| [event.record(), event.step(1, Waiting, "a", ""), event.step(2, Waiting, "b", "")]);
             store.write(&records.collect::<Vec<_>>()).unwrap();
-            store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
+            store.maintain(RETENTION, START_MS + 2 * day * DAY).unwrap();
         }
         for (order, conditions) in [(Order::OldestFirst, ""), (Order::NewestFirst, "state=waiting")] {
             let (mut found, mut after, mut pages) = (Vec::new(), None, 0);
@@ -137,7 +137,7 @@ contract! {
         store.write(&[worker_record, event.step(1, Delivered, "app", ""), event.step(2, Failed, "crm", ""), event.step(3, Parked, "", "")]).unwrap();
         store.write(&[event.step(4, Dropped, "", ""), event.record()]).unwrap();
         let summary = timelines(&mut store, "a").remove(0).event.unwrap();
-        assert_eq!((summary.state, summary.destinations["crm"], summary.queued_at), (State::Delivered, State::Dropped, Some(START + 1)));
+        assert_eq!((summary.state, summary.destinations["crm"], summary.queued_at), (State::Delivered, State::Dropped, Some(START_MS + 1)));
     }
 
     fn concurrent_gateways_and_workers_leave_no_event_queued(site) {
@@ -150,7 +150,7 @@ contract! {
                     for (n, batch) in (0..).zip(events.chunks(10)) {
                         let steps = batch.iter().filter(|_| is_worker).map(|event| event.step(1, Delivered, "app", ""));
                         store.write(&batch.iter().map(Sample::record).chain(steps).collect::<Vec<_>>()).unwrap();
-                        store.maintain(RETENTION, START + n / 5 * 2 * DAY).unwrap();
+                        store.maintain(RETENTION, START_MS + n / 5 * 2 * DAY).unwrap();
                     }
                 });
             }
@@ -161,7 +161,7 @@ contract! {
     fn a_page_has_the_gaps_of_the_period_that_it_covers(site) {
         let mut store = site.store();
         store.write(&[0, 10, 20, 30].map(|n| Sample::new("a", n).record())).unwrap();
-        let gap = Gap { from: START + 12, to: START + 15, lost: 3 };
+        let gap = Gap { from: START_MS + 12, to: START_MS + 15, lost: 3 };
         store.write_gap(1, Gap { lost: 1, ..gap }).unwrap();
         store.write_gap(1, gap).unwrap();
         for (conditions, limit, overlaps) in [("", 2, false), ("", 3, true), ("since=17", 9, false), ("until=11", 9, false), ("id=b", 9, true)] {
@@ -176,7 +176,7 @@ contract! {
         let deliveries = [acme.redelivery(1, 401), acme.redelivery(2, 0), beta.redelivery(3, 401), acme.redelivery(4, 429)];
         for (day, delivery) in (1..).zip(&deliveries) {
             store.write(&[Record::Delivery(delivery.clone())]).unwrap();
-            store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
+            store.maintain(RETENTION, START_MS + 2 * day * DAY).unwrap();
         }
         let mut list = |filter: RejectionFilter| {
             let found = store.rejections(&filter, Uuid::max(), 2).unwrap();

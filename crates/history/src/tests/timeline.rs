@@ -3,7 +3,7 @@
 use super::*;
 use StepKind::{Delivered, Failed, Parked};
 
-fn outline(timeline: &Timeline) -> String {
+fn step_names(timeline: &Timeline) -> String {
     timeline
         .entries
         .iter()
@@ -34,12 +34,12 @@ contract! {
         let (refused, duplicate) = (event.redelivery(5, 429), event.redelivery(3 * DAY, 0));
         let mut store = site.store();
         store.write(&[Record::Delivery(refused.clone()), event.record(), event.step(2, Failed, "app", "no\0\x1b"), event.step(3, Parked, "app", "")]).unwrap();
-        store.maintain(RETENTION, START + 2 * DAY).unwrap();
+        store.maintain(RETENTION, START_MS + 2 * DAY).unwrap();
         store.write(&[Record::Delivery(duplicate.clone()), event.step(9, Delivered, "app", "")]).unwrap();
         let deliveries = [event.delivery, refused.delivery, duplicate.delivery].map(|id| id.to_string());
         for id in deliveries.iter().map(String::as_str).chain(["evt", &id]) {
             let found = timelines(&mut store, id);
-            assert_eq!(found.iter().map(outline).collect::<Vec<_>>(), ["rejected received queued failed parked delivered duplicate"], "{id}");
+            assert_eq!(found.iter().map(step_names).collect::<Vec<_>>(), ["rejected received queued failed parked delivered duplicate"], "{id}");
             assert_eq!([&found[0].entries[0].detail, &found[0].entries[3].detail], ["overloaded: too many", "no\0\x1b"]);
         }
         let other_tenant = Filter { tenant: Some("beta".into()), ..Filter::default() };
@@ -56,7 +56,7 @@ contract! {
         let mut store = site.store();
         store.write(&[first.record(), redelivered.record(), other_tenant_event.record(), Record::Delivery(first.redelivery(30, 0))]).unwrap();
         store.write(&[forged.clone(), Sample::new("", 0).redelivery(51, 401), Sample::new("2", 0).redelivery(60, 503)].map(Record::Delivery)).unwrap();
-        let mut outlines = |id: &str| timelines(&mut store, id).iter().map(outline).collect::<Vec<_>>();
+        let mut outlines = |id: &str| timelines(&mut store, id).iter().map(step_names).collect::<Vec<_>>();
         assert_eq!(outlines("1"), ["received queued", "received queued duplicate", "received queued"]);
         assert_eq!(outlines(&redelivered.delivery.to_string()), ["received queued duplicate"]);
         assert_eq!([outlines(&forged.delivery.to_string()), outlines("2")], [["rejected"], ["rejected"]]);
@@ -69,7 +69,7 @@ contract! {
         let page = store.search(&Filter::default(), Order::NewestFirst, None, 9).unwrap();
         assert_eq!(page.events.iter().map(|event| event.delivery).collect::<Vec<_>>(), [original.delivery]);
         let found = timelines(&mut store, &copy.delivery.to_string());
-        assert_eq!(outline(&found[0]), "received queued received queued delivered");
+        assert_eq!(step_names(&found[0]), "received queued received queued delivered");
         assert_eq!(found[0].event.as_ref().unwrap().state, State::Delivered);
     }
 
@@ -130,7 +130,7 @@ contract! {
         let synthetic = Sample { context: json!({ "delivery": Uuid::max() }), ..Sample::new("nul\0", 2) };
         let step = event.step(1, Failed, &long, "");
         store.write(&[Record::Event(foreign), event.record(), step, synthetic.record()]).unwrap();
-        assert_eq!(ids(&mut store, &Filter { until: Some(START + 3), ..Filter::default() }), ["a", "nul\u{fffd}"]);
+        assert_eq!(ids(&mut store, &Filter { until: Some(START_MS + 3), ..Filter::default() }), ["a", "nul\u{fffd}"]);
     }
 
     fn an_erased_event_is_gone_and_is_not_recorded_again(site) {
@@ -141,11 +141,11 @@ contract! {
         store.write(&records).unwrap();
         store.write(&[Record::Delivery(erased.redelivery(5, 0))]).unwrap();
         assert_eq!(is_on_disk(site, "erased-"), site.location.directory().is_some());
-        assert_eq!(store.erase_event("erased-id", &Filter::default(), START).unwrap(), 1);
+        assert_eq!(store.erase_event("erased-id", &Filter::default(), START_MS).unwrap(), 1);
         store.write(&records).unwrap();
         assert!(timelines(&mut store, "erased-id").is_empty() && !is_on_disk(site, "erased-"));
         let beta = Filter { tenant: Some("beta".into()), ..Filter::default() };
-        assert_eq!(store.erase_event("kept", &beta, START).unwrap(), 1);
+        assert_eq!(store.erase_event("kept", &beta, START_MS).unwrap(), 1);
         assert_eq!(timelines(&mut store, "kept").iter().map(|timeline| &timeline.source).collect::<Vec<_>>(), ["acme/orders"]);
     }
 
@@ -153,7 +153,7 @@ contract! {
         let (event, mut store) = (Sample::new("a", 0), site.store());
         let duplicates: Vec<_> = (1..1200).map(|after| event.redelivery(after, 0)).collect();
         store.write(&duplicates.iter().cloned().map(Record::Delivery).chain([event.record()]).collect::<Vec<_>>()).unwrap();
-        assert_eq!(store.erase_event(&duplicates[1100].delivery.to_string(), &Filter::default(), START).unwrap(), 1);
+        assert_eq!(store.erase_event(&duplicates[1100].delivery.to_string(), &Filter::default(), START_MS).unwrap(), 1);
         assert!(timelines(&mut store, "a").is_empty());
     }
 
@@ -163,14 +163,14 @@ contract! {
         store.write(&[foreign.record(), foreign.step(1, Delivered, "app", ""), Sample::new("", 1).step(1, Failed, "app", "erased-response")]).unwrap();
         for (day, batch) in (1..).zip(events.chunks(600)) {
             store.write(&batch.iter().map(Sample::record).collect::<Vec<_>>()).unwrap();
-            store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
+            store.maintain(RETENTION, START_MS + 2 * day * DAY).unwrap();
         }
         store.write(&[Record::Delivery(events[0].redelivery(1500, 429))]).unwrap();
         let mut progress = Vec::new();
-        assert_eq!(store.erase_tenant("acme", START + 2000, |erased| progress.push(erased)).unwrap(), 1100);
+        assert_eq!(store.erase_tenant("acme", START_MS + 2000, |erased| progress.push(erased)).unwrap(), 1100);
         store.write(&[events[0].record(), Sample::new("later", 2001).record()]).unwrap();
         assert_eq!((progress, ids(&mut store, &Filter::default())), (vec![500, 600, 1100], vec!["foreign".into(), "later".into()]));
-        assert_eq!(outline(&timelines(&mut store, "foreign")[0]), "received queued delivered");
+        assert_eq!(step_names(&timelines(&mut store, "foreign")[0]), "received queued delivered");
         assert!(store.count_rejections(&RejectionFilter::default()).unwrap() == 0 && !is_on_disk(site, "erased-"));
     }
 }

@@ -19,7 +19,7 @@ fn response(status: Option<u16>) -> Response {
 /// Compares the response of every outcome with a snapshot.
 #[test]
 fn every_outcome_has_one_response() {
-    let rejected = [
+    let reject_kinds = [
         RejectKind::MissingSignature,
         RejectKind::BadSignature,
         RejectKind::Stale,
@@ -41,7 +41,9 @@ fn every_outcome_has_one_response() {
         Outcome::PluginSlow,
         Outcome::PluginFault,
     ];
-    let all_outcomes = outcomes.into_iter().chain(rejected.map(Outcome::Rejected));
+    let all_outcomes = outcomes
+        .into_iter()
+        .chain(reject_kinds.map(Outcome::Rejected));
     let table: String = all_outcomes
         .map(|outcome| {
             let name = format!("{outcome:?}");
@@ -66,9 +68,12 @@ fn a_duplicate_gets_the_first_body_and_headers_with_the_requested_status() {
         (default_response.status, &default_response.body[..]),
         (200, b"first".as_slice())
     );
-    let empty = duplicate(Some(204));
-    assert_eq!((empty.status, empty.body.len()), (204, 0));
-    for reply in [default_response, empty] {
+    let no_content_response = duplicate(Some(204));
+    assert_eq!(
+        (no_content_response.status, no_content_response.body.len()),
+        (204, 0)
+    );
+    for reply in [default_response, no_content_response] {
         assert!(reply.headers.contains(&("x-first".into(), "yes".into())));
         assert!(
             reply

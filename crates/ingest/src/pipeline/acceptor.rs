@@ -103,11 +103,11 @@ impl<B: Backend> Acceptor<B> {
                 FlightRole::Follower(other) => {
                     // Drop the request before waiting, so that a flood of duplicates does not keep one body each in
                     // memory.
-                    let arrival = (pending.delivery.id, pending.delivery.received_at);
+                    let id_and_time = (pending.delivery.id, pending.delivery.received_at);
                     drop(pending);
                     return self.log.record_follower_outcome(
                         source,
-                        arrival,
+                        id_and_time,
                         event,
                         wait_for_leader(other, deadline).await,
                     );
@@ -205,8 +205,9 @@ impl<B: Backend> Acceptor<B> {
     /// this attempt is signed. The remaining lease counts because the owner may be paused until just before its lease
     /// expires. Clock skew counts because another machine may have recorded the time of the first claim.
     pub(super) fn is_late(&self, grant: &Grant, lease_left: Duration) -> bool {
-        let age = Duration::from_millis(self.clock.wall_ms().saturating_sub(grant.first_at));
-        age + lease_left + self.timing.enqueue_timeout + 2 * self.timing.skew >= self.timing.window
+        let grant_age = Duration::from_millis(self.clock.wall_ms().saturating_sub(grant.first_at));
+        grant_age + lease_left + self.timing.enqueue_timeout + 2 * self.timing.skew
+            >= self.timing.window
     }
 
     pub(super) fn accepted_claim(
@@ -222,7 +223,7 @@ impl<B: Backend> Acceptor<B> {
             token,
             lease_until: 0,
             first_at: grant.first_at,
-            accepted_at: Some(pending.time(now)),
+            accepted_at: Some(pending.deduplication_time(now)),
             generation: grant.generation,
             group: grant.group.clone(),
             queue: grant.queue.clone(),

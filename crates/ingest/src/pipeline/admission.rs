@@ -19,10 +19,10 @@ use crate::tenants::ClaimOutage;
 
 /// The range of `Retry-After` values for senders that are rejected under backpressure, in seconds. The value is random
 /// so that the senders do not all retry at the same time.
-const RETRY_AFTER: std::ops::RangeInclusive<u64> = 5..=15;
+const RETRY_AFTER_SECONDS: std::ops::RangeInclusive<u64> = 5..=15;
 
 /// An allowance for the attributes of a message and the records that refer to it, in bytes.
-const MESSAGE_OVERHEAD: u64 = 2 << 10;
+const MESSAGE_OVERHEAD_BYTES: u64 = 2 << 10;
 
 impl<B: Backend> Acceptor<B> {
     /// Decides whether work on the event may start. Known events get a response or are allowed to finish, and new events
@@ -51,7 +51,7 @@ impl<B: Backend> Acceptor<B> {
             Err(_) => return StepResult::Finished(Outcome::Unavailable),
         };
         let admit_new = || {
-            self.rejection(pending, reached_limit)
+            self.reject_or_count(pending, reached_limit)
                 .map_or(StepResult::Continue, StepResult::Finished)
         };
         match claim {
@@ -77,7 +77,7 @@ impl<B: Backend> Acceptor<B> {
 
     /// Returns the rejection of an event that is known to be new, if a limit has been reached.
     pub(super) fn admit_new(&self, pending: &PendingEvent) -> Option<Outcome> {
-        self.rejection(pending, self.reached_limit(pending))
+        self.reject_or_count(pending, self.reached_limit(pending))
     }
 
     /// Returns the limit, other than the tenant's rate, at which a new event would be rejected now.
@@ -104,19 +104,23 @@ impl<B: Backend> Acceptor<B> {
     }
 
     /// Rejects a new event if a limit was `reached`. Otherwise counts it against the tenant's rate.
-    fn rejection(&self, pending: &PendingEvent, reached: Option<OverloadLimit>) -> Option<Outcome> {
+    fn reject_or_count(
+        &self,
+        pending: &PendingEvent,
+        reached: Option<OverloadLimit>,
+    ) -> Option<Outcome> {
         let tenant = pending.tenant();
         let quota = pending.quota();
         let (limit, retry_after) = if let Some(limit) = reached {
-            (limit, fastrand::u64(RETRY_AFTER))
+            (limit, fastrand::u64(RETRY_AFTER_SECONDS))
         } else {
             let rates = &self.pressure.rates;
-            let wait = quota.try_acquire_in_fleet(tenant.as_str(), rates).err()?;
+            let rate_wait = quota.try_acquire_in_fleet(tenant.as_str(), rates).err()?;
             self.pressure.release(tenant);
             self.pressure
                 .storage
                 .release(tenant.as_str(), space_request(pending));
-            (OverloadLimit::Rate, retry_after(wait))
+            (OverloadLimit::Rate, retry_after(rate_wait))
         };
         if !pending.source.policy.spills {
             self.telemetry.count_limited(tenant.as_str(), limit.name());
@@ -133,7 +137,7 @@ fn space_request(pending: &PendingEvent) -> SpaceRequest {
     let is_large = prepared.is_some_and(|prepared| prepared.object.is_some());
     let payload = if is_large { body } else { 0 };
     SpaceRequest {
-        message: body - payload + MESSAGE_OVERHEAD,
+        message: body - payload + MESSAGE_OVERHEAD_BYTES,
         payload,
         is_from_spill: pending.flags.spilled,
     }
@@ -141,5 +145,5 @@ fn space_request(pending: &PendingEvent) -> SpaceRequest {
 
 /// Returns a `Retry-After` in seconds that is no shorter than `wait`, with jitter.
 fn retry_after(wait: Duration) -> u64 {
-    wait.as_secs() + fastrand::u64(1..=*RETRY_AFTER.start())
+    wait.as_secs() + fastrand::u64(1..=*RETRY_AFTER_SECONDS.start())
 }

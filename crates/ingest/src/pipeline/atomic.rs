@@ -47,10 +47,10 @@ impl<B: Backend> Acceptor<B> {
             };
             let claim = self.accepted_claim(pending, &grant, ClaimToken::new());
             let key = pending.key.claim_key().to_owned();
-            let recorded = (self.log.history.is_enabled() || pending.prepared.is_some())
+            let message_to_record = (self.log.history.is_enabled() || pending.prepared.is_some())
                 .then(|| message.clone());
             failpoint::here(failpoint::BEFORE_CLAIM);
-            let accepted = atomic
+            let accept_result = atomic
                 .accept(AcceptRequest {
                     key,
                     claim,
@@ -58,10 +58,10 @@ impl<B: Backend> Acceptor<B> {
                     closes: token_to_close,
                 })
                 .await;
-            let found = match accepted {
+            let existing_claim = match accept_result {
                 Ok(AcceptResult::New) => {
                     self.outages.store_succeeded();
-                    if let Some(message) = recorded {
+                    if let Some(message) = message_to_record {
                         self.log.record_queued(pending, message);
                     }
                     return StepResult::Finished(Outcome::Accepted(pending.response.clone()));
@@ -76,13 +76,13 @@ impl<B: Backend> Acceptor<B> {
                     grant = next_grant(*claim);
                     continue;
                 }
-                Ok(AcceptResult::Duplicate(found)) => found,
+                Ok(AcceptResult::Duplicate(existing_claim)) => existing_claim,
                 Err(error) => return StepResult::Finished(self.outages.store_failed(&error)),
             };
-            match self.identifier.classify(pending, &found) {
+            match self.identifier.classify(pending, &existing_claim) {
                 Recurrence::Duplicate => {
                     return StepResult::Finished(
-                        self.identifier.duplicate_outcome(pending, *found),
+                        self.identifier.duplicate_outcome(pending, *existing_claim),
                     );
                 }
                 Recurrence::OtherEvent => return StepResult::OtherEvent,
@@ -92,7 +92,7 @@ impl<B: Backend> Acceptor<B> {
                 return StepResult::Finished(Outcome::InFlight);
             }
             let request = ReopenRequest {
-                generation: found.generation,
+                generation: existing_claim.generation,
                 queue: Some(atomic.queue_name().to_owned()),
             };
             match atomic.forget(pending.key.claim_key(), &request).await {

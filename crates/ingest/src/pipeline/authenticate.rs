@@ -24,7 +24,7 @@ use crate::rejects::{RejectCause, RejectHints};
 use crate::tenants::{ReadySource, Source};
 
 /// The maximum number of verification keys that are fetched from URLs for one delivery.
-const MAX_FETCHES: u32 = 3;
+const MAX_KEY_FETCHES: u32 = 3;
 
 /// The handshake rate limit of each source: 5 per second, with a burst of 20. Providers verify an endpoint a few times
 /// when it is set up, and only every few hours after that.
@@ -157,7 +157,7 @@ impl Authenticator {
         delivery: &Arc<Delivery>,
         deadline: Instant,
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
-        let mut fetches = 0;
+        let mut key_fetches = 0;
         loop {
             let now = || self.clock.monotonic();
             let call_result =
@@ -169,12 +169,12 @@ impl Authenticator {
                 self.log.reject_temporarily(source, delivery, "plugins-busy", reason)
             })?;
             match result {
-                Err(PluginFault::KeyNeeded(wanted)) if fetches < MAX_FETCHES => {
-                    fetches += 1;
-                    let fetched = self.fetch(ready, wanted, deadline).await;
+                Err(PluginFault::KeyNeeded(wanted)) if key_fetches < MAX_KEY_FETCHES => {
+                    key_fetches += 1;
+                    let fetch_result = self.fetch(ready, wanted, deadline).await;
                     let reason = "a verification key could not be fetched from its URL before the response \
                         deadline";
-                    fetched.map_err(|_| {
+                    fetch_result.map_err(|_| {
                         self.log
                             .reject_temporarily(source, delivery, "key-late", reason)
                     })?;
@@ -238,10 +238,10 @@ impl Authenticator {
                 "the request did not finish before the response deadline".into(),
             )
         };
-        let confirmed = tokio::time::timeout_at(deadline, Box::pin(remote.confirm(url))).await;
-        match confirmed
+        let confirm_result = tokio::time::timeout_at(deadline, Box::pin(remote.confirm(url))).await;
+        match confirm_result
             .map_err(timeout_error)
-            .and_then(|confirmed| confirmed)
+            .and_then(|confirm_result| confirm_result)
         {
             Ok(()) => {
                 tracing::info!(target: target::PIPELINE, "handshake confirmed");

@@ -29,8 +29,8 @@ impl Future for DetachOnDrop {
         let Some(work) = &mut self.0 else {
             return Poll::Ready(());
         };
-        let polled = catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context)));
-        if matches!(polled, Ok(Poll::Pending)) {
+        let poll_result = catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context)));
+        if matches!(poll_result, Ok(Poll::Pending)) {
             return Poll::Pending;
         }
         self.0 = None;
@@ -61,13 +61,13 @@ mod tests {
 
     #[tokio::test]
     async fn work_continues_after_its_waiter_is_dropped() {
-        let proceed = Arc::new(Notify::new());
+        let resume_signal = Arc::new(Notify::new());
         let done_channel = oneshot::channel();
-        let wait = Arc::clone(&proceed);
-        let sender = done_channel.0;
+        let resume_waiter = Arc::clone(&resume_signal);
+        let done_sender = done_channel.0;
         let mut work = Box::pin(DetachOnDrop::new(async move {
-            wait.notified().await;
-            let _ = sender.send(());
+            resume_waiter.notified().await;
+            let _ = done_sender.send(());
         }));
         tokio::select! {
             biased;
@@ -75,7 +75,7 @@ mod tests {
             () = std::future::ready(()) => {}
         }
         drop(work);
-        proceed.notify_one();
+        resume_signal.notify_one();
         done_channel.1.await.unwrap();
     }
 

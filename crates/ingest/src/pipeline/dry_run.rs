@@ -18,7 +18,7 @@ impl<B: Backend> Gateway<B> {
         source: &Arc<Source>,
         delivery: Arc<Delivery>,
     ) -> Result<Message, String> {
-        let ready = source
+        let ready_source = source
             .state
             .as_ref()
             .map_err(|state| state.reason.clone())?;
@@ -26,7 +26,12 @@ impl<B: Backend> Gateway<B> {
         let received_at = delivery.received_at;
         let result = self
             .authenticator
-            .call_plugin(source, ready, &delivery, arrived_at + LARGE_PLUGIN_WAIT)
+            .call_plugin(
+                source,
+                ready_source,
+                &delivery,
+                arrived_at + LARGE_PLUGIN_WAIT,
+            )
             .await
             .map_err(|_| "its verification timed out".to_owned())?
             .map_err(|fault| format!("the plugin failed: {fault}"))?;
@@ -53,11 +58,11 @@ impl<B: Backend> Gateway<B> {
             tenants: Some(self.tenants.load_full()),
             is_fetched: false,
         };
-        let pending = self
+        let pending_event = self
             .identifier
-            .identify(source, ready, authenticated)
+            .identify(source, ready_source, authenticated)
             .map_err(|_| "it has no event id".to_owned())?;
-        let grant = pending.first_grant("", received_at);
-        Ok(pending.envelope(&grant, false).message())
+        let grant = pending_event.first_grant("", received_at);
+        Ok(pending_event.envelope(&grant, false).message())
     }
 }

@@ -132,7 +132,7 @@ impl PendingEvent {
 
     /// Returns whether the group of an earlier claim may be another tenant's, because the account's binding has changed. The
     /// events of two tenants must not share a group, even if the queue then takes a second copy.
-    fn is_foreign(&self, group: &str) -> bool {
+    fn may_be_other_tenants(&self, group: &str) -> bool {
         let is_shared = || {
             group
                 .split('.')
@@ -150,7 +150,7 @@ impl PendingEvent {
     }
 
     /// Returns the time by which the delivery is judged to be a duplicate. Time in the spill does not count.
-    pub(super) fn time(&self, now: u64) -> u64 {
+    pub(super) fn deduplication_time(&self, now: u64) -> u64 {
         if self.flags.spilled {
             self.delivery.received_at
         } else {
@@ -170,10 +170,10 @@ impl PendingEvent {
     }
 
     pub(super) fn envelope<'a>(&'a self, grant: &'a Grant, is_late: bool) -> Envelope<'a> {
-        let ready = self.source.state.as_ref().ok();
-        let manifest = ready.map(|ready| ready.plugin.manifest());
+        let ready_source = self.source.state.as_ref().ok();
+        let manifest = ready_source.map(|ready_source| ready_source.plugin.manifest());
         let counts = self.source.policy.same_id != SameIdPolicy::Alone || self.by_content;
-        let is_foreign = self.is_foreign(&grant.group);
+        let is_foreign = self.may_be_other_tenants(&grant.group);
         let recipient = self.recipient.as_ref();
         let tenant_version = recipient.map_or_else(
             || self.source.tenant_version.load(Acquire),
@@ -202,14 +202,16 @@ impl PendingEvent {
                 possible_duplicate: is_late || is_foreign || self.flags.possible_duplicate,
                 ..self.flags
             },
-            signature_headers: ready.map_or(&[], |ready| &ready.signature_headers),
+            signature_headers: ready_source
+                .map_or(&[], |ready_source| &ready_source.signature_headers),
             // With the signature, a tenant could send the delivery again in the name of another account.
-            kept_signatures: ready
+            kept_signatures: ready_source
                 .filter(|_| *self.tenant() == self.source.tenant)
-                .and_then(|ready| ready.kept_signatures.as_ref()),
-            unsigned: ready.map_or(&[], |ready| &ready.identity.unsigned),
+                .and_then(|ready_source| ready_source.kept_signatures.as_ref()),
+            unsigned: ready_source.map_or(&[], |ready_source| &ready_source.identity.unsigned),
             is_body_signed: self.is_body_signed,
-            hidden_parameters: ready.map_or(&[], |ready| &ready.identity.hidden_parameters),
+            hidden_parameters: ready_source
+                .map_or(&[], |ready_source| &ready_source.identity.hidden_parameters),
             tokens: &self.tokens,
             sender: self.sender,
             queue_epoch: None,

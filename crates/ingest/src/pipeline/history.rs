@@ -137,9 +137,9 @@ mod tests {
             ),
         ] {
             let headers = HeaderMap::from_iter([(CONTENT_TYPE, content_type.parse().unwrap())]);
-            let found = json::lookup(&body_as_json(&headers, body.into()), &["/city"]);
+            let lookup_results = json::lookup(&body_as_json(&headers, body.into()), &["/city"]);
             assert!(
-                matches!(&found[0], Ok(Some(JsonValue::Text(city))) if city == "Málaga"),
+                matches!(&lookup_results[0], Ok(Some(JsonValue::Text(city))) if city == "Málaga"),
                 "{}",
                 body.escape_ascii()
             );

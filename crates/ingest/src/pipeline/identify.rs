@@ -61,7 +61,7 @@ pub(super) struct AuthenticatedDelivery {
 
 impl AuthenticatedDelivery {
     /// Returns the event's account, and the tenant to which it is bound.
-    fn account(
+    fn account_and_recipient(
         &self,
         source: &Source,
         rules: &IdentityRules,
@@ -119,7 +119,7 @@ impl Identifier {
         ready: &ReadySource,
         authenticated: AuthenticatedDelivery,
     ) -> Result<PendingEvent, Outcome> {
-        let (account, recipient) = authenticated.account(source, &ready.identity);
+        let (account, recipient) = authenticated.account_and_recipient(source, &ready.identity);
         let AuthenticatedDelivery {
             delivery,
             mut event,
@@ -148,7 +148,8 @@ impl Identifier {
         }
         let provided_id = event.id.as_deref().filter(|_| !rules.id_per_attempt);
         let is_single = delivers_repeats
-            || (provided_id.is_none() && !has_content(&delivery, &event, &verified, rules));
+            || (provided_id.is_none()
+                && !has_distinguishing_content(&delivery, &event, &verified, rules));
         let id = if is_single {
             event_id(&delivery.id.to_string())
         } else {
@@ -226,8 +227,8 @@ impl Identifier {
             } else {
                 super::LARGE_PLUGIN_WAIT
             };
-            let copy = tokio::time::timeout(limit, self.base64_copies.reserve(size)).await;
-            let copy = copy.map_err(|_| {
+            let copy_permit = tokio::time::timeout(limit, self.base64_copies.reserve(size)).await;
+            let copy_permit = copy_permit.map_err(|_| {
                 self.log.reject_temporarily(
                     source,
                     &authenticated.delivery,
@@ -235,14 +236,14 @@ impl Identifier {
                     "other large bodies are using the memory for base64",
                 )
             })?;
-            authenticated.resource = Arc::new((authenticated.resource, copy));
+            authenticated.resource = Arc::new((authenticated.resource, copy_permit));
         }
         authenticated.arrived = Instant::now();
         let identifier = Arc::clone(self);
         let source = Arc::clone(source);
         run_blocking(size, move || {
-            let ready = source.state.as_ref().map_err(|_| Outcome::Unavailable)?;
-            identifier.identify(&source, ready, authenticated)
+            let ready_source = source.state.as_ref().map_err(|_| Outcome::Unavailable)?;
+            identifier.identify(&source, ready_source, authenticated)
         })
         .await?
     }
@@ -315,8 +316,8 @@ impl Identifier {
             .policy
             .redelivery_after
             .zip(claim.accepted_at);
-        let time = || pending.time(self.clock.wall_ms());
-        let redelivers = delay_and_accepted_at
+        let time = || pending.deduplication_time(self.clock.wall_ms());
+        let is_redelivery = delay_and_accepted_at
             .is_some_and(|(after, at)| time() > at.saturating_add(millis(after)));
         // Equal content is a new event after the TTL. If either delivery was spilled, the claim may not have expired yet.
         let is_past_ttl = pending.by_content
@@ -324,7 +325,7 @@ impl Identifier {
             && claim
                 .accepted_at
                 .is_some_and(|at| time().abs_diff(at) / 1000 > pending.ttl.as_secs());
-        if (redelivers && !pending.flags.recovered) || is_past_ttl {
+        if (is_redelivery && !pending.flags.recovered) || is_past_ttl {
             Recurrence::Redelivery
         } else {
             Recurrence::Duplicate
@@ -393,7 +394,7 @@ impl PendingEvent {
 }
 
 /// Returns whether any part of the [`content_digests`] could distinguish the event from the source's other events.
-fn has_content(
+fn has_distinguishing_content(
     delivery: &Delivery,
     event: &Event,
     verified: &Verification,
@@ -405,12 +406,12 @@ fn has_content(
         return true;
     }
     let has_query = delivery.query().is_some_and(|query| {
-        let configured = rules.public_url_query.as_deref();
-        let query = in_configured_order(configured, query);
+        let configured_query = rules.public_url_query.as_deref();
+        let query = in_configured_order(configured_query, query);
         let query = redact::query(query, &verified.tokens, &rules.hidden_parameters);
-        let constant = configured.unwrap_or_default();
+        let fixed_query = configured_query.unwrap_or_default();
         query.split('&').any(|parameter| {
-            !parameter.is_empty() && !constant.split('&').any(|known| known == parameter)
+            !parameter.is_empty() && !fixed_query.split('&').any(|known| known == parameter)
         })
     });
     let names = rules.content_headers.iter();
@@ -466,34 +467,34 @@ fn content_digests(
         return (Fingerprint(digest), content);
     }
     let mut digest = Sha256::new();
-    let mut part = |kind: &str, pieces: &[&[u8]]| {
+    let mut hash_part = |kind: &str, pieces: &[&[u8]]| {
         hash_length_prefixed(&mut digest, &[kind.as_bytes()]);
         hash_length_prefixed(&mut digest, pieces);
     };
     if delivery.method != http::Method::POST {
-        part("method", &[delivery.method.as_str().as_bytes()]);
+        hash_part("method", &[delivery.method.as_str().as_bytes()]);
     }
     if let Some(rest) = rest {
-        part("path", &[rest.as_bytes()]);
+        hash_part("path", &[rest.as_bytes()]);
     }
     if let Some(query) = &query {
-        part("query", &[query.as_bytes()]);
+        hash_part("query", &[query.as_bytes()]);
     }
     for name in &rules.content_headers {
         for value in delivery.headers.get_all(name) {
-            part(name.as_str(), &[value.as_bytes()]);
+            hash_part(name.as_str(), &[value.as_bytes()]);
         }
     }
     for (name, value) in &event.extra {
-        part("extra", &[name.as_bytes()]);
-        part("value", &[value.as_bytes()]);
+        hash_part("extra", &[name.as_bytes()]);
+        hash_part("value", &[value.as_bytes()]);
     }
     if let Some(content) = &verified.content {
-        part("content", &[content]);
+        hash_part("content", &[content]);
     } else {
         // Use the decompressed body, because a retry may be compressed to different bytes.
         let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
-        part("body", &json::without_values(body, &rules.varying));
+        hash_part("body", &json::without_values(body, &rules.varying));
     }
     let fingerprint = Fingerprint(digest.finish());
     // Version 1 records store only the digest of the raw body. If the method, path or query is also content, use an

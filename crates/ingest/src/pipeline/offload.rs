@@ -82,12 +82,12 @@ impl OffloadPool {
         deadline: Instant,
         now: impl Fn() -> Duration,
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
-        let until = ready.long_until.load(Ordering::Relaxed);
+        let offload_until = ready.long_until.load(Ordering::Relaxed);
         // A compressed body may expand to a thousand times its size.
         let is_long = delivery.body.len() >= LARGE_BODY_BYTES
             || delivery.headers.contains_key(CONTENT_ENCODING)
-            || until > 0 && now() < Duration::from_millis(until);
-        let handled = if is_long {
+            || offload_until > 0 && now() < Duration::from_millis(offload_until);
+        let call_result = if is_long {
             Box::pin(self.call_on_thread(tenant, ready, delivery, deadline)).await?
         } else if ready.rejections.is_flood(|| millis(now())) {
             Box::pin(
@@ -98,15 +98,16 @@ impl OffloadPool {
         } else {
             ready.plugin.handle(delivery, &ready.setup)
         };
-        let is_rejected = handled
+        let is_rejected = call_result
             .as_ref()
-            .is_ok_and(|handled| matches!(handled.verdict, Verdict::Reject(_)));
+            .is_ok_and(|call_result| matches!(call_result.verdict, Verdict::Reject(_)));
         ready.rejections.record(is_rejected, || millis(now()));
-        if was_slow_call(&handled) && delivery.body.len() <= MAX_MESSAGE {
-            let until = u64::try_from((now() + OFFLOAD_PERIOD).as_millis()).unwrap_or(u64::MAX);
-            ready.long_until.store(until, Ordering::Relaxed);
+        if was_slow_call(&call_result) && delivery.body.len() <= MAX_MESSAGE {
+            let offload_until =
+                u64::try_from((now() + OFFLOAD_PERIOD).as_millis()).unwrap_or(u64::MAX);
+            ready.long_until.store(offload_until, Ordering::Relaxed);
         }
-        Ok(handled)
+        Ok(call_result)
     }
 
     #[cold]
@@ -133,11 +134,11 @@ impl OffloadPool {
         let delivery = Arc::clone(delivery);
         on_blocking_thread(move || {
             let size = delivery.body.len();
-            let call = || plugin.handle(&delivery, &setup);
-            let mut handled = lower_if_large(size, LogContext::followed(call));
+            let run_plugin = || plugin.handle(&delivery, &setup);
+            let mut handled = lower_if_large(size, LogContext::propagate(run_plugin));
             // At the lower priority, the call may have spent its time waiting for a core.
             if size > MAX_MESSAGE && matches!(handled, Err(PluginFault::WallClock { .. })) {
-                handled = call();
+                handled = run_plugin();
             }
             drop(permit);
             handled
@@ -151,14 +152,14 @@ pub(super) async fn run_blocking<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Outcome> {
-    let work = LogContext::followed(work);
+    let work = LogContext::propagate(work);
     on_blocking_thread(move || lower_if_large(bytes, work)).await
 }
 
 async fn on_blocking_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Outcome> {
-    let join_result = tokio::task::spawn_blocking(LogContext::followed(work)).await;
+    let join_result = tokio::task::spawn_blocking(LogContext::propagate(work)).await;
     join_result.map_err(|error| match error.try_into_panic() {
         Ok(panic) => resume_unwind(panic),
         // The runtime is shutting down.
@@ -285,13 +286,13 @@ mod tests {
     #[tokio::test]
     async fn only_plugin_calls_of_a_flooded_source_yield_to_other_tasks() {
         let offload = OffloadPool::default();
-        let healthy = ready_source(0).0;
-        let mut flooded = ready_source(0).0;
+        let healthy_source = ready_source(0).0;
+        let mut flooded_source = ready_source(0).0;
         let verdict = Verdict::Reject(Rejection {
             kind: RejectKind::BadSignature,
             reason: "forged".into(),
         });
-        flooded.plugin = Arc::new(FakePlugin::with_manifest(
+        flooded_source.plugin = Arc::new(FakePlugin::with_manifest(
             r#"{"v":1,"name":"acme","version":"1"}"#,
             Ok(verdict),
         ));
@@ -300,12 +301,12 @@ mod tests {
                 .now_or_never()
                 .is_some()
         };
-        assert!(is_immediate(&flooded, 0));
+        assert!(is_immediate(&flooded_source, 0));
         for _ in 0..200 {
-            assert!(call_plugin(&offload, "t", &flooded, 1, 0).await);
+            assert!(call_plugin(&offload, "t", &flooded_source, 1, 0).await);
         }
-        assert!(!is_immediate(&flooded, 0) && is_immediate(&healthy, 0));
-        assert!(is_immediate(&flooded, 1000));
+        assert!(!is_immediate(&flooded_source, 0) && is_immediate(&healthy_source, 0));
+        assert!(is_immediate(&flooded_source, 1000));
     }
 
     #[tokio::test]
@@ -316,7 +317,7 @@ mod tests {
         };
         let (busy, _, end) = ready_source(0);
         let (other, _, other_ends) = ready_source(0);
-        let first = call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES, 0);
+        let first_call = call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES, 0);
         let other_calls = async {
             assert!(
                 call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES - 1, 0).await,
@@ -330,8 +331,8 @@ mod tests {
             assert!(call_plugin(&offload, "other", &other, LARGE_BODY_BYTES, 0).await);
             end.send(()).unwrap();
         };
-        let (first, ()) = tokio::join!(first, other_calls);
-        assert!(first);
+        let (first_succeeded, ()) = tokio::join!(first_call, other_calls);
+        assert!(first_succeeded);
         end.send(()).unwrap();
         assert!(
             call_plugin(&offload, "busy", &busy, LARGE_BODY_BYTES, 0).await,

@@ -58,12 +58,12 @@ impl<B: Backend> Acceptor<B> {
         if let Some(claim) = self.unsettled.find(key) {
             return Ok(Some(claim));
         }
-        let found = timeout(
+        let lookup_result = timeout(
             self.timing.claim_timeout,
             self.backend.store().get_claim(key),
         )
         .await;
-        found.unwrap_or_else(|_| {
+        lookup_result.unwrap_or_else(|_| {
             Err(StoreError::Ambiguous(
                 "timed out waiting for a response".into(),
             ))
@@ -89,14 +89,18 @@ impl<B: Backend> Acceptor<B> {
             }
             Ok(None) | Err(_) => return Err(Outcome::Unavailable),
         };
-        let claimed = HEXLOWER.decode(claim.body_sha256.as_bytes()).ok();
-        let claimed = claimed
+        let claimed_fingerprint = HEXLOWER.decode(claim.body_sha256.as_bytes()).ok();
+        let claimed_fingerprint = claimed_fingerprint
             .and_then(|digest| digest.try_into().ok())
             .map(Fingerprint);
         // An event that already has the claim's content must not try again forever.
-        match claimed.filter(|claimed| *claimed != pending.fingerprint) {
-            Some(claimed) if is_fetched || Some(claimed) == fetched_fingerprint => {
-                pending.set_content(claimed);
+        match claimed_fingerprint
+            .filter(|claimed_fingerprint| *claimed_fingerprint != pending.fingerprint)
+        {
+            Some(claimed_fingerprint)
+                if is_fetched || Some(claimed_fingerprint) == fetched_fingerprint =>
+            {
+                pending.set_content(claimed_fingerprint);
                 Ok(true)
             }
             _ if is_fetched => Err(Outcome::Unavailable),

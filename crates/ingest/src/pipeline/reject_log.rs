@@ -91,7 +91,7 @@ impl DeliveryLog {
                 "unavailable",
                 "the event could not be spilled: the payload store is full or failing",
             )),
-            _ => cause(source, &event, &outcome),
+            _ => log_outcome_cause(source, &event, &outcome),
         };
         match cause {
             Some(cause) => {
@@ -126,18 +126,23 @@ impl DeliveryLog {
     }
 }
 
-/// Like [`cause`], but returns nothing for an event that will be spilled next.
+/// Like [`log_outcome_cause`], but returns nothing for an event that will be spilled next.
 fn cause_unless_spilled(
     source: &Source,
     event: &EventLabel,
     outcome: &Outcome,
 ) -> Option<RejectCause> {
-    (!source.policy.spills || !outcome.can_spill()).then(|| cause(source, event, outcome))?
+    (!source.policy.spills || !outcome.can_spill())
+        .then(|| log_outcome_cause(source, event, outcome))?
 }
 
 /// Logs and returns the reason why an authenticated event was not accepted. Errors from the claim store or the queue
 /// are logged separately.
-fn cause(source: &Source, event: &EventLabel, outcome: &Outcome) -> Option<RejectCause> {
+fn log_outcome_cause(
+    source: &Source,
+    event: &EventLabel,
+    outcome: &Outcome,
+) -> Option<RejectCause> {
     let kind = outcome.label().name();
     let reason = match outcome {
         Outcome::InFlight => "another delivery of the same event is still in flight",

@@ -22,7 +22,7 @@ use super::unsettled::PendingSettlement;
 use crate::tenants::{ClaimOutage, Source};
 
 /// The maximum number of pending settlements, at about 500 bytes each. Further failed settlements are not retried.
-const MAX_PENDING: usize = 16_384;
+const MAX_PENDING_SETTLEMENTS: usize = 16_384;
 
 /// The number of settlements that are retried concurrently, so that the backlog clears soon after an outage.
 const RETRY_CONCURRENCY: usize = 16;
@@ -44,14 +44,18 @@ impl<B: Backend> Acceptor<B> {
                 .record_step_duration(&source.metrics, Step::Settle, started.elapsed());
             return;
         }
-        if self.unsettled.table.len() >= MAX_PENDING {
+        if self.unsettled.table.len() >= MAX_PENDING_SETTLEMENTS {
             return self.give_up(&settlement.key);
         }
-        let until = started + self.timing.settle_for;
+        let retry_until = started + self.timing.settle_for;
         let Settlement { key, claim } = settlement;
-        self.unsettled
-            .table
-            .insert(key, PendingSettlement { claim, until });
+        self.unsettled.table.insert(
+            key,
+            PendingSettlement {
+                claim,
+                until: retry_until,
+            },
+        );
         if !self.unsettled.is_retrying.swap(true, Ordering::SeqCst) {
             let acceptor = Arc::clone(self);
             self.tasks
@@ -64,8 +68,8 @@ impl<B: Backend> Acceptor<B> {
         store: &B::Store,
         settlement: &Settlement,
     ) -> Result<(), StoreError> {
-        let settled = timeout(self.timing.claim_timeout, store.settle(settlement)).await;
-        let settle_result = settled.unwrap_or_else(|_| {
+        let timeout_result = timeout(self.timing.claim_timeout, store.settle(settlement)).await;
+        let settle_result = timeout_result.unwrap_or_else(|_| {
             Err(StoreError::Ambiguous(
                 "timed out waiting for a response".into(),
             ))
@@ -86,15 +90,15 @@ impl<B: Backend> Acceptor<B> {
     /// Retries pending settlements until none are left.
     async fn retry_settlements(self: Arc<Self>) {
         let store = self.backend.store();
-        let mut pause = Backoff::new(self.timing.backoff);
-        let mut drain: Option<Instant> = None;
+        let mut backoff = Backoff::new(self.timing.backoff);
+        let mut drain_deadline: Option<Instant> = None;
         loop {
             if self.unsettled.is_draining.load(Ordering::SeqCst) {
-                drain.get_or_insert_with(|| {
+                drain_deadline.get_or_insert_with(|| {
                     Instant::now() + DRAIN_TIMEOUT.min(self.timing.settle_for)
                 });
             }
-            self.retry_once(store, drain).await;
+            self.retry_once(store, drain_deadline).await;
             if self.unsettled.table.is_empty() {
                 self.unsettled.is_retrying.store(false, Ordering::SeqCst);
                 // Check again: a settlement that was added just before the flag was cleared relies on this task to
@@ -104,19 +108,19 @@ impl<B: Backend> Acceptor<B> {
                     return;
                 }
             }
-            pause.wait().await;
+            backoff.wait().await;
         }
     }
 
     /// Retries each pending settlement once, and abandons those whose deadline has passed.
     async fn retry_once(&self, store: &B::Store, drain: Option<Instant>) {
-        let waiting = self.unsettled.table.iter();
-        let waiting: Vec<_> = waiting
+        let unsettled = self.unsettled.table.iter();
+        let unsettled: Vec<_> = unsettled
             .map(|entry| (entry.key().clone(), entry.value().clone()))
             .collect();
-        for some in waiting.chunks(RETRY_CONCURRENCY) {
-            let tries = some.iter().map(|(key, waiting)| async move {
-                let PendingSettlement { claim, until } = waiting;
+        for some in unsettled.chunks(RETRY_CONCURRENCY) {
+            let settle_attempts = some.iter().map(|(key, pending)| async move {
+                let PendingSettlement { claim, until } = pending;
                 let settlement = Settlement {
                     key: key.clone(),
                     claim: claim.clone(),
@@ -132,10 +136,10 @@ impl<B: Backend> Acceptor<B> {
                 }
                 is_settled
             });
-            let settled = join_all(tries).await;
+            let settled = join_all(settle_attempts).await;
             // If the whole chunk failed, the store is probably still down, so leave the rest for a later round.
             if !settled.contains(&true) && drain.is_none() {
-                return self.abandon_expired(&waiting);
+                return self.abandon_expired(&unsettled);
             }
         }
     }

@@ -21,7 +21,7 @@ use crate::spill::{SpillEntry, SpillIndex, SpillStatus, group_digest};
 use crate::storage::StorageLedger;
 
 /// The `Retry-After` for a tenant whose spill is full, in seconds.
-const RETRY_AFTER: std::ops::RangeInclusive<u64> = 30..=90;
+const RETRY_AFTER_SECONDS: std::ops::RangeInclusive<u64> = 30..=90;
 
 /// The events that wait in the payload store.
 #[derive(Default)]
@@ -56,7 +56,7 @@ impl Spill {
             size: bytes.len() as u64,
         };
         let overloaded = |limit| Outcome::Overloaded {
-            retry_after: fastrand::u64(RETRY_AFTER),
+            retry_after: fastrand::u64(RETRY_AFTER_SECONDS),
             limit,
         };
         let mut limits = pending.quota().limits;

@@ -77,12 +77,12 @@ impl<B: Backend> TestGateway<B> {
 
     /// Replaces the gateway with one that has the same backend and the settings that `change` makes.
     fn reconfigure(&mut self, change: impl FnOnce(&mut GatewayBuilder<B>)) {
-        let old = &self.gateway;
+        let old_gateway = &self.gateway;
         let mut builder = GatewayBuilder::new(
-            Arc::clone(&old.backend),
-            Arc::clone(&old.clock),
-            Arc::clone(&old.telemetry),
-            old.timing.clone(),
+            Arc::clone(&old_gateway.backend),
+            Arc::clone(&old_gateway.clock),
+            Arc::clone(&old_gateway.telemetry),
+            old_gateway.timing.clone(),
         );
         change(&mut builder);
         self.gateway = Arc::new(builder.build());
@@ -188,8 +188,9 @@ impl Backend for EmbeddedBackend {
 fn embedded_gateway() -> TestGateway<EmbeddedBackend> {
     TestGateway::new(|clock| {
         let directory = tempfile::tempdir().unwrap();
-        let window = Duration::from_secs(300);
-        let embedded = Embedded::open(directory.path(), Arc::clone(clock), window).unwrap();
+        let deduplication_window = Duration::from_secs(300);
+        let embedded =
+            Embedded::open(directory.path(), Arc::clone(clock), deduplication_window).unwrap();
         EmbeddedBackend {
             embedded,
             _directory: directory,
@@ -225,21 +226,21 @@ async fn a_duplicate_gets_the_first_response_embedded() {
 
 async fn concurrent_copies_make_one_message<B: Backend>(rig: TestGateway<B>) {
     let rig = Arc::new(rig);
-    let copies: Vec<_> = (0..32)
+    let delivery_tasks: Vec<_> = (0..32)
         .map(|_| {
             let rig = Arc::clone(&rig);
             tokio::spawn(async move { rig.deliver("{}").await })
         })
         .collect();
-    let mut accepted = 0;
-    for copy in copies {
+    let mut accepted_count = 0;
+    for copy in delivery_tasks {
         match copy.await.unwrap() {
-            Outcome::Accepted(_) => accepted += 1,
+            Outcome::Accepted(_) => accepted_count += 1,
             Outcome::Duplicate(_) => {}
             other => panic!("{other:?}"),
         }
     }
-    assert_eq!((accepted, rig.messages().len()), (1, 1));
+    assert_eq!((accepted_count, rig.messages().len()), (1, 1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -283,7 +284,7 @@ async fn a_signature_timestamp_is_accepted_up_to_and_including_its_limits() {
 #[tokio::test]
 async fn an_event_without_an_id_is_rejected_or_identified_by_its_content() {
     let mut rig = memory_gateway();
-    let unnamed = |extra: &str| {
+    let accept_without_id = |extra: &str| {
         let extra = vec![("at".to_owned(), extra.to_owned())];
         Ok(Verdict::Accept(Event {
             extra,
@@ -303,11 +304,11 @@ async fn an_event_without_an_id_is_rejected_or_identified_by_its_content() {
     assert!(matches!(rig.deliver("[]").await, Outcome::Accepted(_)));
     assert!(matches!(rig.deliver("[]").await, Outcome::Duplicate(_)));
     rig.policy.no_event_id = NoEventId::Hash;
-    rig.set_result(unnamed("1"));
+    rig.set_result(accept_without_id("1"));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
     assert!(matches!(rig.deliver("{ }").await, Outcome::Accepted(_)));
-    rig.set_result(unnamed("2"));
+    rig.set_result(accept_without_id("2"));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     assert_eq!(rig.messages().len(), 4);
 }
@@ -388,7 +389,7 @@ async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
     let rejection = Rejection::new(RejectKind::BadSignature, "no");
     rig.set_result(Ok(Verdict::Reject(rejection)));
     let has_no_request = |reject: &Arc<RejectedDelivery>| reject.request.is_none();
-    let mut sent = 0;
+    let mut sent_count = 0;
     while !rig
         .gateway
         .log
@@ -400,10 +401,10 @@ async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
         for _ in 0..100 {
             rig.deliver("{}").await;
         }
-        sent += 100;
-        assert!(sent < 100_000, "each request is kept");
+        sent_count += 100;
+        assert!(sent_count < 100_000, "each request is kept");
     }
-    assert!(sent > 5000, "{sent}");
+    assert!(sent_count > 5000, "{sent_count}");
     assert!(
         !rig.gateway
             .log
@@ -476,7 +477,7 @@ async fn a_dropped_connection_does_not_cancel_the_event() {
     // One poll authenticates the delivery, registers it as in flight and starts the work. Then the provider
     // disconnects. On a busy machine, the database's thread may commit within that poll.
     let is_interrupted =
-        |rig: &TestGateway<_>| futures_poll(Box::pin(rig.deliver("{}")).as_mut()).is_pending();
+        |rig: &TestGateway<_>| poll_once(Box::pin(rig.deliver("{}")).as_mut()).is_pending();
     let rig = std::iter::repeat_with(embedded_gateway)
         .take(10)
         .find(is_interrupted)
@@ -486,7 +487,7 @@ async fn a_dropped_connection_does_not_cancel_the_event() {
     assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
 }
 
-fn futures_poll<F: Future>(future: std::pin::Pin<&mut F>) -> std::task::Poll<F::Output> {
+fn poll_once<F: Future>(future: std::pin::Pin<&mut F>) -> std::task::Poll<F::Output> {
     future.poll(&mut std::task::Context::from_waker(std::task::Waker::noop()))
 }
 
@@ -508,7 +509,7 @@ enum Send {
 impl EventQueue for Scripted {
     async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
         self.tried.fetch_add(1, Ordering::SeqCst);
-        let next = {
+        let scripted_send = {
             let mut sends = self.sends.lock().unwrap();
             if sends.is_empty() {
                 None
@@ -516,7 +517,7 @@ impl EventQueue for Scripted {
                 Some(sends.remove(0))
             }
         };
-        match next {
+        match scripted_send {
             Some(Send::Refused) => Err(QueueError::Refused("AccessDenied".into())),
             Some(Send::LostBefore) => Err(QueueError::Ambiguous("reset".into())),
             Some(Send::LostAfter) => {
@@ -711,8 +712,8 @@ impl TestGateway<MemoryPair> {
             ttl: Duration::from_secs(86_400),
             take_over: None,
         };
-        let claimed = self.gateway.backend.store.claim(&request).await.unwrap();
-        assert!(matches!(claimed, ClaimResult::Owner(_)));
+        let claim_result = self.gateway.backend.store.claim(&request).await.unwrap();
+        assert!(matches!(claim_result, ClaimResult::Owner(_)));
         request.token
     }
 }
@@ -740,7 +741,7 @@ async fn a_delivery_of_an_event_in_flight_elsewhere_is_asked_to_retry_at_its_dea
 async fn a_waiting_delivery_gets_the_response_of_the_other_claim_owner() {
     let rig = memory_gateway();
     let token = rig.claim_as_other_gateway().await;
-    let settle = async {
+    let settle_later = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
         let store = &rig.gateway.backend.store;
         let mut claim = store.get_claim("t.s.e1").await.unwrap().unwrap();
@@ -754,7 +755,7 @@ async fn a_waiting_delivery_gets_the_response_of_the_other_claim_owner() {
         let key = "t.s.e1".to_owned();
         store.settle(&Settlement { key, claim }).await.unwrap();
     };
-    let (outcome, ()) = tokio::join!(rig.deliver("{}"), settle);
+    let (outcome, ()) = tokio::join!(rig.deliver("{}"), settle_later);
     assert!(matches!(&outcome, Outcome::Duplicate(_)), "{outcome:?}");
     assert_eq!(body(&outcome), "first");
 }
@@ -763,14 +764,14 @@ async fn a_waiting_delivery_gets_the_response_of_the_other_claim_owner() {
 async fn a_provider_that_never_retries_takes_the_claim_over_within_its_deadline() {
     let mut rig = memory_gateway();
     rig.policy.in_flight = InFlightPolicy::TakeOver;
-    let stale = rig.claim_as_other_gateway().await;
+    let stale_token = rig.claim_as_other_gateway().await;
     let outcome = rig.deliver("{}").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
     assert_eq!(rig.messages().len(), 1);
     // The previous owner can no longer release the claim.
     let store = &rig.gateway.backend.store;
     store
-        .release("t.s.e1", stale, Release::Delete)
+        .release("t.s.e1", stale_token, Release::Delete)
         .await
         .unwrap();
     assert_eq!(

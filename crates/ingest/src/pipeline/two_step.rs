@@ -74,12 +74,12 @@ impl<B: Backend> Acceptor<B> {
                 let source = Arc::clone(&pending.source);
                 // An event that was sent without a claim is settled under two keys: the key for its id, and the
                 // id-and-content key that it was sent under.
-                let distinct = (pending.key.claim_key() != lease.key)
+                let distinct_key = (pending.key.claim_key() != lease.key)
                     .then(|| pending.key.claim_key().to_owned());
                 // Release the body and its share of the memory budget now, because settling may take as long as a store
                 // outage.
                 drop(pending);
-                let distinct = distinct.map(|key| Settlement {
+                let distinct = distinct_key.map(|key| Settlement {
                     key,
                     claim: claim.clone(),
                 });
@@ -152,7 +152,10 @@ impl<B: Backend> Acceptor<B> {
     /// Returns the name of the queue for a new event. Waits briefly if the tenant is about to switch queues.
     async fn queue_for(&self, pending: &PendingEvent) -> &str {
         let tenant = pending.tenant().as_str();
-        let (queue, wait) = self.pressure.queues.choose(tenant, || self.clock.wall_ms());
+        let (queue, wait) = self
+            .pressure
+            .queues
+            .choose_queue(tenant, || self.clock.wall_ms());
         if !wait.is_zero() {
             sleep(wait).await;
         }
@@ -205,8 +208,8 @@ impl<B: Backend> Acceptor<B> {
         }
         let queue = self.backend.queue();
         let lease = self.lease_without_claim(self.queue_for(pending).await, pending);
-        let sent = self.enqueue(queue, pending, &lease).await;
-        guard.publish(match sent {
+        let enqueue_result = self.enqueue(queue, pending, &lease).await;
+        guard.publish(match enqueue_result {
             Ok(_) => Outcome::Accepted(pending.response.clone()),
             Err(unsent) => unsent.outcome,
         });
@@ -224,23 +227,23 @@ impl<B: Backend> Acceptor<B> {
         let retry_deadline =
             pending.wait_deadline(pending.source.policy.claim_outage == ClaimOutage::Forward);
         let mut request = pending.claim_request(queue);
-        let mut pause = Backoff::new(self.timing.backoff);
+        let mut backoff = Backoff::new(self.timing.backoff);
         // The previously accepted claim, if this delivery asked the store to reopen it for a redelivery.
-        let mut reopened: Option<Box<Claim>> = None;
+        let mut reopened_claim: Option<Box<Claim>> = None;
         loop {
             // The lease is measured from before the claim request is sent, and restarts with each retry of the request.
-            let span = Deadline::start(&self.clock, request.lease);
-            let claimed = timeout(self.timing.claim_timeout, store.claim(&request)).await;
-            let claimed = claimed.unwrap_or_else(|_| {
+            let lease_deadline = Deadline::start(&self.clock, request.lease);
+            let claim_result = timeout(self.timing.claim_timeout, store.claim(&request)).await;
+            let claim_result = claim_result.unwrap_or_else(|_| {
                 Err(StoreError::Ambiguous(
                     "timed out waiting for a response".into(),
                 ))
             });
-            if claimed.is_ok() {
+            if claim_result.is_ok() {
                 self.outages.store_breaker.record_success();
                 self.outages.store_succeeded();
             }
-            match claimed {
+            match claim_result {
                 Ok(ClaimResult::Owner(mut grant)) => {
                     guard.set_working();
                     self.telemetry.record_step_duration(
@@ -251,13 +254,11 @@ impl<B: Backend> Acceptor<B> {
                     if self.is_past_dedup_window(&grant) {
                         queue.clone_into(&mut grant.queue);
                     }
-                    let key = request.key;
-                    let token = request.token;
                     return Ok(Lease {
-                        key,
-                        token,
+                        key: request.key,
+                        token: request.token,
                         grant,
-                        span,
+                        span: lease_deadline,
                         is_claimed: true,
                     });
                 }
@@ -266,9 +267,10 @@ impl<B: Backend> Acceptor<B> {
                 }
                 Ok(ClaimResult::Duplicate(claim)) => {
                     let (claim, is_done) = self.reopen(store, queue, pending, claim).await?;
-                    reopened.get_or_insert(claim);
+                    reopened_claim.get_or_insert(claim);
                     // If it is unknown whether the record was reopened, the next claim attempt will find out.
-                    if !is_done && pause.wait_within_deadline(pending.deadline).await.is_err() {
+                    let deadline = pending.deadline;
+                    if !is_done && backoff.wait_within_deadline(deadline).await.is_err() {
                         return Err(ClaimFailure::Finished(StepResult::Finished(
                             Outcome::InFlight,
                         )));
@@ -277,7 +279,7 @@ impl<B: Backend> Acceptor<B> {
                 Ok(ClaimResult::InFlight { owner, .. }) => {
                     guard.set_waiting();
                     let takes_over = self.may_take_over(pending);
-                    match pause
+                    match backoff
                         .wait_within_deadline(pending.wait_deadline(takes_over))
                         .await
                     {
@@ -291,13 +293,13 @@ impl<B: Backend> Acceptor<B> {
                     }
                 }
                 Err(error @ StoreError::Refused(_)) => {
-                    return Err(ClaimFailure::Outage(error, reopened));
+                    return Err(ClaimFailure::Outage(error, reopened_claim));
                 }
                 // The store is busy, or may have applied the request. The retry uses the same token, so it will
                 // recognize its own write.
                 Err(error) => {
-                    if pause.wait_within_deadline(retry_deadline).await.is_err() {
-                        return Err(ClaimFailure::Outage(error, reopened));
+                    if backoff.wait_within_deadline(retry_deadline).await.is_err() {
+                        return Err(ClaimFailure::Outage(error, reopened_claim));
                     }
                 }
             }
@@ -372,19 +374,19 @@ impl<B: Backend> Acceptor<B> {
     ) -> Result<Grant, SendFailure> {
         let started = Instant::now();
         let mut is_definite = true;
-        let mut moved = false;
+        let mut has_changed_queue = false;
         let mut grant = lease.grant.clone();
         let mut pause = Backoff::new(self.timing.backoff);
         loop {
             let is_claimed = |separate| queue.separate_queue_name(separate) == grant.queue;
-            let target = self.pressure.queues.target(
+            let target = self.pressure.queues.queue_and_epoch(
                 pending.tenant().as_str(),
                 pending.delivery.received_at,
                 is_claimed,
             );
             // The tenant has left the claim's queue, which may have a copy from an earlier owner.
             if let Some((separate, _)) = target.filter(|(separate, _)| !is_claimed(*separate)) {
-                moved = true;
+                has_changed_queue = true;
                 queue
                     .separate_queue_name(separate)
                     .clone_into(&mut grant.queue);
@@ -392,8 +394,9 @@ impl<B: Backend> Acceptor<B> {
             let epoch = target.and_then(|(_, epoch)| epoch);
             // Rebuild the message for each attempt. The deduplication window for an earlier owner's copy may have
             // passed in the meantime, which changes the `possible-duplicate` flag.
-            let is_late =
-                !lease.is_claimed || moved || self.is_late(&grant, lease.span.remaining());
+            let is_late = !lease.is_claimed
+                || has_changed_queue
+                || self.is_late(&grant, lease.span.remaining());
             let message = self.messages.build(pending, &grant, is_late, epoch);
             let message = message.map_err(|outcome| SendFailure {
                 outcome,
@@ -415,8 +418,8 @@ impl<B: Backend> Acceptor<B> {
             let should_give_up = match error {
                 // The recorded queue is gone, so use the current one. It is unknown whether an earlier owner's message
                 // reached the old queue.
-                QueueError::Gone(_) if !moved => {
-                    moved = true;
+                QueueError::Gone(_) if !has_changed_queue => {
+                    has_changed_queue = true;
                     self.queue_for(pending).await.clone_into(&mut grant.queue);
                     continue;
                 }
@@ -477,16 +480,16 @@ impl<B: Backend> Acceptor<B> {
     }
 
     /// Releases a claim after a failed send. The record is deleted only if no owner can have enqueued the message.
-    async fn release(&self, store: &B::Store, lease: Lease, definite: bool) {
-        let untouched = definite && !lease.grant.taken_over;
-        let mode = if untouched {
+    async fn release(&self, store: &B::Store, lease: Lease, is_failure_definite: bool) {
+        let nothing_was_sent = is_failure_definite && !lease.grant.taken_over;
+        let release_mode = if nothing_was_sent {
             Release::Delete
         } else {
             Release::EndLease
         };
-        let released = store.release(&lease.key, lease.token, mode);
+        let release_call = store.release(&lease.key, lease.token, release_mode);
         // Errors are ignored, because an unreleased lease expires by itself.
-        let _ = timeout(self.timing.claim_timeout, released).await;
+        let _ = timeout(self.timing.claim_timeout, release_call).await;
     }
 }
 

@@ -7,10 +7,10 @@
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const SLOTS: usize = 8192;
+const SLOT_COUNT: usize = 8192;
 
 /// The length of an epoch in milliseconds. A body is remembered for between one and two epochs.
-const EPOCH: u64 = 5 * 60 * 1000;
+const EPOCH_MS: u64 = 5 * 60 * 1000;
 
 /// Hashes of recently accepted bodies and of the event ids that they arrived with.
 pub(super) struct RecentBodies {
@@ -22,7 +22,7 @@ pub(super) struct RecentBodies {
 impl Default for RecentBodies {
     fn default() -> Self {
         Self {
-            slots: (0..SLOTS).map(|_| AtomicU64::new(u64::MAX)).collect(),
+            slots: (0..SLOT_COUNT).map(|_| AtomicU64::new(u64::MAX)).collect(),
             hasher: RandomState::new(),
         }
     }
@@ -39,22 +39,22 @@ impl RecentBodies {
         now: u64,
     ) -> bool {
         let (index, entry, id) = self.entry(source, body, id, now);
-        let found = self.slots[index].load(Ordering::Relaxed);
-        let age = ((entry & 0xff) + 255 - (found & 0xff)) % 255;
-        found != u64::MAX
-            && found >> 40 == entry >> 40
-            && (found >> 8) & 0xffff_ffff != id
-            && age <= 1
+        let stored_entry = self.slots[index].load(Ordering::Relaxed);
+        let age_in_epochs = ((entry & 0xff) + 255 - (stored_entry & 0xff)) % 255;
+        stored_entry != u64::MAX
+            && stored_entry >> 40 == entry >> 40
+            && (stored_entry >> 8) & 0xffff_ffff != id
+            && age_in_epochs <= 1
     }
 
     /// Returns the slot index for a body, the packed slot value, and the hash of the id.
     fn entry(&self, source: (&str, &str), body: &[u8], id: &str, now: u64) -> (usize, u64, u64) {
         let body = self.hasher.hash_one((source, body));
         let id = self.hasher.hash_one(id) & 0xffff_ffff;
-        let index = usize::try_from(body).unwrap_or(0) % SLOTS;
+        let index = usize::try_from(body).unwrap_or(0) % SLOT_COUNT;
         (
             index,
-            (body >> 40) << 40 | id << 8 | (now / EPOCH % 255),
+            (body >> 40) << 40 | id << 8 | (now / EPOCH_MS % 255),
             id,
         )
     }
@@ -68,9 +68,9 @@ impl RecentBodies {
         now: u64,
     ) -> bool {
         let body = self.hasher.hash_one((source, body));
-        let epoch = now / EPOCH % 255;
+        let epoch = now / EPOCH_MS % 255;
         let id = self.hasher.hash_one(id) & 0xffff_ffff;
-        let index = usize::try_from(body).unwrap_or(0) % SLOTS;
+        let index = usize::try_from(body).unwrap_or(0) % SLOT_COUNT;
         let entry = (body >> 40) << 40 | id << 8 | epoch;
         let found = self.slots[index].swap(entry, Ordering::Relaxed);
         let same_body = found >> 40 == entry >> 40;
@@ -97,7 +97,7 @@ mod tests {
         );
         assert!(recent.is_unstable(SOURCE, b"body", "id-2", NOW + 60_000));
         assert!(recent.is_unstable(SOURCE, b"body", "id-3", NOW + 61_000));
-        assert!(!recent.is_unstable(SOURCE, b"body", "id-4", NOW + 61_000 + 2 * EPOCH));
+        assert!(!recent.is_unstable(SOURCE, b"body", "id-4", NOW + 61_000 + 2 * EPOCH_MS));
     }
 
     #[test]

@@ -35,7 +35,11 @@ impl RecentUploads {
     }
 
     /// Runs `action` unless a recent upload has this digest. No upload begins meanwhile.
-    pub fn unless_recent<T>(&self, digest: &str, action: impl FnOnce() -> T) -> Option<T> {
+    pub fn unless_recently_uploaded<T>(
+        &self,
+        digest: &str,
+        action: impl FnOnce() -> T,
+    ) -> Option<T> {
         let uploads = self.lock();
         uploads
             .iter()

@@ -10,7 +10,7 @@ use hookgate_backend::queue::TenantId;
 use super::{PressureLevel, PressureLimits};
 
 /// The number of poll intervals after which a depth reading is stale.
-const STALE_AFTER: u32 = 6;
+const STALE_AFTER_POLLS: u32 = 6;
 
 /// The conclusions from one depth reading.
 #[derive(Debug, Default)]
@@ -40,8 +40,8 @@ impl DepthGate {
     ) -> Option<PressureLevel> {
         let low = limits.low_water;
         let high = limits.high_water;
-        let previous = self.0.load();
-        let was_full = previous.level == PressureLevel::Full;
+        let previous_reading = self.0.load();
+        let was_full = previous_reading.level == PressureLevel::Full;
         // Once full, stay full until the depth is below the midpoint between the marks. Otherwise a depth near the high
         // water mark would flip the level with every reading.
         let closes_at = if was_full {
@@ -56,7 +56,11 @@ impl DepthGate {
         } else {
             PressureLevel::Open
         };
-        let depth_when_full = if was_full { previous.full_from } else { total };
+        let depth_when_full = if was_full {
+            previous_reading.full_from
+        } else {
+            total
+        };
         // The other tenants may still add to a full queue, but not without bound.
         let has_capacity =
             level == PressureLevel::Shared || total <= depth_when_full.saturating_add(high / 2);
@@ -69,7 +73,7 @@ impl DepthGate {
             full_from: depth_when_full,
             largest,
         }));
-        (level != previous.level).then_some(level)
+        (level != previous_reading.level).then_some(level)
     }
 
     /// Records that the queue reports no depth, which is no reason for backpressure.
@@ -85,7 +89,8 @@ impl DepthGate {
     }
 
     pub fn is_stale(&self, limits: &PressureLimits, now: u64) -> bool {
-        Duration::from_millis(now.saturating_sub(self.0.load().at)) > limits.poll * STALE_AFTER
+        Duration::from_millis(now.saturating_sub(self.0.load().at))
+            > limits.poll * STALE_AFTER_POLLS
     }
 
     /// Returns the level for a tenant, or for the queue as a whole.
@@ -95,15 +100,15 @@ impl DepthGate {
         limits: &PressureLimits,
         now: impl FnOnce() -> u64,
     ) -> PressureLevel {
-        let reading = self.0.load();
-        if reading.level == PressureLevel::Open || self.is_stale(limits, now()) {
+        let depth_reading = self.0.load();
+        if depth_reading.level == PressureLevel::Open || self.is_stale(limits, now()) {
             return PressureLevel::Open;
         }
-        match reading.largest.as_ref().zip(tenant) {
+        match depth_reading.largest.as_ref().zip(tenant) {
             Some((largest, tenant)) if !largest.contains(&TenantId::from_name(tenant)) => {
                 PressureLevel::Open
             }
-            _ => reading.level,
+            _ => depth_reading.level,
         }
     }
 }
@@ -112,12 +117,12 @@ impl DepthGate {
 /// same depth are treated alike.
 fn largest_tenants(mut depths: Vec<(TenantId, u64)>, rest: u64) -> HashSet<TenantId> {
     depths.sort_unstable_by_key(|(_, depth)| *depth);
-    let mut sum = 0;
-    let first = depths.iter().find(|(_, depth)| {
-        sum += depth;
-        sum > rest
+    let mut cumulative_depth = 0;
+    let cutoff_entry = depths.iter().find(|(_, depth)| {
+        cumulative_depth += depth;
+        cumulative_depth > rest
     });
-    let minimum = first.map_or(u64::MAX, |(_, depth)| *depth);
-    let largest = depths.iter().filter(|(_, depth)| *depth >= minimum);
-    largest.map(|(tenant, _)| *tenant).collect()
+    let min_depth = cutoff_entry.map_or(u64::MAX, |(_, depth)| *depth);
+    let largest_entries = depths.iter().filter(|(_, depth)| *depth >= min_depth);
+    largest_entries.map(|(tenant, _)| *tenant).collect()
 }

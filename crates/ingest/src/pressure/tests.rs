@@ -102,12 +102,12 @@ fn a_stale_depth_reading_is_ignored_and_reported_as_stale() {
     let rig = rig();
     assert_eq!(rig.level_at_depth(100), PressureLevel::Full);
     rig.clock.advance(Duration::from_secs(30));
-    let failed = || Some(Err(QueueError::Ambiguous("no answer".into())));
-    rig.pressure.poll(failed());
+    let failed_reading = || Some(Err(QueueError::Ambiguous("no answer".into())));
+    rig.pressure.poll(failed_reading());
     assert!(!rig.pressure.is_stale());
     assert_eq!(rig.pressure.level(), PressureLevel::Full);
     rig.clock.advance(Duration::from_millis(1));
-    rig.pressure.poll(failed());
+    rig.pressure.poll(failed_reading());
     assert!(rig.pressure.is_stale());
     assert_eq!(rig.pressure.level(), PressureLevel::Open);
     assert_eq!(rig.level_at_depth(100), PressureLevel::Full);

@@ -24,13 +24,13 @@ const OMISSION_MARKER: &str = "…";
 const MAX_HEADERS: usize = 50;
 const MAX_BYTES: usize = 4 << 10;
 /// The maximum stored length of a method or header name, and of a header value, in bytes.
-const MAX_NAME: usize = 64;
-const MAX_VALUE: usize = 256;
+const MAX_NAME_BYTES: usize = 64;
+const MAX_VALUE_BYTES: usize = 256;
 /// The minimum length of a word that may be an unknown secret.
-const MIN_SECRET: usize = 16;
+const MIN_SECRET_LENGTH: usize = 16;
 
 /// The bytes that separate the fields of a header value.
-const FIELD_ENDS: &[u8] = b"\"',;&()";
+const FIELD_SEPARATORS: &[u8] = b"\"',;&()";
 
 /// Authentication schemes and parameter names that precede a credential. A longer word that ends in one of them, such as
 /// `ApiKey` or `access_token`, also counts.
@@ -116,17 +116,18 @@ impl RedactedRequest {
         body_bytes: Option<u64>,
         source: Option<&Source>,
     ) -> Self {
-        let ready = source.and_then(|source| source.state.as_ref().ok());
+        let ready_source = source.and_then(|source| source.state.as_ref().ok());
         let no_secrets = Masker::default();
-        let masker = ready.map_or(&no_secrets, |ready| ready.setup.keys.masker());
+        let masker =
+            ready_source.map_or(&no_secrets, |ready_source| ready_source.setup.keys.masker());
         let mut bytes = 0;
         let headers: Vec<_> = all
             .iter()
             .take(MAX_HEADERS)
             .map(|(name, value)| {
                 (
-                    masker.mask(&truncate(name.as_str(), MAX_NAME)),
-                    MaskedText::new(&display_value(name, value, ready)),
+                    masker.mask(&truncate(name.as_str(), MAX_NAME_BYTES)),
+                    MaskedText::new(&display_value(name, value, ready_source)),
                 )
             })
             .take_while(|(name, value)| {
@@ -135,8 +136,8 @@ impl RedactedRequest {
             })
             .collect();
         Self {
-            method: masker.mask(&truncate(method.as_str(), MAX_NAME)),
-            path: display_target(target, ready),
+            method: masker.mask(&truncate(method.as_str(), MAX_NAME_BYTES)),
+            path: display_target(target, ready_source),
             headers_left_out: all.len() - headers.len(),
             headers,
             body_bytes,
@@ -164,43 +165,47 @@ fn display_value(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySou
     if is_withheld {
         return OMISSION_MARKER.into();
     }
-    let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE + 1)]);
+    let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE_BYTES + 1)]);
     // Proxies copy the URL into headers, so redact URLs in header values too.
     if text.contains("://") || text.contains('?') {
         Url::parse(&text).redacted()
     } else {
-        truncate(&text, MAX_VALUE)
+        truncate(&text, MAX_VALUE_BYTES)
     }
 }
 
 /// Returns whether the part of a header value that would be stored contains a secret, apart from the credentials of a URL.
 fn contains_secret(value: &[u8], masker: &Masker) -> bool {
     let text = String::from_utf8_lossy(value);
-    masker.mask_start(&text, MAX_VALUE) != Masker::default().mask_start(&text, MAX_VALUE)
+    masker.mask_start(&text, MAX_VALUE_BYTES)
+        != Masker::default().mask_start(&text, MAX_VALUE_BYTES)
 }
 
 /// Returns the path without the source's secrets, and only up to the first segment that may be another secret. Without a working
 /// source no secret is known, so anything long after the source's name is omitted.
 fn display_target(target: &str, ready: Option<&ReadySource>) -> MaskedText {
     let url = Url::parse(target);
-    let masked = ready.map(|ready| {
+    let masked_path = ready.map(|ready| {
         ready
             .setup
             .keys
             .masker()
-            .mask_start(url.path, 2 * MAX_VALUE)
+            .mask_start(url.path, 2 * MAX_VALUE_BYTES)
     });
-    let path = masked.as_deref().unwrap_or(url.path);
+    let path = masked_path.as_deref().unwrap_or(url.path);
     let is_ingress = path.starts_with("/in/");
     let mut start = 0;
-    for (index, segment) in path.split_inclusive('/').take(MAX_VALUE).enumerate() {
-        let word = segment.trim_end_matches('/');
-        let is_long = word.is_ascii() && (MIN_SECRET..=MAX_VALUE).contains(&word.len());
+    for (index, segment) in path.split_inclusive('/').take(MAX_VALUE_BYTES).enumerate() {
+        let bare_segment = segment.trim_end_matches('/');
+        let is_long = bare_segment.is_ascii()
+            && (MIN_SECRET_LENGTH..=MAX_VALUE_BYTES).contains(&bare_segment.len());
         let is_suspect = match index {
-            _ if ready.is_some() => index > 3 && is_opaque(word.as_bytes()),
-            2 if is_ingress => is_long && Name::new(word).is_none(),
-            3 if is_ingress => is_long && (Name::new(word).is_none() || is_opaque(word.as_bytes())),
-            4.. if is_ingress => path.len() - start >= MIN_SECRET,
+            _ if ready.is_some() => index > 3 && is_opaque(bare_segment.as_bytes()),
+            2 if is_ingress => is_long && Name::new(bare_segment).is_none(),
+            3 if is_ingress => {
+                is_long && (Name::new(bare_segment).is_none() || is_opaque(bare_segment.as_bytes()))
+            }
+            4.. if is_ingress => path.len() - start >= MIN_SECRET_LENGTH,
             _ => is_long,
         };
         if is_suspect {
@@ -215,17 +220,19 @@ fn display_target(target: &str, ready: Option<&ReadySource>) -> MaskedText {
 /// Returns whether a value labels a part of itself as a credential, as in `Token …` or `user=a; password=…`. The
 /// credential may be an outdated one, or belong to another source.
 fn has_credential_label(value: &[u8]) -> bool {
-    value.split(|byte| FIELD_ENDS.contains(byte)).any(|field| {
-        let field = field.trim_ascii();
-        let end = field.iter().position(|byte| b" \t=:".contains(byte));
-        end.is_some_and(|end| {
-            let word = &field[..end];
-            CREDENTIAL_LABELS.iter().any(|label| {
-                let start = word.len().saturating_sub(label.len());
-                word[start..].eq_ignore_ascii_case(label.as_bytes())
+    value
+        .split(|byte| FIELD_SEPARATORS.contains(byte))
+        .any(|field| {
+            let field = field.trim_ascii();
+            let end = field.iter().position(|byte| b" \t=:".contains(byte));
+            end.is_some_and(|end| {
+                let word = &field[..end];
+                CREDENTIAL_LABELS.iter().any(|label| {
+                    let start = word.len().saturating_sub(label.len());
+                    word[start..].eq_ignore_ascii_case(label.as_bytes())
+                })
             })
         })
-    })
 }
 
 /// Returns whether a header's name or the format of its value suggests a credential.
@@ -242,7 +249,7 @@ fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
 fn is_opaque(value: &[u8]) -> bool {
     let mut words = value.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/_-".contains(byte));
     words.any(|word| {
-        word.len() >= MIN_SECRET
+        word.len() >= MIN_SECRET_LENGTH
             && word.iter().any(u8::is_ascii_digit)
             && word.iter().any(u8::is_ascii_alphabetic)
     })

@@ -24,10 +24,10 @@ impl TryFrom<String> for ForwardedHeader {
     type Error = &'static str;
 
     fn try_from(name: String) -> Result<Self, Self::Error> {
-        let found = [Self::XForwardedFor, Self::Forwarded]
+        let matching_header = [Self::XForwardedFor, Self::Forwarded]
             .into_iter()
             .find(|header| header.name() == name.trim());
-        found.ok_or("the value must be \"x-forwarded-for\" or \"forwarded\"")
+        matching_header.ok_or("the value must be \"x-forwarded-for\" or \"forwarded\"")
     }
 }
 
@@ -97,7 +97,7 @@ impl TrustedProxies {
     }
 
     fn read(&self, header: ForwardedHeader, peer: IpAddr, headers: &HeaderMap) -> Option<Sender> {
-        let mut proxy = None;
+        let mut last_proxy = None;
         for entry in headers
             .get_all(header.name())
             .iter()
@@ -105,12 +105,12 @@ impl TrustedProxies {
             .flat_map(|line| split_from_right(line.as_bytes(), b','))
         {
             match header.address(entry) {
-                Some(address) if self.ranges.contains(address) => proxy = Some(address),
+                Some(address) if self.ranges.contains(address) => last_proxy = Some(address),
                 Some(address) => return Some(Sender::Known(address)),
-                None => return Some(Sender::Behind(proxy.unwrap_or(peer))),
+                None => return Some(Sender::Behind(last_proxy.unwrap_or(peer))),
             }
         }
-        proxy.map(Sender::Known)
+        last_proxy.map(Sender::Known)
     }
 }
 

@@ -31,22 +31,25 @@ pub enum ProxyHeaderError {
 /// a health check.
 pub async fn read(stream: &mut TcpStream) -> Result<Option<SocketAddr>, ProxyHeaderError> {
     let mut buffer = vec![0; MAX_HEADER];
-    let mut consumed = 0;
-    while consumed < MAX_HEADER {
-        let seen = match stream.peek(&mut buffer[consumed..]).await? {
-            0 if consumed == 0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+    let mut consumed_bytes = 0;
+    while consumed_bytes < MAX_HEADER {
+        let available_bytes = match stream.peek(&mut buffer[consumed_bytes..]).await? {
+            0 if consumed_bytes == 0 => {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
             0 => return Err(ProxyHeaderError::Incomplete),
-            extra => consumed + extra,
+            extra => consumed_bytes + extra,
         };
-        let (client, end) = match ProxyHeader::parse(&buffer[..seen], ParseConfig::default()) {
-            Ok((header, length)) => (
-                Some(header.proxied_address().map(|addresses| addresses.source)),
-                length,
-            ),
-            Err(Error::BufferTooShort) => (None, seen),
-            Err(_) => return Err(ProxyHeaderError::Invalid),
-        };
-        consumed += stream.read_exact(&mut buffer[consumed..end]).await?;
+        let (client, end) =
+            match ProxyHeader::parse(&buffer[..available_bytes], ParseConfig::default()) {
+                Ok((header, length)) => (
+                    Some(header.proxied_address().map(|addresses| addresses.source)),
+                    length,
+                ),
+                Err(Error::BufferTooShort) => (None, available_bytes),
+                Err(_) => return Err(ProxyHeaderError::Invalid),
+            };
+        consumed_bytes += stream.read_exact(&mut buffer[consumed_bytes..end]).await?;
         if let Some(client) = client {
             return Ok(client);
         }

@@ -33,10 +33,15 @@ impl HashedClaims {
         let counts = self.counts();
         let total: u64 = counts.values().sum();
         let bytes = u128::from(bytes.min(total.saturating_mul(MAX_CLAIM_BYTES)));
-        let part = |count: u64| bytes * u128::from(count) / u128::from(total);
+        let proportional_bytes = |count: u64| bytes * u128::from(count) / u128::from(total);
         counts
             .iter()
-            .map(|(tenant, count)| (*tenant, part(*count).try_into().unwrap_or(u64::MAX)))
+            .map(|(tenant, count)| {
+                (
+                    *tenant,
+                    proportional_bytes(*count).try_into().unwrap_or(u64::MAX),
+                )
+            })
             .collect()
     }
 }
@@ -55,10 +60,11 @@ mod tests {
         claims.record("plain", "plain.gh.1", "~key");
         claims.record("plain", "~id", "plain.gh.key");
         for (measured, each) in [(0, 0), (400, 100), (1 << 30, MAX_CLAIM_BYTES)] {
-            let parts: HashMap<_, _> = claims.divide_among_tenants(measured).into_iter().collect();
+            let bytes_by_tenant: HashMap<_, _> =
+                claims.divide_among_tenants(measured).into_iter().collect();
             let expected = [("noisy", 3 * each), ("quiet", each)];
             let expected = expected.map(|(name, bytes)| (TenantId::from_name(name), bytes));
-            assert_eq!(parts, HashMap::from(expected));
+            assert_eq!(bytes_by_tenant, HashMap::from(expected));
         }
     }
 }

@@ -7,7 +7,7 @@ use super::*;
 
 const MIB: u64 = 1 << 20;
 
-const EVENT: SpaceRequest = SpaceRequest {
+const EVENT_SPACE: SpaceRequest = SpaceRequest {
     message: 250_000,
     payload: 0,
     is_from_spill: false,
@@ -28,7 +28,8 @@ impl TenantFacts for FanOut {
 
 /// Records a measurement in which only `busy` has data, on a disk with all stores.
 fn measure(ledger: &StorageLedger, total: u64, parked: u64, local: LocalUsage) {
-    let free_bytes = total - PARKING_GROWTH * parked - local.queued - local.claims - local.spilled;
+    let free_bytes =
+        total - PARKING_GROWTH_FACTOR * parked - local.queued - local.claims - local.spilled;
     let disk = Disk {
         total,
         free: free_bytes,
@@ -49,23 +50,23 @@ fn a_tenant_that_sends_at_any_speed_leaves_room_for_the_others() {
     for (total, fan_out) in [(96 * MIB, 1), (96 * MIB, 20), (1024 * MIB, 100)] {
         let ledger = StorageLedger::default();
         ledger.facts.get_or_init(|| Box::new(FanOut(fan_out)));
-        let admit = |tenant| ledger.admit(tenant, &TenantLimits::default(), EVENT);
+        let admit = |tenant| ledger.admit(tenant, &TenantLimits::default(), EVENT_SPACE);
         let mut local = LocalUsage::default();
-        let mut parked = 0;
+        let mut parked_bytes = 0;
         for round in 0..12 {
             // The worker lags behind.
             if round % 3 == 0 {
-                parked += std::mem::take(&mut local.queued) * fan_out;
+                parked_bytes += std::mem::take(&mut local.queued) * fan_out;
             }
-            measure(&ledger, total, parked, local);
+            measure(&ledger, total, parked_bytes, local);
             local.queued +=
-                (0..9999).filter(|_| admit("busy").is_ok()).count() as u64 * EVENT.message;
+                (0..9999).filter(|_| admit("busy").is_ok()).count() as u64 * EVENT_SPACE.message;
             assert_eq!(
                 ["busy", "quiet"].map(admit),
                 [Err(OverloadLimit::Disk), Ok(())]
             );
         }
-        assert!((total / 2..=total / 4 * 3).contains(&(PARKING_GROWTH * parked)));
+        assert!((total / 2..=total / 4 * 3).contains(&(PARKING_GROWTH_FACTOR * parked_bytes)));
         let (used, share) = ledger.disk_share("busy").unwrap();
         assert!(used > share / 5 * 4);
         measure(&ledger, total, 0, LocalUsage::default());
@@ -86,7 +87,7 @@ fn the_spill_counts_against_max_stored_but_can_still_drain() {
             &limits,
             SpaceRequest {
                 is_from_spill,
-                ..EVENT
+                ..EVENT_SPACE
             },
         )
     };
@@ -145,7 +146,7 @@ fn a_single_tenant_has_no_share_and_routes_are_read_once_per_measurement() {
             measure(&ledger, 100 * MIB, 40 * MIB, LocalUsage::default());
             for _ in 0..3 {
                 assert_eq!(
-                    ledger.admit("busy", &TenantLimits::default(), EVENT),
+                    ledger.admit("busy", &TenantLimits::default(), EVENT_SPACE),
                     expected
                 );
             }
@@ -161,10 +162,10 @@ fn events_that_another_limit_rejects_keep_no_space_reserved() {
     measure(&ledger, 96 * MIB, 0, LocalUsage::default());
     for _ in 0..99 {
         assert_eq!(
-            ledger.admit("busy", &TenantLimits::default(), EVENT),
+            ledger.admit("busy", &TenantLimits::default(), EVENT_SPACE),
             Ok(())
         );
-        ledger.release("busy", EVENT);
+        ledger.release("busy", EVENT_SPACE);
     }
 }
 
@@ -184,16 +185,16 @@ fn the_copies_of_unrouted_events_stop_at_the_share_however_slowly_they_are_writt
     let ledger = StorageLedger::default();
     ledger.facts.get_or_init(|| Box::new(FanOut(1)));
     measure(&ledger, 1024 * MIB, 0, LocalUsage::default());
-    let admitted = (0..999).filter(|_| ledger.admit_copies("busy", MIB));
-    let copied = admitted.count() as u64 * MIB;
-    assert!((512 * MIB..=768 * MIB).contains(&(PARKING_GROWTH * copied)));
+    let admitted_copies = (0..999).filter(|_| ledger.admit_copies("busy", MIB));
+    let copied_bytes = admitted_copies.count() as u64 * MIB;
+    assert!((512 * MIB..=768 * MIB).contains(&(PARKING_GROWTH_FACTOR * copied_bytes)));
     measure(&ledger, 1024 * MIB, 0, LocalUsage::default());
     assert!(!ledger.admit_copies("busy", MIB));
-    ledger.finish_copies("busy", copied);
-    measure(&ledger, 1024 * MIB, copied, LocalUsage::default());
+    ledger.finish_copies("busy", copied_bytes);
+    measure(&ledger, 1024 * MIB, copied_bytes, LocalUsage::default());
     assert!(!ledger.admit_copies("busy", MIB));
     assert_eq!(
-        ledger.admit("quiet", &TenantLimits::default(), EVENT),
+        ledger.admit("quiet", &TenantLimits::default(), EVENT_SPACE),
         Ok(())
     );
     measure(&ledger, 1024 * MIB, 0, LocalUsage::default());
@@ -233,7 +234,7 @@ async fn a_rejection_that_reservations_cause_shows_in_the_share_for_a_while() {
     ledger.facts.get_or_init(|| Box::new(FanOut(200)));
     measure(&ledger, 96 * MIB, 0, LocalUsage::default());
     assert_eq!(
-        ledger.admit("busy", &TenantLimits::default(), EVENT),
+        ledger.admit("busy", &TenantLimits::default(), EVENT_SPACE),
         Err(OverloadLimit::Disk)
     );
     measure(&ledger, 96 * MIB, 0, LocalUsage::default());
@@ -272,7 +273,7 @@ fn claims_count_against_the_disk_share_but_not_against_max_stored() {
         ..LocalUsage::default()
     };
     measure(&ledger, 100 * MIB, 0, local);
-    let admit = |tenant| ledger.admit(tenant, &TenantLimits::default(), EVENT);
+    let admit = |tenant| ledger.admit(tenant, &TenantLimits::default(), EVENT_SPACE);
     assert_eq!(
         ["busy", "quiet"].map(admit),
         [Err(OverloadLimit::Disk), Ok(())]

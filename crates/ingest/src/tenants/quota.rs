@@ -65,13 +65,13 @@ impl TenantQuota {
     }
 
     fn limiter(&self) -> Option<&Arc<DefaultDirectRateLimiter>> {
-        let create = || {
+        let create_limiter = || {
             let rate = self.limits.rate?;
             Some(Arc::new(RateLimiter::direct(
                 Quota::with_period(rate.interval)?.allow_burst(rate.burst),
             )))
         };
-        self.limiter.get_or_init(create).as_ref()
+        self.limiter.get_or_init(create_limiter).as_ref()
     }
 
     /// Counts a new event against the rate limit. If the limit is reached, returns the time until there is room.

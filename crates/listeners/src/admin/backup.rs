@@ -88,20 +88,20 @@ impl<B: Backend> AdminHandler<B> {
     }
 
     pub(super) async fn handle_backup(&self, head: &Parts) -> StreamResponse {
-        let rejected = |response: AdminResponse| response.map(UnsyncBoxBody::new);
+        let to_stream_response = |response: AdminResponse| response.map(UnsyncBoxBody::new);
         if let Err(denied) = self.authorize(head) {
-            return rejected(denied.response());
+            return to_stream_response(denied.response());
         }
         let Some(endpoint) = &self.backups else {
-            return rejected(admin::not_found());
+            return to_stream_response(admin::not_found());
         };
         if head.method != Method::GET {
             let status = StatusCode::METHOD_NOT_ALLOWED;
-            return rejected(admin::text(status, "method not allowed\n"));
+            return to_stream_response(admin::text(status, "method not allowed\n"));
         }
         let Ok(permit) = Arc::clone(&endpoint.running).try_acquire_owned() else {
             let status = StatusCode::CONFLICT;
-            return rejected(admin::text(status, "another backup is in progress\n"));
+            return to_stream_response(admin::text(status, "another backup is in progress\n"));
         };
         let data = endpoint.data.clone();
         let worker = Arc::clone(&self.worker);
@@ -114,11 +114,11 @@ impl<B: Backend> AdminHandler<B> {
             Err(error) => error.to_string(),
         };
         self.gateway.telemetry.count_backup(false);
-        rejected(admin::text(StatusCode::SERVICE_UNAVAILABLE, reason + "\n"))
+        to_stream_response(admin::text(StatusCode::SERVICE_UNAVAILABLE, reason + "\n"))
     }
 
     /// Returns whether a store that this process does not have open may nevertheless contain data.
-    fn is_elsewhere(&self, endpoint: &BackupEndpoint, store: BackupStore) -> bool {
+    fn may_exist_elsewhere(&self, endpoint: &BackupEndpoint, store: BackupStore) -> bool {
         match store {
             BackupStore::Data => !self.is_gateway,
             BackupStore::Parking => endpoint.parking.as_ref().is_some_and(|directory| {
@@ -143,12 +143,12 @@ impl<B: Backend> AdminHandler<B> {
         });
         let mut response = Response::new(UnsyncBoxBody::new(StreamBody::new(frames)));
         let headers = response.headers_mut();
-        let included = snapshots.stores();
+        let included_stores = snapshots.stores();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         for store in BackupStore::ALL {
-            if included.contains(&store) {
+            if included_stores.contains(&store) {
                 headers.append(INCLUDED_HEADER, HeaderValue::from_static(store.name()));
-            } else if self.is_elsewhere(endpoint, store) {
+            } else if self.may_exist_elsewhere(endpoint, store) {
                 headers.append(OMITTED_HEADER, HeaderValue::from_static(store.name()));
             }
         }

@@ -84,9 +84,9 @@ pub(super) fn read_page(
 ) -> Result<Value, QueueError> {
     let mut matching_events = Vec::new();
     let mut cursor = query.after;
-    let mut read = 0;
+    let mut scanned_count = 0;
     let mut has_more = true;
-    while has_more && matching_events.len() < query.limit && read < MAX_SCANNED_EVENTS {
+    while has_more && matching_events.len() < query.limit && scanned_count < MAX_SCANNED_EVENTS {
         let batch_size = if query.selects_all() {
             query.limit
         } else {
@@ -94,7 +94,7 @@ pub(super) fn read_page(
         };
         let stored = queue.list(cursor, batch_size)?;
         has_more = stored.len() == batch_size;
-        read += stored.len();
+        scanned_count += stored.len();
         for stored in stored {
             if matching_events.len() == query.limit {
                 has_more = true;

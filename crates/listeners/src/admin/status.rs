@@ -112,10 +112,12 @@ impl<B: Backend> AdminHandler<B> {
     }
 
     fn queue_status(&self) -> Option<QueueStatus> {
-        let local = self.gateway.backend.browse().and_then(Browse::summary);
-        let depth = local.as_ref().map(|queue| [queue.visible, queue.in_flight]);
+        let queue_summary = self.gateway.backend.browse().and_then(Browse::summary);
+        let depth = queue_summary
+            .as_ref()
+            .map(|queue| [queue.visible, queue.in_flight]);
         let [visible, in_flight] = depth.or_else(|| self.gateway.telemetry.last_queue_depth())?;
-        let state = local.map(|queue| (queue.oldest_seconds, queue.dead_letters));
+        let state = queue_summary.map(|queue| (queue.oldest_seconds, queue.dead_letters));
         let (oldest_seconds, dead_letters) = state
             .or_else(|| {
                 self.gateway

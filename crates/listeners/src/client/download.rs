@@ -56,8 +56,8 @@ impl Read for Download {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.unread.is_empty() {
             let body = &mut self.body;
-            let next = async { timeout(IDLE_TIMEOUT, body.frame()).await };
-            let Some(frame) = self.runtime.block_on(next)? else {
+            let next_frame = async { timeout(IDLE_TIMEOUT, body.frame()).await };
+            let Some(frame) = self.runtime.block_on(next_frame)? else {
                 return Ok(0);
             };
             let frame = frame.map_err(io::Error::other)?;

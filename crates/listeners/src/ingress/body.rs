@@ -15,10 +15,10 @@ use crate::budget::BudgetShare;
 use crate::{ConnectionLimits, RequestHandler as _};
 
 /// How long a large body waits for room in the memory budget.
-const LARGE_WAIT: Duration = Duration::from_mins(1);
+const LARGE_BODY_WAIT: Duration = Duration::from_mins(1);
 
 /// How much of a large body must arrive before memory is reserved for the rest.
-const LARGE_START: usize = 64 << 10;
+const LARGE_BODY_PREFIX_BYTES: usize = 64 << 10;
 
 /// Counts a body's bytes as they arrive, because the declared length may be false.
 struct BodyReader {
@@ -62,11 +62,11 @@ impl<B: Backend> Ingress<B> {
         &self,
         body: Incoming,
         max_body: usize,
-        begun: Instant,
+        started_at: Instant,
         share: &mut BudgetShare,
     ) -> Result<Bytes, EarlyReject> {
         let announced_size = body.size_hint().exact();
-        let head = share.bytes();
+        let head_bytes = share.bytes();
         let is_large = announced_size > Some(self.limits.max_body as u64);
         let mut reader = BodyReader {
             body,
@@ -74,30 +74,34 @@ impl<B: Backend> Ingress<B> {
             max_body,
             read: 0,
         };
-        let mut first = Bytes::new();
+        let mut first_chunk = Bytes::new();
         let mut body_bytes = Vec::new();
-        while let Some(data) = reader.next(self.read_deadline(begun, reader.read)).await? {
-            let read = first.len() + body_bytes.len();
-            let capacity = self.capacity(read, body_bytes.capacity(), data.len());
+        while let Some(data) = reader
+            .next(self.read_deadline(started_at, reader.read))
+            .await?
+        {
+            let bytes_read = first_chunk.len() + body_bytes.len();
+            let capacity = self.capacity(bytes_read, body_bytes.capacity(), data.len());
             let must_wait = reader.read > self.limits.max_body
-                || (is_large && (reader.read >= LARGE_START || share.is_crowded()));
-            if must_wait || !share.grow_to(head + capacity) {
+                || (is_large && (reader.read >= LARGE_BODY_PREFIX_BYTES || share.is_half_used()));
+            if must_wait || !share.grow_to(head_bytes + capacity) {
                 return if must_wait || is_large {
-                    Box::pin(self.read_large(reader, [first, body_bytes.into(), data], share)).await
+                    Box::pin(self.read_large(reader, [first_chunk, body_bytes.into(), data], share))
+                        .await
                 } else {
-                    Err(EarlyReject::BudgetExhausted { read })
+                    Err(EarlyReject::BudgetExhausted { read: bytes_read })
                 };
             }
-            if read == 0 {
-                first = data;
+            if bytes_read == 0 {
+                first_chunk = data;
             } else if !data.is_empty() {
                 body_bytes.reserve_exact(capacity - body_bytes.len());
-                body_bytes.extend_from_slice(&std::mem::take(&mut first));
+                body_bytes.extend_from_slice(&std::mem::take(&mut first_chunk));
                 body_bytes.extend_from_slice(&data);
             }
         }
         Ok(if body_bytes.is_empty() {
-            first
+            first_chunk
         } else {
             Bytes::from(body_bytes)
         })
@@ -117,7 +121,7 @@ impl<B: Backend> Ingress<B> {
         let read = reader.read;
         let spare_buffers = self.buffers.join();
         timeout(
-            LARGE_WAIT,
+            LARGE_BODY_WAIT,
             share.reserve_large(size, self.max_waiting_streams()),
         )
         .await
@@ -163,7 +167,7 @@ impl<B: Backend> Ingress<B> {
     }
 
     /// Returns the deadline for the next bytes of a body, given that `read` bytes have arrived.
-    fn read_deadline(&self, begun: Instant, read: usize) -> Instant {
+    fn read_deadline(&self, started_at: Instant, read: usize) -> Instant {
         let ConnectionLimits {
             body_timeout,
             body_grace,
@@ -177,6 +181,6 @@ impl<B: Backend> Ingress<B> {
                 body_timeout.min(body_grace + Duration::from_millis(ms))
             }
         };
-        begun + time_limit
+        started_at + time_limit
     }
 }

@@ -101,7 +101,7 @@ impl<B: Backend> Ingress<B> {
         outcome: &Outcome,
     ) {
         let (head, body) = request.into_parts();
-        let near = self.suggest_source_path(head.uri.path());
+        let suggested_path = self.suggest_source_path(head.uri.path());
         let (reason, status) = match outcome {
             Outcome::UnknownSource => ("no such source", 404),
             _ => (
@@ -113,15 +113,15 @@ impl<B: Backend> Ingress<B> {
         if let Some(line) = self.gateway.telemetry.count_unroutable() {
             let path = truncate_for_log(request.path.trim_end_matches("?…"));
             let left_out = line.suppressed;
-            tracing::info!(target: LOG_TARGET, %delivery, %sender, path, near, left_out, "{reason}: refused with {status}");
+            tracing::info!(target: LOG_TARGET, %delivery, %sender, path, near = suggested_path, left_out, "{reason}: refused with {status}");
         }
         let hints = RejectHints {
-            near,
+            near: suggested_path,
             ..RejectHints::default()
         };
         let cause = RejectCause::with_explanation("unknown-source", reason, Some(hints));
-        let arrival = (delivery, self.gateway.clock.wall_ms());
-        let mut reject = RejectedDelivery::new(arrival, None, outcome, cause, Some(request));
+        let id_and_time = (delivery, self.gateway.clock.wall_ms());
+        let mut reject = RejectedDelivery::new(id_and_time, None, outcome, cause, Some(request));
         reject.sender = Some(sender);
         self.gateway.log.rejects.record_without_body(reject);
     }
@@ -132,7 +132,7 @@ impl<B: Backend> Ingress<B> {
         let tenants = self.gateway.tenants.load();
         let segments = path.split('/').filter(|segment| !segment.is_empty());
         let names: Vec<_> = segments
-            .take(MAX_SEGMENTS)
+            .take(MAX_SEARCHED_SEGMENTS)
             .map(str::to_ascii_lowercase)
             .collect();
         let nearest_source = names
@@ -220,7 +220,7 @@ Self::Method(method) => format!("sources do not accept the method {method}"),
 /// The maximum number of bytes of an untrusted path or method that are logged.
 const MAX_LOGGED_BYTES: usize = 64;
 /// The number of leading segments of an unknown path that are searched for a tenant and source name.
-const MAX_SEGMENTS: usize = 8;
+const MAX_SEARCHED_SEGMENTS: usize = 8;
 
 /// Truncates a path for the log. The path matches no source, so it could contain anything.
 fn truncate_for_log(path: &str) -> &str {

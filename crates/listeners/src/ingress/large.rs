@@ -64,11 +64,11 @@ impl SpareBuffers {
     pub async fn take(self: Arc<Self>, size: usize, is_exact: bool) -> LargeBuffer {
         // The other spare buffers are freed, because they are not charged to the memory budget.
         let spare_buffer = std::mem::take(&mut *lock(&self.0));
-        let prepared = tokio::task::spawn_blocking(move || {
-            let reused = spare_buffer
+        let allocation_task = tokio::task::spawn_blocking(move || {
+            let reused_buffer = spare_buffer
                 .into_iter()
                 .find(|bytes| (size..=size + size / 8).contains(&bytes.capacity()));
-            let mut bytes = reused.unwrap_or_else(|| Vec::with_capacity(size + size / 16));
+            let mut bytes = reused_buffer.unwrap_or_else(|| Vec::with_capacity(size + size / 16));
             if is_exact {
                 lower_if_large(size.saturating_sub(bytes.len()), || bytes.resize(size, 1));
             }
@@ -76,7 +76,7 @@ impl SpareBuffers {
             bytes
         });
         LargeBuffer {
-            bytes: prepared.await.unwrap_or_default(),
+            bytes: allocation_task.await.unwrap_or_default(),
             spare: self,
         }
     }
@@ -101,13 +101,16 @@ mod tests {
     #[tokio::test]
     async fn a_buffer_is_reused_empty_and_only_while_another_body_waits() {
         let pool = BufferPool::default();
-        let mut first = pool.join().take(1600, true).await;
-        first.bytes.push(7);
-        let waiting = pool.join();
-        drop(first);
-        let second = waiting.take(1650, true).await;
-        assert_eq!((second.bytes.len(), second.bytes.capacity()), (0, 1700));
-        drop(second);
+        let mut first_buffer = pool.join().take(1600, true).await;
+        first_buffer.bytes.push(7);
+        let spare_buffers = pool.join();
+        drop(first_buffer);
+        let second_buffer = spare_buffers.take(1650, true).await;
+        assert_eq!(
+            (second_buffer.bytes.len(), second_buffer.bytes.capacity()),
+            (0, 1700)
+        );
+        drop(second_buffer);
         assert!(lock(&pool.join().0).is_empty());
     }
 }

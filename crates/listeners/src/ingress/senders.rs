@@ -18,13 +18,13 @@ impl<B> Ingress<B> {
         let Ok(ready) = &source.state else {
             return Ok(());
         };
-        let forbidden = |kind, reason| {
+        let reject_forbidden = |kind, reason| {
             self.gateway.telemetry.count_rejected(&source.metrics, kind);
             EarlyReject::Forbidden { kind, reason }
         };
         match (&ready.senders.addresses, sender) {
             (Some(allowed), Sender::Known(address)) if !allowed.contains(address) => {
-                return Err(forbidden(
+                return Err(reject_forbidden(
                     "address",
                     format!("{address} is not in the source's `allow_from`"),
                 ));
@@ -32,7 +32,7 @@ impl<B> Ingress<B> {
             (Some(_), Sender::Behind(_)) => {
                 let reason = "the source has `allow_from`, but the forwarding headers name no valid address, or two different ones \
                     (`server.forwarded_header`)";
-                return Err(forbidden("address", reason.into()));
+                return Err(reject_forbidden("address", reason.into()));
             }
             _ => {}
         }
@@ -45,6 +45,6 @@ impl<B> Ingress<B> {
         };
         chain
             .verify(rule, self.gateway.clock.wall_ms() / 1000)
-            .map_err(|reason| forbidden("client-certificate", reason))
+            .map_err(|reason| reject_forbidden("client-certificate", reason))
     }
 }

@@ -8,7 +8,7 @@ use aws_sigv4::http_request::{SignableRequest, SigningSettings};
 use aws_smithy_runtime_api::client::identity::Identity;
 use data_encoding::HEXLOWER;
 use hookgate_aws::sigv4::{self, SigningScope};
-use hookgate_plugin_host::crypto::{KeyError, MIN_KEY, constant_time_eq};
+use hookgate_plugin_host::crypto::{KeyError, MIN_KEY_BYTES, constant_time_eq};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use zeroize::Zeroizing;
 
@@ -22,11 +22,11 @@ impl fmt::Debug for AccessSecret {
 }
 
 impl AccessSecret {
-    /// Validates a secret, which must have at least [`MIN_KEY`] bytes.
+    /// Validates a secret, which must have at least [`MIN_KEY_BYTES`] bytes.
     pub fn new(secret: &str) -> Result<Self, KeyError> {
         match secret.len() {
             0 => Err(KeyError::Empty),
-            length @ 1..MIN_KEY => Err(KeyError::TooShort { length }),
+            length @ 1..MIN_KEY_BYTES => Err(KeyError::TooShort { length }),
             // The access key id does not affect the signature, so it can be empty.
             _ => Ok(Self(
                 Credentials::new("", secret, None, None, "hookgate").into(),
@@ -45,9 +45,9 @@ impl AccessSecret {
         let mut settings = SigningSettings::default();
         // Exclude no headers, because other SDKs sign headers that the Rust SDK skips by default.
         settings.excluded_headers = None;
-        let signed = sigv4::signature(request, &self.0, scope, settings);
-        signed.is_ok_and(|signed| {
-            constant_time_eq(signed.signature().as_bytes(), signature.as_bytes())
+        let signing_result = sigv4::signature(request, &self.0, scope, settings);
+        signing_result.is_ok_and(|signing_result| {
+            constant_time_eq(signing_result.signature().as_bytes(), signature.as_bytes())
         })
     }
 }

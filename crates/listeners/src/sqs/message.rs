@@ -46,15 +46,15 @@ pub(super) fn write(
     if !system_values.is_empty() {
         json["Attributes"] = Value::Object(system_values);
     }
-    let mut selected: Vec<&(Cow<'_, str>, String)> = message
+    let mut selected_attributes: Vec<&(Cow<'_, str>, String)> = message
         .attributes
         .iter()
         .filter(|(name, _)| is_requested(name, attributes))
         .collect();
-    if !selected.is_empty() {
-        selected.sort_by(|(a, _), (b, _)| a.cmp(b));
-        json["MD5OfMessageAttributes"] = json!(attributes_digest(&selected));
-        let attribute_values = selected.into_iter().map(|(name, value)| {
+    if !selected_attributes.is_empty() {
+        selected_attributes.sort_by(|(a, _), (b, _)| a.cmp(b));
+        json["MD5OfMessageAttributes"] = json!(attributes_digest(&selected_attributes));
+        let attribute_values = selected_attributes.into_iter().map(|(name, value)| {
             let value = json!({ "DataType": data_type(name), "StringValue": value });
             (name.to_string(), value)
         });
@@ -122,18 +122,18 @@ fn is_requested(name: &str, requested: &[String]) -> bool {
 /// message digest for message attributes").
 fn attributes_digest(sorted: &[&(Cow<'_, str>, String)]) -> String {
     /// The transport type byte of a string value.
-    const STRING_VALUE: u8 = 1;
+    const STRING_TRANSPORT_TYPE: u8 = 1;
     let mut digest = Md5::new();
-    let part = |digest: &mut Md5, bytes: &[u8]| {
+    let hash_with_length = |digest: &mut Md5, bytes: &[u8]| {
         let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         digest.update(length.to_be_bytes());
         digest.update(bytes);
     };
     for (name, value) in sorted {
-        part(&mut digest, name.as_bytes());
-        part(&mut digest, data_type(name).as_bytes());
-        digest.update([STRING_VALUE]);
-        part(&mut digest, value.as_bytes());
+        hash_with_length(&mut digest, name.as_bytes());
+        hash_with_length(&mut digest, data_type(name).as_bytes());
+        digest.update([STRING_TRANSPORT_TYPE]);
+        hash_with_length(&mut digest, value.as_bytes());
     }
     HEXLOWER.encode(&digest.finalize())
 }

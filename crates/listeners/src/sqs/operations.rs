@@ -20,10 +20,10 @@ use super::message;
 const ACCOUNT_ID: &str = "000000000000";
 
 /// The maximum duration of a long poll, in seconds (SQS API reference, ReceiveMessage, `WaitTimeSeconds`).
-const MAX_WAIT: i64 = 20;
+const MAX_WAIT_SECONDS: i64 = 20;
 
 /// The maximum visibility timeout, in seconds (SQS API reference, ReceiveMessage, `VisibilityTimeout`).
-const MAX_VISIBILITY: i64 = 43_200;
+const MAX_VISIBILITY_SECONDS: i64 = 43_200;
 
 /// The SQS operations that are denied, because only the gateway may send to the queues or configure them.
 const DENIED_OPERATIONS: [&str; 9] = [
@@ -169,7 +169,7 @@ fn check_range(
 }
 
 fn parse_visibility(value: Option<i64>) -> Result<Option<Duration>, SqsError> {
-    let seconds = check_range(value, "VisibilityTimeout", 0, MAX_VISIBILITY)?;
+    let seconds = check_range(value, "VisibilityTimeout", 0, MAX_VISIBILITY_SECONDS)?;
     Ok(seconds.map(Duration::from_secs))
 }
 
@@ -226,7 +226,12 @@ impl<C: Consume> SqsCall<'_, C> {
             1,
             limit,
         )?;
-        let wait = check_range(input.wait_time_seconds, "WaitTimeSeconds", 0, MAX_WAIT)?;
+        let wait = check_range(
+            input.wait_time_seconds,
+            "WaitTimeSeconds",
+            0,
+            MAX_WAIT_SECONDS,
+        )?;
         let visibility_timeout = parse_visibility(input.visibility_timeout)?;
         let mut system = input.message_system_attribute_names;
         system.extend(input.attribute_names);
@@ -240,14 +245,14 @@ impl<C: Consume> SqsCall<'_, C> {
             stop: self.stop.clone(),
         };
         let waiting = self.telemetry.track_waiting_receive();
-        let received = self.queues.receive(queue, &request).await?;
+        let received_messages = self.queues.receive(queue, &request).await?;
         drop(waiting);
-        if received.is_empty() {
+        if received_messages.is_empty() {
             return Ok(json!({}));
         }
         let arn = self.arn(QueueId::Events);
         let names = &input.message_attribute_names;
-        let messages = received.iter();
+        let messages = received_messages.iter();
         let messages = messages.map(|received| message::write(received, &system, names, &arn));
         Ok(json!({ "Messages": messages.collect::<Vec<_>>() }))
     }
@@ -263,13 +268,13 @@ impl<C: Consume> SqsCall<'_, C> {
         }
         let handle =
             ReceiptHandle::parse(&text, queue).ok_or_else(SqsError::invalid_receipt_handle)?;
-        let done = if deletes {
+        let update_results = if deletes {
             self.queues.delete(queue, vec![handle]).await?
         } else {
             let visibility_changes = vec![(handle, visibility_timeout.unwrap_or_default())];
             self.queues.hide(queue, visibility_changes).await?
         };
-        match done.first() {
+        match update_results.first() {
             Some(Err(error)) => Err(SqsError::from_handle_error(*error, &text, deletes)),
             _ => Ok(json!({})),
         }
@@ -283,7 +288,7 @@ impl<C: Consume> SqsCall<'_, C> {
         let mut handles = Vec::new();
         let mut indexes = Vec::new();
         for (index, entry) in input.entries.iter().enumerate() {
-            let read = || {
+            let parse_entry = || {
                 let visibility_timeout = parse_visibility(entry.visibility_timeout)?;
                 if !deletes && visibility_timeout.is_none() {
                     return Err(SqsError::missing_parameter("VisibilityTimeout"));
@@ -292,7 +297,7 @@ impl<C: Consume> SqsCall<'_, C> {
                 let handle = handle.ok_or_else(SqsError::invalid_receipt_handle)?;
                 Ok((handle, visibility_timeout.unwrap_or_default()))
             };
-            match read() {
+            match parse_entry() {
                 Ok(handle) => {
                     handles.push(handle);
                     indexes.push(index);
@@ -315,12 +320,12 @@ impl<C: Consume> SqsCall<'_, C> {
                 |error: HandleError| SqsError::from_handle_error(error, handle, deletes);
             outcomes[index] = done.map_err(to_sqs_error);
         }
-        let mut successful = Vec::new();
-        let mut failed = Vec::new();
+        let mut successful_entries = Vec::new();
+        let mut failed_entries = Vec::new();
         for (entry, outcome) in input.entries.iter().zip(outcomes) {
             match outcome {
-                Ok(()) => successful.push(json!({ "Id": entry.id })),
-                Err(rejection) => failed.push(json!({
+                Ok(()) => successful_entries.push(json!({ "Id": entry.id })),
+                Err(rejection) => failed_entries.push(json!({
                     "Id": entry.id,
                     "Code": rejection.code,
                     "Message": rejection.message,
@@ -328,7 +333,7 @@ impl<C: Consume> SqsCall<'_, C> {
                 })),
             }
         }
-        Ok(json!({ "Successful": successful, "Failed": failed }))
+        Ok(json!({ "Successful": successful_entries, "Failed": failed_entries }))
     }
 
     fn get_queue_url(&self, input: &QueueInput) -> Result<Value, SqsError> {
@@ -361,23 +366,23 @@ impl<C: Consume> SqsCall<'_, C> {
     fn get_queue_attributes(&self, input: &QueueInput) -> Result<Value, SqsError> {
         let queue = queue_from_url(input.queue_url.as_deref())?;
         let all_attributes = self.all_attributes(queue);
-        let mut selected = Map::new();
+        let mut selected_attributes = Map::new();
         for name in &input.attribute_names {
             if message::selects_all(name) {
-                selected.clone_from(&all_attributes);
+                selected_attributes.clone_from(&all_attributes);
                 continue;
             }
             match all_attributes.get(name) {
-                Some(value) => drop(selected.insert(name.clone(), value.clone())),
+                Some(value) => drop(selected_attributes.insert(name.clone(), value.clone())),
                 // SQS also omits a valid attribute that the queue does not have.
                 None if OTHER_ATTRIBUTES.contains(&name.as_str()) => {}
                 None => return Err(SqsError::invalid_attribute(name)),
             }
         }
-        Ok(if selected.is_empty() {
+        Ok(if selected_attributes.is_empty() {
             json!({})
         } else {
-            json!({ "Attributes": selected })
+            json!({ "Attributes": selected_attributes })
         })
     }
 
@@ -385,42 +390,43 @@ impl<C: Consume> SqsCall<'_, C> {
         let state = self.queues.state(queue);
         let policy = self.queues.policy();
         let depth = state.depth;
-        let mut all = Map::new();
-        let mut set = |name: &str, value: String| drop(all.insert(name.to_owned(), value.into()));
-        set("QueueArn", self.arn(queue));
-        set("ApproximateNumberOfMessages", depth.visible.to_string());
-        set(
+        let mut attributes = Map::new();
+        let mut set_attribute =
+            |name: &str, value: String| drop(attributes.insert(name.to_owned(), value.into()));
+        set_attribute("QueueArn", self.arn(queue));
+        set_attribute("ApproximateNumberOfMessages", depth.visible.to_string());
+        set_attribute(
             "ApproximateNumberOfMessagesNotVisible",
             depth.in_flight.to_string(),
         );
-        set(
+        set_attribute(
             "ApproximateNumberOfMessagesDelayed",
             depth.delayed.to_string(),
         );
-        set("VisibilityTimeout", policy.visibility.as_secs().to_string());
-        set(
+        set_attribute("VisibilityTimeout", policy.visibility.as_secs().to_string());
+        set_attribute(
             "MessageRetentionPeriod",
             policy.retention_for(queue).as_secs().to_string(),
         );
-        set(
+        set_attribute(
             "MaximumMessageSize",
             hookgate_backend::delivery::MAX_MESSAGE.to_string(),
         );
-        set("ReceiveMessageWaitTimeSeconds", "0".into());
-        set("DelaySeconds", "0".into());
-        set("FifoQueue", "true".into());
-        set("ContentBasedDeduplication", "false".into());
-        set("DeduplicationScope", "queue".into());
-        set("FifoThroughputLimit", "perQueue".into());
-        set("SqsManagedSseEnabled", "false".into());
+        set_attribute("ReceiveMessageWaitTimeSeconds", "0".into());
+        set_attribute("DelaySeconds", "0".into());
+        set_attribute("FifoQueue", "true".into());
+        set_attribute("ContentBasedDeduplication", "false".into());
+        set_attribute("DeduplicationScope", "queue".into());
+        set_attribute("FifoThroughputLimit", "perQueue".into());
+        set_attribute("SqsManagedSseEnabled", "false".into());
         if queue == QueueId::Events {
-            let redrive = json!({
+            let redrive_policy = json!({
                 "deadLetterTargetArn": self.arn(QueueId::Dead),
                 "maxReceiveCount": policy.max_receives,
             });
-            set("RedrivePolicy", redrive.to_string());
+            set_attribute("RedrivePolicy", redrive_policy.to_string());
         }
-        all
+        attributes
     }
 
     async fn purge(&self, input: &QueueInput) -> Result<Value, SqsError> {
@@ -440,10 +446,11 @@ impl<C: Consume> SqsCall<'_, C> {
             let message = "Dead letters of this queue can only be moved to events.fifo.";
             return Err(SqsError::unsupported(message));
         }
-        let rate = input.max_number_of_messages_per_second;
-        let rate = check_range(rate, "MaxNumberOfMessagesPerSecond", 1, 500)?;
-        let rate = rate.and_then(|rate| u32::try_from(rate).ok());
-        match self.queues.start_move(rate) {
+        let max_per_second = input.max_number_of_messages_per_second;
+        let max_per_second = check_range(max_per_second, "MaxNumberOfMessagesPerSecond", 1, 500)?;
+        let max_per_second =
+            max_per_second.and_then(|max_per_second| u32::try_from(max_per_second).ok());
+        match self.queues.start_move(max_per_second) {
             Some(handle) => Ok(json!({ "TaskHandle": handle })),
             None => Err(SqsError::unsupported(
                 "There is already a task running. Only one active task is allowed for a source queue arn at a given \

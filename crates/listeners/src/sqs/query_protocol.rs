@@ -7,9 +7,11 @@ use http::request::Parts;
 /// Returns whether a request uses the Query protocol, which names the operation in a form or in the query string.
 pub(super) fn is_used_by(head: &Parts) -> bool {
     const FORM_CONTENT_TYPE: &[u8] = b"application/x-www-form-urlencoded";
-    let media = head.headers.get(header::CONTENT_TYPE);
-    let media = media.and_then(|media| media.as_bytes().get(..FORM_CONTENT_TYPE.len()));
-    let is_form = media.is_some_and(|media| media.eq_ignore_ascii_case(FORM_CONTENT_TYPE));
+    let content_type = head.headers.get(header::CONTENT_TYPE);
+    let content_type = content_type
+        .and_then(|content_type| content_type.as_bytes().get(..FORM_CONTENT_TYPE.len()));
+    let is_form = content_type
+        .is_some_and(|content_type| content_type.eq_ignore_ascii_case(FORM_CONTENT_TYPE));
     let mut parameters = head.uri.query().unwrap_or_default().split('&');
     let has_action = parameters.any(|parameter| parameter.starts_with("Action="));
     !head.headers.contains_key("x-amz-target") && (is_form || has_action)

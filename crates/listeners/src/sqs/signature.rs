@@ -29,7 +29,7 @@ const MAX_TARGET_LENGTH: usize = 2048;
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
 /// The headers that every request must sign: the host, the time and the operation.
-const ALWAYS_SIGNED: [&str; 3] = ["host", "x-amz-date", "x-amz-target"];
+const REQUIRED_SIGNED_HEADERS: [&str; 3] = ["host", "x-amz-date", "x-amz-target"];
 
 /// Validates an access key id. The error describes the allowed format.
 pub fn key_id(text: &str) -> Result<String, &'static str> {
@@ -73,12 +73,12 @@ impl<'a> Authorization<'a> {
 
     fn parse(text: &'a str) -> Option<Self> {
         let rest = text.strip_prefix(ALGORITHM)?;
-        let parts = rest
+        let parameters = rest
             .split(',')
             .filter_map(|part| part.trim().split_once('='));
-        let parts: BTreeMap<_, _> = parts.collect();
+        let parameters: BTreeMap<_, _> = parameters.collect();
         // Split from the end, because the access key id may contain `/`.
-        let mut credential = parts.get("Credential")?.rsplitn(5, '/');
+        let mut credential = parameters.get("Credential")?.rsplitn(5, '/');
         let end = credential.next()?;
         let service = credential.next()?;
         let region = credential.next()?;
@@ -88,8 +88,8 @@ impl<'a> Authorization<'a> {
             day,
             region,
             service,
-            signed: parts.get("SignedHeaders")?,
-            signature: parts.get("Signature")?,
+            signed: parameters.get("SignedHeaders")?,
+            signature: parameters.get("Signature")?,
         })
     }
 }
@@ -124,7 +124,7 @@ pub(super) fn verify(
         ));
     }
     let signed: BTreeSet<&str> = authorization.signed.split(';').collect();
-    for name in ALWAYS_SIGNED {
+    for name in REQUIRED_SIGNED_HEADERS {
         if !signed.contains(&name) && (is_sqs || name != "x-amz-target") {
             let message = format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.");
             return Err(SqsError::incomplete_signature(message));
@@ -284,8 +284,8 @@ mod tests {
     }
 
     fn region_or_error_code(head: &Parts, body: &[u8]) -> Result<String, &'static str> {
-        let verified = verify(head, body, &keys(), NOON);
-        verified
+        let verify_result = verify(head, body, &keys(), NOON);
+        verify_result
             .map(|signer| signer.region)
             .map_err(|error| error.code)
     }
@@ -307,13 +307,13 @@ mod tests {
             region_or_error_code(&other_request, BODY),
             Err("SignatureDoesNotMatch")
         );
-        let unknown = signed_request("20231114T221320Z", SECRET, "nobody");
+        let unknown_key_request = signed_request("20231114T221320Z", SECRET, "nobody");
         assert_eq!(
-            region_or_error_code(&unknown, BODY),
+            region_or_error_code(&unknown_key_request, BODY),
             Err("InvalidClientTokenId")
         );
         assert!(check_access_key_id(&valid_request, &keys()).is_ok());
-        let key_error = check_access_key_id(&unknown, &keys()).unwrap_err();
+        let key_error = check_access_key_id(&unknown_key_request, &keys()).unwrap_err();
         assert_eq!(
             key_error.code, "InvalidClientTokenId",
             "before its body is read"

@@ -64,9 +64,9 @@ impl Operators {
 
 #[tokio::test]
 async fn a_dns_rebinding_request_cannot_read_events_or_delete_claims() {
-    let operators = admin_server(AdminAccess::default()).await;
-    let address = operators.address;
-    let claim_before = format!("{:?}", operators.claim().await.unwrap());
+    let server = admin_server(AdminAccess::default()).await;
+    let address = server.address;
+    let claim_before = format!("{:?}", server.claim().await.unwrap());
     let forget =
         format!("POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes");
     let get = "GET /events HTTP/1.1".to_owned();
@@ -84,9 +84,7 @@ async fn a_dns_rebinding_request_cannot_read_events_or_delete_claims() {
             "host: evil@127.0.0.1.example".to_owned(),
             "host: ".to_owned(),
         ] {
-            let response = operators
-                .send_request(&format!("{request}\r\n{from}"))
-                .await;
+            let response = server.send_request(&format!("{request}\r\n{from}")).await;
             // hyper rejects invalid HTTP with 400 before the handler sees the request.
             assert!(
                 ["403", "400"].contains(&status(&response)),
@@ -94,23 +92,20 @@ async fn a_dns_rebinding_request_cannot_read_events_or_delete_claims() {
             );
         }
     }
-    let response = operators
+    let response = server
         .send_request(&format!("{get}\r\nhost: evil.example"))
         .await;
     assert!(
         response_body(&response).contains("`admin.hosts`"),
         "{response}"
     );
-    let response = operators
+    let response = server
         .send_request("GET http://evil.example/events HTTP/1.1\r\nhost: 127.0.0.1")
         .await;
     assert_eq!(status(&response), "403", "{response}");
-    assert_eq!(
-        format!("{:?}", operators.claim().await.unwrap()),
-        claim_before
-    );
+    assert_eq!(format!("{:?}", server.claim().await.unwrap()), claim_before);
     // The same request succeeds with an allowed host.
-    let response = operators
+    let response = server
         .send_request(&format!("{get}\r\nhost: {address}"))
         .await;
     assert_eq!(status(&response), "200", "{response}");
@@ -153,7 +148,7 @@ async fn without_the_token_only_liveness_and_readiness_are_exposed() {
         let head = format!("{target} HTTP/1.1\r\nhost: localhost{with}");
         operators.send_request(&head).await
     };
-    let right = format!("\r\nauthorization: Bearer {TOKEN}");
+    let valid_header = format!("\r\nauthorization: Bearer {TOKEN}");
     let invalid_headers = ["", "\r\nauthorization: Bearer ", "\r\nauthorization: é"];
     let wrong_token_headers = [
         format!("\r\nauthorization: {TOKEN}"),
@@ -188,8 +183,12 @@ async fn without_the_token_only_liveness_and_readiness_are_exposed() {
         assert_eq!(response_body(&send("GET /healthz", wrong).await), "ok\n");
     }
     assert!(operators.claim().await.is_some());
-    assert_eq!(status(&send("GET /events", &right).await), "200");
-    assert!(send("GET /readyz", &right).await.contains("troubles"));
+    assert_eq!(status(&send("GET /events", &valid_header).await), "200");
+    assert!(
+        send("GET /readyz", &valid_header)
+            .await
+            .contains("troubles")
+    );
     let (status_code, _) = client::get_as(
         Some(&AdminToken::new(TOKEN.as_bytes()).unwrap()),
         operators.address,

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 
 use super::*;
 
-const FOLLOWERS: usize = 31;
+const FOLLOWER_COUNT: usize = 31;
 
 /// The step at which processing pauses until the test lets it continue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,8 +34,8 @@ struct Gated {
 }
 
 impl Gated {
-    async fn wait_at_gate(&self, here: Gate) {
-        if here == self.gate {
+    async fn wait_at_gate(&self, current_gate: Gate) {
+        if current_gate == self.gate {
             self.reached.add_permits(1);
             // The test opens the gate for all callers by closing this semaphore.
             let _ = self.opened.acquire().await;
@@ -157,13 +157,13 @@ async fn a_disconnect_of_the_first_sender_affects_neither_its_event_nor_waiting_
         for mode in [Hangup::Fin, Hangup::Rst, Hangup::RstStream] {
             let server = Arc::new(gated_server(gate));
             deliver_and_hang_up(&server, mode).await;
-            let followers: Vec<_> = (0..FOLLOWERS)
+            let followers: Vec<_> = (0..FOLLOWER_COUNT)
                 .map(|_| {
                     let server = Arc::clone(&server);
                     tokio::spawn(async move { server.exchange(REQUEST).await })
                 })
                 .collect();
-            while server.plugin.calls().len() <= FOLLOWERS {
+            while server.plugin.calls().len() <= FOLLOWER_COUNT {
                 tokio::task::yield_now().await;
             }
             server.gateway.backend.opened.close();

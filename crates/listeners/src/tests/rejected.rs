@@ -16,13 +16,13 @@ const CLOSE_HEADER: &str = "connection: close\r\n";
 async fn an_unread_body_gets_a_response_with_connection_close() {
     let server = test_server(limits());
     let body = "content-length: 5\r\n\r\nhello";
-    let large = "content-length: 4097\r\n\r\nh";
-    let slow = "content-length: 5\r\n\r\nh";
+    let oversized_request = "content-length: 4097\r\n\r\nh";
+    let slow_request = "content-length: 5\r\n\r\nh";
     for (line, rest, refused) in [
         ("POST /in/t/none", body, "404"),
         ("DELETE /in/t/s", body, "405"),
-        ("POST /in/t/s", large, "413"),
-        ("POST /in/t/s", slow, "408"),
+        ("POST /in/t/s", oversized_request, "413"),
+        ("POST /in/t/s", slow_request, "408"),
     ] {
         let request = format!("{line} HTTP/1.1\r\nhost: x\r\n{rest}");
         let response = send_pipelined(&server, request.as_bytes()).await;

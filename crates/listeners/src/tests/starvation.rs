@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use super::*;
 
 /// A timeout that is long enough for every step of these tests, even on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the default limits, with long body timeouts and no limit on the connections per address.
 fn long_timeouts() -> ConnectionLimits {
@@ -36,8 +36,8 @@ impl Body for Slowly {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let next = self.0.poll_recv(context);
-        next.map(|data| data.map(|data| Ok(Frame::data(data))))
+        let next_chunk = self.0.poll_recv(context);
+        next_chunk.map(|data| data.map(|data| Ok(Frame::data(data))))
     }
 }
 
@@ -59,12 +59,12 @@ async fn connect_http2(
 }
 
 async fn wait_until(description: &str, condition: impl Fn() -> bool) {
-    let waiting = async {
+    let poll_condition = async {
         while !condition() {
             tokio::task::yield_now().await;
         }
     };
-    let wait_result = timeout(DEADLINE, waiting).await;
+    let wait_result = timeout(TEST_TIMEOUT, poll_condition).await;
     assert!(wait_result.is_ok(), "never: {description}");
 }
 
@@ -78,7 +78,7 @@ fn budget_bytes_used(server: &TestServer) -> usize {
 async fn announced_but_unsent_bodies_do_not_starve_another_tenant() {
     let server = test_server(long_timeouts());
     let cases = ["transfer-encoding: chunked", "content-length: 1048576"];
-    let mut open = Vec::new();
+    let mut open_streams = Vec::new();
     for n in 0..512 {
         let head = format!(
             "POST /in/t/s HTTP/1.1\r\nhost: x\r\n{}\r\n\r\n",
@@ -86,7 +86,7 @@ async fn announced_but_unsent_bodies_do_not_starve_another_tenant() {
         );
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(head.as_bytes()).await.unwrap();
-        open.push(stream);
+        open_streams.push(stream);
     }
     // Each request head is charged more than 20 bytes.
     wait_until("all heads have come", || {
@@ -128,7 +128,7 @@ async fn two_http2_connections_with_all_streams_open_do_not_starve_another_tenan
 
 #[tokio::test]
 async fn a_source_flooded_with_partial_bodies_stays_within_its_memory_share() {
-    const SENDERS: usize = 40;
+    const SENDER_COUNT: usize = 40;
     const BYTES_PER_SENDER: usize = 3000;
     let server = test_server(ConnectionLimits {
         max_body: 4096,
@@ -136,11 +136,11 @@ async fn a_source_flooded_with_partial_bodies_stays_within_its_memory_share() {
         ..long_timeouts()
     });
     let rejected_count = Arc::new(AtomicUsize::new(0));
-    let mut floods = Vec::new();
-    for _ in 0..SENDERS {
+    let mut flood_tasks = Vec::new();
+    for _ in 0..SENDER_COUNT {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         let rejected_count = Arc::clone(&rejected_count);
-        floods.push(tokio::spawn(async move {
+        flood_tasks.push(tokio::spawn(async move {
             let head = b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4096\r\n\r\n";
             stream.write_all(&[head.as_slice(), &[b'x'; BYTES_PER_SENDER]].concat()).await.unwrap();
             let response = read_all(&mut stream).await;
@@ -151,7 +151,7 @@ async fn a_source_flooded_with_partial_bodies_stays_within_its_memory_share() {
     let used_bytes = || budget_bytes_used(&server);
     wait_until("all were taken or refused", || {
         let rejected_count = rejected_count.load(Ordering::SeqCst);
-        rejected_count > 0 && rejected_count + used_bytes() / BYTES_PER_SENDER >= SENDERS
+        rejected_count > 0 && rejected_count + used_bytes() / BYTES_PER_SENDER >= SENDER_COUNT
     })
     .await;
     assert!(used_bytes() <= 64 << 10, "{} bytes", used_bytes());
@@ -162,7 +162,7 @@ async fn a_source_flooded_with_partial_bodies_stays_within_its_memory_share() {
     let response = server.request("POST /in/u/s HTTP/1.1", &full_body).await;
     assert_eq!(status(&response), "202", "{response}");
     // Aborted requests release their share of the budget.
-    floods.iter().for_each(tokio::task::JoinHandle::abort);
+    flood_tasks.iter().for_each(tokio::task::JoinHandle::abort);
     wait_until("all is given back", || used_bytes() == 0).await;
     let response = server.request("POST /in/t/s HTTP/1.1", &full_body).await;
     assert_eq!(status(&response), "202", "{response}");
@@ -201,17 +201,17 @@ async fn a_trickling_body_is_rejected_long_before_the_body_timeout() {
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4000\r\n\r\n";
     to.write_all(head).await.unwrap();
     // Sends 100 bytes per second.
-    let trickle = async {
+    let send_slowly = async {
         while to.write_all(b"x").await.is_ok() {
             sleep(Duration::from_millis(10)).await;
         }
         std::future::pending::<()>().await;
     };
     let mut response = Vec::new();
-    let read_response = timeout(DEADLINE, from.read_to_end(&mut response));
+    let read_response = timeout(TEST_TIMEOUT, from.read_to_end(&mut response));
     tokio::select! {
         _ = read_response => {}
-        () = trickle => {}
+        () = send_slowly => {}
     }
     let response = String::from_utf8_lossy(&response);
     assert_eq!(status(&response), "408", "{response}");
@@ -233,16 +233,16 @@ async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_st
         .body(Slowly(receiver))
         .unwrap();
     let response = tokio::spawn(busy.send_request(request));
-    let closed = timeout(DEADLINE, closed).await;
+    let closed = timeout(TEST_TIMEOUT, closed).await;
     assert!(closed.is_ok(), "the idle one is kept");
     // Wait for a second idle connection to time out. The busy connection has then outlived two idle timeouts.
     let (_idle, closed) = connect_http2(&server).await;
-    timeout(DEADLINE, closed).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, closed).await.unwrap().unwrap();
     assert!(!still_open.is_finished());
     body.send(Bytes::from_static(b"{}")).unwrap();
     drop(body);
     assert_eq!(response.await.unwrap().unwrap().status().as_u16(), 202);
-    let close_result = timeout(DEADLINE, still_open).await;
+    let close_result = timeout(TEST_TIMEOUT, still_open).await;
     assert!(close_result.is_ok(), "after its last stream it is kept");
 }
 
@@ -253,7 +253,7 @@ async fn send_request(stream: &mut TcpStream) -> String {
     let mut response = Vec::new();
     while !response.ends_with(b"\r\n\r\n") {
         assert_ne!(
-            timeout(DEADLINE, stream.read_buf(&mut response))
+            timeout(TEST_TIMEOUT, stream.read_buf(&mut response))
                 .await
                 .unwrap()
                 .unwrap(),
@@ -276,9 +276,9 @@ async fn the_header_timeout_closes_a_slow_request_head_but_not_an_idle_connectio
     send_request(&mut quiet_stream).await;
     quiet_stream.write_all(b"GET /in").await.unwrap();
     assert_eq!(read_all(&mut quiet_stream).await, "");
-    let mut first = TcpStream::connect(server.address).await.unwrap();
-    first.write_all(b"GET /in").await.unwrap();
-    assert_eq!(read_all(&mut first).await, "");
+    let mut first_stream = TcpStream::connect(server.address).await.unwrap();
+    first_stream.write_all(b"GET /in").await.unwrap();
+    assert_eq!(read_all(&mut first_stream).await, "");
 }
 
 #[tokio::test]
@@ -288,9 +288,9 @@ async fn a_connection_without_requests_is_eventually_closed() {
         ..long_timeouts()
     });
     let mut unused_stream = TcpStream::connect(server.address).await.unwrap();
-    let mut used = TcpStream::connect(server.address).await.unwrap();
-    send_request(&mut used).await;
-    for stream in [&mut unused_stream, &mut used] {
+    let mut used_stream = TcpStream::connect(server.address).await.unwrap();
+    send_request(&mut used_stream).await;
+    for stream in [&mut unused_stream, &mut used_stream] {
         assert_eq!(read_all(stream).await, "");
     }
 }
@@ -307,14 +307,14 @@ async fn the_longest_idle_connection_is_evicted_at_the_connection_limit() {
         .write_all(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{")
         .await
         .unwrap();
-    let mut longest = connect().await.unwrap();
-    send_request(&mut longest).await;
-    let mut idle = connect().await.unwrap();
-    send_request(&mut idle).await;
+    let mut longest_idle_stream = connect().await.unwrap();
+    send_request(&mut longest_idle_stream).await;
+    let mut idle_stream = connect().await.unwrap();
+    send_request(&mut idle_stream).await;
     let mut new_stream = connect().await.unwrap();
     send_request(&mut new_stream).await;
-    assert_eq!(read_all(&mut longest).await, "");
-    send_request(&mut idle).await;
+    assert_eq!(read_all(&mut longest_idle_stream).await, "");
+    send_request(&mut idle_stream).await;
     busy_stream.write_all(b"}").await.unwrap();
     let mut response = [0; 12];
     busy_stream.read_exact(&mut response).await.unwrap();

@@ -82,8 +82,8 @@ impl Connector {
             }
             Ok::<_, BoxError>(tunnel.call(target).await?)
         };
-        let connected = timeout(self.timeout, connect).await;
-        match connected.unwrap_or_else(|_| Err("the connection timed out".into())) {
+        let connect_result = timeout(self.timeout, connect).await;
+        match connect_result.unwrap_or_else(|_| Err("the connection timed out".into())) {
             Ok(tcp) => Ok(Stream { tcp, is_proxy }),
             Err(source) => {
                 let address = proxy.uri().authority().map(ToString::to_string);
@@ -113,10 +113,10 @@ impl Service<Uri> for Connector {
         {
             return Box::pin(self.clone().connect_via_proxy(intercept, target));
         }
-        let connecting = self.direct.call(target);
+        let connect_future = self.direct.call(target);
         Box::pin(async {
             Ok(Stream {
-                tcp: connecting.await?,
+                tcp: connect_future.await?,
                 is_proxy: false,
             })
         })

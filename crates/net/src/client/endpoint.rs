@@ -108,8 +108,8 @@ impl Endpoint {
             None if authority.as_str() != authority.host() => return Err(UrlError::Form),
             port => port.unwrap_or(usual_port),
         };
-        let resolved = (host(&authority), port).to_socket_addrs();
-        let addresses: Vec<_> = resolved.into_iter().flatten().collect();
+        let lookup_result = (host(&authority), port).to_socket_addrs();
+        let addresses: Vec<_> = lookup_result.into_iter().flatten().collect();
         if addresses.is_empty() {
             return Err(UrlError::Host(authority.host().into()));
         }

@@ -93,13 +93,15 @@ pub(super) fn is_forwarded(name: &HeaderName, is_transparent: bool) -> bool {
     if name == "user-agent" || name.as_str().starts_with("webhook-") {
         return is_transparent;
     }
-    !is_reserved(name) && !is_among(name, WITHHELD_HEADERS) && !is_among(name, &["user-agent"])
+    !is_reserved(name)
+        && !matches_any(name, WITHHELD_HEADERS)
+        && !matches_any(name, &["user-agent"])
 }
 
 /// Returns whether only Hookgate may set this header.
 pub fn is_reserved(name: &HeaderName) -> bool {
-    let lists = [TRANSPORT_HEADERS, GATEWAY_HEADERS, &["webhook-*"]];
-    lists.iter().any(|list| is_among(name, list))
+    let reserved_lists = [TRANSPORT_HEADERS, GATEWAY_HEADERS, &["webhook-*"]];
+    reserved_lists.iter().any(|list| matches_any(name, list))
 }
 
 /// Returns whether an application may see two names as the same. CGI and its successors map `-` and `_` to the same
@@ -119,7 +121,7 @@ pub fn is_same_name(first: &str, second: &str) -> bool {
             .eq(second.bytes().map(normalize_byte))
 }
 
-fn is_among(name: &HeaderName, list: &[&str]) -> bool {
+fn matches_any(name: &HeaderName, list: &[&str]) -> bool {
     let name = name.as_str();
     list.iter().any(|listed| match listed.strip_suffix('*') {
         Some(prefix) => name

@@ -66,13 +66,13 @@ fn query_pairs(query: Option<&str>) -> impl Iterator<Item = &str> {
 /// or an array index. PHP also replaces dots, spaces and unmatched brackets with underscores.
 fn normalized_name(pair: &str) -> Vec<u8> {
     let name = pair.split('=').next().unwrap_or_default().replace('+', " ");
-    let decoded: Vec<_> = percent_decode(name.as_bytes()).collect();
-    let terminators: &[u8] = if decoded.contains(&b']') {
+    let decoded_name: Vec<_> = percent_decode(name.as_bytes()).collect();
+    let terminators: &[u8] = if decoded_name.contains(&b']') {
         b"[]\0"
     } else {
         b"\0"
     };
-    let mut parts = decoded
+    let mut parts = decoded_name
         .trim_ascii()
         .split(|byte| terminators.contains(byte));
     let name = parts.find(|part| !part.is_empty()).unwrap_or_default();

@@ -15,10 +15,10 @@ fn request(
     base: &'static str,
     mut context: Value,
 ) -> Result<RequestHead, ForwardError> {
-    let required = json!({"v": 1, "encoding": "identity", "received_at": 1, "generation": 0, "effect": "x",
+    let required_fields = json!({"v": 1, "encoding": "identity", "received_at": 1, "generation": 0, "effect": "x",
         "delivery": "01900000-0000-7000-8000-000000000001", "plugin": {"name": "hmac", "version": "1"}});
     let fields = context.as_object_mut().unwrap();
-    fields.extend(required.as_object().unwrap().clone());
+    fields.extend(required_fields.as_object().unwrap().clone());
     let attributes = [
         ("ce-id", "e1"),
         ("ce-source", "/acme/orders"),
@@ -67,8 +67,8 @@ fn headers_that_an_application_may_trust_are_not_forwarded() {
     headers.extend([["x-a", "1\r\nx-b: 2"], ["x-a\nx-b", "2"], ["x-a", "\0"]]);
     for forwarding in [Forwarding::default(), ORIGINAL_MODE] {
         let default_request = request(forwarding, "/", json!({})).unwrap();
-        let forged = request(forwarding, "/", json!({ "headers": headers })).unwrap();
-        assert_eq!(forged.headers, default_request.headers);
+        let forged_request = request(forwarding, "/", json!({ "headers": headers })).unwrap();
+        assert_eq!(forged_request.headers, default_request.headers);
     }
 }
 
@@ -90,7 +90,7 @@ fn the_providers_agent_and_webhook_headers_pass_only_in_an_unsigned_original_req
         let expected = if passes {
             HeaderValue::from_static("Svix")
         } else {
-            AGENT
+            USER_AGENT_VALUE
         };
         assert_eq!(agents, [&expected]);
     }
@@ -146,11 +146,11 @@ fn a_forwarded_path_cannot_escape_the_destinations_path() {
 
 #[test]
 fn a_wrapped_cloudevent_has_a_plain_content_type() {
-    let wrapping = Forwarding {
+    let wrapping_mode = Forwarding {
         wrap_cloudevents: true,
         ..Forwarding::default()
     };
-    let headers = request(wrapping, "/", json!({})).unwrap().headers;
+    let headers = request(wrapping_mode, "/", json!({})).unwrap().headers;
     assert_eq!(headers["content-type"], "application/json");
     assert_eq!(
         headers[ORIGINAL_CONTENT_TYPE],

@@ -5,9 +5,11 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKey
 
 /// Returns all certificates in a PEM text. Returns [`Error::NoItemsFound`] if there are none.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let all = CertificateDer::pem_slice_iter(without_byte_order_mark(pem));
-    let all = all.collect::<Result<Vec<_>, _>>()?;
-    (!all.is_empty()).then_some(all).ok_or(Error::NoItemsFound)
+    let parsed_certificates = CertificateDer::pem_slice_iter(without_byte_order_mark(pem));
+    let parsed_certificates = parsed_certificates.collect::<Result<Vec<_>, _>>()?;
+    (!parsed_certificates.is_empty())
+        .then_some(parsed_certificates)
+        .ok_or(Error::NoItemsFound)
 }
 
 /// Returns all certificate revocation lists in a PEM text. Returns [`Error::NoItemsFound`] if there are none.

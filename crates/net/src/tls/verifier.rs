@@ -162,8 +162,8 @@ impl CertificateVerifier {
 /// Returns whether the subject's common name matches `name`. A leading `*` matches one label of a DNS name.
 fn has_common_name(certificate: &X509Certificate<'_>, name: &ServerName<'_>) -> bool {
     let text = name.to_str();
-    let attribute = certificate.subject.iter_common_name().next();
-    let common_name = attribute.and_then(|attribute| attribute.as_str().ok());
+    let name_attribute = certificate.subject.iter_common_name().next();
+    let common_name = name_attribute.and_then(|name_attribute| name_attribute.as_str().ok());
     common_name.is_some_and(|common| match (common.strip_prefix("*."), name) {
         (Some(domain), ServerName::DnsName(_)) => text
             .split_once('.')
@@ -203,22 +203,22 @@ impl ServerCertVerifier for CertificateVerifier {
             .authorities
             .as_ref()
             .ok_or(CertificateError::UnknownIssuer)?;
-        let verified =
+        let verify_result =
             match authorities.verify_server_cert(certificate, intermediates, name, ocsp, now) {
                 Err(Error::InvalidCertificate(error))
                     if is_about_issuer(&error) && self.trusted.contains(certificate) =>
                 {
                     verify_server_name(&ParsedCertificate::try_from(certificate)?, name)
                 }
-                verified => verified.map(drop),
+                verify_result => verify_result.map(drop),
             };
         // The name is checked last, so this error means that the certificate is otherwise valid.
-        match verified {
+        match verify_result {
             Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
                 presented,
                 ..
             })) if self.allows_name_mismatch(certificate, name, &presented) => {}
-            verified => verified?,
+            verify_result => verify_result?,
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -13,10 +13,10 @@ use hookgate_delivery::parking::backlog::store::{
 };
 use hookgate_delivery::parking::store::ParkedStore as _;
 use hookgate_delivery::parking::usage::UsageByTenant;
-use hookgate_delivery::parking::{KEYS_PAGE, ParkingError};
+use hookgate_delivery::parking::{KEYS_PAGE_SIZE, ParkingError};
 
 use super::backlog_items::{
-    SEPARATOR, SHARDS, SHARDS_SETTING, entry_part_key, entry_prefix, parked_sort_key,
+    SEPARATOR, SHARD_COUNT, SHARDS_SETTING, entry_part_key, entry_prefix, parked_sort_key,
 };
 use super::backlog_writes::{self, Contention};
 use super::record::{
@@ -47,7 +47,7 @@ impl DynamoParking {
     /// Records the number of shards, so that a later release can give new tables another.
     #[doc(hidden)]
     pub async fn record_shards(&self) -> Result<(), ParkingError> {
-        let shards = SHARDS.to_string();
+        let shards = SHARD_COUNT.to_string();
         self.setting_or_insert(SHARDS_SETTING, &shards)
             .await
             .map(drop)
@@ -59,7 +59,7 @@ impl DynamoParking {
         let mut cursor = None::<String>;
         let mut count = 0;
         loop {
-            let page = self.keys_for_all(cursor.as_deref(), KEYS_PAGE).await?;
+            let page = self.keys_for_all(cursor.as_deref(), KEYS_PAGE_SIZE).await?;
             for keys in page.chunks(MAX_DELETED_TOTALS) {
                 try_join_all(
                     keys.iter()
@@ -68,7 +68,7 @@ impl DynamoParking {
                 .await?;
             }
             count += page.len();
-            cursor = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+            cursor = page.get(KEYS_PAGE_SIZE - 1).map(|(group, _)| group.clone());
             match cursor {
                 Some(_) => progress(count),
                 None => return Ok(()),
@@ -102,28 +102,29 @@ impl DynamoParking {
             self.query_items(self.partition_query_after(&partition(shard), after), limit)
         };
         // Keys are spread evenly, so a shard rarely has more than its share and this margin.
-        let share = limit.min(limit / usize::from(SHARDS) + limit / 32 + 16);
-        let pages = try_join_all((0..SHARDS).map(|shard| query(shard, after, share))).await?;
+        let shard_limit = limit.min(limit / usize::from(SHARD_COUNT) + limit / 32 + 16);
+        let pages =
+            try_join_all((0..SHARD_COUNT).map(|shard| query(shard, after, shard_limit))).await?;
         let mut cursors = Vec::new();
         let mut items = Vec::new();
-        for (shard, page) in (0..SHARDS).zip(pages) {
-            let last = page.last().filter(|_| page.len() == share);
+        for (shard, page) in (0..SHARD_COUNT).zip(pages) {
+            let last = page.last().filter(|_| page.len() == shard_limit);
             cursors.extend(last.and_then(sort_key).map(|last| (shard, last.to_owned())));
             items.extend(page);
         }
         let sort = |items: &mut Vec<Item>| items.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         sort(&mut items);
-        let mut remainders = Vec::new();
+        let mut remainder_queries = Vec::new();
         for (shard, cursor) in &cursors {
             let earlier_count =
                 items.partition_point(|item| sort_key(item) <= Some(cursor.as_str()));
-            remainders.push(query(
+            remainder_queries.push(query(
                 *shard,
                 Some(cursor),
                 limit.saturating_sub(earlier_count),
             ));
         }
-        items.extend(try_join_all(remainders).await?.into_iter().flatten());
+        items.extend(try_join_all(remainder_queries).await?.into_iter().flatten());
         sort(&mut items);
         items.truncate(limit);
         Ok(items)
@@ -142,11 +143,14 @@ impl DynamoParking {
                 limit,
             )
             .await?;
-        let parse = |value| {
+        let parse_time_and_key = |value| {
             let (time, key) = as_text(value)?.split_once(SEPARATOR)?;
             Some((time.parse().ok()?, key.to_owned()))
         };
-        items.iter().map(|item| read(item, "sk", parse)).collect()
+        items
+            .iter()
+            .map(|item| read(item, "sk", parse_time_and_key))
+            .collect()
     }
 
     /// Reassembles an entry from its items. Returns `None` if the entry was removed in the meantime.
@@ -202,14 +206,14 @@ impl BacklogStore for DynamoParking {
     async fn latest_change(&self, after: u64) -> Result<Option<u64>, ParkingError> {
         let after_sort_key = format!("{after:020}{}", char::MAX);
         let query = self.partition_query_after("audit", Some(&after_sort_key));
-        let newest = self
+        let newest_item = self
             .query_items(query.scan_index_forward(false), 1)
             .await?
             .pop();
-        let time = |value| as_text(value)?.split_once('#')?.0.parse().ok();
-        newest
+        let parse_time = |value| as_text(value)?.split_once('#')?.0.parse().ok();
+        newest_item
             .as_ref()
-            .map(|item| read(item, "sk", time))
+            .map(|item| read(item, "sk", parse_time))
             .transpose()
     }
 
@@ -244,12 +248,12 @@ impl BacklogStore for DynamoParking {
             &format!("{prefix}{}", char::MAX),
         );
         for _ in 0..MAX_BACKOFF_ATTEMPTS {
-            let heads = self.query_items(query.clone(), limit).await?;
+            let first_parts = self.query_items(query.clone(), limit).await?;
             let mut entries = Vec::new();
-            for head in &heads {
+            for head in &first_parts {
                 entries.extend(self.read_entry(id, head).await?);
             }
-            if entries.len() == heads.len() {
+            if entries.len() == first_parts.len() {
                 return Ok(entries);
             }
         }
@@ -313,7 +317,7 @@ impl BacklogStore for DynamoParking {
         )?;
         let mut settings = BTreeMap::new();
         let mut totals = BTreeMap::new();
-        let mut empty = Vec::new();
+        let mut empty_deletions = Vec::new();
         for item in &stored {
             settings.insert(
                 read(item, "sk", as_text)?.to_owned(),
@@ -322,16 +326,16 @@ impl BacklogStore for DynamoParking {
         }
         // With the wrong number, keys would be left out of the indexes and never delivered.
         if let Some(shards) = settings.remove(SHARDS_SETTING)
-            && shards.parse() != Ok(SHARDS)
+            && shards.parse() != Ok(SHARD_COUNT)
         {
             return Err(self.table_error(format!(
-                "it has {shards} shards, and this release supports only {SHARDS}"
+                "it has {shards} shards, and this release supports only {SHARD_COUNT}"
             )));
         }
         for item in &counters {
             let (destination, tenant) = split_sort_key(item)?;
             match read(item, "events", as_number)? {
-                0 => empty.push(self.delete_empty_total(item)),
+                0 => empty_deletions.push(self.delete_empty_total(item)),
                 events => {
                     *totals
                         .entry((destination.to_owned(), tenant.to_owned()))
@@ -339,8 +343,8 @@ impl BacklogStore for DynamoParking {
                 }
             }
         }
-        empty.truncate(MAX_DELETED_TOTALS);
-        join_all(empty).await;
+        empty_deletions.truncate(MAX_DELETED_TOTALS);
+        join_all(empty_deletions).await;
         let overview = StoreOverview {
             settings: Some(settings),
             totals,

@@ -32,7 +32,7 @@ use super::record::{
 };
 
 /// The number of shards. It is part of the stored format.
-pub(super) const SHARDS: u8 = 8;
+pub(super) const SHARD_COUNT: u8 = 8;
 
 /// The setting that records the number of shards. A table without it has eight.
 pub(super) const SHARDS_SETTING: &str = "shards";
@@ -40,10 +40,10 @@ pub(super) const SHARDS_SETTING: &str = "shards";
 pub(super) const SEPARATOR: char = '\u{1f}';
 
 pub(super) fn shard(key: &str) -> u8 {
-    digest(&SHA256, key.as_bytes()).as_ref()[0] % SHARDS
+    digest(&SHA256, key.as_bytes()).as_ref()[0] % SHARD_COUNT
 }
 
-pub(super) fn record_at(id: &BacklogId) -> Item {
+pub(super) fn record_primary_key(id: &BacklogId) -> Item {
     primary_key(&key_partition(&id.key), &format!("k#{}", id.destination))
 }
 
@@ -124,7 +124,7 @@ impl DynamoParking {
             {
                 items.push(self.delete_request(stale.clone())?);
             }
-            let copy = record.filter(|_| {
+            let record_copy = record.filter(|_| {
                 change
                     .after
                     .as_ref()
@@ -135,7 +135,7 @@ impl DynamoParking {
                 let has_new_usage = measured_record
                     .zip(change.before.as_ref())
                     .is_some_and(|(after, before)| after.usage != before.usage);
-                if copy.is_none() && !has_new_usage && old_index_keys.contains(&item) {
+                if record_copy.is_none() && !has_new_usage && old_index_keys.contains(&item) {
                     continue;
                 }
                 if let Some(record) = measured_record.filter(|record| !record.usage.is_empty()) {
@@ -143,8 +143,9 @@ impl DynamoParking {
                     item.insert("usage".into(), text_value(usage));
                 }
                 item.extend(
-                    copy.as_ref()
-                        .map(|copy| ("record".to_owned(), text_value(copy))),
+                    record_copy
+                        .as_ref()
+                        .map(|record_copy| ("record".to_owned(), text_value(record_copy))),
                 );
                 items.push(self.put_request(item)?);
             }
@@ -193,7 +194,7 @@ impl DynamoParking {
             ),
             None => ("attribute_not_exists(pk)", None, None),
         };
-        let mut item = record_at(&change.id);
+        let mut item = record_primary_key(&change.id);
         let Some((after, record)) = change.after.as_ref().zip(record) else {
             let delete = Delete::builder()
                 .table_name(&self.table)

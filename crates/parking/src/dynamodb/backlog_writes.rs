@@ -13,13 +13,13 @@ use hookgate_delivery::parking::backlog::store::{BacklogWrite, MAX_PARTITIONS};
 use hookgate_delivery::parking::store::ParkedStore as _;
 
 use super::DynamoParking;
-use super::backlog_items::{SHARDS, WriteItems, shard};
+use super::backlog_items::{SHARD_COUNT, WriteItems, shard};
 use super::calls::{Attempts, CancellationReason};
 
-const _: () = assert!(SHARDS <= MAX_PARTITIONS);
+const _: () = assert!(SHARD_COUNT <= MAX_PARTITIONS);
 
 /// The maximum number of items in a transaction (a DynamoDB quota).
-const MAX_ITEMS: usize = 100;
+const MAX_TRANSACTION_ITEMS: usize = 100;
 
 /// The maximum approximate size of a transaction in bytes. DynamoDB's limit is 4 MB.
 const MAX_BYTES: usize = 3 << 20;
@@ -65,7 +65,7 @@ fn next_transaction<'a>(pending: &mut VecDeque<PendingWrite<'a>>) -> Vec<Pending
         // Each write may update two totals.
         items += write.items.items.len() + 2;
         bytes += write.items.bytes;
-        items <= MAX_ITEMS && bytes <= MAX_BYTES
+        items <= MAX_TRANSACTION_ITEMS && bytes <= MAX_BYTES
     });
     let count = fitting_writes.count().max(1);
     pending.drain(..count).collect()
@@ -88,8 +88,8 @@ impl DynamoParking {
             };
             match self.write_items(write) {
                 Ok(items) => {
-                    let pending = shards.entry(shard(&change.id.key)).or_default();
-                    pending.push_back(PendingWrite {
+                    let pending_writes = shards.entry(shard(&change.id.key)).or_default();
+                    pending_writes.push_back(PendingWrite {
                         index,
                         write,
                         items,
@@ -100,7 +100,7 @@ impl DynamoParking {
         }
         let shards = shards
             .into_iter()
-            .map(|(shard, pending)| self.write_shard(shard, pending, contention));
+            .map(|(shard, pending_writes)| self.write_shard(shard, pending_writes, contention));
         let (shards, progress) = tokio::join!(join_all(shards), join_all(progress));
         results.extend(shards.into_iter().flatten().chain(progress));
         results.sort_by_key(|(index, _)| *index);
@@ -158,10 +158,11 @@ impl DynamoParking {
                 break;
             };
             let count = writes.len();
-            let mut remaining = reasons.as_slice();
+            let mut remaining_reasons = reasons.as_slice();
             writes.retain(|write| {
-                let (own, later) = remaining.split_at(write.items.items.len().min(remaining.len()));
-                remaining = later;
+                let (own, later) = remaining_reasons
+                    .split_at(write.items.items.len().min(remaining_reasons.len()));
+                remaining_reasons = later;
                 let is_contended = own.iter().any(|reason| reason.is_contention());
                 let result = match own.first() {
                     Some(CancellationReason::ConditionFailed) => Some(Ok(false)),

@@ -12,7 +12,7 @@ use aws_sdk_dynamodb::types::{
     AttributeValue, Delete, Put, ReturnValue, TransactWriteItem, Update,
 };
 use hookgate_delivery::outcome::chain;
-use hookgate_delivery::parking::error::THROTTLED;
+use hookgate_delivery::parking::error::THROTTLED_PREFIX;
 use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
 use tokio::time::Instant;
 
@@ -43,7 +43,7 @@ pub(super) enum CancellationReason {
 }
 
 impl CancellationReason {
-    fn of(code: Option<&str>) -> Self {
+    fn from_code(code: Option<&str>) -> Self {
         match code {
             Some("ConditionalCheckFailed") => Self::ConditionFailed,
             Some("TransactionConflict") => Self::Conflict,
@@ -90,7 +90,7 @@ impl DynamoParking {
         let reason = match error.as_service_error() {
             Some(service) if service.code().is_some_and(is_throttling) => {
                 format!(
-                    "{THROTTLED}: {}",
+                    "{THROTTLED_PREFIX}: {}",
                     service.message().or(service.code()).unwrap_or_default()
                 )
             }
@@ -247,7 +247,7 @@ impl DynamoParking {
             Some(TransactWriteItemsError::TransactionCanceledException(cancelled)) => cancelled
                 .cancellation_reasons()
                 .iter()
-                .map(|reason| CancellationReason::of(reason.code()))
+                .map(|reason| CancellationReason::from_code(reason.code()))
                 .collect(),
             _ => Vec::new(),
         };
@@ -272,7 +272,7 @@ impl DynamoParking {
             back_off(count - 1).await;
         } else if reasons.contains(&CancellationReason::Throttled) {
             return Err(self.table_error(format!(
-                "{THROTTLED}: a transaction was cancelled {count} times"
+                "{THROTTLED_PREFIX}: a transaction was cancelled {count} times"
             )));
         } else if attempts.start.elapsed() < CONFLICT_TIMEOUT {
             // Short delays let the workers that have waited longest take the next pause of a busy one.

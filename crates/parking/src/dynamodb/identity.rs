@@ -29,11 +29,11 @@ impl DynamoParking {
             .condition_expression("attribute_not_exists(pk)");
         let put = self.transaction_item(put.build(), TransactWriteItemBuilder::put)?;
         self.run_transaction(vec![put]).await?;
-        let stored = self
+        let stored_item = self
             .get(primary_key("settings", name))
             .await?
             .unwrap_or_default();
-        Ok(read(&stored, "setting", as_text)?.to_owned())
+        Ok(read(&stored_item, "setting", as_text)?.to_owned())
     }
 
     /// Finds the keys through the indexes, because workers are not permitted to scan the table.

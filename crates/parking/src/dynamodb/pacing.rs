@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A worker stays idle for one part of the time for this many parts in transactions.
-const BUSY_PARTS: u32 = 3;
+const BUSY_TO_IDLE_RATIO: u32 = 3;
 
 /// Idle time is taken in pauses of at least this length, so that a waiting worker's next attempt falls within one. Shorter
 /// pauses would need more attempts, and DynamoDB bills each.
@@ -46,7 +46,7 @@ impl ShardPacer {
         let now = Instant::now();
         let mut idle_until = self.idle_until();
         let earlier_idle_time = idle_until.map_or(Duration::ZERO, |end| end - start);
-        let pause = earlier_idle_time + (now - start) / BUSY_PARTS;
+        let pause = earlier_idle_time + (now - start) / BUSY_TO_IDLE_RATIO;
         *idle_until = Some(now + pause.min(MAX_PAUSE));
     }
 }
@@ -62,9 +62,9 @@ mod tests {
         let pacer = ShardPacer::default();
         let mut pauses = Vec::new();
         for _ in 0..70 {
-            let ready = Instant::now();
+            let ready_at = Instant::now();
             let start = pacer.wait().await;
-            pauses.push((start - ready).as_millis());
+            pauses.push((start - ready_at).as_millis());
             sleep(Duration::from_millis(transaction_ms)).await;
             pacer.record_commit(start);
             sleep(Duration::from_millis(gap_ms)).await;

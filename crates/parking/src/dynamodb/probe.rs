@@ -1,6 +1,6 @@
 //! Tests the permissions on a parking table without changing it. IAM authorizes a transaction by the actions that it contains.
 
-use hookgate_aws::probe::{NEVER, Probes};
+use hookgate_aws::probe::{FALSE_CONDITION, Probes};
 
 use super::DynamoParking;
 use super::record::primary_key;
@@ -29,7 +29,7 @@ impl DynamoParking {
         let update = update.set_key(Some(primary_key(PROBE_KEY, PROBE_KEY)));
         let (mut probes, update) = tokio::join!(
             self.put_and_delete(PROBE_KEY, format!("`{}`", self.table)),
-            update.condition_expression(NEVER).send()
+            update.condition_expression(FALSE_CONDITION).send()
         );
         probes.add_call("dynamodb:UpdateItem", update, &EXPECTED_ERRORS);
         probes
@@ -47,8 +47,17 @@ impl DynamoParking {
         let put = self.client.put_item().table_name(&self.table);
         let delete = self.client.delete_item().table_name(&self.table);
         let (put, delete) = tokio::join!(
-            Box::pin(put.set_item(key()).condition_expression(NEVER).send()),
-            Box::pin(delete.set_key(key()).condition_expression(NEVER).send())
+            Box::pin(
+                put.set_item(key())
+                    .condition_expression(FALSE_CONDITION)
+                    .send()
+            ),
+            Box::pin(
+                delete
+                    .set_key(key())
+                    .condition_expression(FALSE_CONDITION)
+                    .send()
+            )
         );
         let mut probes = Probes::new(resource);
         probes.add_call("dynamodb:PutItem", put, &EXPECTED_ERRORS);

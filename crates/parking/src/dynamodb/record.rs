@@ -71,11 +71,11 @@ pub(super) fn primary_key(pk: &str, sk: &str) -> Item {
 
 /// Serializes an event as JSON without the body, followed by a newline and the body.
 pub(super) fn pack_event(event: &Event) -> Result<Vec<u8>, ParkingError> {
-    let head = Event {
+    let event_without_body = Event {
         body: String::new(),
         ..event.clone()
     };
-    checksum::encode(&head, Some(&event.body)).map(String::into_bytes)
+    checksum::encode(&event_without_body, Some(&event.body)).map(String::into_bytes)
 }
 
 pub(super) fn unpack_event(packed: &[u8]) -> Result<Event, ParkingError> {
@@ -129,13 +129,14 @@ pub(super) fn parked_key(item: &Item) -> Result<Key, ParkingError> {
 
 /// Returns the expression attribute names for the DynamoDB reserved words that `expressions` use.
 pub(super) fn attribute_names(expressions: &[&str]) -> HashMap<String, String> {
-    let reserved = [
+    let placeholders = [
         "#state", "#until", "#worker", "#rate", "#version", "#record",
     ];
-    let used = reserved
+    let used_placeholders = placeholders
         .into_iter()
         .filter(|name| expressions.iter().any(|text| text.contains(name)));
-    used.map(|name| (name.to_owned(), name[1..].to_owned()))
+    used_placeholders
+        .map(|name| (name.to_owned(), name[1..].to_owned()))
         .collect()
 }
 
@@ -166,10 +167,10 @@ impl EventState {
 pub(super) fn event_items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
     let group = parked.event.group();
     let sequence = parked.event.sequence.as_str();
-    let packed = pack_event(&parked.event)?;
-    let parts = packed.len().div_ceil(PART_BYTES);
+    let packed_event = pack_event(&parked.event)?;
+    let parts = packed_event.len().div_ceil(PART_BYTES);
     let mut items = Vec::new();
-    for (n, part) in packed.chunks(PART_BYTES).enumerate() {
+    for (n, part) in packed_event.chunks(PART_BYTES).enumerate() {
         let mut item = match n {
             0 => event_primary_key(group, sequence),
             part => part_primary_key(group, sequence, part),

@@ -7,15 +7,15 @@ use hookgate_delivery::parking::backlog::record::KeyRecord;
 use hookgate_delivery::parking::backlog::store::BacklogStore as _;
 use hookgate_delivery::parking::erasure::AuditEraser;
 use hookgate_delivery::parking::usage::{KeyUsage, UsageByTenant};
-use hookgate_delivery::parking::{KEYS_PAGE, ParkingError};
+use hookgate_delivery::parking::{KEYS_PAGE_SIZE, ParkingError};
 use tokio::sync::Mutex;
 
 use super::DynamoParking;
-use super::backlog_items::SHARDS;
+use super::backlog_items::SHARD_COUNT;
 use super::record::{Item, as_text, primary_key, read, text_value};
 
 /// Adds an item of the index of parked keys, or of the index by age. A damaged one must not lift the limits of all tenants.
-fn add_item(item: &Item, usage: &mut UsageByTenant) {
+fn add_item_usage(item: &Item, usage: &mut UsageByTenant) {
     if let Some(stored) = item.get("record").and_then(as_text)
         && let Ok(record) = serde_json::from_str::<KeyRecord>(stored)
     {
@@ -32,24 +32,28 @@ impl DynamoParking {
         let totals = self.overview().await?.totals;
         let destinations: BTreeSet<_> = totals.into_keys().map(|(name, _)| name).collect();
         let usage = Mutex::default();
-        try_join_all((0..SHARDS).map(|shard| self.add_shard(shard, &destinations, &usage))).await?;
+        try_join_all(
+            (0..SHARD_COUNT).map(|shard| self.add_shard_usage(shard, &destinations, &usage)),
+        )
+        .await?;
         Ok(usage.into_inner())
     }
 
-    async fn add_shard(
+    async fn add_shard_usage(
         &self,
         shard: u8,
         destinations: &BTreeSet<String>,
         usage: &Mutex<UsageByTenant>,
     ) -> Result<(), ParkingError> {
         for name in destinations {
-            self.add_partition(&format!("oldest#{shard}#{name}"), usage)
+            self.add_partition_usage(&format!("oldest#{shard}#{name}"), usage)
                 .await?;
         }
-        self.add_partition(&format!("parked#{shard}"), usage).await
+        self.add_partition_usage(&format!("parked#{shard}"), usage)
+            .await
     }
 
-    async fn add_partition(
+    async fn add_partition_usage(
         &self,
         partition: &str,
         usage: &Mutex<UsageByTenant>,
@@ -59,14 +63,14 @@ impl DynamoParking {
             let page = self
                 .query_items(
                     self.partition_query_after(partition, cursor.as_deref()),
-                    KEYS_PAGE,
+                    KEYS_PAGE_SIZE,
                 )
                 .await?;
             let mut usage = usage.lock().await;
             for item in &page {
-                add_item(item, &mut usage);
+                add_item_usage(item, &mut usage);
             }
-            let Some(last) = page.get(KEYS_PAGE - 1) else {
+            let Some(last) = page.get(KEYS_PAGE_SIZE - 1) else {
                 return Ok(());
             };
             cursor = Some(read(last, "sk", as_text)?.to_owned());
@@ -82,11 +86,11 @@ impl DynamoParking {
                 .key_condition_expression("pk = :pk AND sk < :before")
                 .expression_attribute_values(":before", text_value(&before_sort_key))
                 .scan_index_forward(false);
-            let page = self.query_items(query, KEYS_PAGE).await?;
+            let page = self.query_items(query, KEYS_PAGE_SIZE).await?;
             for item in &page {
                 read(item, "sk", as_text)?.clone_into(&mut before_sort_key);
-                let stored = read(item, "record", as_text)?;
-                let Some(record) = eraser.erase(stored.as_bytes()) else {
+                let stored_record = read(item, "record", as_text)?;
+                let Some(record) = eraser.erase(stored_record.as_bytes()) else {
                     continue;
                 };
                 // The condition keeps the erasure of another tenant from being undone.
@@ -96,14 +100,14 @@ impl DynamoParking {
                     Some("#record = :stored"),
                     [
                         (":erased", text_value(record)),
-                        (":stored", text_value(stored)),
+                        (":stored", text_value(stored_record)),
                     ],
                 )?;
                 if self.run_transaction(vec![update]).await?.is_some() {
                     return Err(self.table_error("an audit record was modified concurrently"));
                 }
             }
-            if page.len() < KEYS_PAGE {
+            if page.len() < KEYS_PAGE_SIZE {
                 return Ok(());
             }
         }

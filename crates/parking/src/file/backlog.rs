@@ -54,11 +54,13 @@ fn lookup(
     key: &str,
     idempotency_key: &str,
 ) -> Result<KeyLookup, ParkingError> {
-    let done = transaction.open_table(PROGRESS)?.get(idempotency_key)?;
+    let done_destinations = transaction.open_table(PROGRESS)?.get(idempotency_key)?;
     Ok(KeyLookup {
         may_be_parked: transaction.open_table(KEYS)?.get(key)?.is_some(),
         records: records(transaction, key)?,
-        done: done.map_or(Ok(Vec::new()), |done| from_json(done.value()))?,
+        done: done_destinations.map_or(Ok(Vec::new()), |done_destinations| {
+            from_json(done_destinations.value())
+        })?,
     })
 }
 
@@ -165,9 +167,9 @@ impl BacklogStore for FileParking {
         let start_position = from.to_owned();
         self.read(move |transaction| {
             let table = transaction.open_table(BACKLOG_EVENTS)?;
-            let next = format!("{destination}\0");
-            let rows =
-                table.range((&*key, &*destination, &*start_position)..(&*key, &*next, ""))?;
+            let next_destination = format!("{destination}\0");
+            let rows = table
+                .range((&*key, &*destination, &*start_position)..(&*key, &*next_destination, ""))?;
             let entries = rows.take(limit).map(|row| {
                 let (at, bytes) = row?;
                 Ok(placed_entry(&key, at.value().2, bytes.value()))
@@ -204,11 +206,11 @@ impl BacklogStore for FileParking {
     }
 
     async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
-        let first = self
+        let oldest_key = self
             .earliest_keys(BACKLOG_OLDEST, destination, 1)
             .await?
             .pop();
-        Ok(first.map(|(time, _)| time))
+        Ok(oldest_key.map(|(time, _)| time))
     }
 
     async fn parked(

@@ -96,11 +96,11 @@ impl<'a> BacklogTables<'a> {
 
     fn apply_change(&mut self, change: &KeyChange) -> Result<bool, ParkingError> {
         let id @ (key, destination) = (&*change.id.key, &*change.id.destination);
-        let stored = self
+        let stored_record = self
             .keys
             .get(id)?
             .map(|found| from_json::<KeyRecord>(found.value()));
-        if stored.transpose()?.map(|record| record.version) != change.expected_version() {
+        if stored_record.transpose()?.map(|record| record.version) != change.expected_version() {
             return Ok(false);
         }
         match &change.after {

@@ -10,7 +10,7 @@ use super::backlog_tables::{
 use super::tables::{AUDIT, EVENTS, KEYS, PROGRESS};
 
 /// The setting that marks a file with traces of a deleted tenant. A copy omits it.
-pub(super) const REWRITE_DUE: &str = "erasure:due";
+pub(super) const REWRITE_DUE_SETTING: &str = "erasure:due";
 
 /// Returns the free space for a copy of `used` bytes, and half as much for the disk's other users.
 pub(super) fn space_for_copy(used: u64) -> u64 {
@@ -37,7 +37,8 @@ pub(super) fn copy_tables(
             "the file has tables of a later release".into(),
         ));
     }
-    to.open_table(BACKLOG_SETTINGS)?.remove(REWRITE_DUE)?;
+    to.open_table(BACKLOG_SETTINGS)?
+        .remove(REWRITE_DUE_SETTING)?;
     Ok(())
 }
 
@@ -46,10 +47,10 @@ fn copy_table<K: redb::Key + 'static, V: redb::Value + 'static>(
     from: &ReadTransaction,
     to: &WriteTransaction,
 ) -> Result<(), ParkingError> {
-    let mut copy = to.open_table(table)?;
+    let mut target_table = to.open_table(table)?;
     for row in from.open_table(table)?.iter()? {
         let (key, value) = row?;
-        copy.insert(key.value(), value.value())?;
+        target_table.insert(key.value(), value.value())?;
     }
     Ok(())
 }
@@ -81,12 +82,12 @@ mod tests {
         };
         std::thread::scope(|scope| {
             // A step that excluded reads could not begin during this one.
-            let thread = file.read(|_| {
-                let thread = scope.spawn(rewrite);
+            let rewrite_thread = file.read(|_| {
+                let rewrite_thread = scope.spawn(rewrite);
                 has_started.recv_timeout(Duration::from_secs(30)).unwrap();
-                Ok(thread)
+                Ok(rewrite_thread)
             });
-            assert!(thread.unwrap().join().unwrap().unwrap());
+            assert!(rewrite_thread.unwrap().join().unwrap().unwrap());
         });
     }
 }

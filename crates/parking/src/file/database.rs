@@ -36,7 +36,7 @@ const REWRITE_EXTENSION: &str = "rewritten";
 const CACHE_BYTES: usize = 6 << 20;
 
 /// The minimum interval between attempts to reopen the file. Each attempt reads the whole file.
-const REOPEN_AFTER: Duration = Duration::from_secs(1);
+const MIN_REOPEN_INTERVAL: Duration = Duration::from_secs(1);
 
 enum DatabaseHandle {
     Writable(redb::Database),
@@ -113,7 +113,7 @@ impl OpenFile {
     }
 
     fn needs_reopening(&self) -> bool {
-        self.failure.get().is_some() && self.at.elapsed() >= REOPEN_AFTER
+        self.failure.get().is_some() && self.at.elapsed() >= MIN_REOPEN_INTERVAL
     }
 }
 
@@ -157,8 +157,9 @@ impl ParkingFile {
             .canonicalize()
             .and_then(|path| fs::remove_file(path.with_extension(REWRITE_EXTENSION)));
         // Sync the directory, because a new file survives a power failure only if its directory entry does.
-        let synced = fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
-        synced
+        let sync_result =
+            fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
+        sync_result
             .and_then(|()| Self::from_handle(path, DatabaseHandle::Writable(database)))
             .map_err(unusable_error)
     }
@@ -336,14 +337,14 @@ impl ParkingFile {
         }
         let unusable_error = |reason| self.unusable_error(reason);
         let path = self.path.canonicalize().map_err(unusable_error)?;
-        let temporary = path.with_extension(REWRITE_EXTENSION);
-        let replace = || {
+        let temporary_path = path.with_extension(REWRITE_EXTENSION);
+        let replace_file = || {
             let file = fs::File::options()
                 .read(true)
                 .write(true)
                 .create(true)
                 .truncate(true)
-                .open(&temporary)
+                .open(&temporary_path)
                 .map_err(unusable_error)?;
             // Not every file system has permissions.
             let _ = path
@@ -356,14 +357,14 @@ impl ParkingFile {
             // See `transact_with`.
             database.begin_write()?.commit()?;
             self.ensure_not_unlinked()?;
-            self.switch_to(database, &temporary, &path)
+            self.switch_to(database, &temporary_path, &path)
                 .map_err(unusable_error)
         };
         // redb panics at a damaged page, and the partial copy must not stay on the disk.
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(replace))
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(replace_file))
             .unwrap_or_else(|_| Err(ParkingError::Damaged("a page cannot be read".into())))
             .map(|()| true)
-            .inspect_err(|_| drop(fs::remove_file(&temporary)))
+            .inspect_err(|_| drop(fs::remove_file(&temporary_path)))
     }
 
     fn switch_to(
@@ -402,11 +403,11 @@ impl ParkingFile {
         &self,
         call: impl FnOnce(&OpenFile) -> Result<T, ParkingError>,
     ) -> Result<T, ParkingError> {
-        let current = || self.opening.read().unwrap_or_else(PoisonError::into_inner);
-        if current().needs_reopening() {
+        let current_file = || self.opening.read().unwrap_or_else(PoisonError::into_inner);
+        if current_file().needs_reopening() {
             self.reopen();
         }
-        let open_file = current();
+        let open_file = current_file();
         // A failed commit may still have reached the disk, so reads cannot be trusted either until the file is
         // reopened.
         if let Some(failure) = open_file.failure.get() {

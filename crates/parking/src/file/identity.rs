@@ -32,21 +32,21 @@ impl FileParking {
 
     pub(crate) async fn last_position(&self) -> Result<Option<String>, ParkingError> {
         self.read(|transaction| {
-            let mut last: Option<String> = None;
-            let mut include = |position: &str| {
-                if last.as_deref() < Some(position) {
-                    last = Some(position.to_owned());
+            let mut max_position: Option<String> = None;
+            let mut update_max = |position: &str| {
+                if max_position.as_deref() < Some(position) {
+                    max_position = Some(position.to_owned());
                 }
             };
             for row in transaction.open_table(EVENTS)?.iter()? {
-                include(row?.0.value().1);
+                update_max(row?.0.value().1);
             }
             if let Some(entries) = open_optional_table(transaction, BACKLOG_EVENTS)? {
                 for row in entries.iter()? {
-                    include(row?.0.value().2);
+                    update_max(row?.0.value().2);
                 }
             }
-            Ok(last)
+            Ok(max_position)
         })
         .await
     }

@@ -60,23 +60,23 @@ pub(crate) fn open_unless_lost<T>(
     open: impl FnOnce(&Path) -> Result<T, ParkingError>,
 ) -> Result<T, ParkingError> {
     expect_not_lost(directory)?;
-    let marker = create_private_directory(directory).and_then(|()| {
+    let marker_file = create_private_directory(directory).and_then(|()| {
         File::options()
             .append(true)
             .create(true)
             .open(directory.join(MARKER))
     });
-    let Ok(mut marker) = marker else {
+    let Ok(mut marker_file) = marker_file else {
         return open(directory);
     };
-    let _ = marker.lock();
+    let _ = marker_file.lock();
     let open_result = open(directory);
-    if open_result.is_ok() && marker.metadata().is_ok_and(|file| file.len() == 0) {
-        let _ = marker
+    if open_result.is_ok() && marker_file.metadata().is_ok_and(|file| file.len() == 0) {
+        let _ = marker_file
             .write_all(b"Hookgate parking store\n")
-            .and_then(|()| marker.sync_all());
+            .and_then(|()| marker_file.sync_all());
     }
-    let _ = marker.unlock();
+    let _ = marker_file.unlock();
     open_result
 }
 

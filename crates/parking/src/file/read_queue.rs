@@ -58,9 +58,9 @@ impl ReadQueue {
     /// Returns the next read. After `None`, the calling thread no longer counts.
     fn next(&self) -> Option<QueuedRead> {
         let mut reads = self.reads();
-        let next = reads.waiting.pop_front();
-        reads.threads -= usize::from(next.is_none());
-        next
+        let next_read = reads.waiting.pop_front();
+        reads.threads -= usize::from(next_read.is_none());
+        next_read
     }
 }
 

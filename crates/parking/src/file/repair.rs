@@ -38,19 +38,19 @@ pub fn verify(transaction: &ReadTransaction) -> Result<(), ParkingError> {
         return Ok(());
     };
     let mut entries = entries.iter()?;
-    let mismatch = || ParkingError::damaged("a key's record does not match its events");
+    let mismatch_error = || ParkingError::damaged("a key's record does not match its events");
     for row in transaction.open_table(BACKLOG_KEYS)?.iter()? {
         let record: KeyRecord = from_json(row?.1.value())?;
         for _ in 0..record.events {
-            let (location, stored) = entries.next().ok_or_else(mismatch)??;
+            let (location, stored) = entries.next().ok_or_else(mismatch_error)??;
             let (key, destination, _) = location.value();
             if key != record.id.key || destination != record.id.destination {
-                return Err(mismatch());
+                return Err(mismatch_error());
             }
             BacklogEntry::decode(stored.value())?;
         }
     }
-    entries.next().map_or(Ok(()), |_| Err(mismatch()))
+    entries.next().map_or(Ok(()), |_| Err(mismatch_error()))
 }
 
 /// Describes the loss of a stored event, with as much of its name as can still be read.
@@ -135,11 +135,11 @@ pub fn adopt(
     let Ok(parked) = decode_parked(stored) else {
         return Ok(false);
     };
-    let location = (parked.event.group(), &*parked.event.sequence);
-    let is_pending = !has_all_keys || transaction.open_table(KEYS)?.get(location.0)?.is_some();
+    let event_key = (parked.event.group(), &*parked.event.sequence);
+    let is_pending = !has_all_keys || transaction.open_table(KEYS)?.get(event_key.0)?.is_some();
     let mut events = transaction.open_table(EVENTS)?;
-    if is_pending && events.get(location)?.is_none() {
-        events.insert(location, stored)?;
+    if is_pending && events.get(event_key)?.is_none() {
+        events.insert(event_key, stored)?;
     }
     Ok(is_pending)
 }
@@ -156,7 +156,7 @@ pub fn rebuild(
         .open_table(PROGRESS)?
         .retain(|_, done| from_json::<Vec<String>>(done).is_ok())?;
     rebuild_parked(transaction, report)?;
-    let mut counted = count_entries(transaction, report)?;
+    let mut counted_records = count_entries(transaction, report)?;
     let mut records = Vec::new();
     transaction
         .open_table(BACKLOG_KEYS)?
@@ -168,13 +168,13 @@ pub fn rebuild(
             {
                 records.extend(corrected_record(
                     record,
-                    counted.remove(&id).unwrap_or_default(),
+                    counted_records.remove(&id).unwrap_or_default(),
                     report,
                 ));
             }
             false
         })?;
-    for (BacklogId { key, destination }, mut record) in counted {
+    for (BacklogId { key, destination }, mut record) in counted_records {
         if may_be_stale {
             report.push(format!(
                 "parked the key {key} at {destination}, because its events may have been delivered or dropped before: \
@@ -341,9 +341,9 @@ mod tests {
             ..KeyRecord::default()
         };
         for (before, after) in [(3, 2), (0, 0)] {
-            let repaired =
+            let repaired_record =
                 corrected_record(record(3, before), record(2, 2), &mut Vec::new()).unwrap();
-            assert_eq!(repaired.usage, record(2, after).usage);
+            assert_eq!(repaired_record.usage, record(2, after).usage);
         }
     }
 }

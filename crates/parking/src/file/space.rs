@@ -16,7 +16,7 @@ use super::copy::{copy_tables, space_for_copy};
 use super::database::ParkingFile;
 use super::tables::EVENTS;
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Measuring reads the whole file. It is repeated after this multiple of its duration, or once half of the events are gone.
 const PAUSE_FACTOR: u32 = 100;
@@ -55,12 +55,12 @@ fn count_events(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
 }
 
 pub(super) fn used_bytes(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
-    let mut used = 0;
+    let mut total_bytes = 0;
     for table in transaction.list_tables()? {
         let stats = transaction.open_untyped_table(table)?.stats()?;
-        used += stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes();
+        total_bytes += stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes();
     }
-    Ok(used)
+    Ok(total_bytes)
 }
 
 /// Returns false if a backup has prevented the compaction.
@@ -94,7 +94,7 @@ pub(super) async fn reclaim(parking: &FileParking) {
     let mut settled_at_write = None;
     let mut next_measurement = Instant::now();
     loop {
-        sleep(INTERVAL).await;
+        sleep(CHECK_INTERVAL).await;
         let last_write = parking
             .file
             .path()

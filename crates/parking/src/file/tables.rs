@@ -44,8 +44,8 @@ impl<'a> Tables<'a> {
     }
 
     fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let stored = self.keys.get(group)?;
-        stored.map(|key| from_json(key.value())).transpose()
+        let stored_key = self.keys.get(group)?;
+        stored_key.map(|key| from_json(key.value())).transpose()
     }
 
     fn set_key(&mut self, group: &str, key: &Key) -> Result<(), ParkingError> {

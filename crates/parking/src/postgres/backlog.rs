@@ -38,7 +38,7 @@ const VERSIONS_SQL: &str = "
     SELECT key, destination, version FROM {schema}.backlog_keys
     WHERE (key, destination) IN (SELECT * FROM unnest($1, $2))";
 
-const REPLACE_KEYS: &str = "
+const REPLACE_KEYS_SQL: &str = "
     WITH changed AS (SELECT * FROM unnest($1, $2, $3, $4, $5, $6) AS c (key, destination, version, due, oldest, record)),
     removed AS (
         DELETE FROM {schema}.backlog_keys
@@ -48,10 +48,10 @@ const REPLACE_KEYS: &str = "
     ON CONFLICT (key, destination) DO UPDATE
     SET version = excluded.version, due = excluded.due, oldest = excluded.oldest, record = excluded.record";
 
-const ADD_ENTRIES: &str =
+const ADD_ENTRIES_SQL: &str =
     "INSERT INTO {schema}.backlog_events SELECT * FROM unnest($1, $2, $3, $4)";
 
-const REMOVE_ENTRIES: &str = "
+const REMOVE_ENTRIES_SQL: &str = "
     DELETE FROM {schema}.backlog_events WHERE (key, destination, position) IN (SELECT * FROM unnest($1, $2, $3))";
 
 const UPDATE_TOTALS_SQL: &str = "
@@ -66,7 +66,7 @@ const UPDATE_TOTALS_SQL: &str = "
     INSERT INTO {schema}.backlog_totals SELECT * FROM counted WHERE events > 0
     ON CONFLICT (destination, tenant) DO UPDATE SET events = excluded.events";
 
-const REPLACE_PROGRESS: &str = "
+const REPLACE_PROGRESS_SQL: &str = "
     WITH changed AS (SELECT * FROM unnest($1, $2) AS c (effect, done)),
     removed AS (DELETE FROM {schema}.parking_progress WHERE effect IN (SELECT effect FROM changed WHERE done IS NULL))
     INSERT INTO {schema}.parking_progress
@@ -125,7 +125,7 @@ async fn replace_keys(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(
     if !keys.is_empty() {
         session
             .rows(
-                REPLACE_KEYS,
+                REPLACE_KEYS_SQL,
                 &[
                     &keys,
                     &destinations,
@@ -153,23 +153,26 @@ async fn add_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<()
         added_entries.map(|(at, bytes)| (&**at, &**bytes)).unzip();
     if !keys.is_empty() {
         session
-            .rows(ADD_ENTRIES, &[&keys, &destinations, &positions, &entries])
+            .rows(
+                ADD_ENTRIES_SQL,
+                &[&keys, &destinations, &positions, &entries],
+            )
             .await?;
     }
     Ok(())
 }
 
 async fn remove_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
-    let removed = || {
+    let removed_entries = || {
         changes
             .iter()
             .flat_map(|change| change.remove.iter().map(move |(at, _)| (*change, &**at)))
     };
-    let (keys, destinations) = id_columns(removed().map(|(change, _)| change));
-    let positions: Vec<&str> = removed().map(|(_, position)| position).collect();
+    let (keys, destinations) = id_columns(removed_entries().map(|(change, _)| change));
+    let positions: Vec<&str> = removed_entries().map(|(_, position)| position).collect();
     if !keys.is_empty() {
         session
-            .rows(REMOVE_ENTRIES, &[&keys, &destinations, &positions])
+            .rows(REMOVE_ENTRIES_SQL, &[&keys, &destinations, &positions])
             .await?;
     }
     Ok(())
@@ -196,10 +199,10 @@ async fn replace_progress(
     writes: &[&BacklogWrite],
 ) -> Result<(), ParkingError> {
     let mut idempotency_keys = Vec::<&str>::new();
-    let mut lists = Vec::new();
+    let mut done_lists = Vec::new();
     for (idempotency_key, done) in writes.iter().flat_map(|write| &write.progress) {
         idempotency_keys.push(idempotency_key);
-        lists.push(
+        done_lists.push(
             (!done.is_empty())
                 .then(|| serde_json::to_string(done))
                 .transpose()?,
@@ -207,7 +210,7 @@ async fn replace_progress(
     }
     if !idempotency_keys.is_empty() {
         session
-            .rows(REPLACE_PROGRESS, &[&idempotency_keys, &lists])
+            .rows(REPLACE_PROGRESS_SQL, &[&idempotency_keys, &done_lists])
             .await?;
     }
     Ok(())
@@ -224,7 +227,7 @@ impl PostgresParking {
         Ok(self.has_backlog.load(Relaxed))
     }
 
-    pub(super) async fn expect_backlog(&self) -> Result<(), ParkingError> {
+    pub(super) async fn require_backlog_tables(&self) -> Result<(), ParkingError> {
         if !self.has_backlog().await? {
             let reason = format!(
                 "the schema has no tables for the backlog\nhint: run `{} migrate`",
@@ -251,19 +254,22 @@ impl PostgresParking {
     async fn write_batch(&self, writes: &[BacklogWrite]) -> Result<Vec<bool>, ParkingError> {
         let session = self.begin().await?;
         let applied_flags = lock_and_check_versions(&session, writes).await?;
-        let valid = writes
+        let valid_writes = writes
             .iter()
             .zip(&applied_flags)
             .filter(|(_, holds)| **holds);
-        let valid: Vec<_> = valid.map(|(write, _)| write).collect();
-        let changes: Vec<_> = valid.iter().flat_map(|write| &write.change).collect();
+        let valid_writes: Vec<_> = valid_writes.map(|(write, _)| write).collect();
+        let changes: Vec<_> = valid_writes
+            .iter()
+            .flat_map(|write| &write.change)
+            .collect();
         // These statements are independent, so the driver can pipeline them.
         tokio::try_join!(
             replace_keys(&session, &changes),
             add_entries(&session, &changes),
             remove_entries(&session, &changes),
             update_totals(&session, &changes),
-            replace_progress(&session, &valid),
+            replace_progress(&session, &valid_writes),
         )?;
         Ok(session.commit(applied_flags).await?)
     }
@@ -326,9 +332,9 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
-        let first = "
+        let oldest_sql = "
             SELECT oldest FROM {schema}.backlog_keys WHERE destination = $1 AND oldest IS NOT NULL ORDER BY oldest LIMIT 1";
-        let row = self.read_backlog(first, &[&destination]).await?.pop();
+        let row = self.read_backlog(oldest_sql, &[&destination]).await?.pop();
         Ok(row
             .map(|row| row.try_get(0).map(i64::unsigned_abs))
             .transpose()?)
@@ -382,17 +388,17 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
-        self.expect_backlog().await?;
-        let put = "INSERT INTO {schema}.backlog_settings VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = $2";
+        self.require_backlog_tables().await?;
+        let upsert_sql = "INSERT INTO {schema}.backlog_settings VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = $2";
         let session = self.begin().await?;
-        session.rows(put, &[&name, &value]).await?;
+        session.rows(upsert_sql, &[&name, &value]).await?;
         Ok(session.commit(()).await?)
     }
 
     async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
-        let remove = "DELETE FROM {schema}.backlog_settings WHERE name = $1";
+        let delete_sql = "DELETE FROM {schema}.backlog_settings WHERE name = $1";
         let session = self.begin().await?;
-        session.rows(remove, &[&name]).await?;
+        session.rows(delete_sql, &[&name]).await?;
         Ok(session.commit(()).await?)
     }
 }

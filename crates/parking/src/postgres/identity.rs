@@ -10,7 +10,7 @@ impl PostgresParking {
         name: &str,
         value: &str,
     ) -> Result<String, ParkingError> {
-        self.expect_backlog().await?;
+        self.require_backlog_tables().await?;
         let insert = "
             INSERT INTO {schema}.backlog_settings AS stored VALUES ($1, $2)
             ON CONFLICT (name) DO UPDATE SET value = stored.value RETURNING value";
@@ -30,10 +30,10 @@ impl PostgresParking {
                     .await?,
             );
         }
-        let mut last: Option<String> = None;
+        let mut max_position: Option<String> = None;
         for row in rows {
-            last = last.max(row.try_get(0)?);
+            max_position = max_position.max(row.try_get(0)?);
         }
-        Ok(last)
+        Ok(max_position)
     }
 }

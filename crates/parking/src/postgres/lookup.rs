@@ -16,7 +16,7 @@ const LOOKUP_SQL: &str = "
         ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination)";
 
 /// [`LOOKUP_SQL`] for several events. With `EXISTS`, the planner might read all parked keys into a hash table.
-const LOOKUP_ALL: &str = "
+const BATCH_LOOKUP_SQL: &str = "
     SELECT (SELECT true FROM {schema}.parked_keys WHERE key = e.key) IS NOT NULL,
         (SELECT done FROM {schema}.parking_progress WHERE effect = e.effect),
         ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = e.key ORDER BY destination)
@@ -79,7 +79,7 @@ impl PostgresParking {
     async fn read_all(&self, inputs: Vec<(String, String)>) -> Vec<Result<Row, ParkingError>> {
         let (keys, idempotency_keys): (Vec<_>, Vec<_>) = inputs.into_iter().unzip();
         match self
-            .read(LOOKUP_ALL, &[&&keys[..], &&idempotency_keys[..]])
+            .read(BATCH_LOOKUP_SQL, &[&&keys[..], &&idempotency_keys[..]])
             .await
         {
             Ok(rows) => rows.into_iter().map(Ok).collect(),

@@ -19,20 +19,21 @@ const USAGE_SQL: &str = r#"
     WHERE counts <> '' GROUP BY tenant, is_waiting"#;
 
 /// The locks keep the erasure of another tenant from restoring this one's keys.
-const AUDIT_PAGE: &str = "
+const AUDIT_PAGE_SQL: &str = "
     SELECT number, record::text FROM {schema}.parking_audit WHERE number < $1 ORDER BY number DESC LIMIT 200 FOR UPDATE";
 
-const REPLACE_AUDIT: &str = "UPDATE {schema}.parking_audit SET record = $2::json WHERE number = $1";
+const REPLACE_AUDIT_SQL: &str =
+    "UPDATE {schema}.parking_audit SET record = $2::json WHERE number = $1";
 
 impl PostgresParking {
     pub(super) async fn sum_usage(&self) -> Result<UsageByTenant, ParkingError> {
         let mut usage = UsageByTenant::default();
         for row in self.read_backlog(USAGE_SQL, &[]).await? {
-            let sum = KeyUsage {
+            let key_usage = KeyUsage {
                 events: row.try_get::<_, i64>(2)?.unsigned_abs(),
                 bytes: row.try_get::<_, i64>(3)?.unsigned_abs(),
             };
-            usage.add(row.try_get(0)?, sum, row.try_get(1)?);
+            usage.add(row.try_get(0)?, key_usage, row.try_get(1)?);
         }
         Ok(usage)
     }
@@ -42,11 +43,11 @@ impl PostgresParking {
         let mut number = i64::MAX;
         loop {
             let session = self.begin().await?;
-            let page = session.rows(AUDIT_PAGE, &[&number]).await?;
+            let page = session.rows(AUDIT_PAGE_SQL, &[&number]).await?;
             for row in &page {
                 number = row.try_get(0)?;
                 if let Some(record) = eraser.erase(row.try_get::<_, &str>(1)?.as_bytes()) {
-                    session.rows(REPLACE_AUDIT, &[&number, &record]).await?;
+                    session.rows(REPLACE_AUDIT_SQL, &[&number, &record]).await?;
                 }
             }
             session.commit(()).await?;

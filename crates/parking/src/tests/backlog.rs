@@ -96,10 +96,10 @@ async fn totals(backlog: &Backlog) -> Vec<String> {
 
 async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &impl Parking) {
     let backlog = worker_backlog(parking);
-    let done = ["app".to_owned()];
+    let done_destinations = ["app".to_owned()];
     let mut key = open(&backlog, "a", "app").await;
     for n in [2, 10, 9, 2] {
-        key.add(&mut entry("a", n, DUE_NOW), Some(&done))
+        key.add(&mut entry("a", n, DUE_NOW), Some(&done_destinations))
             .await
             .unwrap();
     }
@@ -112,7 +112,7 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
     let lookup = backlog.store.lookup("a", "effect of a9").await.unwrap();
     assert_eq!(
         (lookup.may_be_parked, lookup.records.len(), &lookup.done[..]),
-        (false, 2, &done[..])
+        (false, 2, &done_destinations[..])
     );
 
     // Replayed events with the provider's sequence go behind those in the order of the queue.
@@ -140,7 +140,7 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
     assert_eq!(backlog.store.due("app", 9).await.unwrap(), []);
     assert_eq!(
         parking.done("effect of a9").await.unwrap(),
-        done,
+        done_destinations,
         "its message may be redelivered"
     );
     backlog.progress("effect of a9", &[]).await.unwrap();
@@ -152,26 +152,26 @@ async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parkin
     let other_worker = worker_backlog(parking);
     add(&first_worker, "app", entry("a", 1, DUE_NOW)).await;
     let mut adding_key = open(&first_worker, "a", "app").await;
-    let mut drainer = open(&other_worker, "a", "app").await;
+    let mut draining_key = open(&other_worker, "a", "app").await;
     // The removal of the last entry comes first.
-    assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a1");
+    assert_eq!(deliver_first(&mut draining_key).await.unwrap(), "a1");
     adding_key
         .add(&mut entry("a", 2, DUE_NOW), None)
         .await
         .unwrap();
     // The addition comes first.
-    drainer.refresh().await.unwrap();
-    let first = drainer.first().await.unwrap().unwrap();
+    draining_key.refresh().await.unwrap();
+    let first = draining_key.first().await.unwrap().unwrap();
     adding_key
         .add(&mut entry("a", 3, DUE_NOW), None)
         .await
         .unwrap();
     for _ in 0..2 {
-        remove(&mut drainer, &first).await;
+        remove(&mut draining_key, &first).await;
     }
     assert_eq!(totals(&first_worker).await, ["app a 1"]);
-    assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a3");
-    assert_eq!(deliver_first(&mut drainer).await, None);
+    assert_eq!(deliver_first(&mut draining_key).await.unwrap(), "a3");
+    assert_eq!(deliver_first(&mut draining_key).await, None);
 }
 
 async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
@@ -181,11 +181,21 @@ async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
     let mut returning_key = open(&backlog, "a", "app").await;
     let first = removing_key.first().await.unwrap().unwrap();
     assert!(removing_key.lease_for_handover().await.unwrap());
-    let mut copy = entry("a", 0, DUE_NOW);
-    assert!(!returning_key.accept_handover(&mut copy).await.unwrap());
+    let mut entry_copy = entry("a", 0, DUE_NOW);
+    assert!(
+        !returning_key
+            .accept_handover(&mut entry_copy)
+            .await
+            .unwrap()
+    );
 
     set_wall_ms(wall_ms() + 60_000);
-    assert!(returning_key.accept_handover(&mut copy).await.unwrap());
+    assert!(
+        returning_key
+            .accept_handover(&mut entry_copy)
+            .await
+            .unwrap()
+    );
     removing_key
         .remove(&first, RemovalReason::HandedOver, None)
         .await
@@ -202,18 +212,18 @@ async fn an_entry_that_was_replaced_after_it_was_read_is_removed_with_its_stored
         add(&backlog, "app", entry("a", n, DUE_NOW)).await;
     }
     let mut key = open(&backlog, "a", "app").await;
-    let stale = key.first().await.unwrap().unwrap();
+    let stale_entry = key.first().await.unwrap().unwrap();
     let mut other_worker = open(&backlog, "a", "app").await;
-    remove(&mut other_worker, &stale).await;
+    remove(&mut other_worker, &stale_entry).await;
     let usage_of_second = other_worker.record().unwrap().usage;
     let mut replacement = entry("a", 1, DUE_NOW);
     replacement.entry.added_at -= 1000;
     replacement.entry.route.others = vec!["archive".into()];
     add(&backlog, "app", replacement).await;
 
-    remove(&mut key, &stale).await;
-    let stored = open(&backlog, "a", "app").await;
-    assert_eq!(stored.record().unwrap().usage, usage_of_second);
+    remove(&mut key, &stale_entry).await;
+    let fresh_key = open(&backlog, "a", "app").await;
+    assert_eq!(fresh_key.record().unwrap().usage, usage_of_second);
 }
 
 async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
@@ -268,11 +278,14 @@ async fn abandoned_leases_park_the_key_and_released_ones_do_not() {
             key.release(&position, &Release::Unchanged).await.unwrap();
         }
     }
-    let last = open(&worker_backlog(&parking), "a", "app")
+    let last_lease = open(&worker_backlog(&parking), "a", "app")
         .await
         .lease(&position, BacklogState::Waiting)
         .await;
-    assert!(matches!(last, Ok(LeaseResult::Parked(_))), "{last:?}");
+    assert!(
+        matches!(last_lease, Ok(LeaseResult::Parked(_))),
+        "{last_lease:?}"
+    );
     assert_eq!(amount(&parking).await.events, 1);
 }
 
@@ -329,11 +342,14 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
     }
     assert_eq!(listed_keys, ["a 5", "a! 2", "b 2"]);
 
-    let dropped = command(CommandKind::Drop, None)
+    let drop_report = command(CommandKind::Drop, None)
         .page_at(parking, Some("two"), &RelatedStores::default(), NOON)
         .await
         .unwrap();
-    assert_eq!((dropped.events(), ids(parking, "a").await.len()), (4, 3));
+    assert_eq!(
+        (drop_report.events(), ids(parking, "a").await.len()),
+        (4, 3)
+    );
     run_command(parking, CommandKind::Drop, None).await;
     assert_eq!(
         (amount(parking).await.keys, totals(&backlog).await),
@@ -385,19 +401,25 @@ async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parkin
         ..entry("a", n, reason)
     };
     let mut key = open(&backlog, "a", "app").await;
-    let mut third = guarded_entry(3, AddReason::InAttempt);
-    key.add(&mut third, None).await.unwrap();
+    let mut third_entry = guarded_entry(3, AddReason::InAttempt);
+    key.add(&mut third_entry, None).await.unwrap();
     add(&backlog, "app", guarded_entry(2, DUE_NOW)).await;
-    key.release(&third.position, &Release::Parked(rejection_failure("app")))
-        .await
-        .unwrap();
+    key.release(
+        &third_entry.position,
+        &Release::Parked(rejection_failure("app")),
+    )
+    .await
+    .unwrap();
     assert_eq!(key.state(), Some(BacklogState::Waiting));
 
-    let second = key.first().await.unwrap().unwrap();
-    lease(&mut key, &second.position).await;
-    key.release(&second.position, &Release::Parked(rejection_failure("app")))
-        .await
-        .unwrap();
+    let second_entry = key.first().await.unwrap().unwrap();
+    lease(&mut key, &second_entry.position).await;
+    key.release(
+        &second_entry.position,
+        &Release::Parked(rejection_failure("app")),
+    )
+    .await
+    .unwrap();
     for (n, state) in [(4, BacklogState::Parked), (1, BacklogState::Retry)] {
         key.add(&mut guarded_entry(n, DUE_NOW), None).await.unwrap();
         assert_eq!(key.state(), Some(state));
@@ -464,17 +486,17 @@ async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
 async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &impl Parking) {
     let store = &*worker_backlog(parking).store;
     assert_eq!(store.latest_change(0).await.unwrap(), None);
-    let newest = NOON + 10;
-    for at in [NOON, newest] {
+    let newest_time = NOON + 10;
+    for at in [NOON, newest_time] {
         let mut change = Change::retry_for(&sample("a", "a0", 0), at);
         change.steps.clear();
         store.change_for_all(&change).await.unwrap();
     }
     for (after, expected) in [
-        (0, Some(newest)),
-        (newest - 1, Some(newest)),
-        (newest, None),
-        (newest + 1, None),
+        (0, Some(newest_time)),
+        (newest_time - 1, Some(newest_time)),
+        (newest_time, None),
+        (newest_time + 1, None),
     ] {
         assert_eq!(
             store.latest_change(after).await.unwrap(),
@@ -486,10 +508,10 @@ async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &imp
 
 /// One worker adds the events of several keys while two others deliver them.
 async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
-    const EVENTS: u64 = 60;
+    const EVENT_COUNT: u64 = 60;
     let adding_worker = worker_backlog(parking);
     let mut random = fastrand::Rng::with_seed(71);
-    let events: Vec<_> = (0..EVENTS)
+    let events: Vec<_> = (0..EVENT_COUNT)
         .map(|n| (["a", "b", "c"][random.usize(..3)], n))
         .collect();
     let mut expected = BTreeMap::<_, VecDeque<_>>::new();
@@ -506,7 +528,7 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
         }
     };
     let other_worker = worker_backlog(parking);
-    let drain = async |backlog: &Backlog| {
+    let drain_backlog = async |backlog: &Backlog| {
         while expected
             .borrow()
             .values()
@@ -527,8 +549,8 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
     };
     tokio::join!(
         add_events,
-        drain(&adding_worker),
-        drain(if adding_worker.store.is_shared() {
+        drain_backlog(&adding_worker),
+        drain_backlog(if adding_worker.store.is_shared() {
             &other_worker
         } else {
             &adding_worker

@@ -6,11 +6,11 @@ use aws_sdk_dynamodb::types::{AttributeValue, PutRequest, WriteRequest};
 use aws_sdk_sqs::config::Credentials;
 use futures_util::future::join_all;
 use hookgate_aws::{AwsSettings, CallLimits};
-use hookgate_delivery::parking::KEYS_PAGE;
+use hookgate_delivery::parking::KEYS_PAGE_SIZE;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, LeaseResult, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRecord};
-use hookgate_delivery::parking::backlog::settings::ENABLED;
+use hookgate_delivery::parking::backlog::settings::ENABLED_SETTING;
 use ring::digest::{SHA256, digest};
 
 use super::backlog::{DUE_NOW, entry, worker_backlog};
@@ -18,10 +18,10 @@ use super::table::{TABLE_NAME, Table};
 use super::*;
 
 /// Ends a test that would otherwise wait forever.
-const DEADLINE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The write units of a lease: a transaction that replaces the record and moves its item in the index of due keys.
-const LEASE_UNITS: usize = 6;
+const LEASE_WRITE_UNITS: usize = 6;
 
 /// Returns keys of one shard. All have the same length and tenant.
 fn keys_in_shard(shard: u8, count: usize) -> Vec<String> {
@@ -59,7 +59,7 @@ async fn a_throttled_key_delays_no_other_key_and_is_stored_when_the_throttling_e
     let backlog = worker_backlog(&table.parking());
     let keys = keys_in_shard(0, 6);
     table.proxy.throttle(&format!("key#{}", keys[0]));
-    let throttled = async {
+    let throttled_write = async {
         while let Err(error) = add_first(&backlog, &keys[0]).await {
             assert!(error.to_string().contains("throttling"), "{error}");
         }
@@ -69,8 +69,10 @@ async fn a_throttled_key_delays_no_other_key_and_is_stored_when_the_throttling_e
         assert_eq!(waiting_events(&backlog).await, 5);
         table.proxy.end_throttling();
     };
-    let all_writes = Box::pin(async { tokio::join!(throttled, other_writes) });
-    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
+    let all_writes = Box::pin(async { tokio::join!(throttled_write, other_writes) });
+    tokio::time::timeout(TEST_TIMEOUT, all_writes)
+        .await
+        .unwrap();
     assert_eq!(waiting_events(&backlog).await, 6);
 }
 
@@ -88,7 +90,9 @@ async fn a_stalled_shard_delays_neither_other_shards_nor_progress_records() {
         drop(stall);
     };
     let all_writes = Box::pin(async { tokio::join!(add_all(&backlog, &keys[..1]), other_writes) });
-    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
+    tokio::time::timeout(TEST_TIMEOUT, all_writes)
+        .await
+        .unwrap();
     assert_eq!(waiting_events(&backlog).await, 8);
 }
 
@@ -99,14 +103,16 @@ async fn a_transaction_that_conflicts_on_a_total_is_repeated() {
     let other_worker = worker_backlog(&table.parking());
     let keys = keys_in_shard(0, 2);
     let mut stall = table.proxy.stall("totals#0");
-    let overlapping = async {
+    let overlapping_writes = async {
         stall.until_reached().await;
         add_all(&other_worker, &keys[1..]).await;
         drop(stall);
     };
     let all_writes =
-        Box::pin(async { tokio::join!(add_all(&first_worker, &keys[..1]), overlapping) });
-    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
+        Box::pin(async { tokio::join!(add_all(&first_worker, &keys[..1]), overlapping_writes) });
+    tokio::time::timeout(TEST_TIMEOUT, all_writes)
+        .await
+        .unwrap();
     assert_eq!(table.proxy.take_usage().conflicts, 1);
     assert_eq!(waiting_events(&first_worker).await, 2);
 }
@@ -121,7 +127,7 @@ async fn a_write_is_retried_more_often_for_conflicts_than_for_throttling() {
     let mut stall = table.proxy.stall("totals#0");
     let overlapping = async {
         stall.until_reached().await;
-        let release = async {
+        let release_after_conflicts = async {
             let mut conflicts = 0;
             while conflicts < 8 {
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -129,44 +135,46 @@ async fn a_write_is_retried_more_often_for_conflicts_than_for_throttling() {
             }
             drop(stall);
         };
-        tokio::join!(add_all(&other_worker, &keys[1..]), release);
+        tokio::join!(add_all(&other_worker, &keys[1..]), release_after_conflicts);
     };
     let all_writes =
         Box::pin(async { tokio::join!(add_all(&first_worker, &keys[..1]), overlapping) });
-    tokio::time::timeout(DEADLINE, all_writes).await.unwrap();
+    tokio::time::timeout(TEST_TIMEOUT, all_writes)
+        .await
+        .unwrap();
     assert_eq!(waiting_events(&first_worker).await, 2);
 }
 
 /// Each worker writes one shard as fast as it can, which is the worst case for the shard's total. Prints the cost.
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_that_saturate_one_total_store_every_event() {
-    const KEYS: usize = 4;
-    const EVENTS: u64 = 50;
+    const KEY_COUNT: usize = 4;
+    const EVENTS_PER_KEY: u64 = 50;
     for workers in [1, 2, 4] {
         let table = Table::new().await;
         table.proxy.slow_transactions(Duration::from_millis(20));
         let backlogs: Vec<_> = (0..workers)
             .map(|_| worker_backlog(&table.parking()))
             .collect();
-        let keys = keys_in_shard(0, workers * KEYS);
-        let fill = async |(name, backlog): (&String, &Backlog)| {
+        let keys = keys_in_shard(0, workers * KEY_COUNT);
+        let fill_key = async |(name, backlog): (&String, &Backlog)| {
             let mut key = backlog.key(BacklogId::new(name, "app"), None);
-            let mut longest = Duration::ZERO;
-            for number in 1..=EVENTS {
+            let mut longest_wait = Duration::ZERO;
+            for number in 1..=EVENTS_PER_KEY {
                 let start = std::time::Instant::now();
                 key.add(&mut entry(name, number, DUE_NOW), None)
                     .await
                     .unwrap();
-                longest = longest.max(start.elapsed());
+                longest_wait = longest_wait.max(start.elapsed());
             }
-            longest
+            longest_wait
         };
-        let waits = join_all(keys.iter().zip(backlogs.iter().cycle()).map(fill)).await;
-        let longest = waits.iter().max().unwrap();
+        let waits = join_all(keys.iter().zip(backlogs.iter().cycle()).map(fill_key)).await;
+        let longest_wait = waits.iter().max().unwrap();
         let usage = table.proxy.take_usage();
         let events = waiting_events(&backlogs[0]).await;
-        println!("{workers} workers, {events} events, longest write {longest:.1?}: {usage:?}");
-        assert_eq!(events, keys.len() as u64 * EVENTS);
+        println!("{workers} workers, {events} events, longest write {longest_wait:.1?}: {usage:?}");
+        assert_eq!(events, keys.len() as u64 * EVENTS_PER_KEY);
         assert_eq!(usage.conflicts > 0, workers > 1);
     }
 }
@@ -180,8 +188,8 @@ async fn a_stalled_request_is_sent_again_after_the_attempt_timeout() {
         proxy: None,
     };
     let limits = CallLimits {
-        connect: DEADLINE,
-        unacknowledged: DEADLINE,
+        connect: TEST_TIMEOUT,
+        unacknowledged: TEST_TIMEOUT,
         operation: Duration::from_secs(8),
         retry: RetryConfig::standard().with_initial_backoff(Duration::from_millis(1)),
     };
@@ -191,12 +199,12 @@ async fn a_stalled_request_is_sent_again_after_the_attempt_timeout() {
     let parking = DynamoParking::with_client(Client::new(&config), TABLE_NAME.to_owned());
 
     let mut stall = table.proxy.stall("done#e");
-    let done = ["app".to_owned()];
-    parking.progress("e", &done).await.unwrap();
-    tokio::time::timeout(DEADLINE, stall.until_reached())
+    let done_destinations = ["app".to_owned()];
+    parking.progress("e", &done_destinations).await.unwrap();
+    tokio::time::timeout(TEST_TIMEOUT, stall.until_reached())
         .await
         .unwrap();
-    assert_eq!(parking.done("e").await.unwrap(), done);
+    assert_eq!(parking.done("e").await.unwrap(), done_destinations);
 }
 
 #[tokio::test]
@@ -226,13 +234,13 @@ async fn a_failed_lease_write_consumes_no_capacity_for_other_keys() {
     let keys = keys_in_shard(0, 7);
     add_first(&first_worker, &keys[0]).await.unwrap();
     let mut lease_holder = first_worker.open(&keys[0], "app").await.unwrap();
-    let unleased = lease_holder.record().cloned();
+    let unleased_record = lease_holder.record().cloned();
     assert_eq!(lease_first(&mut lease_holder).await, LeaseResult::Granted);
     table.proxy.take_usage();
     add_all(&other_worker, &keys[1..4]).await;
     let units_alone = table.proxy.take_usage().write_units;
 
-    let mut losing_key = other_worker.key(lease_holder.id().clone(), unleased);
+    let mut losing_key = other_worker.key(lease_holder.id().clone(), unleased_record);
     let (lease, ()) = tokio::join!(
         lease_first(&mut losing_key),
         add_all(&other_worker, &keys[4..])
@@ -240,7 +248,7 @@ async fn a_failed_lease_write_consumes_no_capacity_for_other_keys() {
     assert_eq!(lease, LeaseResult::Denied);
     let units_together = table.proxy.take_usage().write_units;
     assert!(
-        units_together <= units_alone + LEASE_UNITS,
+        units_together <= units_alone + LEASE_WRITE_UNITS,
         "{units_together} write units with the lost lease, and {units_alone} without it"
     );
 }
@@ -337,7 +345,7 @@ async fn deliveries_cost_the_documented_capacity_units() {
     let parking = table.parking();
     let backlog = worker_backlog(&parking);
     let store = &*backlog.store;
-    store.put_setting(ENABLED, "true").await.unwrap();
+    store.put_setting(ENABLED_SETTING, "true").await.unwrap();
     table.proxy.take_usage();
     let mut costs = Vec::new();
     let mut count = |cause: &'static str| {
@@ -345,7 +353,7 @@ async fn deliveries_cost_the_documented_capacity_units() {
         costs.push((cause, usage.read_units, usage.write_units));
     };
     store.overview().await.unwrap();
-    Parking::keys(&parking, None, KEYS_PAGE).await.unwrap();
+    Parking::keys(&parking, None, KEYS_PAGE_SIZE).await.unwrap();
     count("idle poll");
     store.latest_change(0).await.unwrap();
     count("check for commands");

@@ -79,11 +79,11 @@ async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &impl Parki
         (Some("a2"), true, 2),
         (Some("a1"), false, 1),
     ] {
-        let skip = Command {
+        let skip_command = Command {
             id: id.map(Into::into),
             ..command(CommandKind::Skip, None)
         };
-        let report = skip.run(parking, NOON).await.unwrap();
+        let report = skip_command.run(parking, NOON).await.unwrap();
         assert_eq!(
             (report.spared.len(), amount(parking).await.events),
             (is_spared.into(), remaining)
@@ -98,14 +98,14 @@ async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &imp
         fill(parking, group, 1).await;
     }
     for (limit, first) in [(None, 100), (Some(65), 65)] {
-        let mut list = Command {
+        let mut list_command = Command {
             limit,
             ..Command::default()
         };
-        let mut report = list.page(parking, NOON).await.unwrap();
+        let mut report = list_command.page(parking, NOON).await.unwrap();
         assert_eq!(report.keys.len(), first);
-        list.after = report.next.clone();
-        report.extend(list.page(parking, NOON).await.unwrap());
+        list_command.after = report.next.clone();
+        report.extend(list_command.page(parking, NOON).await.unwrap());
         assert_eq!(key_names(&report), all_ids);
         assert_eq!(report.next, None);
     }
@@ -121,11 +121,11 @@ async fn a_key_with_many_events_is_fully_searched_and_dropped_and_every_id_is_au
 ) {
     fill(parking, "a", 120).await;
     for (id, expected) in [("a50", 1), ("a51", 1), ("a119", 1), ("a120", 0)] {
-        let show = Command {
+        let show_command = Command {
             id: Some(id.into()),
             ..command(CommandKind::Show, None)
         };
-        let report = show.run(parking, NOON).await.unwrap();
+        let report = show_command.run(parking, NOON).await.unwrap();
         let shown_events = report.keys.iter().flat_map(|row| &row.all);
         assert_eq!(
             shown_events
@@ -238,6 +238,6 @@ async fn the_item_progress_of_a_copy_that_is_parked_during_a_drop_is_deleted() {
     let progress = ["digest".to_owned()];
     store.progress(&progress_key, &progress).await.unwrap();
     drop_with_late_copy(&store, &RelatedStores::default()).await;
-    let remaining = store.done(&progress_key).await.unwrap();
-    assert!(remaining.is_empty(), "{remaining:?}");
+    let remaining_progress = store.done(&progress_key).await.unwrap();
+    assert!(remaining_progress.is_empty(), "{remaining_progress:?}");
 }

@@ -8,11 +8,11 @@ async fn a_retry_keeps_the_stored_event(parking: &impl Parking) {
     let event = sample("a", "a1", 1);
     parking.park(&failed(event.clone()), NOON).await.unwrap();
     run_command(parking, CommandKind::Retry, Some("a")).await;
-    let retried = failed(placeholder(None, "a", &event.sequence));
-    parking.fail_again(&retried).await.unwrap();
+    let retried_event = failed(placeholder(None, "a", &event.sequence));
+    parking.fail_again(&retried_event).await.unwrap();
     assert!(parking.take("a", NOON).await.unwrap().is_none());
-    let stored = parking.events("a", None, 1).await.unwrap();
-    assert_eq!(stored[0].event.body, event.body);
+    let stored_events = parking.events("a", None, 1).await.unwrap();
+    assert_eq!(stored_events[0].event.body, event.body);
 }
 
 everywhere! {

@@ -37,7 +37,7 @@ async fn meets_the_contract(store: AnyParking) {
         assert_eq!(store.record_urls(&[url.into()]).await.is_some(), is_changed);
     }
 
-    let last = async || {
+    let last_position = async || {
         Some(
             store
                 .last_position()
@@ -47,13 +47,13 @@ async fn meets_the_contract(store: AnyParking) {
                 .unwrap(),
         )
     };
-    assert_eq!(last().await, None);
+    assert_eq!(last_position().await, None);
     fill(&store, "c", 3).await;
-    assert_eq!(last().await, Some(2));
+    assert_eq!(last_position().await, Some(2));
     let failed = AddReason::Failed(FailureRecord::default());
     for (key, sequence, reason) in [("b", 9, DUE_NOW), ("b", 10, DUE_NOW), ("a", 11, failed)] {
         add(&worker_backlog(&store), "app", entry(key, sequence, reason)).await;
-        assert_eq!(last().await, Some(sequence));
+        assert_eq!(last_position().await, Some(sequence));
     }
 }
 

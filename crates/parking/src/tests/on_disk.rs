@@ -19,10 +19,10 @@ fn only_its_owner_can_enter_a_new_directory() {
 #[test]
 fn a_second_process_cannot_open_the_parking_file() {
     let (directory, _parking) = file_store();
-    let second = FileParking::open(directory.path()).err().unwrap();
+    let second_open_error = FileParking::open(directory.path()).err().unwrap();
     assert!(
-        second.to_string().contains("in another process"),
-        "{second}"
+        second_open_error.to_string().contains("in another process"),
+        "{second_open_error}"
     );
 }
 
@@ -64,8 +64,12 @@ async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
     let [original_path, moved_path] =
         ["parking.redb", "away"].map(|name| directory.path().join(name));
     std::fs::rename(&original_path, &moved_path).unwrap();
-    let next = sample("a", "a1", 1);
-    let error = parking.follow(&next, NOON).await.unwrap_err().to_string();
+    let next_event = sample("a", "a1", 1);
+    let error = parking
+        .follow(&next_event, NOON)
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(
         error.contains("is no longer the file") && error.contains("put the original file back"),
         "{error}"
@@ -77,7 +81,7 @@ async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
             .is_err()
     );
     std::fs::rename(moved_path, original_path).unwrap();
-    assert!(parking.follow(&next, NOON).await.unwrap());
+    assert!(parking.follow(&next_event, NOON).await.unwrap());
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,9 +129,9 @@ async fn damage_to_the_last_commit_before_a_kill_is_reported() {
     let mut bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
     let offset = bytes.windows(6).position(|text| text == b"latest").unwrap();
     bytes[offset] ^= 1;
-    let killed = tempfile::tempdir().unwrap();
-    std::fs::write(killed.path().join("parking.redb"), bytes).unwrap();
-    let error = FileParking::open(killed.path()).err().unwrap();
+    let crashed_directory = tempfile::tempdir().unwrap();
+    std::fs::write(crashed_directory.path().join("parking.redb"), bytes).unwrap();
+    let error = FileParking::open(crashed_directory.path()).err().unwrap();
     assert!(matches!(error, ParkingError::Damaged(_)), "{error}");
 }
 
@@ -144,7 +148,7 @@ async fn damage_to_the_header_after_a_kill_does_not_roll_back_an_event() {
         bytes[offset] ^= 1;
         let killed = tempfile::tempdir().unwrap();
         std::fs::write(killed.path().join("parking.redb"), bytes).unwrap();
-        let reopened = FileParking::open(killed.path()).unwrap();
-        assert_eq!(ids(&reopened, "a").await, ["latest"], "{offset}");
+        let reopened_store = FileParking::open(killed.path()).unwrap();
+        assert_eq!(ids(&reopened_store, "a").await, ["latest"], "{offset}");
     }
 }

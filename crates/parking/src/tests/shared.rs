@@ -40,8 +40,8 @@ async fn one_worker_retries_a_key_and_another_takes_over_when_its_lease_expires<
     one: P,
     other: P,
 ) {
-    let first = failed(sample("a", "a1", 1));
-    one.park(&first, NOON).await.unwrap();
+    let first_event = failed(sample("a", "a1", 1));
+    one.park(&first_event, NOON).await.unwrap();
     run_command(&one, CommandKind::Retry, None).await;
     assert!(one.take("a", NOON).await.unwrap().is_some());
     let expired_at = NOON + 1_000 * LEASE_DURATION.as_secs();
@@ -63,9 +63,9 @@ async fn an_event_that_arrives_during_unparking_is_either_stored_or_processed_no
         let (unparked, followed) =
             tokio::join!(one.finish("a", &first.sequence), other.follow(&next, NOON));
         assert_ne!(unparked.unwrap(), followed.as_ref().copied().unwrap());
-        let remaining = amount(&one).await.events;
-        assert_eq!(remaining, u64::from(followed.unwrap()));
-        if remaining == 1 {
+        let remaining_events = amount(&one).await.events;
+        assert_eq!(remaining_events, u64::from(followed.unwrap()));
+        if remaining_events == 1 {
             assert!(one.finish("a", &next.sequence).await.unwrap());
         }
     }

@@ -92,7 +92,7 @@ async fn after_the_migration_a_lookup_finds_old_parked_keys_without_reading_thei
     use hookgate_delivery::parking::backlog::store::BacklogStore as _;
     let table = Table::new().await;
     let parking = table.parking();
-    let remove = async |pk: &str, sk: &str| {
+    let delete_item = async |pk: &str, sk: &str| {
         let request = table.client.delete_item().table_name(TABLE_NAME);
         let request = request
             .key("pk", AttributeValue::S(pk.into()))
@@ -101,7 +101,7 @@ async fn after_the_migration_a_lookup_finds_old_parked_keys_without_reading_thei
     };
     fill(&parking, "a", 1).await;
     // An earlier release writes no marker.
-    remove("key#a", "k#").await;
+    delete_item("key#a", "k#").await;
     assert!(parking.lookup("a", "").await.unwrap().may_be_parked);
 
     parking.put_setting("enabled", "true").await.unwrap();
@@ -133,7 +133,7 @@ async fn the_number_of_shards_is_recorded_and_another_number_is_rejected() {
 async fn throttling_is_reported_as_throttling() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
-    let respond = async |_| {
+    let respond_throttled = async |_| {
         let error = r#"{"__type":"com.amazonaws.dynamodb.v20120810#ProvisionedThroughputExceededException"}"#;
         let status = http::StatusCode::BAD_REQUEST;
         Ok::<_, http::Error>(hookgate_process::admin::response(
@@ -145,7 +145,8 @@ async fn throttling_is_reported_as_throttling() {
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(
-                http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(respond)),
+                http1::Builder::new()
+                    .serve_connection(TokioIo::new(stream), service_fn(respond_throttled)),
             );
         }
     });

@@ -28,13 +28,13 @@ async fn usage(meter: &mut UsageMeter, parking: &impl Parking, tenant: &str) -> 
 async fn usage_follows_waiting_and_parked_events(parking: &impl Parking) {
     let backlog = worker_backlog(parking);
     let meter = &mut UsageMeter::new(NOON);
-    let rejected = AddReason::Failed(FailureRecord {
+    let failure_reason = AddReason::Failed(FailureRecord {
         error: "\0\"usage\":{\"events\":x".into(),
         ..FailureRecord::default()
     });
     for (destination, key, reason) in [
         ("app", "a", DUE_NOW),
-        ("crm", "a", rejected),
+        ("crm", "a", failure_reason),
         ("app", "b", DUE_NOW),
     ] {
         for n in [1, 2, 2] {
@@ -76,8 +76,8 @@ async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
         .follow(&sample("c", "new", 9), NOON + 2)
         .await
         .unwrap();
-    let restarted = &mut UsageMeter::new(NOON + 3);
-    assert_eq!(usage(restarted, parking, "acme").await, (1, 0));
+    let restarted_meter = &mut UsageMeter::new(NOON + 3);
+    assert_eq!(usage(restarted_meter, parking, "acme").await, (1, 0));
 
     let backlog = worker_backlog(parking);
     add(
@@ -105,9 +105,9 @@ async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
         }])
         .await;
     add(&backlog, "app", entry("a", 2, DUE_NOW)).await;
-    assert_eq!(usage(restarted, parking, "a").await, (1, 0));
+    assert_eq!(usage(restarted_meter, parking, "a").await, (1, 0));
     run_command(parking, CommandKind::Skip, Some("a")).await;
-    assert_eq!(usage(restarted, parking, "a").await, (1, 0));
+    assert_eq!(usage(restarted_meter, parking, "a").await, (1, 0));
 }
 
 async fn a_deleted_tenant_is_erased_from_the_audit_records(parking: &impl Parking) {
@@ -179,10 +179,10 @@ async fn a_kill_during_a_rewrite_loses_no_event_and_leaves_no_copy() {
     let (directory, parking) = file_store();
     fill(&parking, "c", 2).await;
     drop(parking);
-    let copy = directory.path().join("parking.rewritten");
-    std::fs::write(&copy, "unfinished").unwrap();
+    let rewrite_path = directory.path().join("parking.rewritten");
+    std::fs::write(&rewrite_path, "unfinished").unwrap();
     let parking = FileParking::open(directory.path()).unwrap();
-    assert!(!copy.exists());
+    assert!(!rewrite_path.exists());
     worker_backlog(&parking)
         .store
         .erase_traces("other")

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 
 use super::{Directory, if_exists};
-use crate::objects::{KEPT_PREFIX, LARGE};
+use crate::objects::{KEPT_PREFIX, LARGE_PREFIX};
 
 /// The file of a large body.
 pub struct BodyFile {
@@ -30,7 +30,7 @@ impl Directory {
     /// Returns the large bodies whose removal would free space, because no kept copy shares their file.
     pub fn unshared_bodies(&self) -> io::Result<Vec<BodyFile>> {
         let mut bodies = Vec::new();
-        self.walk(LARGE, &mut |key, found| {
+        self.walk(LARGE_PREFIX, &mut |key, found| {
             bodies.extend((found.nlink() == 1).then(|| BodyFile {
                 sha256: key.rsplit('/').next().unwrap_or_default().to_owned(),
                 is_fetched: found.permissions().readonly(),

@@ -105,8 +105,10 @@ impl Certificate {
             return Err(CertificateError::NotPem);
         };
         let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(now));
-        let verified = verifier.verify_server_cert(leaf, rest, &name, &[], now);
-        verified.map(|_| ()).map_err(|error| chain_error(&error))
+        let verify_result = verifier.verify_server_cert(leaf, rest, &name, &[], now);
+        verify_result
+            .map(|_| ())
+            .map_err(|error| chain_error(&error))
     }
 }
 
@@ -167,8 +169,8 @@ pub fn key_of_chain(
 }
 
 fn has_extension(certificate: &[u8], identifier: &str) -> bool {
-    let parsed = parse_x509_certificate(certificate);
-    parsed.is_ok_and(|(_, certificate)| {
+    let parse_result = parse_x509_certificate(certificate);
+    parse_result.is_ok_and(|(_, certificate)| {
         let mut extensions = certificate.extensions().iter();
         extensions.any(|extension| extension.oid.to_id_string() == identifier)
     })

@@ -56,7 +56,7 @@ pub struct Digest(digest::Context);
 impl Digest {
     /// Appends `bytes` to the input.
     pub fn update(&mut self, bytes: &[u8]) {
-        priority::pieces(bytes).for_each(|piece| self.0.update(piece));
+        priority::yielding_chunks(bytes).for_each(|piece| self.0.update(piece));
     }
 
     /// Returns the digest of all input.
@@ -87,7 +87,7 @@ impl Sha256 {
 
     /// Appends `bytes` to the input.
     pub fn update(&mut self, bytes: &[u8]) {
-        priority::pieces(bytes).for_each(|piece| self.0.update(piece));
+        priority::yielding_chunks(bytes).for_each(|piece| self.0.update(piece));
     }
 
     /// Returns the digest of all input.

@@ -66,13 +66,16 @@ pub(super) fn read(key: &[u8]) -> Option<Vec<u8>> {
 
 impl Jwk {
     fn der(&self) -> Option<Vec<u8>> {
-        let decode = |member: &Option<String>| {
+        let decode_member = |member: &Option<String>| {
             BASE64URL_NOPAD
                 .decode(member.as_deref()?.trim_end_matches('=').as_bytes())
                 .ok()
         };
         match (self.kty.as_str(), self.crv.as_deref()) {
-            ("RSA", _) => Some(rsa_public_key_der(&decode(&self.n)?, &decode(&self.e)?)),
+            ("RSA", _) => Some(rsa_public_key_der(
+                &decode_member(&self.n)?,
+                &decode_member(&self.e)?,
+            )),
             ("EC", Some(curve)) => {
                 let length = match curve {
                     "P-256" => 32,
@@ -80,10 +83,10 @@ impl Jwk {
                     "P-521" => 66,
                     _ => return None,
                 };
-                let [x, y] = [&self.x, &self.y].map(|at| coordinate(&decode(at)?, length));
+                let [x, y] = [&self.x, &self.y].map(|at| coordinate(&decode_member(at)?, length));
                 Some([vec![4], x?, y?].concat())
             }
-            ("OKP", Some("Ed25519")) => decode(&self.x),
+            ("OKP", Some("Ed25519")) => decode_member(&self.x),
             _ => None,
         }
     }
@@ -92,17 +95,17 @@ impl Jwk {
 /// Pads a curve coordinate with leading zeros to `length` bytes. RFC 7518, 6.2.1.2 requires the zeros, but some
 /// providers omit them.
 fn coordinate(number: &[u8], length: usize) -> Option<Vec<u8>> {
-    let zeros = length.checked_sub(number.len())?;
-    Some([&vec![0; zeros], number].concat())
+    let padding_length = length.checked_sub(number.len())?;
+    Some([&vec![0; padding_length], number].concat())
 }
 
 /// Returns the DER encoding of an RSA public key (RFC 8017, A.1.1).
 fn rsa_public_key_der(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
-    let numbers = [
+    let der_integers = [
         der_element(0x02, &der_unsigned_integer(modulus)),
         der_element(0x02, &der_unsigned_integer(exponent)),
     ];
-    der_element(0x30, &numbers.concat())
+    der_element(0x30, &der_integers.concat())
 }
 
 /// Returns the shortest big-endian encoding of `number` that has a clear sign bit, as a DER INTEGER requires.
@@ -119,14 +122,14 @@ fn der_element(tag: u8, contents: &[u8]) -> Vec<u8> {
     let length = contents.len().to_be_bytes();
     let zeros = length.iter().take_while(|byte| **byte == 0).count();
     let length = &length[zeros..];
-    let head = match (contents.len(), length) {
+    let length_bytes = match (contents.len(), length) {
         (short @ ..=0x7f, _) => vec![u8::try_from(short).unwrap_or_default()],
         (_, long) => {
             let count = u8::try_from(long.len()).unwrap_or_default();
             [&[0x80 | count], long].concat()
         }
     };
-    [vec![tag], head, contents.to_vec()].concat()
+    [vec![tag], length_bytes, contents.to_vec()].concat()
 }
 
 impl PublicKey {

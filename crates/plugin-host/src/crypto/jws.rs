@@ -92,15 +92,15 @@ impl<'a> Jws<'a> {
     pub fn read(token: &'a [u8]) -> Option<Self> {
         let token = std::str::from_utf8(token).ok()?;
         let mut parts = token.split('.');
-        let head = parts.next()?;
+        let encoded_header = parts.next()?;
         let payload = parts.next()?;
         let signature = parts.next()?;
-        let header = BASE64URL_NOPAD.decode(head.as_bytes()).ok()?;
+        let header = BASE64URL_NOPAD.decode(encoded_header.as_bytes()).ok()?;
         let header: JwsHeader = serde_json::from_slice(&header).ok()?;
         let is_supported = parts.next().is_none() && header.crit.is_none();
         is_supported.then_some(Self {
             header,
-            head,
+            head: encoded_header,
             payload,
             signature,
         })
@@ -123,12 +123,12 @@ impl<'a> Jws<'a> {
         pins: &ChainRequirements,
         now: u64,
     ) -> Result<PublicKey, CertificateError> {
-        let decoded = self
+        let decoded_certificates = self
             .header
             .x5c
             .iter()
             .map(|one| BASE64.decode(one.as_bytes()));
-        let chain = decoded.collect::<Result<Vec<_>, _>>();
+        let chain = decoded_certificates.collect::<Result<Vec<_>, _>>();
         let chain = chain.map_err(|_| CertificateError::NotX509)?;
         certificate::key_of_chain(&chain, pins, now)
     }
@@ -143,19 +143,19 @@ impl<'a> Jws<'a> {
     ) -> Option<(usize, Vec<u8>)> {
         let header_algorithm = JwsAlgorithm::from_name(&self.header.alg);
         let algorithm = header_algorithm.filter(|named| algorithms.contains(named))?;
-        let encoded = match detached {
+        let encoded_payload = match detached {
             Some(payload) if self.payload.is_empty() => BASE64URL_NOPAD.encode(payload),
             None if !self.payload.is_empty() => self.payload.to_owned(),
             _ => return None,
         };
-        let message = [self.head, ".", &encoded].concat();
+        let message = [self.head, ".", &encoded_payload].concat();
         let index = keys.iter().position(|key| {
             key.algorithm == algorithm.key_algorithm()
                 && self.verifies(algorithm, key, message.as_bytes())
         })?;
         let payload = match detached {
             Some(_) => Vec::new(),
-            None => BASE64URL_NOPAD.decode(encoded.as_bytes()).ok()?,
+            None => BASE64URL_NOPAD.decode(encoded_payload.as_bytes()).ok()?,
         };
         Some((index, payload))
     }
@@ -165,18 +165,18 @@ impl<'a> Jws<'a> {
             return self.verifies_p521(key, message);
         };
         let key = decoding_key(key);
-        let matches = |key: &DecodingKey| {
+        let verify_with = |key: &DecodingKey| {
             jsonwebtoken::crypto::verify(self.signature, message, key, algorithm)
         };
-        key.is_some_and(|key| matches(&key).unwrap_or(false))
+        key.is_some_and(|key| verify_with(&key).unwrap_or(false))
     }
 
     fn verifies_p521(&self, key: &PublicKey, message: &[u8]) -> bool {
         let signature = BASE64URL_NOPAD.decode(self.signature.as_bytes()).ok();
         let signature = signature.and_then(|bytes| p521::ecdsa::Signature::from_slice(&bytes).ok());
         let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(&key.bytes).ok();
-        let pair = key.zip(signature);
-        pair.is_some_and(|(key, signature)| key.verify(message, &signature).is_ok())
+        let key_and_signature = key.zip(signature);
+        key_and_signature.is_some_and(|(key, signature)| key.verify(message, &signature).is_ok())
     }
 }
 

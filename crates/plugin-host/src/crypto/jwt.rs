@@ -163,8 +163,8 @@ struct ValidityPeriod<'a> {
 }
 
 fn check_time(claims: &RawValue, now: u64) -> Result<(), JwtError> {
-    let bounds = serde_json::from_str::<ValidityPeriod<'_>>(claims.get());
-    let ValidityPeriod { exp, nbf, .. } = bounds.map_err(|_| JwtError::Malformed)?;
+    let validity_period = serde_json::from_str::<ValidityPeriod<'_>>(claims.get());
+    let ValidityPeriod { exp, nbf, .. } = validity_period.map_err(|_| JwtError::Malformed)?;
     let now = Duration::from_millis(now).as_secs_f64();
     let whole_seconds =
         |seconds| Duration::try_from_secs_f64(seconds).map_or(u64::MAX, |time| time.as_secs());
@@ -208,7 +208,7 @@ mod tests {
         .unwrap()
     }
 
-    fn claims(token: &str) -> Result<(usize, String), JwtError> {
+    fn verify_claims(token: &str) -> Result<(usize, String), JwtError> {
         let keys = [secret(b"another secret of enough bytes"), secret(SECRET)];
         verify_jwt(
             &[JwtAlgorithm::Hs256],
@@ -220,13 +220,13 @@ mod tests {
 
     #[test]
     fn a_token_signed_with_any_active_secret_returns_its_claims_verbatim() {
-        let found = claims(&sign_token(&json!({"jti": "e1", "n": 1.50})));
-        assert_eq!(found, Ok((1, r#"{"jti":"e1","n":1.5}"#.into())));
+        let verify_result = verify_claims(&sign_token(&json!({"jti": "e1", "n": 1.50})));
+        assert_eq!(verify_result, Ok((1, r#"{"jti":"e1","n":1.5}"#.into())));
     }
 
     #[test]
     fn a_token_is_accepted_only_in_its_validity_period() {
-        let error_for = |claims_of: serde_json::Value| claims(&sign_token(&claims_of)).err();
+        let error_for = |claims_of: serde_json::Value| verify_claims(&sign_token(&claims_of)).err();
         let now = NOW / 1000;
         assert_eq!(error_for(json!({"nbf": now, "exp": now + 1})), None);
         assert_eq!(error_for(json!({"exp": now})), None, "the last second");
@@ -259,9 +259,9 @@ mod tests {
         };
         // The base64url encodings of {"alg":"none"} and {"jti":"e2"}.
         let alg_none_header = "eyJhbGciOiJub25lIn0";
-        let other = "eyJqdGkiOiJlMiJ9";
+        let other_payload = "eyJqdGkiOiJlMiJ9";
         for token in [
-            format!("{head}.{other}.{signature}"),
+            format!("{head}.{other_payload}.{signature}"),
             format!("{alg_none_header}.{body}.{signature}"),
             format!("{alg_none_header}.{body}."),
             format!("{head}.{body}."),
@@ -271,7 +271,7 @@ mod tests {
             String::new(),
             "..".into(),
         ] {
-            assert_eq!(claims(&token).ok(), None, "{token}");
+            assert_eq!(verify_claims(&token).ok(), None, "{token}");
         }
         assert_eq!(
             verify_jwt(
@@ -298,7 +298,7 @@ mod tests {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let public = [PublicKey::from_der(&pair.subject_public_key_info()).unwrap()];
         let secrets = [secret(SECRET)];
-        let kinds = [
+        let cases = [
             (
                 JwtAlgorithm::Hs256,
                 EncodingKey::from_secret(SECRET),
@@ -310,18 +310,19 @@ mod tests {
                 JwtKeys::Public(&public),
             ),
         ];
-        for (algorithm, key, keys) in kinds {
+        for (algorithm, key, keys) in cases {
             let token = |extra: &str| {
                 let name = if algorithm.is_symmetric() {
                     "HS256"
                 } else {
                     "ES256"
                 };
-                let head =
+                let encoded_header =
                     BASE64URL_NOPAD.encode(format!(r#"{{"alg":"{name}"{extra}}}"#).as_bytes());
-                let signed = format!("{head}.{}", BASE64URL_NOPAD.encode(b"{}"));
-                let signature = sign(signed.as_bytes(), &key, algorithm.to_jsonwebtoken()).unwrap();
-                format!("{signed}.{signature}")
+                let signing_input = format!("{encoded_header}.{}", BASE64URL_NOPAD.encode(b"{}"));
+                let signature =
+                    sign(signing_input.as_bytes(), &key, algorithm.to_jsonwebtoken()).unwrap();
+                format!("{signing_input}.{signature}")
             };
             let verify = |token: String| verify_jwt(&[algorithm], keys, token.as_bytes(), NOW);
             assert!(verify(token("")).is_ok(), "{algorithm:?}");

@@ -14,7 +14,7 @@ use super::jwk;
 use super::public::{PublicAlgorithm, PublicKey, PublicKeyError};
 
 /// Minimum key length in bytes, unless `allow_weak_key` is set.
-pub const MIN_KEY: usize = 16;
+pub const MIN_KEY_BYTES: usize = 16;
 
 /// Decodes a configured value into the bytes of the key.
 fn key_bytes(form: KeyForm, value: &[u8]) -> Result<Vec<u8>, KeyError> {
@@ -89,7 +89,7 @@ pub enum KeyError {
     NotJwk,
     /// The key is so short that it could be guessed.
     #[error(
-        "the key has {length} bytes; keys of fewer than {MIN_KEY} bytes need `allow_weak_key = true`"
+        "the key has {length} bytes; keys of fewer than {MIN_KEY_BYTES} bytes need `allow_weak_key = true`"
     )]
     TooShort {
         /// The decoded key's length in bytes.
@@ -115,14 +115,14 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// Decodes a configured value into a key. Keys shorter than [`MIN_KEY`] are rejected unless `allow_weak` is set.
+    /// Decodes a configured value into a key. Keys shorter than [`MIN_KEY_BYTES`] are rejected unless `allow_weak` is set.
     pub fn decode(form: KeyForm, value: &[u8], allow_weak: bool) -> Result<Self, KeyError> {
         let bytes = Zeroizing::new(key_bytes(form, value)?);
         // Hashing a short value does not make it stronger, so the length of the input counts too.
-        let strength = bytes.len().min(value.len());
-        match strength {
+        let effective_length = bytes.len().min(value.len());
+        match effective_length {
             0 => Err(KeyError::Empty),
-            length if length < MIN_KEY && !allow_weak => Err(KeyError::TooShort { length }),
+            length if length < MIN_KEY_BYTES && !allow_weak => Err(KeyError::TooShort { length }),
             _ => Ok(Self {
                 bytes: Zeroizing::new(bytes.as_slice().into()),
                 hmac: Default::default(),
@@ -175,11 +175,14 @@ pub(super) fn decode_pem(value: &[u8]) -> Result<Vec<u8>, KeyError> {
     }
     // Also accept keys copied from a web page, which may be on one line. Freshchat labels its key "RSA PUBLIC KEY".
     let text = String::from_utf8_lossy(value).replace("RSA PUBLIC KEY", "PUBLIC KEY");
-    let inner = text.trim().strip_prefix("-----BEGIN PUBLIC KEY-----");
-    let inner = inner.and_then(|rest| rest.strip_suffix("-----END PUBLIC KEY-----"));
-    let digits: String = inner.ok_or(KeyError::NotPem)?.split_whitespace().collect();
+    let pem_body = text.trim().strip_prefix("-----BEGIN PUBLIC KEY-----");
+    let pem_body = pem_body.and_then(|rest| rest.strip_suffix("-----END PUBLIC KEY-----"));
+    let base64_text: String = pem_body
+        .ok_or(KeyError::NotPem)?
+        .split_whitespace()
+        .collect();
     BASE64
-        .decode(digits.as_bytes())
+        .decode(base64_text.as_bytes())
         .map_err(|_| KeyError::NotPem)
 }
 
@@ -192,9 +195,13 @@ impl PublicKey {
         wanted: Option<PublicAlgorithm>,
     ) -> Result<Self, KeyError> {
         let key = Self::from_der(&key_bytes(form, value)?)?;
-        let found = key.algorithm;
-        if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {
-            return Err(PublicKeyError::Algorithm { found, wanted }.into());
+        let actual_algorithm = key.algorithm;
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != actual_algorithm) {
+            return Err(PublicKeyError::Algorithm {
+                found: actual_algorithm,
+                wanted,
+            }
+            .into());
         }
         Ok(key)
     }

@@ -65,7 +65,7 @@ pub fn verify_token(keys: &[Key], value: &[u8]) -> Option<usize> {
 
 /// Returns the secret itself, as a provider sends it in a token scheme. Used to simulate a provider, never for
 /// verification.
-pub fn show_token(key: &Key) -> Vec<u8> {
+pub fn token_bytes(key: &Key) -> Vec<u8> {
     key.bytes.to_vec()
 }
 
@@ -80,7 +80,7 @@ pub(super) fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> V
         MessagePart::ThisKey => &**key.bytes,
         MessagePart::Key(other) => &**other.bytes,
     });
-    let pieces = pieces.flat_map(priority::pieces);
+    let pieces = pieces.flat_map(priority::yielding_chunks);
     match mac {
         Mac::Hmac(hash) => {
             let mut context = hmac::Context::with_key(key.hmac(hash));

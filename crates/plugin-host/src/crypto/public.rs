@@ -162,7 +162,7 @@ impl PublicKey {
 /// private key. The all-zero key is one of them. The check ignores the sign of x and also covers non-canonical
 /// encodings.
 fn is_of_small_order(key: &[u8]) -> bool {
-    const ORDER_8: [&[u8]; 2] = [
+    const ORDER_8_POINTS: [&[u8]; 2] = [
         b"\x26\xe8\x95\x8f\xc2\xb2\x27\xb0\x45\xc3\xf4\x89\xf2\xef\x98\xf0\
           \xd5\xdf\xac\x05\xd3\xc6\x33\x39\xb1\x38\x02\x88\x6d\x53\xfc\x05",
         b"\xc7\x17\x6a\x70\x3d\x4d\xd8\x4f\xba\x3c\x0b\x76\x0d\x10\x67\x0f\
@@ -177,7 +177,7 @@ fn is_of_small_order(key: &[u8]) -> bool {
     let is_low = *first <= 1 && last == 0 && middle_is_all(0);
     let is_high = (0xec..=0xee).contains(first) && last == 0x7f && middle_is_all(0xff);
     let is_order_8 = |y: &&[u8]| y[..31] == key[..31] && y[31] == last;
-    is_low || is_high || ORDER_8.iter().any(is_order_8)
+    is_low || is_high || ORDER_8_POINTS.iter().any(is_order_8)
 }
 
 /// Returns whether `point` lies on the curve. The check attempts a key agreement, which `ring` rejects for any other

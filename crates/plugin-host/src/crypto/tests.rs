@@ -56,21 +56,24 @@ fn keys_are_rejected_with_a_reason_that_never_shows_them() {
 
 #[test]
 fn key_forms_decode_to_the_same_bytes() {
-    let raw = "0123456789abcdef";
+    let raw_key = "0123456789abcdef";
     let message = b"message";
     for (form, value) in [
-        (KeyForm::Raw, raw.to_owned()),
-        (KeyForm::Hex, data_encoding::HEXUPPER.encode(raw.as_bytes())),
-        (KeyForm::Base64, BASE64.encode(raw.as_bytes())),
+        (KeyForm::Raw, raw_key.to_owned()),
+        (
+            KeyForm::Hex,
+            data_encoding::HEXUPPER.encode(raw_key.as_bytes()),
+        ),
+        (KeyForm::Base64, BASE64.encode(raw_key.as_bytes())),
         (
             KeyForm::Whsec,
-            format!("whsec_{}", BASE64_NOPAD.encode(raw.as_bytes())),
+            format!("whsec_{}", BASE64_NOPAD.encode(raw_key.as_bytes())),
         ),
     ] {
-        let decoded = Key::decode(form, value.as_bytes(), false).unwrap();
+        let decoded_key = Key::decode(form, value.as_bytes(), false).unwrap();
         assert_eq!(
-            sign(&decoded, message),
-            sign(&key(raw), message),
+            sign(&decoded_key, message),
+            sign(&key(raw_key), message),
             "{form:?}"
         );
     }
@@ -186,27 +189,27 @@ fn decode_public_key(value: &str) -> Result<PublicKey, KeyError> {
 fn published_signatures_verify_unless_a_bit_is_flipped() {
     let vectors = published_vectors();
     // Put an unrelated key before the matching key.
-    let other = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
+    let other_key = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
     for case in &vectors {
         let keys = [
-            decode_public_key(other).unwrap(),
+            decode_public_key(other_key).unwrap(),
             decode_public_key(&case.key).unwrap(),
         ];
         let scheme = scheme(&case.scheme);
         let source = &case.source;
         let mut message = bytes(&case.message);
         let mut signature = bytes(&case.signature);
-        let matches =
+        let matching_key =
             |message: &[u8], signature: &[u8]| verify_signature(scheme, &keys, message, signature);
-        assert_eq!(matches(&message, &signature), Some(1), "{source}");
+        assert_eq!(matching_key(&message, &signature), Some(1), "{source}");
         message.push(0);
-        assert_eq!(matches(&message, &signature), None, "{source}");
+        assert_eq!(matching_key(&message, &signature), None, "{source}");
         message.pop();
         *signature.last_mut().unwrap() ^= 1;
-        assert_eq!(matches(&message, &signature), None, "{source}");
+        assert_eq!(matching_key(&message, &signature), None, "{source}");
         signature.pop();
-        assert_eq!(matches(&message, &signature), None, "{source}");
-        assert_eq!(matches(&message, b""), None, "{source}");
+        assert_eq!(matching_key(&message, &signature), None, "{source}");
+        assert_eq!(matching_key(&message, b""), None, "{source}");
     }
     assert!(vectors.len() >= 12);
 }
@@ -236,40 +239,52 @@ fn a_public_key_is_rejected_with_a_reason_that_never_shows_it() {
     let unsafe_key = |algorithm| KeyError::Public(PublicKeyError::Unsafe { algorithm });
     let ed25519 = PublicAlgorithm::Ed25519;
     let p256 = PublicAlgorithm::EcdsaP256;
-    let zeros = |bytes: usize| "00".repeat(bytes);
-    assert_eq!(rejection(KeyForm::Hex, &zeros(31), None), length_error(31));
-    assert_eq!(rejection(KeyForm::Hex, &zeros(64), None), length_error(64));
+    let zero_bytes_hex = |bytes: usize| "00".repeat(bytes);
     assert_eq!(
-        rejection(KeyForm::Hex, &zeros(32), None),
+        rejection(KeyForm::Hex, &zero_bytes_hex(31), None),
+        length_error(31)
+    );
+    assert_eq!(
+        rejection(KeyForm::Hex, &zero_bytes_hex(64), None),
+        length_error(64)
+    );
+    assert_eq!(
+        rejection(KeyForm::Hex, &zero_bytes_hex(32), None),
         unsafe_key(ed25519)
     );
-    let point = format!("04{}", "11".repeat(64));
-    assert_eq!(rejection(KeyForm::Hex, &point, None), unsafe_key(p256));
-    let compressed = format!("02{}", "11".repeat(32));
-    assert_eq!(rejection(KeyForm::Hex, &compressed, None), length_error(33));
+    let uncompressed_point = format!("04{}", "11".repeat(64));
+    assert_eq!(
+        rejection(KeyForm::Hex, &uncompressed_point, None),
+        unsafe_key(p256)
+    );
+    let compressed_point = format!("02{}", "11".repeat(32));
+    assert_eq!(
+        rejection(KeyForm::Hex, &compressed_point, None),
+        length_error(33)
+    );
     assert_eq!(
         rejection(KeyForm::Whpk, "whsk_not a public key", None),
         KeyError::NotBase64
     );
     assert_eq!(
-        rejection(KeyForm::Base64, RSA_1024, None),
+        rejection(KeyForm::Base64, RSA_1024_KEY, None),
         KeyError::Public(PublicKeyError::RsaSize { bits: 1024 })
     );
-    let found = PublicAlgorithm::Rsa;
+    let actual_algorithm = PublicAlgorithm::Rsa;
     let wanted_algorithm = ed25519;
     let vectors = published_vectors();
     let rsa = vectors.iter().find(|case| case.scheme.starts_with("rsa"));
     assert_eq!(
         rejection(KeyForm::Base64, &rsa.unwrap().key, Some(wanted_algorithm)),
         KeyError::Public(PublicKeyError::Algorithm {
-            found,
+            found: actual_algorithm,
             wanted: wanted_algorithm
         })
     );
 }
 
 /// A 1024-bit RSA key that was generated for this test.
-const RSA_1024: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQDOUr4jm7R669OnY8FaytkZg0iwk9h297UI1AHfVlHNIhkg/7aO2BzZVpXm0GLzkEwDrhbEOmW/k4InsBLR6nnKMwszWcnz7//OrX5vzN8W5sXKWyDpKsxKky/bH6NFubwVAAKMQV/8nJlwDoAFL6RUcmau02v1j1XY3PI+1db0qwIDAQAB";
+const RSA_1024_KEY: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQDOUr4jm7R669OnY8FaytkZg0iwk9h297UI1AHfVlHNIhkg/7aO2BzZVpXm0GLzkEwDrhbEOmW/k4InsBLR6nnKMwszWcnz7//OrX5vzN8W5sXKWyDpKsxKky/bH6NFubwVAAKMQV/8nJlwDoAFL6RUcmau02v1j1XY3PI+1db0qwIDAQAB";
 
 #[test]
 fn small_order_points_are_rejected_in_every_encoding() {
@@ -286,8 +301,8 @@ fn small_order_points_are_rejected_in_every_encoding() {
     ];
     for y in small_order_points {
         let sign_of_x = u8::from_str_radix(&y[62..], 16).unwrap() | 0x80;
-        let negative = format!("{}{sign_of_x:02x}", &y[..62]);
-        for key in [y, negative] {
+        let negated_point = format!("{}{sign_of_x:02x}", &y[..62]);
+        for key in [y, negated_point] {
             let error = PublicKey::decode(KeyForm::Hex, key.as_bytes(), None).unwrap_err();
             let algorithm = PublicAlgorithm::Ed25519;
             assert_eq!(

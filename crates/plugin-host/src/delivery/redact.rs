@@ -29,7 +29,7 @@ pub fn is_withheld(name: &HeaderName) -> bool {
         "http2-settings",
         "expect",
     ];
-    const SENSITIVE: [&str; 9] = [
+    const SENSITIVE_WORDS: [&str; 9] = [
         "signature",
         "hmac",
         "authorization",
@@ -46,7 +46,7 @@ pub fn is_withheld(name: &HeaderName) -> bool {
     let bytes = name.as_bytes();
     let sensitive_word_at = |at: usize| {
         matches!(bytes[at], b'a' | b'c' | b'h' | b's' | b't')
-            && SENSITIVE
+            && SENSITIVE_WORDS
                 .iter()
                 .any(|part| bytes[at..].starts_with(part.as_bytes()))
     };
@@ -102,12 +102,12 @@ pub fn query<'a>(query: &'a str, tokens: &[CarriedSecret], hidden: &[String]) ->
 /// Replaces each token in the body with asterisks, keeping the body's length. If a token is JSON-escaped or
 /// percent-encoded, the whole value that contains it is masked. The rest of the body is unchanged.
 pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
-    let shortest = tokens.iter().map(|token| token.0.len()).min();
-    let Some(shortest) = shortest else {
+    let min_token_length = tokens.iter().map(|token| token.0.len()).min();
+    let Some(min_token_length) = min_token_length else {
         return body.clone();
     };
     // Escaping never shortens text, so a value that is shorter than every token cannot contain one.
-    let is_long_enough = |at: &Range<usize>| at.len() >= shortest;
+    let is_long_enough = |at: &Range<usize>| at.len() >= min_token_length;
     // Mask escaped values first. Masking a verbatim match inside such a value could leave half of an escape sequence.
     let body = mask_ranges(body.clone(), |body| {
         let has_token = |at: &Range<usize>| text_contains_token(&body[at.clone()], tokens);
@@ -127,8 +127,8 @@ pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
         let tokens = tokens.iter().map(|token| token.0.as_slice());
         let tokens = tokens.filter(|token| !token.is_empty());
         let ranges = tokens.flat_map(|token| {
-            let found = memmem::find_iter(body, token);
-            found.map(|at| at..at + token.len())
+            let offsets = memmem::find_iter(body, token);
+            offsets.map(|at| at..at + token.len())
         });
         ranges.collect()
     })
@@ -143,10 +143,10 @@ pub fn decompress_for_masking(
         && !verified.tokens.is_empty()
         && body(decoded, &verified.tokens) != decoded
     {
-        let decompressed = Arc::make_mut(&mut delivery);
-        decompressed.body = decoded.clone();
-        decompressed.headers.remove(CONTENT_ENCODING);
-        decompressed.headers.remove(CONTENT_LENGTH);
+        let decompressed_delivery = Arc::make_mut(&mut delivery);
+        decompressed_delivery.body = decoded.clone();
+        decompressed_delivery.headers.remove(CONTENT_ENCODING);
+        decompressed_delivery.headers.remove(CONTENT_LENGTH);
     }
     delivery
 }
@@ -156,11 +156,11 @@ fn mask_ranges(body: Bytes, ranges: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Byte
     if ranges.is_empty() {
         return body;
     }
-    let mut masked = BytesMut::from(&body[..]);
+    let mut masked_body = BytesMut::from(&body[..]);
     for at in ranges {
-        masked[at].fill(b'*');
+        masked_body[at].fill(b'*');
     }
-    masked.freeze()
+    masked_body.freeze()
 }
 
 /// Returns the byte ranges, excluding the quotes, of the JSON strings that contain escape sequences.
@@ -185,8 +185,8 @@ fn escaped_json_string_ranges(document: &[u8]) -> impl Iterator<Item = Range<usi
 }
 
 fn text_contains_token(escaped: &[u8], tokens: &[CarriedSecret]) -> bool {
-    let quoted = [b"\"", escaped, b"\""].concat();
-    let text: Option<String> = serde_json::from_slice(&quoted).ok();
+    let json_string = [b"\"", escaped, b"\""].concat();
+    let text: Option<String> = serde_json::from_slice(&json_string).ok();
     let has_token = |text: String| {
         tokens
             .iter()
@@ -216,9 +216,13 @@ fn pair_contains_token(value: &[u8], tokens: &[CarriedSecret]) -> bool {
         .iter()
         .map(|byte| if *byte == b'+' { b' ' } else { *byte })
         .collect();
-    let decoded = [value, &plus_as_space].map(|value| percent_decode(value).collect::<Vec<u8>>());
-    let contains_value =
-        |token: &CarriedSecret| decoded.iter().any(|value| contains_bytes(value, &token.0));
+    let decoded_values =
+        [value, &plus_as_space].map(|value| percent_decode(value).collect::<Vec<u8>>());
+    let contains_value = |token: &CarriedSecret| {
+        decoded_values
+            .iter()
+            .any(|value| contains_bytes(value, &token.0))
+    };
     tokens.iter().any(contains_value)
 }
 
@@ -246,8 +250,11 @@ mod tests {
         assert_eq!(redact_query("secret=a+b%20c", "a b c"), "");
         assert_eq!(redact_query("keyalone&x=1", "keyalone"), "x=1");
         assert_eq!(redact_query("a=1", "other"), "a=1");
-        let hidden = ["signature".to_owned()];
-        assert_eq!(query("signature=00ff&a=1&b", &[], &hidden), "a=1&b");
+        let hidden_parameters = ["signature".to_owned()];
+        assert_eq!(
+            query("signature=00ff&a=1&b", &[], &hidden_parameters),
+            "a=1&b"
+        );
         assert_eq!(query("a=1&secret=k", &[], &[]), "a=1&secret=k");
     }
 

@@ -10,7 +10,7 @@ use percent_encoding::percent_decode;
 use super::Delivery;
 
 /// Maximum length of a URL in a log line, in bytes.
-const MAX_SHOWN: usize = 256;
+const MAX_LOGGED_URL_BYTES: usize = 256;
 
 /// The unmodified parts of a URL, or of a path and query. The fragment is dropped, because clients never send it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,8 +63,8 @@ impl<'a> Url<'a> {
             ..*self
         }
         .text();
-        if redacted_url.len() > MAX_SHOWN {
-            redacted_url.truncate(redacted_url.floor_char_boundary(MAX_SHOWN));
+        if redacted_url.len() > MAX_LOGGED_URL_BYTES {
+            redacted_url.truncate(redacted_url.floor_char_boundary(MAX_LOGGED_URL_BYTES));
             redacted_url.push('…');
         }
         redacted_url
@@ -76,9 +76,9 @@ impl Delivery {
     /// query parameters.
     pub fn external_url(&self, public_url: &str) -> String {
         let configured = Url::parse(public_url);
-        let path = [self.before_rest(configured.path), &self.rest].concat();
+        let path = [self.without_repeated_suffix(configured.path), &self.rest].concat();
         let query = match (configured.query, self.query()) {
-            (Some(configured), Some(received)) => Some(called_query(configured, received)),
+            (Some(configured), Some(received)) => Some(reconstruct_query(configured, received)),
             (configured, received) => received.or(configured).map(Cow::from),
         };
         let query = query.as_deref();
@@ -113,7 +113,7 @@ impl Delivery {
     }
 
     /// Returns `configured`, the path of the public URL, without any suffix that `self.rest` repeats.
-    fn before_rest<'a>(&self, configured: &'a str) -> &'a str {
+    fn without_repeated_suffix<'a>(&self, configured: &'a str) -> &'a str {
         if let Some(before) = configured.strip_suffix(&*self.rest) {
             return before;
         }
@@ -135,7 +135,7 @@ impl Delivery {
 
 /// Reconstructs the query that the provider sent from the query of the public URL (`configured`) and the received query
 /// (`received`).
-fn called_query<'a>(configured: &'a str, received: &'a str) -> Cow<'a, str> {
+fn reconstruct_query<'a>(configured: &'a str, received: &'a str) -> Cow<'a, str> {
     let suffix = received.strip_prefix(configured);
     if suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('&'))
         || configured.is_empty()
@@ -178,7 +178,7 @@ fn count_extra_parameters(configured: &str, received: &str) -> Option<usize> {
 
 /// Decodes the name and value of one query or form parameter.
 pub fn decode_pair(text: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
-    let mut halves = text.splitn(2, |byte| *byte == b'=').map(|half| {
+    let mut name_and_value = text.splitn(2, |byte| *byte == b'=').map(|half| {
         if !half.contains(&b'+') {
             return percent_decode(half).into();
         }
@@ -187,8 +187,8 @@ pub fn decode_pair(text: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
         percent_decode(&with_spaces).collect::<Cow<'_, [u8]>>()
     });
     (
-        halves.next().unwrap_or_default(),
-        halves.next().unwrap_or_default(),
+        name_and_value.next().unwrap_or_default(),
+        name_and_value.next().unwrap_or_default(),
     )
 }
 
@@ -290,7 +290,7 @@ mod tests {
         assert_eq!(redact("/in/t/s/http://a?k"), "/in/t/s/http://a?…");
         let long_url = redact(&format!("/{}", "é".repeat(10_000)));
         assert!(
-            long_url.len() <= MAX_SHOWN + 3 && long_url.ends_with("é…"),
+            long_url.len() <= MAX_LOGGED_URL_BYTES + 3 && long_url.ends_with("é…"),
             "{long_url}"
         );
     }

@@ -81,8 +81,8 @@ fn plain_values_are_validated_against_their_grammar() {
 #[test]
 fn locators_must_be_of_an_allowed_kind() {
     let single_grammar = r#"{"locator":{"kinds":["header","json","element"],"words":["body"]}}"#;
-    let good = ["header:X-Id", "json:/a", "element:1", "body"];
-    let bad = [
+    let valid_values = ["header:X-Id", "json:/a", "element:1", "body"];
+    let invalid_values = [
         ("headr:foo", "header json element"),
         ("claim:/a", "header json element"),
         ("X-Id", "KIND:NAME"),
@@ -93,26 +93,26 @@ fn locators_must_be_of_an_allowed_kind() {
         ("header:X+json:/a", "a second locator"),
         ("bodi", "KIND:NAME"),
     ];
-    assert_grammar(single_grammar, &good, &bad[..6]);
-    assert_grammar(single_grammar, &[], &bad[6..7]);
-    assert_grammar(single_grammar, &[], &bad[8..]);
+    assert_grammar(single_grammar, &valid_values, &invalid_values[..6]);
+    assert_grammar(single_grammar, &[], &invalid_values[6..7]);
+    assert_grammar(single_grammar, &[], &invalid_values[8..]);
     let several_grammar = r#"{"locator":{"kinds":["json","json-each"],"several":true}}"#;
     // A name may contain a `+`.
-    let good = [
+    let valid_values = [
         "json:/a+json:/b",
         "json:/a+b",
         "json-each:/a/*/b",
         "json-each:/*/b",
     ];
-    let bad = [
+    let invalid_values = [
         ("jsn:/id", "json json-each"),
         ("json:/a+json:", "name after"),
         ("json-each:/a/b", "/LIST/*/FIELD"),
         ("json-each:/a/*/", "/LIST/*/FIELD"),
     ];
-    assert_grammar(several_grammar, &good, &bad);
+    assert_grammar(several_grammar, &valid_values, &invalid_values);
     let condition = r#"{"condition":["json"]}"#;
-    let good = [
+    let valid_values = [
         "json:/type=ping",
         "json:/type",
         "!json:/type",
@@ -121,7 +121,7 @@ fn locators_must_be_of_an_allowed_kind() {
         "method=GET !json:/a json:/b=c=d",
         "json:/type=url verification",
     ];
-    let bad = [
+    let invalid_values = [
         ("jsn:/a=b", "json"),
         ("!jsn:/a", "json"),
         ("json:/a!=b", "before the locator"),
@@ -129,7 +129,7 @@ fn locators_must_be_of_an_allowed_kind() {
         ("method=get", "in capitals"),
         ("json:/type=url verification json:b", "begins with /"),
     ];
-    assert_grammar(condition, &good, &bad);
+    assert_grammar(condition, &valid_values, &invalid_values);
 }
 
 #[test]

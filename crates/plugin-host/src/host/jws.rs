@@ -58,9 +58,9 @@ fn verify(
     }
     // Charge for parsing the token, re-encoding a detached payload, and hashing it for each key.
     charge_fuel(context, 4 * token.len() + FUEL_PER_SIGNATURE)?;
-    let call = SegmentInputs::new(context, &message);
-    let parts = call.resolve_segments(context, &message, None)?;
-    let length: usize = parts.iter().map(ResolvedSegment::length).sum();
+    let segment_inputs = SegmentInputs::new(context, &message);
+    let resolved_segments = segment_inputs.resolve_segments(context, &message, None)?;
+    let length: usize = resolved_segments.iter().map(ResolvedSegment::length).sum();
     charge_fuel(context, 4 * length)?;
     // Record the request before parsing the token, because a sample that is not yet signed has no valid token.
     let make_request = |name: &str| VerifyRequest::PublicKey(name.to_owned(), Vec::new());
@@ -79,9 +79,9 @@ fn verify(
     }
     let setup = Arc::clone(&context.data().setup);
     let now = context.data().delivery.received_at;
-    let payload = is_detached.then(|| concatenate(&parts));
+    let payload = is_detached.then(|| concatenate(&resolved_segments));
     let payload = payload.as_deref();
-    let (name, matched) = match key {
+    let (name, key_match) = match key {
         wit_jws::JwsKey::Chain(chain) => {
             let pinned_bytes: usize = chain
                 .roots
@@ -94,14 +94,14 @@ fn verify(
                 context,
                 pinned_bytes + count * (FUEL_PER_SIGNATURE + FUEL_PER_ITEM),
             )?;
-            let pins = ChainRequirements {
+            let requirements = ChainRequirements {
                 roots: chain.roots,
                 extensions: chain.extensions,
             };
             if count > MAX_CERTIFICATES {
                 return Ok(None);
             }
-            match jws.certified_key(&pins, now) {
+            match jws.certified_key(&requirements, now) {
                 Ok(key) => ("x5c".to_owned(), jws.verify(&algorithms, &[key], payload)),
                 Err(error) => {
                     log_certificate_error(&setup, &error);
@@ -115,18 +115,18 @@ fn verify(
                 return Ok(None);
             };
             charge_fuel(context, public.keys().len() * FUEL_PER_SIGNATURE)?;
-            let matched = jws.verify(&algorithms, public.keys(), payload);
-            (public.name(), matched)
+            let key_match = jws.verify(&algorithms, public.keys(), payload);
+            (public.name(), key_match)
         }
     };
-    let (index, payload) = matched.unzip();
-    let matches = record_matching_key(context, name, index);
+    let (index, payload) = key_match.unzip();
+    let is_verified = record_matching_key(context, name, index);
     match &payload {
         Some(payload) if !is_detached => {
             let message = vec![wit::Segment::Literal(payload.clone())];
             record_signed_token(context, &token, message);
         }
-        _ => _ = record_if_verified(context, matches, message),
+        _ => _ = record_if_verified(context, is_verified, message),
     }
     Ok(payload)
 }
@@ -144,7 +144,7 @@ fn parse_algorithms(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFa
 fn log_certificate_error(setup: &SourceSetup, error: &CertificateError) {
     if let Some(line) = setup.acquire_permit() {
         let source = &setup.label;
-        let omitted = line.suppressed;
-        tracing::info!(target: LOG_TARGET, source, %error, left_out = omitted, "a signature's certificate chain was refused");
+        let suppressed_lines = line.suppressed;
+        tracing::info!(target: LOG_TARGET, source, %error, left_out = suppressed_lines, "a signature's certificate chain was refused");
     }
 }

@@ -33,14 +33,14 @@ pub(crate) fn convert_verdict(
         wit::Verdict::Reject(rejection) => Ok(Verdict::Reject(Rejection {
             kind: rejection.kind.into(),
             reason: match call.token_refused {
-                Some(cause) => format!("{}: {cause}", shorten(&rejection.reason)),
-                None => shorten(&rejection.reason),
+                Some(cause) => format!("{}: {cause}", truncate_and_escape(&rejection.reason)),
+                None => truncate_and_escape(&rejection.reason),
             },
         })),
     }
 }
 
-fn shorten(reason: &str) -> String {
+fn truncate_and_escape(reason: &str) -> String {
     reason[..reason.floor_char_boundary(LOG_BYTES)]
         .escape_debug()
         .to_string()
@@ -208,7 +208,7 @@ fn check_header(name: &str, value: &str) -> Result<(), PluginFault> {
     }
     Err(rejection_fault(format!(
         "the response header \"{}\" has an invalid or forbidden name or value",
-        shorten(name)
+        truncate_and_escape(name)
     )))
 }
 
@@ -230,7 +230,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::manifest::{ChallengeSpec, MAX_CHALLENGE};
+    use crate::manifest::{ChallengeSpec, MAX_CHALLENGE_BYTES};
 
     fn accept_verdict(status: u16) -> wit::Verdict {
         wit::Verdict::Accept(vec![wit::Event {
@@ -256,19 +256,22 @@ mod tests {
         convert_verdict(verdict, &call)
     }
 
-    fn challenge_verdict(message: Vec<wit::Segment>, signs: bool) -> Result<Verdict, PluginFault> {
-        challenge_verdict_with(wit::MacAlgorithm::HmacSha256, message, signs)
+    fn challenge_verdict(
+        message: Vec<wit::Segment>,
+        signs_challenge: bool,
+    ) -> Result<Verdict, PluginFault> {
+        challenge_verdict_with(wit::MacAlgorithm::HmacSha256, message, signs_challenge)
     }
 
     fn challenge_verdict_with(
         algorithm: wit::MacAlgorithm,
         message: Vec<wit::Segment>,
-        signs: bool,
+        signs_challenge: bool,
     ) -> Result<Verdict, PluginFault> {
         let mut setup = SourceSetup {
             public_url: Some("https://a.test/".into()),
-            challenge: signs.then(|| ChallengeSpec {
-                length: (1, MAX_CHALLENGE),
+            challenge: signs_challenge.then(|| ChallengeSpec {
+                length: (1, MAX_CHALLENGE_BYTES),
                 characters: "A-Za-z0-9+/=_-".into(),
             }),
             ..SourceSetup::default()
@@ -303,8 +306,8 @@ mod tests {
         let Ok(Verdict::Respond(response)) = result else {
             panic!("{result:?}");
         };
-        let mac = "<70c1f2e2e6ca2d39297490d1f9142c7d701415ea8e6151f6562a08fa657a40ff";
-        assert_eq!(response.body, mac.as_bytes());
+        let expected_body = "<70c1f2e2e6ca2d39297490d1f9142c7d701415ea8e6151f6562a08fa657a40ff";
+        assert_eq!(response.body, expected_body.as_bytes());
     }
 
     #[test]
@@ -313,11 +316,14 @@ mod tests {
             Ok(Verdict::Reject(rejection)) => rejection.reason,
             other => panic!("{other:?}"),
         };
-        let closed = reason(challenge_verdict(literal("abc"), false));
-        assert!(closed.contains("has no `sign_challenges`"), "{closed}");
-        let too_long = "a".repeat(MAX_CHALLENGE + 1);
+        let disabled_reason = reason(challenge_verdict(literal("abc"), false));
+        assert!(
+            disabled_reason.contains("has no `sign_challenges`"),
+            "{disabled_reason}"
+        );
+        let too_long = "a".repeat(MAX_CHALLENGE_BYTES + 1);
         let segments_with_body = [literal("abc"), vec![wit::Segment::Body]].concat();
-        let rejected = [
+        let rejected_messages = [
             r#"{"id":1}"#,
             "v0:1:a",
             "1.a",
@@ -327,11 +333,11 @@ mod tests {
             "",
             &too_long,
         ];
-        let rejected = rejected
+        let rejected_messages = rejected_messages
             .iter()
             .map(|text| literal(text))
             .chain([segments_with_body]);
-        for message in rejected {
+        for message in rejected_messages {
             let reason = reason(challenge_verdict(message, true));
             assert!(reason.contains("the challenge was not signed"), "{reason}");
         }

@@ -20,7 +20,7 @@ use crate::crypto::{self, Hash, Key, Mac, PublicKey, Scheme, Sha256};
 use crate::delivery::CarriedSecret;
 use crate::encoding::Encoding;
 use crate::keys::{KeyLookupError, KeyRef, RemoteKeys};
-use crate::manifest::MAX_CHALLENGE;
+use crate::manifest::MAX_CHALLENGE_BYTES;
 use crate::{PluginFault, SourceSetup};
 
 pub(crate) use segments::{ResolvedSegment, SegmentInputs};
@@ -50,8 +50,8 @@ pub(super) fn add_to_linker(to: &mut LinkerInstance<'_, CallState>) -> wasmtime:
         "verify-mac",
         |mut cx: CallContext<'_>, request: MacRequest| -> HostResult<_> {
             let (algorithm, secret, message, signature) = request;
-            let matches = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
-            Ok((record_if_verified(&mut cx, matches, message),))
+            let is_verified = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
+            Ok((record_if_verified(&mut cx, is_verified, message),))
         },
     )?;
     to.func_wrap(
@@ -65,8 +65,8 @@ pub(super) fn add_to_linker(to: &mut LinkerInstance<'_, CallState>) -> wasmtime:
         "verify-signature",
         |mut cx: CallContext<'_>, request: SignatureRequest| -> HostResult<_> {
             let (scheme, key, message, signature) = request;
-            let matches = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
-            Ok((record_if_verified(&mut cx, matches, message),))
+            let is_verified = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
+            Ok((record_if_verified(&mut cx, is_verified, message),))
         },
     )?;
     to.func_wrap(
@@ -144,7 +144,7 @@ fn verify_token(
     )?;
     context.data_mut().record_request(|| VerifyRequest::Token {
         secret: secret.clone(),
-        fitting: keys.first().map(crypto::show_token),
+        fitting: keys.first().map(crypto::token_bytes),
     });
     let index = crypto::verify_token(keys, &value);
     let matches = record_matching_key(context, secret, index);
@@ -165,9 +165,9 @@ pub(super) fn record_if_verified(
     message: Vec<wit::Segment>,
 ) -> bool {
     if matches {
-        let call = context.data_mut();
-        call.holds_body |= message.iter().any(is_body);
-        call.verified_messages.push(message);
+        let call_state = context.data_mut();
+        call_state.holds_body |= message.iter().any(is_body);
+        call_state.verified_messages.push(message);
     }
     matches
 }
@@ -191,8 +191,8 @@ fn add_verified_content(
     message: &[wit::Segment],
 ) -> wasmtime::Result<()> {
     let call = SegmentInputs::new(context, message);
-    let parts = call.resolve_segments(context, message, None)?;
-    let content_length: usize = parts.iter().map(ResolvedSegment::length).sum();
+    let resolved_segments = call.resolve_segments(context, message, None)?;
+    let content_length: usize = resolved_segments.iter().map(ResolvedSegment::length).sum();
     let literal = |segment: &wit::Segment| match segment {
         wit::Segment::Literal(bytes) => bytes.len(),
         _ => 0,
@@ -234,7 +234,7 @@ fn add_verified_content(
         );
     }
     let digest = state.content.get_or_insert_with(Sha256::new);
-    for part in &parts {
+    for part in &resolved_segments {
         if let ResolvedSegment::Bytes(bytes) = part {
             digest.update(&(bytes.len() as u64).to_be_bytes());
             digest.update(bytes);
@@ -251,7 +251,7 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
     };
     let matches = |parts: &[ResolvedSegment<'_>]| {
         let length: usize = parts.iter().map(ResolvedSegment::length).sum();
-        length <= MAX_CHALLENGE && challenge.matches(&concatenate(parts))
+        length <= MAX_CHALLENGE_BYTES && challenge.matches(&concatenate(parts))
     };
     let could_be_challenge = match mac {
         Mac::Hmac(_) | Mac::HmacMd5 => matches(parts),
@@ -281,8 +281,9 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
 }
 
 pub(super) fn keys<'a>(setup: &'a SourceSetup, secret: &str) -> Result<&'a [Key], PluginFault> {
-    let unknown = || rejection_fault(format!("the source has no secret named {secret:?}"));
-    setup.keys.get(secret).ok_or_else(unknown)
+    let unknown_secret_fault =
+        || rejection_fault(format!("the source has no secret named {secret:?}"));
+    setup.keys.get(secret).ok_or_else(unknown_secret_fault)
 }
 
 pub(super) fn record_matching_key(
@@ -381,8 +382,8 @@ impl<'a> NamedPublicKey<'a> {
                 Err(KeyLookupError::Rejected(reason)) => {
                     if let Some(line) = setup.acquire_permit() {
                         let source = &setup.label;
-                        let omitted = line.suppressed;
-                        tracing::info!(target: LOG_TARGET, source, reason, left_out = omitted, "key by URL refused");
+                        let suppressed_lines = line.suppressed;
+                        tracing::info!(target: LOG_TARGET, source, reason, left_out = suppressed_lines, "key by URL refused");
                     }
                     Ok(None)
                 }
@@ -491,7 +492,7 @@ fn verify_jwt(
         context,
         key_length(&key) + 2 * token.len() + FUEL_PER_SIGNATURE,
     )?;
-    let (name, matched) = match key {
+    let (name, verify_result) = match key {
         _ if symmetric > 0 && symmetric < algorithms.len() => {
             let message = "`verify-jwt` was given both shared-secret and public-key algorithms";
             return Err(rejection_fault(message.into()).into());
@@ -509,20 +510,20 @@ fn verify_jwt(
                 return Ok(None);
             };
             if let NamedPublicKey::Named(_, name) = &public {
-                let kinds = algorithms
+                let key_algorithms = algorithms
                     .iter()
                     .filter_map(|algorithm| algorithm.public_key_algorithm());
-                context
-                    .data_mut()
-                    .record_request(|| VerifyRequest::PublicKey(name.clone(), kinds.collect()));
+                context.data_mut().record_request(|| {
+                    VerifyRequest::PublicKey(name.clone(), key_algorithms.collect())
+                });
             }
             let keys = JwtKeys::Public(public.keys());
-            let matched = crypto::jwt::verify_jwt(&algorithms, keys, token, now);
-            (public.name(), matched)
+            let verify_result = crypto::jwt::verify_jwt(&algorithms, keys, token, now);
+            (public.name(), verify_result)
         }
     };
-    context.data_mut().token_refused = matched.as_ref().err().copied();
-    let (index, claims) = matched.ok().unzip();
+    context.data_mut().token_refused = verify_result.as_ref().err().copied();
+    let (index, claims) = verify_result.ok().unzip();
     record_matching_key(context, name, index);
     Ok(claims)
 }

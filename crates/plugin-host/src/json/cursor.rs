@@ -33,15 +33,15 @@ impl<'d> JsonCursor<'d> {
     pub(super) fn read_key(&mut self) -> Option<Cow<'d, [u8]>> {
         let start = self.at;
         self.skip_string()?;
-        let raw = &self.bytes[start..self.at];
-        let inner = &raw[1..raw.len() - 1];
+        let quoted_key = &self.bytes[start..self.at];
+        let unquoted_key = &quoted_key[1..quoted_key.len() - 1];
         self.skip_whitespace();
         self.consume_byte(b':')?;
-        if !inner.contains(&b'\\') {
-            return Some(inner.into());
+        if !unquoted_key.contains(&b'\\') {
+            return Some(unquoted_key.into());
         }
-        let resolved = serde_json::from_slice::<String>(raw);
-        Some(resolved.map_or(inner.into(), |key| key.into_bytes().into()))
+        let unescaped_key = serde_json::from_slice::<String>(quoted_key);
+        Some(unescaped_key.map_or(unquoted_key.into(), |key| key.into_bytes().into()))
     }
 
     /// Skips a string without validating its contents.
@@ -49,9 +49,9 @@ impl<'d> JsonCursor<'d> {
         self.consume_byte(b'"')?;
         loop {
             let rest = self.bytes.get(self.at..)?;
-            let found = memchr2(b'"', b'\\', rest)?;
-            self.at += found + 1;
-            if rest[found] == b'"' {
+            let special_index = memchr2(b'"', b'\\', rest)?;
+            self.at += special_index + 1;
+            if rest[special_index] == b'"' {
                 return Some(());
             }
             // Skip the escaped byte, which may be a quote.

@@ -30,7 +30,7 @@ pub(super) const MAX_CACHED_BYTES: usize = 1 << 20;
 pub(super) const MAX_CONCURRENT_FETCHES: usize = 4;
 /// Maximum number of queued fetches per source. Further fetches are dropped, so that a flood cannot build up a long
 /// queue.
-pub(super) const MAX_WAITING: usize = 32;
+pub(super) const MAX_QUEUED_FETCHES: usize = 32;
 /// Cache lifetime of a document whose response has no `max-age`. The next two constants bound the lifetime if it has
 /// one.
 pub(super) const DEFAULT_TTL: Duration = Duration::from_hours(1);
@@ -80,7 +80,7 @@ impl Default for SourceCache {
     fn default() -> Self {
         Self {
             slots: DashMap::new(),
-            queue_permits: Semaphore::new(MAX_CONCURRENT_FETCHES + MAX_WAITING),
+            queue_permits: Semaphore::new(MAX_CONCURRENT_FETCHES + MAX_QUEUED_FETCHES),
             fetch_permits: Semaphore::new(MAX_CONCURRENT_FETCHES),
         }
     }
@@ -203,19 +203,19 @@ impl KeyCache {
     pub(super) async fn fetch(&self, lane: &SourceCache, wanted: &DocumentKey) {
         let Some(slot) = lane.slot(wanted, self.clock.monotonic()) else {
             if let Some(line) = self.observer.permit() {
-                let omitted = line.suppressed;
+                let suppressed_lines = line.suppressed;
                 tracing::warn!(
-                    target: LOG_TARGET, url = %wanted, kept = MAX_ENTRIES, left_out = omitted,
+                    target: LOG_TARGET, url = %wanted, kept = MAX_ENTRIES, left_out = suppressed_lines,
                     "the cache of fetched keys is full: a key was not fetched"
                 );
             }
             return;
         };
-        let seen = slot.entry.load_full();
+        let entry_before_wait = slot.entry.load_full();
         let _guard = slot.fetch_lock.lock().await;
         let previous_entry = slot.entry.load_full();
         // Another task fetched the document while this one waited for the lock.
-        if previous_entry.as_ref().map(Arc::as_ptr) != seen.as_ref().map(Arc::as_ptr) {
+        if previous_entry.as_ref().map(Arc::as_ptr) != entry_before_wait.as_ref().map(Arc::as_ptr) {
             return;
         }
         // Any sender can request a new URL, so those fetches are queued. Refreshing a valid document bypasses the
@@ -273,7 +273,7 @@ impl KeyCache {
         {
             tracing::warn!(target: LOG_TARGET, url = %wanted, %error, left_out = line.suppressed, "no key could be fetched");
         }
-        let failure = match &result {
+        let failure_reason = match &result {
             Err(FetchError::Unavailable(reason)) => Some(reason.clone()),
             Ok(_) | Err(FetchError::Rejected(_)) => None,
         };
@@ -288,33 +288,33 @@ impl KeyCache {
             }
             (result, _) => (result.map(Arc::new), bytes, now),
         };
-        let until = now + keep;
+        let expires_at = now + keep;
         slot.entry.store(Some(Arc::new(CacheEntry {
             document,
             bytes,
             fetched,
             requested_at: now,
-            failure,
-            until,
+            failure: failure_reason,
+            until: expires_at,
         })));
     }
 
     async fn read(&self, wanted: &DocumentKey) -> FetchResult {
-        let failed = |error: FetchError, keep| {
+        let failure_result = |error: FetchError, ttl| {
             let bytes = error.to_string().len();
-            (Err(error), bytes, keep)
+            (Err(error), bytes, ttl)
         };
         match self.fetch.get(&wanted.url).await {
             Ok(fetched) => match self.parse_document(&wanted.kind, &fetched.body) {
                 Ok(document) => {
-                    let keep = fetched.max_age.unwrap_or(DEFAULT_TTL);
-                    let keep = keep.clamp(MIN_TTL, MAX_TTL);
-                    (Ok(document), fetched.body.len(), keep)
+                    let ttl = fetched.max_age.unwrap_or(DEFAULT_TTL);
+                    let ttl = ttl.clamp(MIN_TTL, MAX_TTL);
+                    (Ok(document), fetched.body.len(), ttl)
                 }
-                Err(reason) => failed(FetchError::Rejected(reason), REJECTION_TTL),
+                Err(reason) => failure_result(FetchError::Rejected(reason), REJECTION_TTL),
             },
-            Err(error @ FetchError::Rejected(_)) => failed(error, REJECTION_TTL),
-            Err(error @ FetchError::Unavailable(_)) => failed(error, FAILURE_TTL),
+            Err(error @ FetchError::Rejected(_)) => failure_result(error, REJECTION_TTL),
+            Err(error @ FetchError::Unavailable(_)) => failure_result(error, FAILURE_TTL),
         }
     }
 
@@ -332,8 +332,9 @@ impl KeyCache {
                     .collect();
                 let matches_pattern = |name: &&String| patterns.iter().any(|p| p.matches(name));
                 let name = certificate.names.iter().find(matches_pattern);
-                let other = || format!("the certificate is for {}", certificate.names.join(", "));
-                let name = name.ok_or_else(other)?.to_owned();
+                let wrong_name_error =
+                    || format!("the certificate is for {}", certificate.names.join(", "));
+                let name = name.ok_or_else(wrong_name_error)?.to_owned();
                 if spec.chain {
                     let now = self.clock.wall_ms();
                     let chain_result = certificate.check_chain(&self.roots, &name, now);

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use hookgate_process::log::LogRateLimit;
 
 /// Maximum size of a fetched document, in bytes.
-pub const MAX_DOCUMENT: usize = 256 << 10;
+pub const MAX_DOCUMENT_BYTES: usize = 256 << 10;
 /// The response to a successful fetch.
 #[derive(Debug, Clone)]
 pub struct FetchedDocument {
-    /// The response body, at most [`MAX_DOCUMENT`] bytes.
+    /// The response body, at most [`MAX_DOCUMENT_BYTES`] bytes.
     pub body: Bytes,
     /// The `max-age` of the response's `Cache-Control` header, if any.
     pub max_age: Option<Duration>,

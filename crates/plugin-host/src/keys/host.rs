@@ -5,7 +5,7 @@ use std::fmt;
 use http::Uri;
 
 /// Maximum length of a URL to fetch, in bytes. Senders choose these URLs, and the cache stores them.
-const MAX_URL: usize = 2048;
+const MAX_URL_BYTES: usize = 2048;
 
 /// A host name pattern, in which `*` matches exactly one label. A path and query may follow. In the path, `*` matches
 /// any text without `/` or `?`. In the query, `*` matches any text.
@@ -80,26 +80,29 @@ fn matches_pattern(pattern: &str, text: &str) -> bool {
     let pattern = pattern.as_bytes();
     let text = text.as_bytes();
     let query = pattern.iter().position(|b| *b == b'?');
-    let mut p = 0;
+    let mut pattern_index = 0;
     let mut text_index = 0;
-    let mut last: Option<(usize, usize)> = None;
-    while text_index < text.len() || p < pattern.len() {
-        if p < pattern.len() && pattern[p] == b'*' {
-            last = Some((p, text_index));
-            p += 1;
-        } else if p < pattern.len() && text_index < text.len() && pattern[p] == text[text_index] {
-            (p, text_index) = (p + 1, text_index + 1);
+    let mut last_star: Option<(usize, usize)> = None;
+    while text_index < text.len() || pattern_index < pattern.len() {
+        if pattern_index < pattern.len() && pattern[pattern_index] == b'*' {
+            last_star = Some((pattern_index, text_index));
+            pattern_index += 1;
+        } else if pattern_index < pattern.len()
+            && text_index < text.len()
+            && pattern[pattern_index] == text[text_index]
+        {
+            (pattern_index, text_index) = (pattern_index + 1, text_index + 1);
         } else {
             // Backtrack: extend the most recent `*` by one byte, if it may match that byte.
-            let Some((star, end)) = last.filter(|(_, end)| *end < text.len()) else {
+            let Some((star, end)) = last_star.filter(|(_, end)| *end < text.len()) else {
                 return false;
             };
             let is_in_query = query.is_some_and(|query| star > query);
             if !is_in_query && [b'/', b'?'].contains(&text[end]) {
                 return false;
             }
-            last = Some((star, end + 1));
-            (p, text_index) = (star + 1, end + 1);
+            last_star = Some((star, end + 1));
+            (pattern_index, text_index) = (star + 1, end + 1);
         }
     }
     true
@@ -115,7 +118,7 @@ pub(super) struct HostAndPath {
 
 /// Extracts the host and path of a URL. Fails with a reason if the URL is not of a form that may be fetched.
 pub(super) fn parse_url(url: &str) -> Result<HostAndPath, &'static str> {
-    if url.len() > MAX_URL {
+    if url.len() > MAX_URL_BYTES {
         return Err("the URL is longer than 2048 bytes");
     }
     let uri: Uri = url.parse().map_err(|_| "the URL is invalid")?;
@@ -200,7 +203,7 @@ mod tests {
             expected_location("/x.pem?y=1")
         );
         assert_eq!(location("https://a.example:443/"), expected_location("/"));
-        let long_url = format!("https://a.example/{}", "x".repeat(MAX_URL));
+        let long_url = format!("https://a.example/{}", "x".repeat(MAX_URL_BYTES));
         assert!(parse_url(&long_url).is_err());
         for url in [
             "http://a.example/",

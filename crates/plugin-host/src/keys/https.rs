@@ -17,7 +17,7 @@ use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::{BodyExt, Empty, Limited};
 use rustls::RootCertStore;
 
-use super::{DocumentFetcher, FetchError, FetchFuture, FetchedDocument, MAX_DOCUMENT};
+use super::{DocumentFetcher, FetchError, FetchFuture, FetchedDocument, MAX_DOCUMENT_BYTES};
 
 /// The timeouts for connecting and for the whole request.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -65,8 +65,8 @@ impl HttpsFetcher {
     async fn send_request(&self, url: &str) -> Result<FetchedDocument, FetchError> {
         let rejection =
             |error: http::Error| FetchError::Rejected(format!("the URL is invalid: {error}"));
-        let agent = concat!("hookgate/", env!("CARGO_PKG_VERSION"));
-        let request = Request::get(url).header(header::USER_AGENT, agent);
+        let user_agent = concat!("hookgate/", env!("CARGO_PKG_VERSION"));
+        let request = Request::get(url).header(header::USER_AGENT, user_agent);
         let request = request.body(Empty::new()).map_err(rejection)?;
         let unavailable =
             |error: &dyn std::error::Error| FetchError::Unavailable(error_chain(error));
@@ -77,14 +77,14 @@ impl HttpsFetcher {
             return Err(status_error(status));
         }
         let max_age = max_age(response.headers());
-        let body = Limited::new(response.into_body(), MAX_DOCUMENT)
+        let body = Limited::new(response.into_body(), MAX_DOCUMENT_BYTES)
             .collect()
             .await;
         let body =
             body.map_err(
                 |error| match error.downcast_ref::<http_body_util::LengthLimitError>() {
                     Some(_) => FetchError::Rejected(format!(
-                        "the document is larger than {MAX_DOCUMENT} bytes"
+                        "the document is larger than {MAX_DOCUMENT_BYTES} bytes"
                     )),
                     None => unavailable(error.as_ref()),
                 },
@@ -122,9 +122,9 @@ fn status_error(status: StatusCode) -> FetchError {
 /// Returns the `max-age` directive of the `Cache-Control` header.
 fn max_age(headers: &HeaderMap) -> Option<Duration> {
     let control = headers.get(header::CACHE_CONTROL)?.to_str().ok()?;
-    let mut ages = control
+    let mut max_ages = control
         .split(',')
         .filter_map(|part| part.trim().strip_prefix("max-age="));
-    let seconds = ages.next_back()?.parse().ok()?;
+    let seconds = max_ages.next_back()?.parse().ok()?;
     Some(Duration::from_secs(seconds))
 }

@@ -46,9 +46,9 @@ impl RemoteKeys {
         named: Vec<HostPattern>,
         certificates: Option<CertificateSpec>,
     ) -> Self {
-        let lane = keys.source_cache(source);
+        let source_cache = keys.source_cache(source);
         Self {
-            origin: KeyOrigin::Keys(keys, lane),
+            origin: KeyOrigin::Keys(keys, source_cache),
             approved,
             named,
             certificates,
@@ -166,8 +166,8 @@ impl RemoteKeys {
         };
         let keys = Arc::clone(keys);
         let lane = Arc::clone(lane);
-        let fetching = tokio::spawn(async move { keys.fetch(&lane, &wanted).await });
-        let _ = fetching.await;
+        let fetch_task = tokio::spawn(async move { keys.fetch(&lane, &wanted).await });
+        let _ = fetch_task.await;
     }
 
     /// Confirms a handshake by sending a GET request to `url`. The response body is discarded.

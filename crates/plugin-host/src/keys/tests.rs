@@ -20,7 +20,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::cache::{
     DEFAULT_TTL, FAILURE_TTL, KEY_SET_REFETCH_INTERVAL, MAX_CACHED_BYTES, MAX_CONCURRENT_FETCHES,
-    MAX_ENTRIES, MAX_STALE_AGE, MAX_WAITING, REJECTION_TTL,
+    MAX_ENTRIES, MAX_QUEUED_FETCHES, MAX_STALE_AGE, REJECTION_TTL,
 };
 use super::https::HttpsFetcher;
 use super::*;
@@ -83,7 +83,7 @@ impl KeyServer {
         let server_certificate = params.signed_by(&key, &authority).unwrap();
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = ServerConfig::builder_with_provider(provider)
+        let tls_config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
@@ -96,12 +96,12 @@ impl KeyServer {
             address: listener.local_addr().unwrap(),
             authority,
         });
-        let acceptor = TlsAcceptor::from(Arc::new(tls));
-        let serving = Arc::clone(&server);
+        let acceptor = TlsAcceptor::from(Arc::new(tls_config));
+        let task_server = Arc::clone(&server);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let acceptor = acceptor.clone();
-                let server = Arc::clone(&serving);
+                let server = Arc::clone(&task_server);
                 tokio::spawn(async move {
                     let Ok(mut stream) = acceptor.accept(stream).await else {
                         return;
@@ -141,7 +141,7 @@ fn not_found_response() -> String {
 }
 
 /// Returns a `RemoteKeys` that fetches from `server`, and the clock that its cache uses.
-fn remote(server: &KeyServer, chain: bool) -> (RemoteKeys, Arc<ManualClock>) {
+fn remote_keys_and_clock(server: &KeyServer, chain: bool) -> (RemoteKeys, Arc<ManualClock>) {
     remote_with(server.roots(), server.address, chain)
 }
 
@@ -158,8 +158,11 @@ fn remote_with(
         names: vec!["sign.*.sender.example".into()],
         chain,
     };
-    let approved = vec![HostPattern::new("*.provider.example").unwrap()];
-    (remote_keys_for_source("t", &keys, approved, spec), clock)
+    let approved_hosts = vec![HostPattern::new("*.provider.example").unwrap()];
+    (
+        remote_keys_for_source("t", &keys, approved_hosts, spec),
+        clock,
+    )
 }
 
 /// Creates a `RemoteKeys` for a source whose manifest lists exactly the approved hosts.
@@ -211,7 +214,7 @@ async fn a_certificate_is_fetched_once_and_kept() {
     let server = KeyServer::start().await;
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
     server.set_response("/a.pem", http_response("200 OK", "", &pem));
-    let (remote, _) = remote(&server, false);
+    let (remote, _) = remote_keys_and_clock(&server, false);
     let remote = Arc::new(remote);
     let concurrent_lookups: Vec<_> = (0..32)
         .map(|_| {
@@ -248,14 +251,14 @@ async fn a_certificate_must_match_be_valid_and_be_trusted_if_the_manifest_requir
         issued_by(&server.authority, "www.eu.sender.example", (2020, 2040)),
     );
     server.set_response("/text.pem", http_response("200 OK", "", "hello"));
-    let (vouched, _) = remote(&server, true);
+    let (vouched, _) = remote_keys_and_clock(&server, true);
     assert_eq!(certificate_at(&vouched, "/good.pem").await, Ok(()));
     let reason = rejection_reason(certificate_at(&vouched, "/stranger.pem").await);
     assert!(
         reason.contains("the certificate chain is not trusted"),
         "{reason}"
     );
-    let (plain, _) = remote(&server, false);
+    let (plain, _) = remote_keys_and_clock(&server, false);
     assert_eq!(certificate_at(&plain, "/stranger.pem").await, Ok(()));
     let reason = rejection_reason(certificate_at(&plain, "/old.pem").await);
     assert_eq!(reason, "the certificate has expired or is not valid yet");
@@ -285,9 +288,9 @@ async fn rejections_are_cached_longer_than_failures() {
     );
     server.set_response(
         "/large",
-        http_response("200 OK", "", &"x".repeat(MAX_DOCUMENT + 1)),
+        http_response("200 OK", "", &"x".repeat(MAX_DOCUMENT_BYTES + 1)),
     );
-    let (remote, clock) = remote(&server, false);
+    let (remote, clock) = remote_keys_and_clock(&server, false);
     let reason = rejection_reason(certificate_at(&remote, "/none").await);
     assert_eq!(reason, "the host responded with 404 Not Found");
     let reason = rejection_reason(certificate_at(&remote, "/moved").await);
@@ -316,7 +319,7 @@ async fn a_cached_certificate_is_used_while_its_host_is_unreachable() {
         "/a.pem",
         http_response("200 OK", "cache-control: public, max-age=600\r\n", &pem),
     );
-    let (remote, clock) = remote(&server, false);
+    let (remote, clock) = remote_keys_and_clock(&server, false);
     assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
     clock.advance(Duration::from_secs(599));
     assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
@@ -364,7 +367,7 @@ async fn only_the_manifest_paths_of_an_approved_host_are_fetched() {
 #[tokio::test]
 async fn an_unknown_key_refetches_the_key_set_only_after_a_delay() {
     let server = KeyServer::start().await;
-    let set = |ids: &[&str]| {
+    let key_set_response = |ids: &[&str]| {
         let key = |id: &&str| {
             format!(
                 r#"{{"kty":"OKP","crv":"Ed25519","kid":"{id}","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}}"#
@@ -377,27 +380,35 @@ async fn an_unknown_key_refetches_the_key_set_only_after_a_delay() {
         );
         http_response("200 OK", "", &text)
     };
-    server.set_response("/jwks", set(&["a", "b"]));
-    let (remote, clock) = remote(&server, false);
+    server.set_response("/jwks", key_set_response(&["a", "b"]));
+    let (remote, clock) = remote_keys_and_clock(&server, false);
     let key_set_url = url("/jwks");
     let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&key_set_url, "a") else {
         panic!("found before it was fetched");
     };
     remote.fetch(wanted.clone()).await;
     assert!(remote.key_from_set(&key_set_url, "a").is_ok());
-    let find = |id: &str| remote.key_from_set(&key_set_url, id).map(|_| ());
-    let unknown = Err(KeyLookupError::Rejected(
+    let find_key = |id: &str| remote.key_from_set(&key_set_url, id).map(|_| ());
+    let unknown_key_error = Err(KeyLookupError::Rejected(
         "the key set has no key with that id".into(),
     ));
-    assert_eq!(find("c"), unknown);
-    assert_eq!(find("s"), unknown, "a symmetric key was taken");
-    assert_eq!(find(""), unknown, "one of several was taken without a name");
-    server.set_response("/jwks", set(&["c"]));
+    assert_eq!(find_key("c"), unknown_key_error);
+    assert_eq!(
+        find_key("s"),
+        unknown_key_error,
+        "a symmetric key was taken"
+    );
+    assert_eq!(
+        find_key(""),
+        unknown_key_error,
+        "one of several was taken without a name"
+    );
+    server.set_response("/jwks", key_set_response(&["c"]));
     clock.advance(KEY_SET_REFETCH_INTERVAL);
-    assert_eq!(find("c"), Err(KeyLookupError::Needed(wanted.clone())));
+    assert_eq!(find_key("c"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted).await;
-    assert_eq!(find("c"), Ok(()));
-    assert_eq!(find(""), Ok(()), "the only key needs no name");
+    assert_eq!(find_key("c"), Ok(()));
+    assert_eq!(find_key(""), Ok(()), "the only key needs no name");
     assert_eq!(server.request_count(), 2);
 }
 
@@ -407,7 +418,7 @@ async fn an_unknown_key_is_not_rejected_while_the_key_set_host_is_unreachable() 
     let key = r#"{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#;
     let set = http_response("200 OK", "", &format!(r#"{{"keys":[{key}]}}"#));
     server.set_response("/jwks", set);
-    let (remote, clock) = remote(&server, false);
+    let (remote, clock) = remote_keys_and_clock(&server, false);
     let key_set_url = url("/jwks");
     let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&key_set_url, "a") else {
         panic!("found before it was fetched");
@@ -429,7 +440,7 @@ async fn an_unknown_key_is_not_rejected_while_the_key_set_host_is_unreachable() 
 #[tokio::test]
 async fn unapproved_hosts_are_never_contacted() {
     let server = KeyServer::start().await;
-    let (remote, _) = remote(&server, false);
+    let (remote, _) = remote_keys_and_clock(&server, false);
     for url in [
         "https://evil.example/a.pem",
         "https://keys.provider.example.evil.example/",
@@ -465,9 +476,9 @@ async fn untrusted_and_unreachable_servers_are_unavailable() {
     let (untrusting, _) = remote_with(authority("another").into_roots(), server.address, false);
     let reason = unavailable_reason(certificate_at(&untrusting, "/a.pem").await);
     assert!(reason.contains("UnknownIssuer"), "{reason}");
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = closed.local_addr().unwrap();
-    drop(closed);
+    let closed_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = closed_listener.local_addr().unwrap();
+    drop(closed_listener);
     let (unreachable, _) = remote_with(server.roots(), address, false);
     let reason = unavailable_reason(certificate_at(&unreachable, "/a.pem").await);
     assert!(reason.contains("Connection refused"), "{reason}");
@@ -509,8 +520,8 @@ async fn a_key_is_fetched_through_the_tunnel_of_a_proxy() {
     let server = KeyServer::start().await;
     server.set_response("/keys", http_response("200 OK", "", "{}"));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let setting = format!("http://{}", listener.local_addr().unwrap());
-    let proxy = hookgate_net::proxy::Proxy::from_setting(&setting, "".as_ref()).unwrap();
+    let proxy_url = format!("http://{}", listener.local_addr().unwrap());
+    let proxy = hookgate_net::proxy::Proxy::from_setting(&proxy_url, "".as_ref()).unwrap();
     let upstream = server.address;
     tokio::spawn(async move {
         let (mut client, _) = listener.accept().await.unwrap();
@@ -533,7 +544,7 @@ async fn a_key_is_fetched_through_the_tunnel_of_a_proxy() {
 async fn confirmation_sends_one_request_and_reports_the_result() {
     let server = KeyServer::start().await;
     server.set_response("/confirm?Token=1", http_response("200 OK", "", "<xml/>"));
-    let (remote, _) = remote(&server, false);
+    let (remote, _) = remote_keys_and_clock(&server, false);
     assert_eq!(remote.confirm(&url("/confirm?Token=1")).await, Ok(()));
     assert_eq!(server.request_count(), 1);
     let error = remote.confirm(&url("/confirm?Token=2")).await.unwrap_err();

@@ -56,7 +56,7 @@ impl ChallengeSpec {
     /// those of version 0.1.0 do.
     pub fn most_permissive() -> Self {
         Self {
-            length: (1, MAX_CHALLENGE),
+            length: (1, MAX_CHALLENGE_BYTES),
             characters: "A-Za-z0-9+/=_-".into(),
         }
     }
@@ -97,7 +97,7 @@ impl ChallengeSpec {
             (0..=u8::MAX).all(|byte| !self.allows_byte(byte) || is_safe_byte(byte));
         if min == 0
             || min > max
-            || max > MAX_CHALLENGE
+            || max > MAX_CHALLENGE_BYTES
             || self.characters.is_empty()
             || !has_only_safe_bytes
         {
@@ -108,7 +108,7 @@ impl ChallengeSpec {
 }
 
 /// Maximum length of a challenge that the host signs, in bytes.
-pub const MAX_CHALLENGE: usize = 256;
+pub const MAX_CHALLENGE_BYTES: usize = 256;
 
 impl Manifest {
     /// Returns the parts of an event (id, type, ordering key, body) that the signature does not cover with these
@@ -122,7 +122,7 @@ impl Manifest {
         let part_locators = labels.into_iter().filter_map(|(label, option)| {
             let is_known = self.options.iter().any(|known| known.name == option);
             let locator = options.get(option).filter(|_| is_known)?;
-            (!self.covers(options, locator)).then_some(label)
+            (!self.signature_covers(options, locator)).then_some(label)
         });
         part_locators
             .chain(self.unsigned.iter().copied())
@@ -131,21 +131,21 @@ impl Manifest {
                 (self.id_signed == Some(false) && !self.options_define_verification())
                     .then_some(EventPart::Id),
             )
-            .chain((!self.covers(options, "json:/")).then_some(EventPart::Body))
+            .chain((!self.signature_covers(options, "json:/")).then_some(EventPart::Body))
             .collect()
     }
 
     /// Returns whether the signature is known to cover the value at a locator that the host reads.
     pub fn signs_locator(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
         if self.options_define_verification() {
-            return self.covers(options, locator);
+            return self.signature_covers(options, locator);
         }
         !self.unsigned.contains(&EventPart::Body)
             && template_includes("{body}", locator, None, None)
     }
 
     /// Describes the ordering key with the default options. Returns `None` if the manifest does not declare it.
-    pub fn default_key(&self) -> Option<&str> {
+    pub fn default_ordering_key(&self) -> Option<&str> {
         let option = self
             .options
             .iter()
@@ -205,7 +205,7 @@ impl Manifest {
     }
 
     /// Returns whether the signature that a generic plugin's options describe covers the value at `locator`.
-    fn covers(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
+    fn signature_covers(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
         let option = |name: &str| {
             options
                 .get(name)
@@ -213,7 +213,7 @@ impl Manifest {
                 .filter(|text| !text.is_empty())
         };
         let declares_option = |name: &str| self.options.iter().any(|option| option.name == name);
-        let template = match (
+        let signed_template = match (
             declares_option("signed"),
             declares_option("algorithms"),
             declares_option("token"),
@@ -234,7 +234,8 @@ impl Manifest {
         };
         // Any of several locators may supply the value, so the signature must cover all of them.
         let mut parts = split_locators(locator);
-        parts.all(|part| template_includes(template, part, option("timestamp"), option("id")))
+        parts
+            .all(|part| template_includes(signed_template, part, option("timestamp"), option("id")))
     }
 }
 
@@ -294,13 +295,21 @@ mod tests {
 
     #[test]
     fn manifests_of_release_0_1_0_are_read_with_their_old_meaning() {
-        let old = manifest(
+        let old_manifest = manifest(
             r#","id_stable":true,"body_stable":true,"id_signed":false,"signs_challenges":true"#,
         );
-        let old = old.unwrap();
-        assert!(old.id_stable && old.body_stable && old.unknown.is_empty());
-        assert_eq!(old.unsigned_parts(&BTreeMap::new()), [EventPart::Id].into());
-        assert_eq!(old.challenge, Some(ChallengeSpec::most_permissive()));
+        let old_manifest = old_manifest.unwrap();
+        assert!(
+            old_manifest.id_stable && old_manifest.body_stable && old_manifest.unknown.is_empty()
+        );
+        assert_eq!(
+            old_manifest.unsigned_parts(&BTreeMap::new()),
+            [EventPart::Id].into()
+        );
+        assert_eq!(
+            old_manifest.challenge,
+            Some(ChallengeSpec::most_permissive())
+        );
     }
 
     #[test]
@@ -332,16 +341,16 @@ mod tests {
 
     #[test]
     fn the_coverage_of_a_generic_plugin_depends_on_its_options() {
-        let option = |name: &str| format!(r#"{{"name":"{name}"}}"#);
+        let option_json = |name: &str| format!(r#"{{"name":"{name}"}}"#);
         let options = ["signed", "timestamp", "id", "type", "ordering_key"]
-            .map(option)
+            .map(option_json)
             .join(",");
-        let hmac = manifest(&format!(r#","options":[{options}]"#)).unwrap();
+        let hmac_manifest = manifest(&format!(r#","options":[{options}]"#)).unwrap();
         let with_options = |pairs: &[(&str, &str)]| {
             let pairs = pairs
                 .iter()
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-            hmac.unsigned_parts(&pairs.collect())
+            hmac_manifest.unsigned_parts(&pairs.collect())
         };
         let set_of = |labels: &[EventPart]| labels.iter().copied().collect::<BTreeSet<_>>();
         assert_eq!(

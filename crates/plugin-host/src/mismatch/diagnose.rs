@@ -25,31 +25,31 @@ const TIME_LIMIT: Duration = if cfg!(debug_assertions) {
 /// Fuel cost of initializing and comparing one MAC.
 const FUEL_PER_MAC: usize = 1_500;
 /// Maximum size of a body to diagnose, in bytes, both before and after decompression.
-const MAX_BODY: usize = 64 << 10;
+const MAX_BODY_BYTES: usize = 64 << 10;
 
-/// Diagnoses a rejected delivery whose plugin call used `fuel`. `rehearse` runs the plugin again and returns the
+/// Diagnoses a rejected delivery whose plugin call used `fuel`. `dry_run` runs the plugin again and returns the
 /// verifications that it requested.
 pub(crate) fn explain(
     delivery: &Delivery,
     setup: &SourceSetup,
     fuel: u64,
-    rehearse: impl FnOnce() -> Option<Vec<VerifyRequest>>,
+    dry_run: impl FnOnce() -> Option<Vec<VerifyRequest>>,
 ) -> Explanation {
-    let until = Instant::now() + TIME_LIMIT;
+    let deadline = Instant::now() + TIME_LIMIT;
     // The dry run computes each MAC twice.
     let remaining_fuel = FUEL_BUDGET.checked_sub(fuel.saturating_mul(2));
-    let Some(left) = remaining_fuel.filter(|_| delivery.body.len() <= MAX_BODY) else {
+    let Some(left) = remaining_fuel.filter(|_| delivery.body.len() <= MAX_BODY_BYTES) else {
         return Explanation::default();
     };
-    let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_BODY);
+    let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_BODY_BYTES);
     // Limit the decompressed size too, because no fuel is charged for the output of a stream that turns out to be
     // malformed near its end.
     if let Some(Err(host::DecodeError::TooLarge { .. })) = decoded {
         return Explanation::default();
     }
-    let verify_requests = rehearse().unwrap_or_default();
-    let decompressed = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
-    let (body, other_body) = match (setup.signed_body, decompressed) {
+    let verify_requests = dry_run().unwrap_or_default();
+    let decompressed_body = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
+    let (body, other_body) = match (setup.signed_body, decompressed_body) {
         (SignedBody::Decoded, Some(plain)) => {
             let description = "with `signed_body = \"wire\"`: over the bytes as sent";
             (plain, Some((description, &*delivery.body)))
@@ -66,7 +66,7 @@ pub(crate) fn explain(
         body,
         other_body,
         remaining: Cell::new(left),
-        until,
+        until: deadline,
     };
     let mac_requests = || verify_requests.iter().filter_map(MacRequest::from_request);
     let path = Url::parse(&delivery.target).path;
@@ -223,17 +223,18 @@ mod tests {
         let text = b"{\"a\":1}";
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         encoder.write_all(text).unwrap();
-        let compressed = encoder.finish().unwrap();
+        let compressed_body = encoder.finish().unwrap();
         let diagnose_with = |signed_body, signed_content: &[u8]| {
-            let mut request = delivery(&compressed);
+            let mut request = delivery(&compressed_body);
             let gzip = http::HeaderValue::from_static("gzip");
             request.headers.insert(http::header::CONTENT_ENCODING, gzip);
-            let mut setup = setup(KeyForm::Raw, TEXT);
+            let mut setup = setup(KeyForm::Raw, HEX_SECRET);
             setup.signed_body = signed_body;
-            find_match(verify_request(signed_content, TEXT), &request, &setup).unwrap_or_default()
+            find_match(verify_request(signed_content, HEX_SECRET), &request, &setup)
+                .unwrap_or_default()
         };
         assert!(diagnose_with(SignedBody::Wire, text).contains("\"decoded\""));
-        assert!(diagnose_with(SignedBody::Decoded, &compressed).contains("\"wire\""));
+        assert!(diagnose_with(SignedBody::Decoded, &compressed_body).contains("\"wire\""));
         assert_eq!(diagnose_with(SignedBody::Wire, b"another"), "");
     }
 
@@ -241,12 +242,12 @@ mod tests {
     fn a_secret_that_differs_only_in_unicode_normalization_is_diagnosed() {
         let composed_secret = "s\u{e9}cret of sixteen".as_bytes();
         let decomposed_secret = "se\u{301}cret of sixteen".as_bytes();
-        let found = find_match(
+        let explanation = find_match(
             verify_request(b"{}", decomposed_secret),
             &delivery(b"{}"),
             &setup(KeyForm::Raw, composed_secret),
         );
-        assert_eq!(found.as_deref(), Some("with the key's form \"nfkd\""));
+        assert_eq!(explanation.as_deref(), Some("with the key's form \"nfkd\""));
     }
 
     fn find_match(
@@ -257,7 +258,7 @@ mod tests {
         explain(delivery, setup, 0, || Some(vec![request])).would_match
     }
 
-    const TEXT: &[u8] = b"30313233343536373839616263646566";
+    const HEX_SECRET: &[u8] = b"30313233343536373839616263646566";
 
     /// Returns a verification request whose signature was computed over the body `signed_content` with the key `key_bytes`.
     fn verify_request(signed_content: &[u8], key_bytes: &[u8]) -> VerifyRequest {
@@ -304,12 +305,16 @@ mod tests {
         key_bytes: &[u8],
     ) -> Option<String> {
         let request = verify_request(signed_content.as_bytes(), key_bytes);
-        find_match(request, &delivery(body.as_bytes()), &setup(form, TEXT))
+        find_match(
+            request,
+            &delivery(body.as_bytes()),
+            &setup(form, HEX_SECRET),
+        )
     }
 
     #[test]
     fn common_misconfigurations_are_diagnosed() {
-        let raw = |body, signed_content| diagnosis(KeyForm::Raw, body, signed_content, TEXT);
+        let raw = |body, signed_content| diagnosis(KeyForm::Raw, body, signed_content, HEX_SECRET);
         let body = "{\"a\": 1}";
         for (signed_content, expected) in [
             ("{\"a\": 1}\n", "with a line break after the body"),
@@ -319,15 +324,15 @@ mod tests {
         }
         let expected = "without the body's last line break";
         assert_eq!(raw("{}\r\n", "{}").as_deref(), Some(expected));
-        let decoded = b"0123456789abcdef";
+        let decoded_key = b"0123456789abcdef";
         let expected = "with the key's form \"hex\"";
         assert_eq!(
-            diagnosis(KeyForm::Raw, body, body, decoded).as_deref(),
+            diagnosis(KeyForm::Raw, body, body, decoded_key).as_deref(),
             Some(expected)
         );
         let expected = "with the key's form \"raw\"";
         assert_eq!(
-            diagnosis(KeyForm::Hex, body, body, TEXT).as_deref(),
+            diagnosis(KeyForm::Hex, body, body, HEX_SECRET).as_deref(),
             Some(expected)
         );
         assert_eq!(raw(body, "{\"b\": 1}"), None);
@@ -336,10 +341,11 @@ mod tests {
 
     #[test]
     fn the_diagnosis_stops_when_out_of_fuel() {
-        let setup = setup(KeyForm::Raw, TEXT);
+        let setup = setup(KeyForm::Raw, HEX_SECRET);
         let body = vec![b'x'; 40_000];
         // The empty body is the last body variant to be tried.
-        let found = |body: &[u8]| find_match(verify_request(b"", TEXT), &delivery(body), &setup);
+        let found =
+            |body: &[u8]| find_match(verify_request(b"", HEX_SECRET), &delivery(body), &setup);
         assert_eq!(found(&body[..1000]).as_deref(), Some("with an empty body"));
         assert_eq!(found(&body), None);
     }
@@ -348,11 +354,11 @@ mod tests {
     #[allow(clippy::disallowed_methods, reason = "it is time that has to pass")]
     fn the_diagnosis_stops_at_its_deadline() {
         let delivery = delivery(b"{}");
-        let setup = setup(KeyForm::Raw, TEXT);
-        assert!(find_match(verify_request(b"{}\n", TEXT), &delivery, &setup).is_some());
+        let setup = setup(KeyForm::Raw, HEX_SECRET);
+        assert!(find_match(verify_request(b"{}\n", HEX_SECRET), &delivery, &setup).is_some());
         let slow_rehearsal = || {
             std::thread::sleep(TIME_LIMIT);
-            Some(vec![verify_request(b"{}\n", TEXT)])
+            Some(vec![verify_request(b"{}\n", HEX_SECRET)])
         };
         assert_eq!(
             explain(&delivery, &setup, 0, slow_rehearsal).would_match,
@@ -364,12 +370,18 @@ mod tests {
     fn an_expensive_delivery_is_not_rerun_for_diagnosis() {
         use std::io::Write as _;
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        encoder.write_all(&vec![b'x'; 2 * MAX_BODY]).unwrap();
-        let mut bomb = delivery(&encoder.finish().unwrap());
+        encoder.write_all(&vec![b'x'; 2 * MAX_BODY_BYTES]).unwrap();
+        let mut gzip_bomb = delivery(&encoder.finish().unwrap());
         let gzip = http::HeaderValue::from_static("gzip");
-        bomb.headers.insert(http::header::CONTENT_ENCODING, gzip);
-        let large = delivery(&vec![b'x'; MAX_BODY + 1]);
-        for (delivery, fuel) in [(delivery(b""), FUEL_BUDGET / 2 + 1), (large, 0), (bomb, 0)] {
+        gzip_bomb
+            .headers
+            .insert(http::header::CONTENT_ENCODING, gzip);
+        let oversized_delivery = delivery(&vec![b'x'; MAX_BODY_BYTES + 1]);
+        for (delivery, fuel) in [
+            (delivery(b""), FUEL_BUDGET / 2 + 1),
+            (oversized_delivery, 0),
+            (gzip_bomb, 0),
+        ] {
             let found = explain(&delivery, &SourceSetup::default(), fuel, || {
                 panic!("it is run again")
             });

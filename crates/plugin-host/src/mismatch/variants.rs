@@ -18,7 +18,7 @@ use crate::encoding::Encoding;
 use crate::{SignedSegment, VerifyRequest, host};
 
 /// Maximum length in bytes of a name that prefixes a signature, such as `sha256` in `sha256=…`.
-const MAX_NAME: usize = 16;
+const MAX_PREFIX_NAME_BYTES: usize = 16;
 
 /// A candidate value with a description of how it differs from the value that the plugin uses. The description is
 /// `None` for the plugin's own value.
@@ -96,7 +96,7 @@ impl<'a> MacRequest<'a> {
         let parts = parts.flat_map(|part| {
             let name_and_value = part
                 .split_once('=')
-                .filter(|(name, _)| name.len() <= MAX_NAME);
+                .filter(|(name, _)| name.len() <= MAX_PREFIX_NAME_BYTES);
             let value_after_name = name_and_value.map(|(name, rest)| (Some(name), rest));
             [Some((None, part)), value_after_name].into_iter().flatten()
         });
@@ -121,8 +121,8 @@ impl<'a> MacRequest<'a> {
     /// Returns the candidate layouts of the message (order of the parts, unit of the timestamp), starting with the one
     /// that the plugin uses.
     pub fn layout_variants(&self) -> Vec<Variant<Vec<SignedSegment>>> {
-        let mut shapes = vec![(None, self.message.to_vec())];
-        shapes.extend(timestamp_unit_variant(self.message));
+        let mut layouts = vec![(None, self.message.to_vec())];
+        layouts.extend(timestamp_unit_variant(self.message));
         let rest: Vec<_> = self
             .message
             .iter()
@@ -130,23 +130,23 @@ impl<'a> MacRequest<'a> {
             .cloned()
             .collect();
         if !rest.is_empty() {
-            shapes.push((
+            layouts.push((
                 Some("over the body alone".into()),
                 vec![SignedSegment::Body],
             ));
             let body_first = [vec![SignedSegment::Body], rest.clone()].concat();
-            shapes.push((Some("with the body first".into()), body_first));
+            layouts.push((Some("with the body first".into()), body_first));
             let body_last = [rest.clone(), vec![SignedSegment::Body]].concat();
-            shapes.push((Some("with the body last".into()), body_last));
-            shapes.push((Some("without the body".into()), rest));
+            layouts.push((Some("with the body last".into()), body_last));
+            layouts.push((Some("without the body".into()), rest));
         }
-        let mut distinct = Vec::<Variant<Vec<SignedSegment>>>::new();
-        for shape in shapes {
-            if !distinct.iter().any(|(_, known)| *known == shape.1) {
-                distinct.push(shape);
+        let mut distinct_layouts = Vec::<Variant<Vec<SignedSegment>>>::new();
+        for shape in layouts {
+            if !distinct_layouts.iter().any(|(_, known)| *known == shape.1) {
+                distinct_layouts.push(shape);
             }
         }
-        distinct
+        distinct_layouts
     }
 
     /// Returns a copy of the message for each other URL that the provider may have called. The result is empty if the
@@ -165,8 +165,8 @@ impl<'a> MacRequest<'a> {
         };
         let message_with_url = |url: String| {
             let mut message = self.message.to_vec();
-            let changed = [&bytes[..at], url.as_bytes(), &bytes[at + tried_url.len()..]];
-            message[index] = SignedSegment::Bytes(changed.concat());
+            let replaced_parts = [&bytes[..at], url.as_bytes(), &bytes[at + tried_url.len()..]];
+            message[index] = SignedSegment::Bytes(replaced_parts.concat());
             (
                 Some(format!("with the URL {}", Url::parse(&url).redacted())),
                 message,
@@ -224,12 +224,12 @@ fn other_urls(tried: &str, configured: Option<&str>, delivery: &Delivery) -> Vec
             .get("x-forwarded-host")
             .or_else(|| headers.get(HOST));
         let host = host.and_then(|host| host.to_str().ok()).unwrap_or(url.host);
-        let received = Url {
+        let received_url = Url {
             scheme: "https://",
             host,
             ..Url::parse(&delivery.target)
         };
-        candidates.extend([Url { host, ..url }, received]);
+        candidates.extend([Url { host, ..url }, received_url]);
     }
     candidates.extend(configured.map(Url::parse));
     let mut texts = Vec::new();
@@ -249,12 +249,12 @@ fn timestamp_unit_variant(message: &[SignedSegment]) -> Option<Variant<Vec<Signe
         };
         let text = std::str::from_utf8(bytes).ok()?;
         let mut numbers = text.split(|c: char| !c.is_ascii_digit());
-        let time = numbers.find(|number| matches!(number.len(), 10 | 13))?;
-        let (other, unit) = match time.len() {
-            13 => (time[..10].to_owned(), "seconds"),
-            _ => (format!("{time}000"), "milliseconds"),
+        let timestamp = numbers.find(|number| matches!(number.len(), 10 | 13))?;
+        let (other, unit) = match timestamp.len() {
+            13 => (timestamp[..10].to_owned(), "seconds"),
+            _ => (format!("{timestamp}000"), "milliseconds"),
         };
-        Some((index, (text.replacen(time, &other, 1), unit)))
+        Some((index, (text.replacen(timestamp, &other, 1), unit)))
     })?;
     let (text, unit) = text;
     let mut changed = message.to_vec();
@@ -264,12 +264,12 @@ fn timestamp_unit_variant(message: &[SignedSegment]) -> Option<Variant<Vec<Signe
 
 /// Converts `message` into MAC input, substituting `body` for the body segment.
 pub fn to_message_parts<'a>(message: &'a [SignedSegment], body: &'a [u8]) -> Vec<MessagePart<'a>> {
-    let piece = |segment: &'a SignedSegment| match segment {
+    let to_message_part = |segment: &'a SignedSegment| match segment {
         SignedSegment::Bytes(bytes) => MessagePart::Bytes(bytes),
         SignedSegment::Body => MessagePart::Bytes(body),
         SignedSegment::Secret => MessagePart::ThisKey,
     };
-    message.iter().map(piece).collect()
+    message.iter().map(to_message_part).collect()
 }
 
 /// Reconstructs the body as it may have been when it was signed. Returns `None` if the transformation does not apply to
@@ -344,24 +344,31 @@ fn replace_text(body: &[u8], old: &str, new: &str) -> Option<Vec<u8>> {
 
 fn gunzip_body(body: &[u8]) -> Option<Vec<u8>> {
     body.starts_with(&[0x1f, 0x8b]).then_some(())?;
-    host::gunzipped(body, MAX_EXPANSION_BYTES).map(Vec::from)
+    host::decompress_gzip(body, MAX_EXPANSION_BYTES).map(Vec::from)
 }
 
 fn escape_non_ascii(body: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(body)
         .ok()
         .filter(|text| !text.is_ascii())?;
-    let mut escaped = Vec::with_capacity(body.len());
+    let mut escaped_body = Vec::with_capacity(body.len());
     for unit in text.encode_utf16() {
         match u8::try_from(unit) {
-            Ok(byte) if byte.is_ascii() => escaped.push(byte),
+            Ok(byte) if byte.is_ascii() => escaped_body.push(byte),
             _ => {
-                let digit = |shift: u16| b"0123456789abcdef"[usize::from(unit >> shift & 15)];
-                escaped.extend([b'\\', b'u', digit(12), digit(8), digit(4), digit(0)]);
+                let hex_digit = |shift: u16| b"0123456789abcdef"[usize::from(unit >> shift & 15)];
+                escaped_body.extend([
+                    b'\\',
+                    b'u',
+                    hex_digit(12),
+                    hex_digit(8),
+                    hex_digit(4),
+                    hex_digit(0),
+                ]);
             }
         }
     }
-    Some(escaped)
+    Some(escaped_body)
 }
 
 /// A whitespace style that JSON libraries use between tokens.
@@ -414,8 +421,9 @@ mod tests {
             reformat(JsonSpacing::OneLine),
             r#"{"a b": [1.50, {}], "c\",d e": "\\"}"#
         );
-        let indented = "{\n  \"a b\": [\n    1.50,\n    {}\n  ],\n  \"c\\\",d e\": \"\\\\\"\n}";
-        assert_eq!(reformat(JsonSpacing::Indented), indented);
+        let indented_json =
+            "{\n  \"a b\": [\n    1.50,\n    {}\n  ],\n  \"c\\\",d e\": \"\\\\\"\n}";
+        assert_eq!(reformat(JsonSpacing::Indented), indented_json);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::{Plugin as _, SourceSetup, WasmPlugin, grammar};
 const SUBSTITUTE_SECRET: &str = "the-substitute-secret-of-a-test-event";
 
 /// Returns the locator and the template of the token, for a generic plugin whose sample has none.
-fn token(plugin: &WasmPlugin, setup: &SourceSetup) -> Option<(String, String)> {
+fn token_template(plugin: &WasmPlugin, setup: &SourceSetup) -> Option<(String, String)> {
     let sample = plugin.manifest().sample.as_ref()?;
     let texts = sample.headers.iter().map(|(_, value)| value);
     if texts
@@ -51,7 +51,7 @@ pub fn sign_test_event(
         ..SourceSetup::default()
     });
     let header_name = |locator: &str| locator.trim_start_matches("header:").to_ascii_lowercase();
-    for (locator, value) in token(plugin, &setup)
+    for (locator, value) in token_template(plugin, &setup)
         .into_iter()
         .chain(named_headers(plugin.manifest(), &setup))
     {

@@ -20,35 +20,36 @@ const TRIAL_TIME_MS: u64 = 1_700_000_000_000;
 /// Checks a source with two requests: an empty delivery, which reveals contradictory options, and the signed sample.
 pub(crate) fn run_trial(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialResult {
     let path = format!("/in{}", setup.label);
-    let mut draft = SampleValues {
+    let mut sample_values = SampleValues {
         path: path.clone(),
         id: "a-sample".into(),
         now_ms: TRIAL_TIME_MS,
         headers: Vec::new(),
         body: None,
     };
-    let empty = SampleRequest {
+    let empty_request = SampleRequest {
         method: Method::POST,
         target: path,
         headers: HeaderMap::new(),
         body: "{}".into(),
         tokens: Vec::new(),
     };
-    let handled = plugin.handle(&empty.delivery(&draft), setup);
-    if let Ok(Verdict::Reject(rejection)) = handled.map(|handled| handled.verdict)
+    let call_result = plugin.handle(&empty_request.delivery(&sample_values), setup);
+    if let Ok(Verdict::Reject(rejection)) = call_result.map(|call_result| call_result.verdict)
         && let Some(wrong) = configuration_error(&rejection.reason)
     {
         return TrialResult::Misconfigured(wrong.to_owned());
     }
     let manifest = plugin.manifest();
-    draft.headers = named_headers(manifest, setup);
+    sample_values.headers = named_headers(manifest, setup);
     let names_algorithm = setup
         .options
         .keys()
         .any(|name| name.starts_with("algorithm"));
-    let signed = sign(plugin, setup, &draft);
-    let handshake = mistaken_for_handshake(plugin, setup, &draft, signed.as_ref().ok());
-    let trial_result = match signed {
+    let sign_result = sign(plugin, setup, &sample_values);
+    let handshake =
+        mistaken_for_handshake(plugin, setup, &sample_values, sign_result.as_ref().ok());
+    let trial_result = match sign_result {
         Ok(_) => TrialResult::Passed,
         Err(SampleError::Rejected {
             what: subject,
@@ -93,12 +94,16 @@ fn mistaken_for_handshake(
     let header = manifest
         .signature_header(&setup.options)
         .unwrap_or_default();
-    let proofs = [
+    let credential_locators = [
         &format!("header:{header}"),
         option_value("header"),
         option_value("token"),
     ];
-    let is_credential = |locator: &str| proofs.iter().any(|it| it.eq_ignore_ascii_case(locator));
+    let is_credential = |locator: &str| {
+        credential_locators
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(locator))
+    };
     let mut negated_conditions = grammar::split_conditions(option_value("challenge_if"))
         .filter_map(|it| it.strip_prefix('!'));
     // If `challenge_if` tests for the absence of anything but the signature, a generic sample proves nothing: real
@@ -121,9 +126,9 @@ fn mistaken_for_handshake(
 }
 
 /// Describes the problem if the source lacks the key that the plugin needs, or has a key of the wrong type.
-fn describe_missing_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
+fn describe_missing_key(error: &SampleError, keyring: &Keyring) -> Option<String> {
     let missing = |name: &str| format!("these options need `secrets.{name}`, which is missing");
-    match obstacle {
+    match error {
         SampleError::Token(name) => keyring.get(name)?.is_empty().then(|| missing(name)),
         SampleError::PublicKey(name, kinds) => {
             let keys = keyring.public_keys(name)?;
@@ -132,8 +137,8 @@ fn describe_missing_key(obstacle: &SampleError, keyring: &Keyring) -> Option<Str
             };
             let actual_algorithm = first.algorithm();
             let needed_algorithm = kinds.first()?;
-            let matches = keys.iter().any(|key| kinds.contains(&key.algorithm()));
-            (!matches).then(|| {
+            let has_matching_key = keys.iter().any(|key| kinds.contains(&key.algorithm()));
+            (!has_matching_key).then(|| {
                 format!("these options need an {needed_algorithm} key, but `secrets.{name}` is an {actual_algorithm} key")
             })
         }

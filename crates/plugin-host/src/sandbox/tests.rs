@@ -32,8 +32,8 @@ fn sandbox() -> Sandbox {
 }
 
 fn load(sandbox: &Sandbox, guest: Guest) -> WasmPlugin {
-    let loaded = sandbox.load(&guest.wasm());
-    loaded.unwrap_or_else(|error| panic!("{error}"))
+    let load_result = sandbox.load(&guest.wasm());
+    load_result.unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn delivery(id: &str, body: Vec<u8>) -> Arc<Delivery> {
@@ -44,8 +44,8 @@ fn delivery(id: &str, body: Vec<u8>) -> Arc<Delivery> {
 }
 
 fn verdict(plugin: &WasmPlugin) -> Result<Verdict, PluginFault> {
-    let handled = plugin.handle(&delivery("none", Vec::new()), &Arc::default());
-    handled.map(|handled| handled.verdict)
+    let call_result = plugin.handle(&delivery("none", Vec::new()), &Arc::default());
+    call_result.map(|call_result| call_result.verdict)
 }
 
 fn fault(guest: Guest) -> PluginFault {
@@ -72,7 +72,7 @@ fn endless_computation_uses_up_the_fuel() {
 }
 
 /// Host calls that process the whole body, or 100 KiB of the guest's memory.
-const SCANS: [(&str, &str); 14] = [
+const SCANNING_CALLS: [(&str, &str); 14] = [
     (
         "json",
         "(call $json (i32.const 0x1000) (i32.const 12) (i32.const 0x2000))",
@@ -145,7 +145,7 @@ fn endless_host_calls_run_out_of_fuel_before_using_seconds_of_cpu_time() {
     let mut body = br#"{"a":["#.to_vec();
     body.extend(br#"{"key":"value & more"},"#.repeat(2_000));
     body.extend(b"0]}");
-    for (name, call) in SCANS {
+    for (name, call) in SCANNING_CALLS {
         let plugin = load(&sandbox, Guest::new(SCAN).mark("CALL", call));
         let cpu_time_before = cpu_time();
         let result = plugin.handle(&delivery("none", body.clone()), &setup);
@@ -237,7 +237,7 @@ fn misbehaving_guests() -> Vec<(&'static str, Guest)> {
             "0 ".repeat(27)
         )
     };
-    let respond = |status: u32, rest: &str| format!("(i32 1 {status} {rest})");
+    let respond_verdict = |status: u32, rest: &str| format!("(i32 1 {status} {rest})");
     let header = |name: &str, value: &str| {
         // The header's name and value are stored at 0x2028.
         let n = name.len();
@@ -264,13 +264,13 @@ fn misbehaving_guests() -> Vec<(&'static str, Guest)> {
         ("4 billion events", lie("(i32 0 0x2100 0xffffffff)", 0)),
         ("a response of 800,000 headers", lie("(i32 1 200 0x2100 800000 0 0)", 200)),
         ("a reason of 2 MiB", lie("(i32 2 3 0x2100 0x200000)", 40)),
-        ("the status 99", lie(&respond(99, "0 0 0 0"), 0)),
-        ("the status 101", lie(&respond(101, "0 0 0 0"), 0)),
-        ("the status 600", lie(&respond(600, "0 0 0 0"), 0)),
+        ("the status 99", lie(&respond_verdict(99, "0 0 0 0"), 0)),
+        ("the status 101", lie(&respond_verdict(101, "0 0 0 0"), 0)),
+        ("the status 600", lie(&respond_verdict(600, "0 0 0 0"), 0)),
         ("a header's value of two lines", header("x-a", "b\r\nx-c: d")),
         ("a header's name of two lines", header("x-a: b\nx-c", "d")),
         ("a header about framing", header("Transfer-Encoding", "chunked")),
-        ("a body of 5,000 bytes", lie(&(respond(200, "0 0 0x2018 1") + " (i32 0 0x3000 5000)"), 0)),
+        ("a body of 5,000 bytes", lie(&(respond_verdict(200, "0 0 0x2018 1") + " (i32 0 0x3000 5000)"), 0)),
     ]
 }
 
@@ -292,7 +292,7 @@ fn every_misbehaving_guest_is_rejected_with_a_reason() {
 fn harmful_guests() -> Vec<Guest> {
     let mut guests = vec![
         Guest::new(SPIN),
-        Guest::new(SCAN).mark("CALL", SCANS[0].1),
+        Guest::new(SCAN).mark("CALL", SCANNING_CALLS[0].1),
         Guest::new(HOG).mark("THEN", "(unreachable)"),
         Guest::new(TABLES),
         Guest::new(RECURSE),
@@ -357,10 +357,12 @@ fn the_timeout_stops_a_call_that_still_has_fuel() {
 
 #[test]
 fn for_a_large_body_fuel_exhaustion_is_not_a_plugin_fault_and_a_timeout_is_retryable() {
-    let large = || delivery("none", vec![b'x'; 100_000]);
+    let large_delivery = || delivery("none", vec![b'x'; 100_000]);
     let fault = |limits| {
         let plugin = load(&Sandbox::new(limits).unwrap(), Guest::new(SPIN));
-        plugin.handle(&large(), &Arc::default()).unwrap_err()
+        plugin
+            .handle(&large_delivery(), &Arc::default())
+            .unwrap_err()
     };
     let fault_of_size = fault(limits());
     assert!(
@@ -440,17 +442,17 @@ fn too_many_sandboxes_for_the_machine_give_one_clear_error() {
 }
 
 /// Returns files that are not valid plugins.
-fn files() -> Vec<(&'static str, Vec<u8>)> {
+fn invalid_plugin_files() -> Vec<(&'static str, Vec<u8>)> {
     let valid_guest = || Guest::new(ACCEPT);
-    let mut truncated = valid_guest().wasm();
-    truncated.truncate(truncated.len() / 2);
+    let mut truncated_wasm = valid_guest().wasm();
+    truncated_wasm.truncate(truncated_wasm.len() / 2);
     let engine = sandbox().engine;
     let precompiled = engine.precompile_component(&valid_guest().wasm()).unwrap();
-    let exported = r#"(func (export "handle") (result $verdict)"#;
+    let handle_export = r#"(func (export "handle") (result $verdict)"#;
     vec![
         ("nothing", Vec::new()),
         ("garbage", b"#!/bin/sh\nexit 0\n".to_vec()),
-        ("a truncated component", truncated),
+        ("a truncated component", truncated_wasm),
         ("a core module", binary("(module)")),
         ("a compiled component", precompiled),
         (
@@ -462,13 +464,13 @@ fn files() -> Vec<(&'static str, Vec<u8>)> {
         (
             "no handle",
             valid_guest()
-                .replace(exported, r#"(func (export "other") (result $verdict)"#)
+                .replace(handle_export, r#"(func (export "other") (result $verdict)"#)
                 .wasm(),
         ),
         (
             "a handle of another type",
             valid_guest()
-                .replace(exported, r#"(func (export "handle") (result string)"#)
+                .replace(handle_export, r#"(func (export "handle") (result string)"#)
                 .wasm(),
         ),
         (
@@ -544,7 +546,7 @@ fn bad_manifests() -> Vec<(&'static str, Vec<u8>)> {
 fn invalid_plugin_files_are_rejected_with_a_reason() {
     let sandbox = sandbox();
     let mut messages = String::new();
-    for (name, bytes) in [files(), bad_manifests()].concat() {
+    for (name, bytes) in [invalid_plugin_files(), bad_manifests()].concat() {
         let error = sandbox
             .load(&bytes)
             .err()
@@ -591,10 +593,13 @@ fn a_cached_plugin_is_reused_and_a_damaged_one_is_recompiled() {
 #[test]
 fn a_cache_path_that_is_not_a_directory_is_reported_with_a_hint() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let cache = Some(file.path().to_owned());
-    let rejection = Sandbox::new(SandboxLimits { cache, ..limits() })
-        .err()
-        .unwrap();
+    let cache_path = Some(file.path().to_owned());
+    let rejection = Sandbox::new(SandboxLimits {
+        cache: cache_path,
+        ..limits()
+    })
+    .err()
+    .unwrap();
     let text = rejection.to_string();
     assert!(
         text.starts_with("cannot use ") && text.contains("hint: `plugins.cache`"),

@@ -18,7 +18,7 @@ use crate::sandbox::limit_time_and_output;
 const MAX_ITEMS: usize = 10_000;
 
 /// The maximum length of a transform's own error message.
-const MAX_ERROR: usize = 1024;
+const MAX_ERROR_LENGTH: usize = 1024;
 
 /// The limits of a call on a thread of the async runtime. The fuel lasts about a millisecond.
 const BRIEF_RUN_LIMITS: CallLimits = CallLimits {
@@ -171,7 +171,7 @@ impl SandboxedProgram {
                     exports,
                 },
             )),
-            (Err(message), _) => Err(message[..message.floor_char_boundary(MAX_ERROR)]
+            (Err(message), _) => Err(message[..message.floor_char_boundary(MAX_ERROR_LENGTH)]
                 .to_owned()
                 .into()),
         }
@@ -234,7 +234,7 @@ impl Program for SandboxedProgram {
         if self.code.is_none() {
             limits.fuel = limits.fuel.saturating_mul(2);
         }
-        priority::lower(|| self.apply(code, &limits, input))
+        priority::run_at_low_priority(|| self.apply(code, &limits, input))
     }
 
     fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {

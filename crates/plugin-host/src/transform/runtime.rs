@@ -23,7 +23,7 @@ pub(super) mod bindings {
 }
 
 /// The maximum number of idle instances, and the maximum memory of each.
-const MAX_IDLE: usize = 32;
+const MAX_IDLE_INSTANCES: usize = 32;
 const MAX_IDLE_MEMORY: usize = 2 << 20;
 
 /// The components that are part of the program.
@@ -92,7 +92,9 @@ impl TransformRuntime {
         runtimes: bool,
     ) -> Self {
         // Each core can have a brief call and a full call. The rest is for checks of options.
-        let calls = MAX_IDLE + 2 * std::thread::available_parallelism().map_or(1, usize::from) + 16;
+        let calls = MAX_IDLE_INSTANCES
+            + 2 * std::thread::available_parallelism().map_or(1, usize::from)
+            + 16;
         Self {
             limits: SandboxLimits {
                 fuel: 200_000_000,
@@ -115,7 +117,7 @@ impl TransformRuntime {
 
     fn compile(&self, bytes: &[u8], is_built_in: bool) -> Result<Arc<TransformCode>, String> {
         // Commands also load the configuration, and their user may have no access to the gateway's cache.
-        let uncached = |_| {
+        let sandbox_without_cache = |_| {
             Sandbox::new(SandboxLimits {
                 cache: None,
                 ..self.limits.clone()
@@ -123,11 +125,11 @@ impl TransformRuntime {
         };
         let sandbox = self.sandbox.get_or_create(|| {
             Sandbox::new(self.limits.clone())
-                .or_else(uncached)
+                .or_else(sandbox_without_cache)
                 .map_err(|error| error.to_string())
         })?;
-        let linked = sandbox.link(bytes, "hookgate:transform/", &Linker::new(&sandbox.engine));
-        let reason = match linked
+        let link_result = sandbox.link(bytes, "hookgate:transform/", &Linker::new(&sandbox.engine));
+        let reason = match link_result
             .and_then(|pre| bindings::TransformPre::new(pre).map_err(interface_mismatch_error))
         {
             Ok(pre) => {
@@ -172,8 +174,8 @@ impl TransformRuntime {
     }
 
     pub fn file(&self, path: &Path, bytes: &[u8]) -> Result<Arc<TransformCode>, String> {
-        let cached = lock(&self.files).get(path).cloned();
-        let code = cached
+        let cached_code = lock(&self.files).get(path).cloned();
+        let code = cached_code
             .filter(|code| code.digest == sha256(bytes))
             .map_or_else(|| self.compile(bytes, false), Ok)?;
         lock(&self.files).insert(path.to_owned(), Arc::clone(&code));
@@ -193,7 +195,7 @@ impl TransformRuntime {
             let mut idle = lock(&self.idle);
             idle.push_back(instance);
             // Dropping an instance makes system calls, so the lock is released first.
-            let _evicted = (idle.len() > MAX_IDLE).then(|| idle.pop_front());
+            let _evicted = (idle.len() > MAX_IDLE_INSTANCES).then(|| idle.pop_front());
             drop(idle);
         }
     }

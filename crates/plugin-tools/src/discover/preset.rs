@@ -116,17 +116,21 @@ pub fn render_preset(name: &str, request: &CapturedRequest, proof: &Proof) -> St
 }
 
 fn signature_options(scheme: &MacScheme) -> Vec<(&'static str, String)> {
-    let candidate = &scheme.written;
+    let signature_candidate = &scheme.written;
     let mut options = vec![
         ("header", scheme.header.clone()),
         ("algorithm", scheme.algorithm.to_owned()),
-        ("encoding", candidate.encoding.to_owned()),
+        ("encoding", signature_candidate.encoding.to_owned()),
         ("signed", scheme.signed.clone()),
     ];
-    if !candidate.prefix.is_empty() {
-        options.push(("prefix", candidate.prefix.clone()));
+    if !signature_candidate.prefix.is_empty() {
+        options.push(("prefix", signature_candidate.prefix.clone()));
     }
-    options.extend(candidate.separator.map(|c| ("separator", c.to_string())));
+    options.extend(
+        signature_candidate
+            .separator
+            .map(|c| ("separator", c.to_string())),
+    );
     if let Some(time) = &scheme.time {
         options.push(("timestamp", time.locator.clone()));
         options.push(("timestamp_unit", time.unit.to_owned()));
@@ -137,7 +141,7 @@ fn signature_options(scheme: &MacScheme) -> Vec<(&'static str, String)> {
 fn find_field(
     request: &CapturedRequest,
     members: &[&str],
-    endings: &[&str],
+    suffixes: &[&str],
 ) -> Option<FieldLocation> {
     let text = json_text(&request.body).unwrap_or_default();
     let body: Value = serde_json::from_str(text).unwrap_or_default();
@@ -149,7 +153,7 @@ fn find_field(
     // identifies a resource.
     let header = request.headers.iter().map(|(name, _)| name).find(|name| {
         let name = name.to_ascii_lowercase();
-        !is_common_header(&name) && endings.iter().any(|ending| name.ends_with(ending))
+        !is_common_header(&name) && suffixes.iter().any(|ending| name.ends_with(ending))
     });
     match member {
         Some(name) if *name != "id" => Some(FieldLocation::Member((*name).to_owned())),

@@ -60,13 +60,16 @@ fn a_plain_mac_of_the_body_is_found_in_each_hash_and_encoding() {
 
 #[test]
 fn a_timestamp_is_discovered_in_the_signature_header_or_in_a_separate_header() {
-    let sign = |message: &str| {
+    let hex_signature = |message: &str| {
         encode_bytes(
             Encoding::Hex,
             &hmac(Hash::Sha256, SECRET.as_bytes(), message),
         )
     };
-    let value = format!("t=1700000000,v1={}", sign(&format!("1700000000.{BODY}")));
+    let value = format!(
+        "t=1700000000,v1={}",
+        hex_signature(&format!("1700000000.{BODY}"))
+    );
     let scheme = discovered_scheme(&[("X-Sig", &value)]);
     assert_eq!(scheme.signed, "{timestamp}.{body}");
     assert_eq!(scheme.written.separator, Some(','));
@@ -83,7 +86,7 @@ fn a_timestamp_is_discovered_in_the_signature_header_or_in_a_separate_header() {
         let scheme = discovered_scheme(&[
             ("X-Request-Id", "7"),
             ("X-Time", value),
-            ("X-Sig", &sign(&format!("v0:{value}:{BODY}"))),
+            ("X-Sig", &hex_signature(&format!("v0:{value}:{BODY}"))),
         ]);
         assert_eq!(scheme.signed, "v0:{timestamp}:{body}");
         let time = scheme.time.unwrap();
@@ -93,21 +96,21 @@ fn a_timestamp_is_discovered_in_the_signature_header_or_in_a_separate_header() {
 
 #[test]
 fn ids_targets_digests_and_other_key_forms_are_found() {
-    let encoded = "MDEyMzQ1Njc4OWFiY2RlZg==";
+    let base64_key = "MDEyMzQ1Njc4OWFiY2RlZg==";
     let id = "msg_1";
-    let time = "1700000000";
-    let signed = hmac(
+    let timestamp = "1700000000";
+    let signature = hmac(
         Hash::Sha256,
         b"0123456789abcdef",
-        &format!("{id}.{time}.{BODY}"),
+        &format!("{id}.{timestamp}.{BODY}"),
     );
-    let value = format!("v1,{}", encode_bytes(Encoding::Base64, &signed));
+    let value = format!("v1,{}", encode_bytes(Encoding::Base64, &signature));
     let headers = [
         ("webhook-id", id),
-        ("webhook-timestamp", time),
+        ("webhook-timestamp", timestamp),
         ("webhook-signature", &value),
     ];
-    let secret = format!("whsec_{encoded}");
+    let secret = format!("whsec_{base64_key}");
     let Some(Proof::Signature(scheme)) = discover_proof(&request(&headers), secret.as_bytes())
     else {
         panic!("nothing fits");
@@ -128,11 +131,11 @@ fn ids_targets_digests_and_other_key_forms_are_found() {
         discovered_scheme(&[("X-Sig", &sign(&format!("POST\n/hooks/acme?a=1\n{BODY}")))]);
     assert_eq!(request_line_scheme.signed, "{method}\n{target}\n{body}");
     let digest = data_encoding::HEXLOWER.encode(&crypto::sha256(BODY.as_bytes()));
-    let hashed = discovered_scheme(&[
-        ("X-Time", time),
-        ("X-Sig", &sign(&format!("{time}.{digest}"))),
+    let body_digest_scheme = discovered_scheme(&[
+        ("X-Time", timestamp),
+        ("X-Sig", &sign(&format!("{timestamp}.{digest}"))),
     ]);
-    assert_eq!(hashed.signed, "{timestamp}.{body-sha256}");
+    assert_eq!(body_digest_scheme.signed, "{timestamp}.{body-sha256}");
     let plain_digest = Hash::Sha256.digest_bytes(format!("{BODY}{SECRET}").as_bytes());
     let digest_scheme =
         discovered_scheme(&[("X-Sig", &encode_bytes(Encoding::Hex, &plain_digest))]);
@@ -165,11 +168,11 @@ fn no_scheme_is_discovered_with_a_wrong_secret_or_a_changed_body() {
         discover_proof(&signed, b"another secret of the tests"),
         None
     );
-    let changed = CapturedRequest {
+    let tampered_request = CapturedRequest {
         body: BODY.replace("evt_1", "evt_2").into(),
         ..signed
     };
-    assert_eq!(discover_proof(&changed, SECRET.as_bytes()), None);
+    assert_eq!(discover_proof(&tampered_request, SECRET.as_bytes()), None);
 }
 
 #[test]
@@ -235,10 +238,10 @@ fn signatures_timestamps_and_tokens_in_the_query_are_discovered_and_used_in_the_
         SECRET.as_bytes(),
         &format!("1700000000.{BODY}"),
     );
-    let escaped = encode_bytes(Encoding::Base64, &mac).replace('=', "%3D");
+    let escaped_signature = encode_bytes(Encoding::Base64, &mac).replace('=', "%3D");
     for (query, secret, option, last) in [
         (
-            format!("t=1700000000&s={escaped}"),
+            format!("t=1700000000&s={escaped_signature}"),
             SECRET,
             "header",
             ["query:t", "{timestamp}"],

@@ -7,7 +7,7 @@ use hookgate_backend::delivery::{Event, RejectKind, Rejection, Response, Verdict
 use super::format::{Expectation, Vector, VectorKind};
 
 /// The maximum difference between the signed timestamp and the vector's time, unless a configured source specifies it.
-const TOLERANCE: Duration = Duration::from_secs(300);
+const DEFAULT_TOLERANCE: Duration = Duration::from_secs(300);
 /// Turns an accepted event into a rejection if its signed timestamp is too far from the vector's time, as the ingest
 /// pipeline does.
 pub(super) fn apply_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
@@ -23,7 +23,7 @@ pub(super) fn apply_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
         (source.map(|it| it.max_age), "ago")
     };
     let offset = Duration::from_millis(signed.abs_diff(now));
-    if offset <= max.unwrap_or(TOLERANCE) {
+    if offset <= max.unwrap_or(DEFAULT_TOLERANCE) {
         return verdict;
     }
     let reason = format!("signed {} s {direction}", offset.as_secs());

@@ -30,15 +30,15 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
         return Vec::new();
     };
     let delivery = Arc::new(delivery(vector));
-    let verify_requests = plugin.rehearse(&delivery, &setup);
+    let verify_requests = plugin.dry_run(&delivery, &setup);
     let verify_requests = verify_requests
         .map(|(_, verify_requests)| verify_requests)
         .unwrap_or_default();
-    let macs: Vec<_> = verify_requests
+    let mac_requests: Vec<_> = verify_requests
         .iter()
         .filter_map(MacRequest::from_request)
         .collect();
-    if macs.is_empty() {
+    if mac_requests.is_empty() {
         return vec![
             "the plugin checked no MAC: it rejected the request earlier, or verifies it in another way".into(),
         ];
@@ -49,7 +49,7 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
         messages.extend(tried.url_variants(&delivery, setup.public_url.as_deref()));
         find_matches(tried, form.unwrap_or_default(), &messages, vector)
     };
-    let mut explanations: Vec<_> = macs.iter().flat_map(matches_for).collect();
+    let mut explanations: Vec<_> = mac_requests.iter().flat_map(matches_for).collect();
     explanations.sort_by_key(|changes| (changes.len(), changes.join(", ").len()));
     explanations.dedup();
     if explanations.is_empty() {
@@ -59,8 +59,8 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
                 .into(),
         ];
     }
-    let reported = explanations.into_iter().take(MAX_EXPLANATIONS);
-    reported
+    let reported_explanations = explanations.into_iter().take(MAX_EXPLANATIONS);
+    reported_explanations
         .map(|changes| format!("the signature would match {}", changes.join(", ")))
         .collect()
 }
@@ -87,10 +87,10 @@ fn find_matches(
             for (body_changed, body) in &bodies {
                 for (message_changed, message) in messages {
                     let computed_mac = crypto::sign(*mac, &key, &to_message_parts(message, body));
-                    let matches = signatures
+                    let matching_signatures = signatures
                         .iter()
                         .filter(|(_, bytes)| *bytes == computed_mac);
-                    explanations.extend(matches.map(|(signature_changed, _)| {
+                    explanations.extend(matching_signatures.map(|(signature_changed, _)| {
                         let differences = [
                             &key_changed,
                             mac_changed,
@@ -110,12 +110,12 @@ fn find_matches(
 }
 
 fn key_variants(value: &[u8], own: KeyForm) -> Vec<Variant<Key>> {
-    let variant = |(form, name): (KeyForm, &str)| {
+    let to_variant = |(form, name): (KeyForm, &str)| {
         let key = Key::decode(form, value, true).ok()?;
-        let changed = (form != own).then(|| format!("with the key's form \"{name}\""));
-        Some((changed, key))
+        let change_description = (form != own).then(|| format!("with the key's form \"{name}\""));
+        Some((change_description, key))
     };
-    SECRET_FORMS.into_iter().filter_map(variant).collect()
+    SECRET_FORMS.into_iter().filter_map(to_variant).collect()
 }
 
 /// Returns the vector's body, followed by the variants that may have been signed instead.
@@ -177,59 +177,63 @@ mod tests {
     #[test]
     fn a_signature_mismatch_is_explained_by_one_or_several_differences() {
         let hex = |bytes: &[u8]| String::from_utf8(Encoding::Hex.encode(bytes)).unwrap();
-        let vector = r#"{"provider":"p","scheme":"s","expect":"valid","body":"{ \"a\": 1 }\n",
+        let vector_json = r#"{"provider":"p","scheme":"s","expect":"valid","body":"{ \"a\": 1 }\n",
             "secrets":["30313233343536373839616263646566"]}"#;
-        let raw = b"30313233343536373839616263646566".as_slice();
-        let decoded = b"0123456789abcdef".as_slice();
+        let raw_key = b"30313233343536373839616263646566".as_slice();
+        let decoded_key = b"0123456789abcdef".as_slice();
         let body = "{ \"a\": 1 }\n";
         let body_only = [SignedSegment::Body];
-        let text = hex(&mac(Hash::Sha256, decoded, body));
+        let text = hex(&mac(Hash::Sha256, decoded_key, body));
         assert_eq!(
-            explanations_for(KeyForm::Raw, &text, &body_only, vector),
+            explanations_for(KeyForm::Raw, &text, &body_only, vector_json),
             ["with the key's form \"hex\""]
         );
-        let text = hex(&mac(Hash::Sha1, raw, body));
+        let text = hex(&mac(Hash::Sha1, raw_key, body));
         assert_eq!(
-            explanations_for(KeyForm::Raw, &text, &body_only, vector),
+            explanations_for(KeyForm::Raw, &text, &body_only, vector_json),
             ["as hmac-sha1"]
         );
-        let signature = mac(Hash::Sha256, raw, "{\"a\":1}");
+        let signature = mac(Hash::Sha256, raw_key, "{\"a\":1}");
         let text = format!(
             "sha256={}",
             String::from_utf8(Encoding::Base64.encode(&signature)).unwrap()
         );
         assert_eq!(
-            explanations_for(KeyForm::Raw, &text, &body_only, vector),
+            explanations_for(KeyForm::Raw, &text, &body_only, vector_json),
             [
                 "with the signature as base64 after \"sha256=\"",
                 "with the body's JSON without spaces"
             ]
         );
         let message = [SignedSegment::Bytes(b"17.".to_vec()), SignedSegment::Body];
-        let text = hex(&mac(Hash::Sha256, raw, body));
+        let text = hex(&mac(Hash::Sha256, raw_key, body));
         assert_eq!(
-            explanations_for(KeyForm::Raw, &text, &message, vector),
+            explanations_for(KeyForm::Raw, &text, &message, vector_json),
             ["over the body alone"]
         );
         let message = [
             SignedSegment::Bytes(b"v0:1700000000:".to_vec()),
             SignedSegment::Body,
         ];
-        let text = hex(&mac(Hash::Sha256, raw, &format!("v0:1700000000000:{body}")));
+        let text = hex(&mac(
+            Hash::Sha256,
+            raw_key,
+            &format!("v0:1700000000000:{body}"),
+        ));
         assert_eq!(
-            explanations_for(KeyForm::Raw, &text, &message, vector),
+            explanations_for(KeyForm::Raw, &text, &message, vector_json),
             ["with the time in milliseconds"]
         );
         let message = [
             SignedSegment::Bytes(b"1700000000123".to_vec()),
             SignedSegment::Body,
         ];
-        let text = hex(&mac(Hash::Sha256, raw, &format!("1700000000{body}")));
+        let text = hex(&mac(Hash::Sha256, raw_key, &format!("1700000000{body}")));
         assert_eq!(
-            explanations_for(KeyForm::Raw, &text, &message, vector),
+            explanations_for(KeyForm::Raw, &text, &message, vector_json),
             ["with the time in seconds"]
         );
         let text = hex(&mac(Hash::Sha256, b"another", body));
-        assert!(explanations_for(KeyForm::Raw, &text, &body_only, vector).is_empty());
+        assert!(explanations_for(KeyForm::Raw, &text, &body_only, vector_json).is_empty());
     }
 }

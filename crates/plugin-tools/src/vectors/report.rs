@@ -48,7 +48,7 @@ pub struct VectorResult {
 
 impl fmt::Display for VectorResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = if self.passed { "ok    " } else { "FAILED" };
+        let status_label = if self.passed { "ok    " } else { "FAILED" };
         let Self {
             position,
             scheme,
@@ -56,6 +56,9 @@ impl fmt::Display for VectorResult {
             description,
             ..
         } = self;
-        write!(f, "{word} #{position} {scheme}/{provider}: {description}")
+        write!(
+            f,
+            "{status_label} #{position} {scheme}/{provider}: {description}"
+        )
     }
 }

@@ -55,14 +55,14 @@ pub(super) fn setup(
         .iter()
         .filter(|option| option.names_of.is_some())
     {
-        let form = manifest
+        let key_form = manifest
             .secrets
             .first()
             .map(|spec| spec.form)
             .unwrap_or_default();
         let names: Vec<_> = secrets
             .iter()
-            .filter_map(|value| form.name_of(value.as_bytes()))
+            .filter_map(|value| key_form.name_of(value.as_bytes()))
             .collect();
         if !names.is_empty() {
             options
@@ -115,10 +115,11 @@ fn keyring(
     let is_public = |spec: &&SecretSpec| spec.kind == SecretKind::PublicKey;
     let preset_key_form = |spec: &SecretSpec| preset?.key_forms.get(&spec.name).copied();
     let form = |spec: &SecretSpec| preset_key_form(spec).unwrap_or(spec.form);
-    let missing = "the vector has a secret or public key that the manifest does not declare";
+    let undeclared_error =
+        "the vector has a secret or public key that the manifest does not declare";
     let mut keys = manifest.keyring();
     for value in secrets {
-        let spec = manifest.secrets.first().ok_or(missing)?;
+        let spec = manifest.secrets.first().ok_or(undeclared_error)?;
         for one in form(spec).split(value.as_bytes()) {
             keys.add(&spec.name, decode_key(form(spec), one, notes)?);
         }
@@ -129,7 +130,11 @@ fn keyring(
         }
     }
     if let Some(value) = &vector.public_key {
-        let spec = manifest.secrets.iter().find(is_public).ok_or(missing)?;
+        let spec = manifest
+            .secrets
+            .iter()
+            .find(is_public)
+            .ok_or(undeclared_error)?;
         let key = PublicKey::decode(form(spec), value.as_bytes(), spec.algorithm);
         let key = key.map_err(|error| format!("the vector's public key is invalid: {error}"))?;
         keys.add_public(&spec.name, key);

@@ -176,14 +176,15 @@ fn the_source_setup_combines_the_vector_with_the_most_specific_preset() {
 
 #[test]
 fn weak_and_empty_keys_are_noted_and_a_secret_that_is_not_a_key_fails() {
-    let weak = outcome(reject(), "invalid", r#","secrets":["00ff"]"#);
+    let weak_key_outcome = outcome(reject(), "invalid", r#","secrets":["00ff"]"#);
     assert_eq!(
-        weak,
+        weak_key_outcome,
         passed("rejected as bad-signature: no; the key is weak (2 bytes)")
     );
-    let empty = outcome(reject(), "invalid", r#","secrets":[""]"#);
-    let note = "rejected as bad-signature: no; the empty key was replaced with another key";
-    assert_eq!(empty, passed(note));
+    let empty_key_outcome = outcome(reject(), "invalid", r#","secrets":[""]"#);
+    let expected_note =
+        "rejected as bad-signature: no; the empty key was replaced with another key";
+    assert_eq!(empty_key_outcome, passed(expected_note));
     let no_key = outcome(reject(), "invalid", r#","secrets":["not hexadecimal"]"#);
     let reason = "the vector's secret is not a valid key: the value is not hexadecimal, which its key form requires";
     assert_eq!(no_key, failed(reason));
@@ -192,8 +193,8 @@ fn weak_and_empty_keys_are_noted_and_a_secret_that_is_not_a_key_fails() {
 #[test]
 fn an_invalid_vector_does_not_pass_if_it_is_rejected_for_a_missing_option() {
     let mut plugin = plugin_returning(Ok(reject()));
-    let option = r#"{"name":"header","required":true}"#;
-    plugin.manifest.options = vec![serde_json::from_str(option).unwrap()];
+    let option_json = r#"{"name":"header","required":true}"#;
+    plugin.manifest.options = vec![serde_json::from_str(option_json).unwrap()];
     let line = run_one(&plugin, &vector("invalid", ""), "{}");
     assert!(!line.passed);
     let reason = "the vector's source has no option \"header\", which the manifest requires";

@@ -16,10 +16,10 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 use tokio_util::sync::CancellationToken;
 
-use super::receive::{MissingContents, RECEIVE, is_drained};
+use super::receive::{MissingContents, RECEIVE_SQL, is_drained};
 use super::{LINGER, LOG_TARGET, PostgresQueue, content};
 use crate::batch::{BatchedStatement, Call};
-use crate::client::{Parameter, milliseconds, parameter, reason};
+use crate::client::{Parameter, error_reason, milliseconds, parameter};
 
 /// A statement costs the server as much as many of its messages, so a pull may return more than in SQS. Each message can
 /// take an advisory lock, and PostgreSQL reserves room for 64 locks per connection.
@@ -161,7 +161,7 @@ impl PostgresBroker {
             parameter(i64::from(self.queue.policy.max_receives), Type::INT8),
             parameter(token, Type::INT8),
         ];
-        let mut rows = self.queue.client.execute(RECEIVE, parameters).await?;
+        let mut rows = self.queue.client.execute(RECEIVE_SQL, parameters).await?;
         if let Some(last) = rows.last() {
             // No name sorts between a name and this one.
             self.poll_state().next_tenant = [last.get("owner"), "\u{1}"].concat();
@@ -193,7 +193,7 @@ impl PostgresBroker {
         }: Lease,
     ) -> Result<Vec<Pulled>, StoreError> {
         let mut missing = MissingContents::new(&self.queue.client, self.id == QueueId::Dead, &rows);
-        let mut pulled = Vec::with_capacity(rows.len());
+        let mut pulled_messages = Vec::with_capacity(rows.len());
         for (index, row) in rows.iter().enumerate() {
             let group: &str = row.get("key");
             let next_group = rows.get(index + 1).map(|next| next.get("key"));
@@ -209,7 +209,7 @@ impl PostgresBroker {
                 separate = missing.next().await?;
                 stored = separate.as_ref().and_then(|row| row.get(0));
             }
-            pulled.extend(stored.map(|stored| Pulled {
+            pulled_messages.extend(stored.map(|stored| Pulled {
                 event: content::decode(
                     stored,
                     row.get("crc"),
@@ -220,7 +220,7 @@ impl PostgresBroker {
                 receipt: receipt.text(),
             }));
         }
-        Ok(pulled)
+        Ok(pulled_messages)
     }
 
     async fn update(&self, receipt: &str, hidden: Option<Duration>) -> Result<(), BrokerError> {
@@ -238,19 +238,19 @@ impl PostgresBroker {
 
     /// Waits until `deadline`, unless this worker releases a key or stops first.
     async fn pause_until(&self, deadline: Instant) {
-        let pause = timeout_at(deadline, self.released.notified());
-        self.interrupt.run_until_cancelled(pause).await;
+        let release_wait = timeout_at(deadline, self.released.notified());
+        self.interrupt.run_until_cancelled(release_wait).await;
     }
 
     /// Returns the pause after a receive.
     fn next_pause(&self, is_empty: bool) -> Duration {
-        let longest = match self.id {
+        let max_pause = match self.id {
             QueueId::Events => MAX_PAUSE,
             QueueId::Dead => MAX_DEAD_LETTER_PAUSE,
         };
         let mut state = self.poll_state();
         state.pause = if is_empty {
-            (2 * state.pause).clamp(MIN_PAUSE, longest)
+            (2 * state.pause).clamp(MIN_PAUSE, max_pause)
         } else {
             Duration::ZERO
         };
@@ -259,7 +259,7 @@ impl PostgresBroker {
 }
 
 fn unavailable(error: StoreError) -> BrokerError {
-    BrokerError::Unavailable(reason(error))
+    BrokerError::Unavailable(error_reason(error))
 }
 
 impl Broker for PostgresBroker {

@@ -11,7 +11,7 @@ use super::LOG_TARGET;
 use crate::client::{Parameter, parameter};
 
 /// The maximum number of messages that `queue_send` takes.
-pub(crate) const MAX_MESSAGES: usize = 64;
+pub(crate) const MAX_MESSAGES_PER_SEND: usize = 64;
 
 /// A message in the form in which it is stored.
 pub(crate) struct EncodedMessage {
@@ -81,9 +81,9 @@ pub(super) fn decode(
         return event(message, body);
     }
     tracing::error!(target: LOG_TARGET, key = group, position, "a message is damaged, and cannot be delivered");
-    let salvaged = salvage(content).map(|message| event(message, ""));
+    let salvaged_event = salvage(content).map(|message| event(message, ""));
     Event {
         receives,
-        ..placeholder(salvaged, group, &format!("{position:0>40}"))
+        ..placeholder(salvaged_event, group, &format!("{position:0>40}"))
     }
 }

@@ -14,10 +14,10 @@ use tokio_postgres::types::Type;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::LOG_TARGET;
-use crate::client::{Client, milliseconds, parameter, reason};
+use crate::client::{Client, error_reason, milliseconds, parameter};
 
 /// The time between two rounds.
-const INTERVAL: Duration = Duration::from_secs(5);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The number of messages after whose deletion a worker vacuums. Until then, each receive steps over their index entries,
 /// and autovacuum visits a table only once a minute.
@@ -25,11 +25,11 @@ const VACUUM_THRESHOLD: u64 = 5000;
 
 const VACUUM_TIMEOUT: Duration = Duration::from_mins(10);
 
-const IS_OWNER: &str = "
+const IS_OWNER_SQL: &str = "
     SELECT FROM pg_class WHERE oid = '{schema}.queue_keys'::regclass AND pg_has_role(relowner, 'USAGE')";
 
 /// Truncation is left to autovacuum, because it locks the table.
-const VACUUM: &str = "
+const VACUUM_SQL: &str = "
     VACUUM (SKIP_LOCKED, TRUNCATE false) {schema}.queue_keys, {schema}.queue_messages, {schema}.queue_counts";
 
 /// The background tasks of one process.
@@ -41,14 +41,14 @@ pub(super) struct Maintenance {
 
 impl Maintenance {
     pub(super) fn start(client: &Arc<Client>, policy: &QueuePolicy) -> Self {
-        let deleted = Arc::new(AtomicU64::new(0));
-        let expiry = keep_expiring(Arc::clone(client), policy.clone());
-        let vacuum = keep_vacuuming(Arc::clone(client), Arc::clone(&deleted));
+        let deleted_count = Arc::new(AtomicU64::new(0));
+        let expiry_loop = keep_expiring(Arc::clone(client), policy.clone());
+        let vacuum = keep_vacuuming(Arc::clone(client), Arc::clone(&deleted_count));
         let task = tokio::spawn(async {
-            tokio::join!(expiry, vacuum);
+            tokio::join!(expiry_loop, vacuum);
         });
         Self {
-            deleted,
+            deleted: deleted_count,
             _task: AbortOnDropHandle::new(task),
         }
     }
@@ -66,11 +66,11 @@ async fn keep_expiring(client: Arc<Client>, policy: QueuePolicy) {
         match result {
             Ok(true) => continue,
             Err(error) if !was_failing => {
-                tracing::warn!(target: LOG_TARGET, "cannot delete expired messages: {}", reason(error));
+                tracing::warn!(target: LOG_TARGET, "cannot delete expired messages: {}", error_reason(error));
             }
             Ok(false) | Err(_) => {}
         }
-        sleep(INTERVAL).await;
+        sleep(MAINTENANCE_INTERVAL).await;
     }
 }
 
@@ -102,10 +102,10 @@ async fn expire(client: &Arc<Client>, policy: &QueuePolicy) -> Result<bool, Stor
 }
 
 async fn keep_vacuuming(client: Arc<Client>, deleted: Arc<AtomicU64>) {
-    let mut took = Duration::ZERO;
+    let mut vacuum_duration = Duration::ZERO;
     loop {
         // The indexes of a deep queue take longer, and must not occupy a connection for more than a tenth of the time.
-        sleep(INTERVAL.max(10 * took)).await;
+        sleep(MAINTENANCE_INTERVAL.max(10 * vacuum_duration)).await;
         let started_at = Instant::now();
         if deleted.load(Relaxed) >= VACUUM_THRESHOLD {
             deleted.store(0, Relaxed);
@@ -113,7 +113,7 @@ async fn keep_vacuuming(client: Arc<Client>, deleted: Arc<AtomicU64>) {
                 tracing::warn!(target: LOG_TARGET, "cannot vacuum the queue's tables: {error}");
             }
         }
-        took = started_at.elapsed();
+        vacuum_duration = started_at.elapsed();
     }
 }
 
@@ -121,13 +121,15 @@ async fn keep_vacuuming(client: Arc<Client>, deleted: Arc<AtomicU64>) {
 async fn vacuum(client: &Client) -> Result<(), Failure> {
     let database = &client.database;
     let connection = database.connection().await?;
-    let work = async {
-        let owned = connection.query_typed(&database.sql(IS_OWNER), &[]).await?;
-        if owned.is_empty() {
+    let vacuum_if_owner = async {
+        let owner_rows = connection
+            .query_typed(&database.sql(IS_OWNER_SQL), &[])
+            .await?;
+        if owner_rows.is_empty() {
             return Ok(());
         }
-        connection.batch_execute(&database.sql(VACUUM)).await
+        connection.batch_execute(&database.sql(VACUUM_SQL)).await
     };
-    let result = with_timeout(VACUUM_TIMEOUT, work).await;
+    let result = with_timeout(VACUUM_TIMEOUT, vacuum_if_owner).await;
     connection.end(result)
 }

@@ -17,11 +17,11 @@ use crate::client::{Client, parameter};
 const MAX_SEQUENCE: u128 = 1 << 53;
 
 /// Larger than any sequence number of SQS, and smaller than the digits that record a tenant's move to another queue.
-const AFTER_SQS: u128 = 10_u128.pow(24);
+const OFFSET_AFTER_SQS: u128 = 10_u128.pow(24);
 
-const READ: &str = "SELECT follows_sqs FROM {schema}.queue_identity";
+const READ_FOLLOWS_SQS_SQL: &str = "SELECT follows_sqs FROM {schema}.queue_identity";
 
-const DECIDE: &str = "
+const DECIDE_FOLLOWS_SQS_SQL: &str = "
     UPDATE {schema}.queue_identity SET follows_sqs = coalesce(follows_sqs, $1) RETURNING follows_sqs";
 
 /// The events that a worker has stored outside the queue.
@@ -57,15 +57,19 @@ impl Positions {
             let rows = client.execute(statement, parameters).await?;
             Ok::<Option<bool>, StoreError>(rows.first().and_then(|row| row.get(0)))
         };
-        let mut follows_sqs = value(READ, Vec::new()).await?;
+        let mut follows_sqs = value(READ_FOLLOWS_SQS_SQL, Vec::new()).await?;
         if let (None, Some(stored)) = (follows_sqs, &self.stored) {
             let highest = stored.highest().await;
             let highest = highest.map_err(|error| StoreError::Refused(error.to_string()))?;
             let is_needed = highest > Some(MAX_SEQUENCE);
-            follows_sqs = value(DECIDE, vec![parameter(is_needed, Type::BOOL)]).await?;
+            follows_sqs = value(
+                DECIDE_FOLLOWS_SQS_SQL,
+                vec![parameter(is_needed, Type::BOOL)],
+            )
+            .await?;
         }
         Ok(if follows_sqs == Some(true) {
-            AFTER_SQS
+            OFFSET_AFTER_SQS
         } else {
             0
         })

@@ -12,14 +12,14 @@ use crate::client::{Client, parameter};
 /// keys locked, for as long as the worker is frozen.
 ///
 /// `limits_keys` is true from schema version 7, which returns at most 10 messages of each key.
-pub(super) const RECEIVE: &str = "
+pub(super) const RECEIVE_SQL: &str = "
     SELECT owner, key, number, received, is_moved, crc,
         CASE WHEN sum(octet_length(stored)) OVER (ROWS UNBOUNDED PRECEDING) <= 98304 THEN stored END AS stored,
         (SELECT to_regproc('{schema}.queue_past_receives') IS NOT NULL) AS limits_keys
     FROM {schema}.queue_receive($1, $2, $3, $4, $5, $6, $7)";
 
 /// Returns the contents of the first messages, until they exceed 4 MiB. That of an expired message is null.
-const READ: &str = "
+const READ_CONTENTS_SQL: &str = "
     SELECT content FROM (
         SELECT n, content,
             sum(octet_length(content)) OVER (ORDER BY n ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
@@ -29,7 +29,7 @@ const READ: &str = "
     ) contents
     WHERE coalesce(earlier, 0) < 4194304 ORDER BY n";
 
-/// Reads the contents that [`RECEIVE`] has left out, several at a time.
+/// Reads the contents that [`RECEIVE_SQL`] has left out, several at a time.
 pub(super) struct MissingContents<'a> {
     client: &'a Arc<Client>,
     is_dead: bool,
@@ -63,7 +63,7 @@ impl<'a> MissingContents<'a> {
                 parameter(keys, Type::TEXT_ARRAY),
                 parameter(numbers, Type::INT8_ARRAY),
             ];
-            let rows = self.client.execute(READ, parameters).await?;
+            let rows = self.client.execute(READ_CONTENTS_SQL, parameters).await?;
             self.unread.drain(..rows.len());
             self.read = rows.into_iter();
         }
@@ -77,8 +77,8 @@ impl<'a> MissingContents<'a> {
 /// further tenant may have had a share too, if another worker was just leasing its keys.
 pub(super) fn is_drained(owners: &[&str], max: usize) -> bool {
     let mut tenants = owners.chunk_by(PartialEq::eq);
-    let share = max / (tenants.clone().count() + 1);
-    tenants.all(|messages| messages.len() < share)
+    let fair_share = max / (tenants.clone().count() + 1);
+    tenants.all(|messages| messages.len() < fair_share)
 }
 
 #[cfg(test)]

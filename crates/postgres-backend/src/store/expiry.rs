@@ -13,10 +13,10 @@ use crate::client::Client;
 const LOG_TARGET: &str = "hookgate::store::postgres";
 
 /// The time between checks while nothing has expired.
-const INTERVAL: Duration = Duration::from_mins(5);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_mins(5);
 
 /// The time between two deletions, which spreads the claims of an hour over some time.
-const PAUSE: Duration = Duration::from_millis(100);
+const DELETION_PAUSE: Duration = Duration::from_millis(100);
 
 /// Starts the task. Several gateways can run it at once, because each skips the rows that another has locked.
 pub(crate) fn start(client: &Arc<Client>) -> AbortOnDropHandle<()> {
@@ -24,11 +24,11 @@ pub(crate) fn start(client: &Arc<Client>) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
             let wait = match execute(&client, DELETE_EXPIRED, Vec::new()).await {
-                Ok(deleted) if deleted.is_empty() => INTERVAL,
-                Ok(_) => PAUSE,
+                Ok(deleted) if deleted.is_empty() => IDLE_CHECK_INTERVAL,
+                Ok(_) => DELETION_PAUSE,
                 Err(error) => {
                     tracing::warn!(target: LOG_TARGET, "cannot delete expired claims: {error}");
-                    INTERVAL
+                    IDLE_CHECK_INTERVAL
                 }
             };
             sleep(wait).await;

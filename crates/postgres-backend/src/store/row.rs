@@ -27,8 +27,9 @@ impl Reply {
 
 /// Reads a column that contains a record as JSON, or null.
 pub(crate) fn decode_column(row: &Row, column: usize) -> Result<Option<Claim>, StoreError> {
-    let found = row.get::<_, Option<&str>>(column).map(decode).transpose();
-    found.map_err(|error| StoreError::Refused(format!("a row of `claims` is damaged: {error}")))
+    let decode_result = row.get::<_, Option<&str>>(column).map(decode).transpose();
+    decode_result
+        .map_err(|error| StoreError::Refused(format!("a row of `claims` is damaged: {error}")))
 }
 
 #[derive(Serialize, Deserialize)]

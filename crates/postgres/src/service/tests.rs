@@ -36,8 +36,8 @@ impl Environment for Machine {
     }
 
     fn file(&self, path: &Path) -> io::Result<Vec<u8>> {
-        let found = FILES.into_iter().find(|(name, _)| Path::new(name) == path);
-        let (_, text) = found.ok_or(io::ErrorKind::NotFound)?;
+        let matching_file = FILES.into_iter().find(|(name, _)| Path::new(name) == path);
+        let (_, text) = matching_file.ok_or(io::ErrorKind::NotFound)?;
         Ok(text.into())
     }
 }

@@ -87,7 +87,7 @@ async fn each_sslmode_accepts_the_certificates_that_psql_accepts() {
             },
         );
         let server = server(&certificate, "", &[]);
-        let base = server.url("postgres").replace("127.0.0.1", "localhost");
+        let base_url = server.url("postgres").replace("127.0.0.1", "localhost");
         for (query, expected) in [
             ("sslmode=require", true),
             (
@@ -103,7 +103,7 @@ async fn each_sslmode_accepts_the_certificates_that_psql_accepts() {
             ("sslmode=verify-full&sslrootcert=root.pem", has_name),
             ("sslmode=verify-full&sslrootcert=stranger.pem", false),
         ] {
-            let url = format!("{base}?{query}");
+            let url = format!("{base_url}?{query}");
             let by_psql = psql_connects(&url, directory.path()).await;
             assert_eq!(
                 (by_psql, can_connect(&url, directory.path()).await),

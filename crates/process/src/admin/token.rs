@@ -7,9 +7,9 @@ use ring::hmac;
 use ring::rand::SystemRandom;
 use zeroize::Zeroizing;
 
-const MIN_LENGTH: usize = 16;
+const MIN_TOKEN_LENGTH: usize = 16;
 
-const SCHEME: &[u8] = b"Bearer ";
+const BEARER_PREFIX: &[u8] = b"Bearer ";
 
 /// The reason why a value cannot be a token. The messages never contain the value.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,7 +21,7 @@ pub enum TokenError {
     NotAscii,
     /// The value has this many characters, which is too few.
     #[error(
-        "the token has {0} characters, and needs at least {MIN_LENGTH}\nhint: create one with `openssl rand -hex 32`"
+        "the token has {0} characters, and needs at least {MIN_TOKEN_LENGTH}\nhint: create one with `openssl rand -hex 32`"
     )]
     TooShort(usize),
     /// The operating system provided no random bytes.
@@ -43,13 +43,13 @@ impl AdminToken {
         if !value.iter().all(u8::is_ascii_graphic) {
             return Err(TokenError::NotAscii);
         }
-        if value.len() < MIN_LENGTH {
+        if value.len() < MIN_TOKEN_LENGTH {
             return Err(TokenError::TooShort(value.len()));
         }
         let key = hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new());
         let key = key.or(Err(TokenError::NoRandomness))?;
         Ok(Self {
-            header: [SCHEME, value].concat().into(),
+            header: [BEARER_PREFIX, value].concat().into(),
             tag: hmac::sign(&key, value),
             key,
         })
@@ -65,9 +65,11 @@ impl AdminToken {
     }
 
     pub(super) fn matches(&self, authorization: &HeaderValue) -> bool {
-        let parts = authorization.as_bytes().split_at_checked(SCHEME.len());
-        parts.is_some_and(|(scheme, token)| {
-            scheme.eq_ignore_ascii_case(SCHEME)
+        let scheme_and_token = authorization
+            .as_bytes()
+            .split_at_checked(BEARER_PREFIX.len());
+        scheme_and_token.is_some_and(|(scheme, token)| {
+            scheme.eq_ignore_ascii_case(BEARER_PREFIX)
                 && hmac::verify(&self.key, token, self.tag.as_ref()).is_ok()
         })
     }

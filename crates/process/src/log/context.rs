@@ -33,7 +33,7 @@ impl LogContext {
     }
 
     /// Wraps a closure so that it keeps the calling task's context when it runs on another thread.
-    pub fn followed<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    pub fn propagate<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
         let context = Self::current();
         move || match context {
             Some(context) => LOG_CONTEXT.sync_scope(context, work),

@@ -60,8 +60,9 @@ mod tests {
     use super::*;
 
     fn filter(first: Option<&str>, second: Option<&str>) -> (String, Option<String>) {
-        let lookup = |name: &str| if name == "A" { first } else { second }.map(OsString::from);
-        let (filter, warning) = read(["A", "B"], "info", lookup);
+        let read_variable =
+            |name: &str| if name == "A" { first } else { second }.map(OsString::from);
+        let (filter, warning) = read(["A", "B"], "info", read_variable);
         (filter.to_string(), warning)
     }
 

@@ -92,14 +92,14 @@ fn escape_controls(line: &str) -> Cow<'_, str> {
     if !line.contains(is_terminal_control) {
         return line.into();
     }
-    let escaped = |c: char| {
+    let escape_char = |c: char| {
         if is_terminal_control(c) {
             format!("\\u{:04x}", u32::from(c))
         } else {
             c.to_string()
         }
     };
-    line.chars().map(escaped).collect()
+    line.chars().map(escape_char).collect()
 }
 
 /// Collects the fields of a `tracing` event into a JSON object.
@@ -162,7 +162,7 @@ mod tests {
         }
     }
 
-    const DELIVERY: Uuid = Uuid::from_u128(7);
+    const DELIVERY_ID: Uuid = Uuid::from_u128(7);
 
     /// Logs one line within the context of a delivery, and returns the output.
     async fn log_line(log: impl FnOnce(CapturedLog) -> Dispatch) -> String {
@@ -172,7 +172,7 @@ mod tests {
             sender: None,
             tenant: Name::new("acme").unwrap(),
             source: Name::new("gh").unwrap(),
-            delivery: DELIVERY,
+            delivery: DELIVERY_ID,
         };
         let work = async { tracing::warn!(count = 2, key = "a\"b", "rejected") };
         context.during(work).await;
@@ -188,7 +188,7 @@ mod tests {
         });
         let line: Value = serde_json::from_str(&line.await).unwrap();
         let expected = json!({
-            "message": "rejected", "count": 2, "key": "a\"b", "tenant": "acme", "source": "gh", "delivery": DELIVERY,
+            "message": "rejected", "count": 2, "key": "a\"b", "tenant": "acme", "source": "gh", "delivery": DELIVERY_ID,
         });
         assert_eq!(
             (&line["fields"], &line["level"]),
@@ -207,7 +207,7 @@ mod tests {
                 .with_writer(move || to.clone());
             log.finish().into()
         });
-        let names = format!("tenant=acme source=gh delivery={DELIVERY}\n");
+        let names = format!("tenant=acme source=gh delivery={DELIVERY_ID}\n");
         let expected_suffix = format!(": rejected count=2 key=\"a\\\"b\" {names}");
         let line = line.await;
         assert!(line.ends_with(&expected_suffix), "{line}");

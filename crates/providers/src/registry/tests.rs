@@ -90,8 +90,8 @@ fn a_file_overrides_the_shipped_provider_named_in_its_manifest() {
 
 #[test]
 fn a_copy_of_a_shipped_provider_replaces_nothing() {
-    let copy = shipped::find("meta").unwrap().bytes();
-    let registry = load(&[("meta.wasm", copy)], &["meta"]);
+    let plugin_bytes = shipped::find("meta").unwrap().bytes();
+    let registry = load(&[("meta.wasm", plugin_bytes)], &["meta"]);
     assert!(registry.file("meta").is_some() && registry.rejected.is_empty());
     assert_eq!(registry.overriding_file("meta"), None);
 }
@@ -201,17 +201,17 @@ fn a_reload_keeps_a_preset_until_it_or_its_plugin_changes() {
             pins: &PinnedDigests::new(),
             before: &registry,
         };
-        let next = Registry::load(loader, Some(temp_dir.path()), []).unwrap();
-        let new_and_old = next.get("mine").zip(registry.get("mine"));
+        let next_registry = Registry::load(loader, Some(temp_dir.path()), []).unwrap();
+        let new_and_old = next_registry.get("mine").zip(registry.get("mine"));
         let is_reused = new_and_old.map(|(now, before)| Arc::ptr_eq(now, before));
-        registry = next;
+        registry = next_registry;
         is_reused
     };
     is_kept_after("base.wasm", &plugin("base"));
     is_kept_after("mine.json", &preset("mine", "base"));
     assert_eq!(is_kept_after("other.wasm", &plugin("other")), Some(true));
-    let newer = Guest::new(ACCEPT).manifest(r#"{"v":1,"name":"base","version":"2"}"#);
-    assert_eq!(is_kept_after("base.wasm", &newer.wasm()), Some(false));
+    let newer_guest = Guest::new(ACCEPT).manifest(r#"{"v":1,"name":"base","version":"2"}"#);
+    assert_eq!(is_kept_after("base.wasm", &newer_guest.wasm()), Some(false));
     assert_eq!(
         is_kept_after("mine.json", &preset("mine", "other")),
         Some(false)

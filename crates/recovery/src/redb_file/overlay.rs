@@ -59,8 +59,8 @@ impl redb::StorageBackend for Overlay {
         for (start, bytes) in &changes.writes {
             let source = &bytes[clamped_index(offset, *start, bytes.len())..];
             let target = &mut out[clamped_index(*start, offset, length)..];
-            let shared = source.len().min(target.len());
-            target[..shared].copy_from_slice(&source[..shared]);
+            let overlap_length = source.len().min(target.len());
+            target[..overlap_length].copy_from_slice(&source[..overlap_length]);
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ const SLOT_CHECKSUM_OFFSET: usize = 112;
 const MAX_PAGE_SIZE: usize = 32 << 20;
 
 /// The number of bytes that may be hashed in search of one changed bit, which is enough for every bit of a small page.
-const SEARCH_BUDGET: usize = 8 * PAGE_SIZE * PAGE_SIZE;
+const SEARCH_BUDGET_BYTES: usize = 8 * PAGE_SIZE * PAGE_SIZE;
 
 /// A key and a value, as redb encodes them.
 pub(super) type RawRow<'a> = [&'a [u8]; 2];
@@ -48,12 +48,12 @@ pub(super) struct TableTree {
     widths: Widths,
 }
 
-fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
 }
 
 fn size_at(bytes: &[u8], at: usize) -> Option<usize> {
-    Some(u32::from_le_bytes(field(bytes, at)?) as usize)
+    Some(u32::from_le_bytes(bytes_at(bytes, at)?) as usize)
 }
 
 fn read_page_reference(
@@ -62,8 +62,8 @@ fn read_page_reference(
     checksum_at: usize,
 ) -> Option<PageReference> {
     Some(PageReference {
-        number: u64::from_le_bytes(field(bytes, number_at)?),
-        checksum: u128::from_le_bytes(field(bytes, checksum_at)?),
+        number: u64::from_le_bytes(bytes_at(bytes, number_at)?),
+        checksum: u128::from_le_bytes(bytes_at(bytes, checksum_at)?),
     })
 }
 
@@ -71,7 +71,7 @@ impl TableTree {
     /// Decodes a value of the tree of tables. A flag precedes each optional field.
     fn decode(bytes: &[u8]) -> Option<Self> {
         Some(Self {
-            rows: u64::from_le_bytes(field(bytes, 1)?),
+            rows: u64::from_le_bytes(bytes_at(bytes, 1)?),
             root: read_page_reference(bytes, 10, 18).filter(|_| bytes[9] != 0),
             widths: [43, 48].map(|at| size_at(bytes, at).filter(|_| bytes[at - 1] != 0)),
         })
@@ -80,7 +80,7 @@ impl TableTree {
 
 /// Returns the number of keys, if the page is of this kind.
 fn key_count(page: &[u8], kind: u8) -> Option<usize> {
-    let [found, _, low, high] = field(page, 0)?;
+    let [found, _, low, high] = bytes_at(page, 0)?;
     Some(usize::from(u16::from_le_bytes([low, high]))).filter(|count| found == kind && *count > 0)
 }
 
@@ -101,10 +101,10 @@ fn leaf_offset(page: &[u8], widths: Widths, index: usize) -> Option<usize> {
 
 fn leaf_rows(page: &[u8], widths: Widths) -> impl Iterator<Item = RawRow<'_>> {
     let count = key_count(page, LEAF_PAGE).unwrap_or(0);
-    let item = move |index| {
+    let key_or_value = move |index| {
         page.get(leaf_offset(page, widths, index)?..leaf_offset(page, widths, index + 1)?)
     };
-    (0..count).filter_map(move |row| Some([item(row)?, item(count + row)?]))
+    (0..count).filter_map(move |row| Some([key_or_value(row)?, key_or_value(count + row)?]))
 }
 
 /// A branch has the checksums of its children, their numbers, the ends of its keys of variable size, and the keys.
@@ -130,7 +130,7 @@ fn used_length(page: &[u8], widths: Widths) -> Option<usize> {
 
 /// Changes the one bit that makes `bytes` valid, and returns whether there is one.
 fn repair_flipped_bit(bytes: &mut [u8], is_valid: impl Fn(&[u8]) -> bool) -> bool {
-    for bit in 0..(8 * bytes.len()).min(SEARCH_BUDGET / bytes.len()) {
+    for bit in 0..(8 * bytes.len()).min(SEARCH_BUDGET_BYTES / bytes.len()) {
         bytes[bit / 8] ^= 1 << (bit % 8);
         if is_valid(bytes) {
             return true;
@@ -172,25 +172,25 @@ impl PageReader {
             let mut slot = read_or_zero(&self.file, offset, SLOT_CHECKSUM_OFFSET + 16);
             (is_valid(&slot) || repair_flipped_bit(&mut slot, is_valid)).then_some(slot)
         });
-        slots.max_by_key(|slot| field(slot, SLOT_TRANSACTION_OFFSET).map(u64::from_le_bytes))
+        slots.max_by_key(|slot| bytes_at(slot, SLOT_TRANSACTION_OFFSET).map(u64::from_le_bytes))
     }
 
     /// Returns the tables by name, or `None` if their list is lost.
     pub fn tables(&mut self) -> Option<Vec<(String, TableTree)>> {
-        let slot = self.latest_commit()?;
-        let list = TableTree {
-            rows: u64::from_le_bytes(field(&slot, SLOT_ROOT_OFFSET + 24)?),
-            root: read_page_reference(&slot, SLOT_ROOT_OFFSET, SLOT_ROOT_OFFSET + 8)
-                .filter(|_| slot[1] != 0),
+        let commit_slot = self.latest_commit()?;
+        let table_list = TableTree {
+            rows: u64::from_le_bytes(bytes_at(&commit_slot, SLOT_ROOT_OFFSET + 24)?),
+            root: read_page_reference(&commit_slot, SLOT_ROOT_OFFSET, SLOT_ROOT_OFFSET + 8)
+                .filter(|_| commit_slot[1] != 0),
             widths: Widths::default(),
         };
         let mut tables = Vec::new();
-        let walk_result = self.walk::<()>(list, |[name, value], is_verified| {
+        let walk_result = self.walk::<()>(table_list, |[name, value], is_verified| {
             let tree = TableTree::decode(value).filter(|_| is_verified).ok_or(())?;
             tables.push((String::from_utf8_lossy(name).into_owned(), tree));
             Ok(())
         });
-        (walk_result.is_ok() && tables.len() as u64 == list.rows).then_some(tables)
+        (walk_result.is_ok() && tables.len() as u64 == table_list.rows).then_some(tables)
     }
 
     /// Calls `visit` with each row that can be reached, and with whether its page matches its checksum.
@@ -199,14 +199,16 @@ impl PageReader {
         tree: TableTree,
         mut visit: impl FnMut(RawRow<'_>, bool) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut pending = Vec::from_iter(tree.root.map(|root| (root, true)));
-        while let Some((PageReference { number, checksum }, is_parent_verified)) = pending.pop() {
+        let mut pending_pages = Vec::from_iter(tree.root.map(|root| (root, true)));
+        while let Some((PageReference { number, checksum }, is_parent_verified)) =
+            pending_pages.pop()
+        {
             // A page number has the index in 20 bits, the region in the next 20, and the order in the top 5.
-            let order = number >> 59;
-            let length = PAGE_SIZE << order;
+            let page_order = number >> 59;
+            let length = PAGE_SIZE << page_order;
             let offset = PAGE_SIZE as u64
                 + ((number >> 20) & 0xf_ffff) * REGION_SIZE
-                + (number & (0xf_ffff >> order)) * length as u64;
+                + (number & (0xf_ffff >> page_order)) * length as u64;
             if length > MAX_PAGE_SIZE || self.visited.contains(&offset) {
                 continue;
             }
@@ -232,7 +234,7 @@ impl PageReader {
                     && repair_flipped_bit(&mut page, is_valid);
             }
             self.visited.insert(offset);
-            pending.extend(children(&page).rev().map(|child| (child, is_verified)));
+            pending_pages.extend(children(&page).rev().map(|child| (child, is_verified)));
             leaf_rows(&page, tree.widths).try_for_each(|row| visit(row, is_verified))?;
         }
         Ok(())

@@ -56,12 +56,12 @@ fn repair_loses_no_event_after_a_bit_flip_in_the_file_structure() {
         (BackupStore::Parking, "af32e6d/file/parking/parking.redb"),
         (BackupStore::Data, "0.1.0/killed/data/hookgate.redb"),
     ] {
-        let original = fixture(path);
-        let (events, report) = repair_bytes(store, &original);
+        let original_bytes = fixture(path);
+        let (events, report) = repair_bytes(store, &original_bytes);
         assert!(events > 0 && report.is_empty(), "{path}: {report:?}");
         for offset in [0, 2, 9] {
-            let mut bytes = original.clone();
-            used_pages(&original).for_each(|page| bytes[page + offset] ^= 4);
+            let mut bytes = original_bytes.clone();
+            used_pages(&original_bytes).for_each(|page| bytes[page + offset] ^= 4);
             assert_eq!(
                 repair_bytes(store, &bytes),
                 (events, Vec::new()),
@@ -77,11 +77,11 @@ fn repair_loses_only_the_events_of_an_erased_page_and_reports_them() {
     let (all, _) = repair_bytes(BackupStore::Parking, &original);
     for page in used_pages(&original) {
         let mut bytes = original.clone();
-        let erased = &mut bytes[page..page + 4096];
-        let erased_events = String::from_utf8_lossy(erased)
+        let erased_page = &mut bytes[page..page + 4096];
+        let erased_events = String::from_utf8_lossy(erased_page)
             .matches(r#"{"event":"#)
             .count() as u64;
-        erased.fill(0);
+        erased_page.fill(0);
         let (events, report) = repair_bytes(BackupStore::Parking, &bytes);
         assert!(events + erased_events >= all, "{page}: {report:?}");
         assert!(

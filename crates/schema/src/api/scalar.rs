@@ -71,9 +71,9 @@ mod tests {
 
     #[test]
     fn a_fraction_is_stored_as_a_string() {
-        let read = |json| serde_json::from_str::<NumberOrText>(json).ok();
-        assert_eq!(read("0.5"), Some(NumberOrText::Text("0.5".into())));
-        assert_eq!(read("2"), Some(NumberOrText::Number(2)));
-        assert_eq!(read("true"), None);
+        let parse_json = |json| serde_json::from_str::<NumberOrText>(json).ok();
+        assert_eq!(parse_json("0.5"), Some(NumberOrText::Text("0.5".into())));
+        assert_eq!(parse_json("2"), Some(NumberOrText::Number(2)));
+        assert_eq!(parse_json("true"), None);
     }
 }

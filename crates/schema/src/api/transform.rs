@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 pub struct TransformOptions(BTreeMap<String, Value>);
 
 /// The JSON and TOML parsers limit the depth of the whole document, which must stay readable.
-const MAX_DEPTH: usize = 8;
+const MAX_NESTING_DEPTH: usize = 8;
 
 impl TransformOptions {
     /// Fails unless the options can be stored, and converted to TOML, without a change.
@@ -32,7 +32,7 @@ fn check_entry((name, value): (&String, &Value), depth: usize) -> Result<(), &'s
 fn check_value(value: &Value, depth: usize) -> Result<(), &'static str> {
     let is_huge = |number: f64| number.abs() >= 2_f64.powi(63);
     match value {
-        _ if depth > MAX_DEPTH => Err("the options must have at most 8 levels"),
+        _ if depth > MAX_NESTING_DEPTH => Err("the options must have at most 8 levels"),
         Value::Null => Err("the options must not contain null\nhint: omit the value"),
         Value::Number(number) if !number.is_i64() && number.as_f64().is_none_or(is_huge) => {
             Err("a number is too large\nhint: write it as a string")

@@ -19,7 +19,7 @@ pub(crate) fn all_problems(loaded: &LoadedConfig, control: &ControlSettings) -> 
         Ok(Ok(())) => [
             problems(control),
             missing_queues(loaded, control),
-            unshared_sources(control),
+            unshared_source_warnings(control),
         ]
         .concat(),
         Ok(Err(error)) => unusable_store_warning(&error),
@@ -29,14 +29,15 @@ pub(crate) fn all_problems(loaded: &LoadedConfig, control: &ControlSettings) -> 
 
 /// Warns of each tenant whose separate queue is not in the configuration.
 fn missing_queues(loaded: &LoadedConfig, control: &ControlSettings) -> Vec<Problem> {
-    let configured = loaded.settings.worker_queue.separate_queues();
+    let configured_queues = loaded.settings.worker_queue.separate_queues();
     // `problems` reports an unusable store.
     let store = ControlStore::open_existing(&control.location)
         .ok()
         .flatten();
-    let assigned = store.and_then(|store| store.separate_queues(&control.keys).ok());
-    let missing = assigned.into_iter().flatten();
-    let missing = missing.filter(|(_, name)| configured.iter().all(|queue| queue.name != *name));
+    let assigned_queues = store.and_then(|store| store.separate_queues(&control.keys).ok());
+    let missing_queues = assigned_queues.into_iter().flatten();
+    let missing_queues = missing_queues
+        .filter(|(_, name)| configured_queues.iter().all(|queue| queue.name != *name));
     let problem = |(tenant, name)| {
         let message = format!(
             "the tenant `{tenant}` is assigned to the queue `{name}`, which is not configured"
@@ -46,11 +47,11 @@ fn missing_queues(loaded: &LoadedConfig, control: &ControlSettings) -> Vec<Probl
         );
         Problem::warning(KeyPath::new(&["queue"]), message).hint(hint)
     };
-    missing.map(problem).collect()
+    missing_queues.map(problem).collect()
 }
 
 /// Warns of each source that has bound accounts, but is not shared.
-fn unshared_sources(control: &ControlSettings) -> Vec<Problem> {
+fn unshared_source_warnings(control: &ControlSettings) -> Vec<Problem> {
     // `problems` reports an unusable store.
     let store = ControlStore::open_existing(&control.location)
         .ok()
@@ -149,9 +150,9 @@ fn account_conflicts(
         .iter()
         .filter_map(|(tenant, document)| {
             document.all_accounts().find_map(|(source, account)| {
-                let other = bound_accounts.get(&account_key(source, account))?;
+                let bound_tenant = bound_accounts.get(&account_key(source, account))?;
                 let message = format!(
-                    "the management API has bound the account {account:?} to the tenant `{other}`"
+                    "the management API has bound the account {account:?} to the tenant `{bound_tenant}`"
                 );
                 let key_path = KeyPath::new(&["tenants", tenant, "accounts", source]);
                 Some(Problem::error(key_path, message).hint("unbind it there first"))

@@ -17,7 +17,7 @@ use hookgate_settings::Settings;
 use hookgate_telemetry::target;
 use tokio::time::sleep;
 
-use super::{ApiService, TICK};
+use super::{ApiService, TICK_INTERVAL};
 use crate::backends::Backends;
 
 /// The time after a deletion from which no gateway accepts the tenant's events any more, in milliseconds.
@@ -67,16 +67,16 @@ fn events_at_owners(former: &FormerAccounts) -> impl Iterator<Item = AccountEven
 /// Finishes deletions. Never returns.
 pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
     let outage = OutageLog::new(Arc::clone(&gateway.clock));
-    let mut purged = HashSet::new();
+    let mut purged_ids = HashSet::new();
     let mut recent = RecentDeletions::default();
     loop {
-        sleep(TICK).await;
+        sleep(TICK_INTERVAL).await;
         let now = gateway.clock.wall_ms();
-        let repeats = has_private_data(&api.host.context.load().active.loaded.settings);
+        let repeats_purge = has_private_data(&api.host.context.load().active.loaded.settings);
         for deletion in api.follower.deletions(now) {
             let tenant = &deletion.tenant;
             let id = (deletion.tenant.clone(), deletion.reserved_until);
-            if purged.contains(&id)
+            if purged_ids.contains(&id)
                 || !recent.has_settled(tenant, deletion.updated_at, &*gateway.clock)
             {
                 continue;
@@ -86,14 +86,14 @@ pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
                 gateway.log.rejects.remove_tenant(tenant);
                 gateway.telemetry.remove_tenant(tenant);
             }
-            if deletion.is_finished && !repeats {
-                purged.insert(id);
+            if deletion.is_finished && !repeats_purge {
+                purged_ids.insert(id);
                 continue;
             }
             match Box::pin(purge(api, gateway, &deletion)).await {
                 Ok(true) => {
                     tracing::info!(target: target::MONITOR, tenant, "the data of a deleted tenant has been removed");
-                    purged.insert(id);
+                    purged_ids.insert(id);
                 }
                 Ok(false) => {}
                 Err(error) => {
@@ -116,11 +116,11 @@ async fn purge(
     deletion: &Deletion,
 ) -> Result<bool, Box<dyn Error + Send + Sync>> {
     let host = &api.host;
-    let slot = api.host.worker.upgrade();
+    let worker_slot = api.host.worker.upgrade();
     let tenant = &deletion.tenant;
     // The file may have taken the name since, and its tenant's data must stay.
     if !host.settings().file_tenants.contains_key(tenant) {
-        let is_empty = match slot.as_deref().and_then(OnceLock::get) {
+        let is_empty = match worker_slot.as_deref().and_then(OnceLock::get) {
             Some(worker) => {
                 let FormerAccounts {
                     deleted_at,
@@ -155,13 +155,13 @@ async fn purge(
             .max(deletion.updated_at + DELETION_SETTLE_MS);
         let history = StoreThread::spawn(gateway.log.history.clone())?;
         let former_accounts = Arc::clone(&deletion.former);
-        let erased = history.call(move |store| {
+        let erase_call = history.call(move |store| {
             for events in events_at_owners(&former_accounts) {
                 store.erase_account(&events, now)?;
             }
             store.erase_tenant(&name, now, drop)
         });
-        match erased.await {
+        match erase_call.await {
             Ok(_) | Err(HistoryError::Off) => {}
             Err(error) => return Err(error.into()),
         }

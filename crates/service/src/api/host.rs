@@ -252,16 +252,16 @@ impl Host for TenantHost {
 
     fn providers(&self) -> Vec<Provider> {
         let TenantPlugins { context, uploads } = self.plugins();
-        let installed =
+        let installed_providers =
             (context.providers).get_or_init(|| providers::describe_all(&context.active.registry));
-        let uploaded = uploads
+        let uploaded_providers = uploads
             .0
             .keys()
             .filter_map(|name| uploads.provider(name, &*context)?.ok());
-        let mut all_providers: Vec<_> = uploaded
+        let mut all_providers: Vec<_> = uploaded_providers
             .map(|plugin| providers::describe(plugin.manifest().clone()))
             .collect();
-        all_providers.extend_from_slice(installed);
+        all_providers.extend_from_slice(installed_providers);
         all_providers.sort_by(|a, b| a.name.cmp(&b.name));
         all_providers.dedup_by(|a, b| a.name == b.name);
         all_providers
@@ -375,8 +375,8 @@ impl Host for TenantHost {
         let settings = std::mem::take(&mut tenant.sources);
         if let Some((recorder, api)) = self.recorder().zip(loaded.settings.api.as_ref()) {
             let retention = history_retention.or(api.default_history_retention());
-            let exists = state.is_some_and(|state| !state.is_deleted());
-            recorder.set_tenant_retention(&config.name, retention.filter(|_| exists));
+            let tenant_exists = state.is_some_and(|state| !state.is_deleted());
+            recorder.set_tenant_retention(&config.name, retention.filter(|_| tenant_exists));
         }
         // The worker is first, so that a new source's events find their routes.
         if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {

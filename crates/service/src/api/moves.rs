@@ -7,7 +7,7 @@ use hookgate_telemetry::target;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::{ApiService, TICK};
+use super::{ApiService, TICK_INTERVAL};
 use crate::backends::Backends;
 
 /// Returns the tenant and the epoch of each move that has nothing more to wait for.
@@ -19,15 +19,15 @@ fn finished_moves(api: &ApiService, gateway: &Gateway<Backends>) -> Vec<(String,
         .unwrap_or_else(PoisonError::into_inner);
     gateway.telemetry.set_tenants_moving(moves.len());
     let context = api.host.context.load();
-    let slot = api.host.worker.upgrade();
-    match slot.as_deref().and_then(OnceLock::get) {
+    let worker_slot = api.host.worker.upgrade();
+    match worker_slot.as_deref().and_then(OnceLock::get) {
         Some(worker) => worker.queue_moves().drained(),
         None if context.active.loaded.settings.worker.sections.delivers() => Vec::new(),
         // Without any worker, a move ends with its switch.
         None => {
             let now = gateway.clock.wall_ms();
-            let switched = moves.iter().filter(|(_, since)| **since <= now);
-            switched
+            let switched_moves = moves.iter().filter(|(_, since)| **since <= now);
+            switched_moves
                 .map(|(tenant, since)| (tenant.clone(), *since))
                 .collect()
         }
@@ -37,7 +37,7 @@ fn finished_moves(api: &ApiService, gateway: &Gateway<Backends>) -> Vec<(String,
 /// Finishes moves. Never returns.
 pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
     loop {
-        sleep(TICK).await;
+        sleep(TICK_INTERVAL).await;
         // The follower reports an unreachable store, and the workers deliver without this record.
         for (tenant, epoch) in finished_moves(api, gateway) {
             let handler = Arc::clone(&api.handler);

@@ -13,8 +13,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 /// The names of the snapshots in `api.path`. Both roles may run in one directory.
-pub(super) const SNAPSHOT: &str = "snapshot.sqlite";
-pub(super) const WORKER_SNAPSHOT: &str = "worker-snapshot.sqlite";
+pub(super) const SNAPSHOT_FILE: &str = "snapshot.sqlite";
+pub(super) const WORKER_SNAPSHOT_FILE: &str = "worker-snapshot.sqlite";
 
 /// The time that a call to the parking store may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -144,7 +144,7 @@ pub fn expected_control_store(loaded: &LoadedConfig) -> std::io::Result<Expected
         ControlRecords::read(settings, None).await.1
     }));
     if let Some(api) = settings.api.as_ref().filter(|api| api.is_shared) {
-        for name in [SNAPSHOT, WORKER_SNAPSHOT] {
+        for name in [SNAPSHOT_FILE, WORKER_SNAPSHOT_FILE] {
             expected.add_snapshot(&api.directory.join(name));
         }
     }

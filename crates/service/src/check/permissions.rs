@@ -6,7 +6,7 @@ use hookgate_backend::Backend as _;
 use hookgate_history::Location;
 use hookgate_parking::any::AnyParking;
 use hookgate_parking::dynamodb::DynamoParking;
-use hookgate_payloads::{AreaAccess, LARGE, SPILL};
+use hookgate_payloads::{AreaAccess, LARGE_PREFIX, SPILL_PREFIX};
 use hookgate_schema::LimitScope;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::problem::KeyPath;
@@ -30,16 +30,16 @@ pub(super) fn check(
     problems.add_all(stores.collect());
     fetched.fetch_secrets(settings, &settings.worker.sections.parking_references());
     let calls = async {
-        let mut found = Vec::new();
+        let mut all_problems = Vec::new();
         if settings.role != Role::Worker {
-            found.extend(check_claim_store(settings, fetched).await);
-            found.extend(check_payload_store(settings).await);
+            all_problems.extend(check_claim_store(settings, fetched).await);
+            all_problems.extend(check_payload_store(settings).await);
         }
-        found.extend(match worker {
+        all_problems.extend(match worker {
             Some(WorkerParts { plan, queues, .. }) => plan.check_permissions(queues.as_ref()).await,
             None => check_gateway_parking(settings, fetched).await,
         });
-        found
+        all_problems
     };
     match tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -76,7 +76,10 @@ async fn check_payload_store(settings: &Settings) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Some(payloads) = &settings.payloads {
         let key_path = KeyPath::new(&["payloads"]);
-        for (area, access) in [(LARGE, AreaAccess::Write), (SPILL, AreaAccess::Manage)] {
+        for (area, access) in [
+            (LARGE_PREFIX, AreaAccess::Write),
+            (SPILL_PREFIX, AreaAccess::Manage),
+        ] {
             problems.extend(payloads.probe(area, access).await.problems(&key_path));
         }
     }

@@ -16,8 +16,8 @@ pub(super) async fn problems(
     let mut findings = Vec::new();
     // In the other roles, the queue has been inspected with the gateway's backends.
     if loaded.settings.role == Role::Worker {
-        let found = queue.inspect().await.findings;
-        findings.extend(found.into_iter().map(|finding| ("queue", finding)));
+        let queue_findings = queue.inspect().await.findings;
+        findings.extend(queue_findings.into_iter().map(|finding| ("queue", finding)));
     }
     let findings = BackendFindings {
         findings,

@@ -21,12 +21,12 @@ struct TestMonitor {
 async fn rig(text: &str) -> TestMonitor {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("hookgate.toml");
-    let head = "[store]\nkind = \"memory\"\n[queue]\nkind = \"memory\"\n";
-    std::fs::write(&file, format!("{head}{text}")).unwrap();
-    let loaded = hookgate_settings::load(&file, &ProcessEnvironment).unwrap();
+    let backend_sections = "[store]\nkind = \"memory\"\n[queue]\nkind = \"memory\"\n";
+    std::fs::write(&file, format!("{backend_sections}{text}")).unwrap();
+    let loaded_config = hookgate_settings::load(&file, &ProcessEnvironment).unwrap();
     let clock: SharedClock = ManualClock::at(0);
     let timing = Timing::default();
-    let backend = &loaded.settings.backend;
+    let backend = &loaded_config.settings.backend;
     let mut backends = Backends::open(backend, &ProcessEnvironment, &clock, &timing)
         .await
         .unwrap();
@@ -36,7 +36,7 @@ async fn rig(text: &str) -> TestMonitor {
     let readiness = Arc::new(Readiness::default());
     readiness.set(true);
     let live_config = ActiveConfig {
-        loaded,
+        loaded: loaded_config,
         registry: Registry::default(),
         keys: None,
     };
@@ -58,8 +58,8 @@ impl TestMonitor {
     }
 
     fn has_metric(&self, line: &str) -> bool {
-        let encoded = self.gateway.telemetry.encode();
-        encoded.lines().any(|found| found == line)
+        let metrics_text = self.gateway.telemetry.encode();
+        metrics_text.lines().any(|found| found == line)
     }
 }
 
@@ -120,8 +120,8 @@ async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
     monitor.apply_inspection(&healthy_findings());
     assert!(!rig.readiness.get());
     let problems = rig.readiness.problems();
-    let reported = "the clocks of this machine and of sqs are 12.5 s apart";
-    assert_eq!(problems.all, [reported]);
+    let expected_problem = "the clocks of this machine and of sqs are 12.5 s apart";
+    assert_eq!(problems.all, [expected_problem]);
     assert!(rig.has_metric("hookgate_clock_skew_seconds{backend=\"sqs\"} -12.5"));
 }
 
@@ -164,18 +164,24 @@ async fn a_ttl_found_too_short_later_is_reported_and_the_gateway_stays_ready() {
             max_message: 1 << 20,
         }),
     };
-    let retained = || rig.gateway.messages.queue_limits.load().claims_live;
+    let claim_lifetime = || rig.gateway.messages.queue_limits.load().claims_live;
     assert_eq!(
-        retained(),
+        claim_lifetime(),
         15 * DAY,
         "before a queue says how long it keeps messages"
     );
     monitor.apply_inspection(&with_retention(4, 4));
-    assert_eq!(retained(), 10 * DAY);
+    assert_eq!(claim_lifetime(), 10 * DAY);
     assert!(rig.has_metric("hookgate_claim_ttl_missing_seconds 0"));
     monitor.apply_inspection(&with_retention(4, 14));
-    assert_eq!(retained(), 20 * DAY, "those that follow it do so at once");
-    let shortfall = 9 * DAY.as_secs();
-    assert!(rig.has_metric(&format!("hookgate_claim_ttl_missing_seconds {shortfall}")));
+    assert_eq!(
+        claim_lifetime(),
+        20 * DAY,
+        "those that follow it do so at once"
+    );
+    let shortfall_seconds = 9 * DAY.as_secs();
+    assert!(rig.has_metric(&format!(
+        "hookgate_claim_ttl_missing_seconds {shortfall_seconds}"
+    )));
     assert!(rig.readiness.get());
 }

@@ -24,10 +24,10 @@ use super::run::{RecoveryError, Run, Searched};
 use super::state::Unfinished;
 
 /// The number of redeliveries after which scheduled runs give an event up.
-const MAX_REQUESTS: u32 = 6;
+const MAX_REDELIVERIES: u32 = 6;
 
 /// How often the list is read for the result of a trial redelivery. The pauses double from a quarter of a second.
-const MAX_POLLS: u32 = 7;
+const MAX_TRIAL_POLLS: u32 = 7;
 
 const UNREACHABLE_HINT: &str =
     "\nhint: check the webhook's URL, its secret and its recent deliveries at GitHub";
@@ -69,7 +69,7 @@ impl Requests {
     fn due_at(self, every: Duration) -> u64 {
         match self.count {
             0 => 0,
-            count => self.latest_at + (millis(every) << (2 * (count - 1).min(MAX_REQUESTS))),
+            count => self.latest_at + (millis(every) << (2 * (count - 1).min(MAX_REDELIVERIES))),
         }
     }
 }
@@ -87,10 +87,10 @@ struct Missed {
 /// Returns the query of the next page. The credential is never sent to a host that a response names.
 fn next_query(headers: &HeaderMap) -> Option<String> {
     let links = headers.get(header::LINK)?.to_str().ok()?;
-    let next = links
+    let next_link = links
         .split('<')
         .find(|link| link.contains("rel=\"next\""))?;
-    Some(next.split_once('>')?.0.split_once('?')?.1.to_owned())
+    Some(next_link.split_once('>')?.0.split_once('?')?.1.to_owned())
 }
 
 pub(super) fn authenticate_as_app(
@@ -110,19 +110,22 @@ pub(super) fn authenticate_as_app(
     api.signer = Some(Box::new(move |now| {
         // GitHub allows ten minutes, and its clock may differ.
         let claims = json!({ "iat": now - 60, "exp": now + 480, "iss": app_id });
-        let parts = [json!({ "alg": "RS256", "typ": "JWT" }), claims];
-        let signed = parts
+        let header_and_claims = [json!({ "alg": "RS256", "typ": "JWT" }), claims];
+        let signing_input = header_and_claims
             .map(|part| BASE64URL_NOPAD.encode(part.to_string().as_bytes()))
             .join(".");
         let mut signature = vec![0; key.public().modulus_len()];
         key.sign(
             &RSA_PKCS1_SHA256,
             &SystemRandom::new(),
-            signed.as_bytes(),
+            signing_input.as_bytes(),
             &mut signature,
         )
         .map_err(|_| "the app's token cannot be signed")?;
-        Ok(format!("{signed}.{}", BASE64URL_NOPAD.encode(&signature)))
+        Ok(format!(
+            "{signing_input}.{}",
+            BASE64URL_NOPAD.encode(&signature)
+        ))
     }));
     Ok(())
 }
@@ -135,7 +138,10 @@ struct Webhook<'a, 'b> {
 }
 
 impl Webhook<'_, '_> {
-    async fn page(&mut self, query: &str) -> Result<(Vec<Attempt>, HeaderMap), RecoveryError> {
+    async fn fetch_page(
+        &mut self,
+        query: &str,
+    ) -> Result<(Vec<Attempt>, HeaderMap), RecoveryError> {
         self.api
             .get(self.run, &format!("{}?{query}", self.path))
             .await
@@ -145,45 +151,47 @@ impl Webhook<'_, '_> {
     /// has succeeded.
     async fn list_missed(&mut self) -> Result<(Vec<Missed>, bool), RecoveryError> {
         // GitHub's times are whole seconds.
-        let period = self.run.since / 1000 * 1000..self.run.until;
-        let mut redelivered = HashMap::<String, Requests>::new();
-        let mut delivered = HashSet::new();
-        let mut missed = Vec::new();
+        let search_period = self.run.since / 1000 * 1000..self.run.until;
+        let mut redeliveries_by_guid = HashMap::<String, Requests>::new();
+        let mut delivered_guids = HashSet::new();
+        let mut missed_deliveries = Vec::new();
         let mut is_reachable = None;
         let mut query = Some("per_page=100".to_owned());
         while let Some(current) = query {
-            let (attempts, headers) = self.page(&current).await?;
+            let (attempts, headers) = self.fetch_page(&current).await?;
             query = next_query(&headers).filter(|_| {
                 attempts
                     .last()
-                    .is_some_and(|last| last.delivered_at.0 >= period.start)
+                    .is_some_and(|last| last.delivered_at.0 >= search_period.start)
             });
             for attempt in attempts {
                 is_reachable.get_or_insert(attempt.is_success());
                 if !attempt.redelivery {
-                    let requests = redelivered.remove(&attempt.guid).unwrap_or_default();
-                    if !delivered.remove(&attempt.guid)
+                    let requests = redeliveries_by_guid
+                        .remove(&attempt.guid)
+                        .unwrap_or_default();
+                    if !delivered_guids.remove(&attempt.guid)
                         && !attempt.is_success()
-                        && period.contains(&attempt.delivered_at.0)
+                        && search_period.contains(&attempt.delivered_at.0)
                     {
-                        missed.push(Missed {
+                        missed_deliveries.push(Missed {
                             first: attempt,
                             requests,
                         });
                     }
                 } else if attempt.is_success() {
-                    delivered.insert(attempt.guid);
+                    delivered_guids.insert(attempt.guid);
                 } else {
-                    let requests = redelivered.entry(attempt.guid).or_default();
+                    let requests = redeliveries_by_guid.entry(attempt.guid).or_default();
                     requests.count += 1;
                     requests.latest_at = requests.latest_at.max(attempt.delivered_at.0);
                 }
             }
             self.run
-                .count(|counts| counts.undelivered = missed.len() as u64);
+                .update_counts(|counts| counts.undelivered = missed_deliveries.len() as u64);
         }
-        missed.reverse();
-        Ok((missed, is_reachable == Some(true)))
+        missed_deliveries.reverse();
+        Ok((missed_deliveries, is_reachable == Some(true)))
     }
 
     /// Returns whether an event was accepted although GitHub saw a failure, such as a timeout. The claim's key needs the body.
@@ -232,9 +240,9 @@ impl Webhook<'_, '_> {
         event: &Missed,
         requested_at: u64,
     ) -> Result<Option<String>, RecoveryError> {
-        for poll in 0..MAX_POLLS {
+        for poll in 0..MAX_TRIAL_POLLS {
             sleep(Duration::from_millis(250 << poll)).await;
-            let (attempts, _) = self.page("per_page=100").await?;
+            let (attempts, _) = self.fetch_page("per_page=100").await?;
             let is_new = |attempt: &&Attempt| {
                 attempt.delivered_at.0 + 1000 > requested_at.max(event.requests.latest_at)
             };
@@ -278,21 +286,21 @@ pub(super) async fn recover(
         requests.latest_at + millis(Duration::from_hours(7 * 24)) > run.now()
     });
     // While the gateway is unreachable, the first request is a trial. The events take turns, so that none uses up its requests.
-    let trial = (0..missed.len()).min_by_key(|index| missed[*index].requests.count);
-    if let Some(index) = trial.filter(|_| !is_reachable) {
+    let trial_index = (0..missed.len()).min_by_key(|index| missed[*index].requests.count);
+    if let Some(index) = trial_index.filter(|_| !is_reachable) {
         missed[..=index].rotate_right(1);
     }
     let has_failed_redelivery = missed.iter().any(|event| event.requests.count > 0);
     let mut search_result = Searched::default();
     for mut event in missed {
         let is_due = run.is_requested || event.requests.due_at(every) <= run.now();
-        if event.requests.count >= MAX_REQUESTS && !run.is_requested {
-            run.count(|counts| counts.abandoned += 1);
+        if event.requests.count >= MAX_REDELIVERIES && !run.is_requested {
+            run.update_counts(|counts| counts.abandoned += 1);
             continue;
         } else if !is_due || search_result.problem.is_some() {
             // It is left to a later run.
         } else if webhook.has_arrived(&event.first).await? {
-            run.count(|counts| counts.known += 1);
+            run.update_counts(|counts| counts.known += 1);
             continue;
         } else if run.only_counts {
             run.count_recovered();
@@ -308,7 +316,7 @@ pub(super) async fn recover(
             if is_granted {
                 run.count_recovered();
             } else {
-                run.count(|counts| counts.abandoned += 1);
+                run.update_counts(|counts| counts.abandoned += 1);
             }
             if is_granted && !std::mem::replace(&mut is_reachable, true) {
                 search_result.problem = webhook.check_reachable(&event, requested_at).await?;
@@ -343,7 +351,7 @@ mod tests {
     #[test]
     fn redelivery_requests_for_an_event_span_between_one_and_three_days() {
         let mut requests = Requests::default();
-        while requests.count < MAX_REQUESTS {
+        while requests.count < MAX_REDELIVERIES {
             requests = Requests {
                 count: requests.count + 1,
                 latest_at: requests.due_at(Duration::from_mins(5)),

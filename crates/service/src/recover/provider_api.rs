@@ -22,14 +22,14 @@ use super::run::{RecoveryError, Run};
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// GitHub's payloads have up to 25 MB.
-const MAX_RESPONSE: usize = 32 << 20;
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
 /// How often a request is repeated after a failure, and after a rate limit.
 const MAX_RETRIES: u32 = 3;
 const MAX_LIMITED_RETRIES: u32 = 8;
 
 /// The longest wait for a rate limit, in seconds. GitHub's limits are per hour.
-const MAX_WAIT: u64 = 3660;
+const MAX_WAIT_SECONDS: u64 = 3660;
 
 /// Returns the value of `Authorization` at a time in seconds since the Unix epoch.
 pub(super) type Signer = Box<dyn Fn(u64) -> Result<String, RecoveryError> + Send + Sync>;
@@ -44,7 +44,7 @@ pub(super) struct ProviderApi<'a> {
 }
 
 /// Returns the time for which a response asks the client to wait, if it is a rate limit. `now` is in seconds.
-fn rate_limit(response: &Response<Bytes>, now: u64, retries: u32) -> Option<Duration> {
+fn rate_limit_delay(response: &Response<Bytes>, now: u64, retries: u32) -> Option<Duration> {
     let number = |name| {
         response
             .headers()
@@ -67,7 +67,7 @@ fn rate_limit(response: &Response<Bytes>, now: u64, retries: u32) -> Option<Dura
         StatusCode::FORBIDDEN => requested_delay?,
         _ => return None,
     };
-    Some(Duration::from_secs(seconds.clamp(1, MAX_WAIT)))
+    Some(Duration::from_secs(seconds.clamp(1, MAX_WAIT_SECONDS)))
 }
 
 fn connection_error(step: FailedStep) -> RecoveryError {
@@ -139,8 +139,8 @@ impl<'a> ProviderApi<'a> {
         target: &str,
         now: u64,
     ) -> Result<Request<Empty<Bytes>>, RecoveryError> {
-        let signed = self.signer.as_ref().map(|sign| sign(now)).transpose()?;
-        let token = signed
+        let signed_token = self.signer.as_ref().map(|sign| sign(now)).transpose()?;
+        let token = signed_token
             .as_ref()
             .map_or(self.credential.expose(), String::as_bytes);
         let token = token
@@ -175,7 +175,7 @@ impl<'a> ProviderApi<'a> {
         let (head, body) = response
             .map_err(|error| connection_error(FailedStep::from_error(&error)))?
             .into_parts();
-        let body = Limited::new(body, MAX_RESPONSE).collect().await;
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
         let body =
             body.map_err(|_| "the provider's response is incomplete, or larger than 32 MiB")?;
         Ok(Response::from_parts(head, body.to_bytes()))
@@ -197,7 +197,7 @@ impl<'a> ProviderApi<'a> {
             let error = match response
                 .unwrap_or_else(|_| Err("the provider did not respond in time".into()))
             {
-                Ok(response) => match rate_limit(&response, run.now() / 1000, limits) {
+                Ok(response) => match rate_limit_delay(&response, run.now() / 1000, limits) {
                     Some(_) if limits == MAX_LIMITED_RETRIES => {
                         return Err("the provider keeps limiting the rate of requests".into());
                     }
@@ -239,12 +239,12 @@ mod tests {
 
     #[test]
     fn a_rate_limit_is_distinguished_from_a_missing_permission() {
-        let exhausted = [
+        let exhausted_headers = [
             ("x-ratelimit-remaining", "0"),
             ("x-ratelimit-reset", "1100"),
         ];
         for (status, headers, body, seconds) in [
-            (403, &exhausted[..], "", Some(101)),
+            (403, &exhausted_headers[..], "", Some(101)),
             (
                 403,
                 &[
@@ -262,14 +262,19 @@ mod tests {
             ),
             (403, &[("retry-after", "7")], "", Some(7)),
             (429, &[], "", Some(2)),
-            (429, &[("retry-after", "999999")], "", Some(MAX_WAIT)),
-            (200, &exhausted, "", None),
+            (
+                429,
+                &[("retry-after", "999999")],
+                "",
+                Some(MAX_WAIT_SECONDS),
+            ),
+            (200, &exhausted_headers, "", None),
         ] {
             let response = headers.iter().fold(
                 Response::builder().status(status),
                 |response, (name, value)| response.header(*name, *value),
             );
-            let wait = rate_limit(&response.body(Bytes::from(body)).unwrap(), 1000, 1);
+            let wait = rate_limit_delay(&response.body(Bytes::from(body)).unwrap(), 1000, 1);
             assert_eq!(
                 wait.map(|wait| wait.as_secs()),
                 seconds,

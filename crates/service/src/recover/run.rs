@@ -15,7 +15,7 @@ use http::{HeaderMap, HeaderValue, Method, header};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::state::{Unfinished, oldest_claim};
+use super::state::{Unfinished, claims_complete_since};
 use crate::backends::Backends;
 
 /// How often a fetched event is offered to a gateway that cannot accept it, before the run fails.
@@ -62,7 +62,7 @@ impl<'a> Run<'a> {
         Self {
             gateway,
             source,
-            since: stored.since.0.max(oldest_claim(gateway, source)),
+            since: stored.since.0.max(claims_complete_since(gateway, source)),
             until,
             only_counts: stored.dry_run,
             is_requested,
@@ -74,7 +74,7 @@ impl<'a> Run<'a> {
         self.gateway.clock.wall_ms()
     }
 
-    pub fn count(&self, change: impl FnOnce(&mut RecoveryCounts)) {
+    pub fn update_counts(&self, change: impl FnOnce(&mut RecoveryCounts)) {
         change(&mut self.counts.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
@@ -83,7 +83,7 @@ impl<'a> Run<'a> {
     }
 
     pub fn count_recovered(&self) {
-        self.count(|counts| counts.recovered += 1);
+        self.update_counts(|counts| counts.recovered += 1);
         if !self.only_counts {
             self.gateway.telemetry.count_recovered(&self.source.metrics);
         }
@@ -91,9 +91,11 @@ impl<'a> Run<'a> {
 
     /// Waits for a limit, and shows that in the progress.
     pub async fn wait(&self, time: Duration) {
-        self.count(|counts| counts.waiting_until = Some(Timestamp(self.now() + millis(time))));
+        self.update_counts(|counts| {
+            counts.waiting_until = Some(Timestamp(self.now() + millis(time)));
+        });
         sleep(time).await;
-        self.count(|counts| counts.waiting_until = None);
+        self.update_counts(|counts| counts.waiting_until = None);
     }
 
     /// Returns the source with its current limits.
@@ -109,7 +111,7 @@ impl<'a> Run<'a> {
             return Err("the tenant's backlog is full".into());
         }
         // This leaves half of the rate to new events.
-        let pause = || {
+        let min_interval = || {
             self.current_source()
                 .quota
                 .limits
@@ -117,7 +119,7 @@ impl<'a> Run<'a> {
                 .map_or(Duration::ZERO, |rate| 2 * rate.interval)
         };
         let started = Instant::now();
-        while let Some(left) = pause()
+        while let Some(left) = min_interval()
             .checked_sub(started.elapsed())
             .filter(|left| !left.is_zero())
         {
@@ -128,8 +130,8 @@ impl<'a> Run<'a> {
 
     /// Returns whether an event has arrived. `body` is its webhook's, for a source that also compares that.
     pub async fn has_arrived(&self, id: &str, body: &[u8]) -> Result<bool, RecoveryError> {
-        let found = Box::pin(self.gateway.has_accepted(self.source, id, body)).await;
-        found.map_err(|_| "the claim store cannot be used now".into())
+        let lookup_result = Box::pin(self.gateway.has_accepted(self.source, id, body)).await;
+        lookup_result.map_err(|_| "the claim store cannot be used now".into())
     }
 
     /// Queues a fetched event unless it has arrived, and counts it. Waits while the tenant is over a limit.
@@ -138,7 +140,7 @@ impl<'a> Run<'a> {
             .has_arrived(event.id.as_deref().unwrap_or_default(), &[])
             .await?
         {
-            self.count(|counts| counts.known += 1);
+            self.update_counts(|counts| counts.known += 1);
             return Ok(());
         }
         if self.only_counts {
@@ -155,14 +157,14 @@ impl<'a> Run<'a> {
                         .saturating_sub(millis(self.gateway.claim_ttl(self.source))),
                 )
             {
-                self.count(|counts| counts.abandoned += 1);
+                self.update_counts(|counts| counts.abandoned += 1);
                 return Ok(());
             }
             match self.submit_event(event.clone(), json.clone()).await {
                 Outcome::Accepted(_) => self.count_recovered(),
-                Outcome::Duplicate(_) => self.count(|counts| counts.known += 1),
+                Outcome::Duplicate(_) => self.update_counts(|counts| counts.known += 1),
                 Outcome::TooLarge | Outcome::Rejected(_) => {
-                    self.count(|counts| counts.abandoned += 1);
+                    self.update_counts(|counts| counts.abandoned += 1);
                 }
                 _ if tries == MAX_TRIES => return Err(
                     "the source's events cannot be accepted now, because of a limit or an outage"

@@ -47,7 +47,7 @@ pub(crate) struct RecoveryState {
 }
 
 /// Returns the earliest time of which all events still have their claims, also at the end of a long run.
-pub(crate) fn oldest_claim(gateway: &Gateway<Backends>, source: &Source) -> u64 {
+pub(crate) fn claims_complete_since(gateway: &Gateway<Backends>, source: &Source) -> u64 {
     gateway
         .clock
         .wall_ms()
@@ -103,11 +103,11 @@ impl RecoveryState {
     }
 
     /// Returns whether no gateway has started a run for long after it was due.
-    pub(super) fn is_unattended(&self, now: u64) -> bool {
+    pub(super) fn is_overdue(&self, now: u64) -> bool {
         self.next_at.max(self.lease.map_or(0, |(_, end)| end)) + OVERLAP_MS < now
     }
 
-    pub(super) fn open_request(&self) -> Option<&RecoveryRun> {
+    pub(super) fn unfinished_request(&self) -> Option<&RecoveryRun> {
         self.status
             .requested
             .as_ref()
@@ -116,7 +116,7 @@ impl RecoveryState {
 
     /// Adds a requested run. Returns `false` if there is an unfinished one.
     pub fn request(&mut self, oldest_claim: u64, (since, dry_run): (u64, bool), now: u64) -> bool {
-        let is_free = self.open_request().is_none();
+        let is_free = self.unfinished_request().is_none();
         if is_free {
             self.status.requested = Some(new_run(since.max(oldest_claim), dry_run, now));
         }
@@ -141,7 +141,7 @@ impl RecoveryState {
     }
 
     /// Moves the cursor after a scheduled run that has searched up to `until`.
-    pub(super) fn advance(&mut self, run: &RecoveryRun, until: u64) {
+    pub(super) fn advance_cursor(&mut self, run: &RecoveryRun, until: u64) {
         self.status.checked_until = self.status.checked_until.max(Some(Timestamp(until)));
         self.unfinished
             .take_if(|unfinished| unfinished.due_at <= run.created_at.0);
@@ -163,7 +163,7 @@ mod tests {
         let mut state = RecoveryState::new("we_1", 10 * HOUR);
         let mut run = |oldest_claim: u64, now: u64, unfinished: Option<(u64, u64)>| {
             let run = state.schedule(oldest_claim * HOUR, now * HOUR);
-            state.advance(&run, now * HOUR);
+            state.advance_cursor(&run, now * HOUR);
             state.add_unfinished(unfinished.map(|(since, due_at)| Unfinished {
                 since: since * HOUR,
                 due_at: due_at * HOUR,

@@ -14,7 +14,7 @@ use super::provider_api::{ProviderApi, parse};
 use super::run::{RecoveryError, Run, Searched};
 
 /// The number of types by which Stripe can filter a list.
-const MAX_TYPES: usize = 20;
+const MAX_FILTER_TYPES: usize = 20;
 
 #[derive(Deserialize)]
 struct Endpoint {
@@ -44,12 +44,12 @@ impl Endpoint {
         self.enabled_events.iter().any(|kind| kind == "*")
     }
 
-    fn receives(&self, event: &Listed) -> bool {
+    fn subscribes_to(&self, event: &Listed) -> bool {
         self.has_all_types() || self.enabled_events.contains(&event.kind)
     }
 
     /// Returns the target of the page of undelivered events that follows the event `after`.
-    fn page(&self, run: &Run<'_>, after: Option<&str>) -> String {
+    fn page_target(&self, run: &Run<'_>, after: Option<&str>) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query
             .extend_pairs([("delivery_success", "false"), ("limit", "100")])
@@ -59,7 +59,7 @@ impl Endpoint {
             )
             .append_pair("created[lt]", &(run.until / 1000).to_string())
             .extend_pairs(after.map(|id| ("starting_after", id)));
-        if !self.has_all_types() && self.enabled_events.len() <= MAX_TYPES {
+        if !self.has_all_types() && self.enabled_events.len() <= MAX_FILTER_TYPES {
             query.extend_pairs(self.enabled_events.iter().map(|kind| ("types[]", kind)));
         }
         format!("v1/events?{}", query.finish())
@@ -98,25 +98,27 @@ pub(super) async fn recover(
         return Err("the endpoint receives the events of connected accounts, which Stripe lists only by account".into());
     }
     let mut targets = vec![];
-    let mut remaining = HashSet::new();
-    let mut target = endpoint.page(run, None);
+    let mut remaining_ids = HashSet::new();
+    let mut target = endpoint.page_target(run, None);
     let mut page = loop {
         let (page, _): (Page, _) = api.get(run, &target).await?;
         let events = page.events()?;
-        let received = events.iter().filter(|(event, _)| endpoint.receives(event));
-        remaining.extend(received.map(|(event, _)| event.id.clone()));
-        run.count(|counts| counts.undelivered = remaining.len() as u64);
+        let subscribed_events = events
+            .iter()
+            .filter(|(event, _)| endpoint.subscribes_to(event));
+        remaining_ids.extend(subscribed_events.map(|(event, _)| event.id.clone()));
+        run.update_counts(|counts| counts.undelivered = remaining_ids.len() as u64);
         let Some((last, _)) = events.last().filter(|_| page.has_more) else {
             break page;
         };
         targets.push(std::mem::replace(
             &mut target,
-            endpoint.page(run, Some(&last.id)),
+            endpoint.page_target(run, Some(&last.id)),
         ));
     };
     loop {
         for (event, json) in page.events()?.into_iter().rev() {
-            if remaining.remove(&event.id) {
+            if remaining_ids.remove(&event.id) {
                 run.accept(event.into(), Bytes::copy_from_slice(json.as_bytes()))
                     .await?;
             }
@@ -127,9 +129,9 @@ pub(super) async fn recover(
         (page, _) = api.get(run, &target).await?;
     }
     // These have been delivered since the first pass, or an event that was listed late has pushed them off their page.
-    for id in remaining {
+    for id in remaining_ids {
         if run.has_arrived(&id, &[]).await? {
-            run.count(|counts| counts.known += 1);
+            run.update_counts(|counts| counts.known += 1);
         } else {
             let (json, _): (Box<RawValue>, _) = api.get(run, &format!("v1/events/{id}")).await?;
             let json = Bytes::copy_from_slice(json.get().as_bytes());

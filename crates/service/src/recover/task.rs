@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::github::{self, RequestLog};
 use super::provider_api::ProviderApi;
 use super::run::{RecoveryError, Run, Searched};
-use super::state::{RecoveryState, oldest_claim};
+use super::state::{RecoveryState, claims_complete_since};
 use super::stripe;
 use crate::backends::Backends;
 
@@ -86,7 +86,7 @@ impl SourceTask {
         &self,
         change: impl FnMut(&mut RecoveryState) -> T,
     ) -> Result<(RecoveryState, T), ParkingError> {
-        let updated = RecoveryState::update(
+        let update_result = RecoveryState::update(
             &self.store,
             (&self.name, &self.recovery.settings),
             self.now(),
@@ -94,14 +94,14 @@ impl SourceTask {
         )
         .await?;
         self.report(
-            updated
+            update_result
                 .0
                 .status
                 .scheduled
                 .as_ref()
                 .is_some_and(|run| run.error.is_some()),
         );
-        Ok(updated)
+        Ok(update_result)
     }
 
     /// Never returns.
@@ -152,11 +152,14 @@ impl SourceTask {
                 {
                     return Err(wait);
                 }
-                let next_run = match (state.open_request(), wait_for(state.next_at, interval_ms)) {
+                let next_run = match (
+                    state.unfinished_request(),
+                    wait_for(state.next_at, interval_ms),
+                ) {
                     (Some(run), _) => (run.clone(), true),
                     (None, Some(wait)) if !*is_first => return Err(wait),
                     (None, _) => (
-                        state.schedule(oldest_claim(&self.gateway, &source), now),
+                        state.schedule(claims_complete_since(&self.gateway, &source), now),
                         false,
                     ),
                 };
@@ -169,8 +172,8 @@ impl SourceTask {
             Err(wait) => return Ok(Duration::from_millis(wait)),
         };
         *is_first &= is_requested;
-        let until = now.saturating_sub(interval_ms.min(millis(MAX_LAG)));
-        let run = Run::new(&self.gateway, &source, &stored, until, is_requested);
+        let search_until = now.saturating_sub(interval_ms.min(millis(MAX_LAG)));
+        let run = Run::new(&self.gateway, &source, &stored, search_until, is_requested);
         let result = tokio::select! {
             result = self.search(&run, log) => result,
             lost = self.renew_lease(&run) => return lost.map(|()| LEASE_RENEWAL_INTERVAL),
@@ -212,14 +215,14 @@ impl SourceTask {
     async fn renew_lease(&self, run: &Run<'_>) -> Result<(), ParkingError> {
         loop {
             sleep(LEASE_RENEWAL_INTERVAL).await;
-            let renew = self.update(|state| {
+            let renewal = self.update(|state| {
                 self.leased_run_mut(state, run)?.counts = run.counts();
                 state.lease = Some((self.id, self.now() + LEASE_MS));
                 Some(())
             });
             let Ok(renewed) = timeout(
                 Duration::from_millis(LEASE_MS).saturating_sub(LEASE_RENEWAL_INTERVAL),
-                renew,
+                renewal,
             )
             .await
             else {
@@ -264,7 +267,7 @@ impl SourceTask {
             }
             let search_result = result.as_ref().ok()?;
             if !run.is_requested {
-                state.advance(&finished, run.until);
+                state.advance_cursor(&finished, run.until);
             }
             state.add_unfinished(search_result.unfinished);
             Some(())

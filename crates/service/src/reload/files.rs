@@ -9,16 +9,16 @@ use hookgate_settings::Settings;
 /// Takes a snapshot of the configuration, plugin and secret files. Reads only the files whose metadata differs from
 /// `before`.
 pub(super) fn snapshot(config: &Path, settings: &Settings, before: &WatchedFiles) -> WatchedFiles {
-    with_referenced(configuration(config, before), settings, before)
+    with_referenced_files(config_snapshot(config, before), settings, before)
 }
 
 /// Takes a snapshot of only the configuration file.
-pub(super) fn configuration(config: &Path, before: &WatchedFiles) -> WatchedFiles {
+pub(super) fn config_snapshot(config: &Path, before: &WatchedFiles) -> WatchedFiles {
     WatchedFiles::default().with(config_path(config), before, read_regular)
 }
 
 /// Adds the plugin and secret files to a snapshot.
-pub(super) fn with_referenced(
+pub(super) fn with_referenced_files(
     files: WatchedFiles,
     settings: &Settings,
     before: &WatchedFiles,
@@ -26,14 +26,14 @@ pub(super) fn with_referenced(
     let secrets = settings
         .reloadable_secrets()
         .filter_map(|secret| Some(secret.path()?.to_owned()));
-    let logo = settings
+    let logo_path = settings
         .api
         .as_ref()
         .and_then(|api| api.portal_logo.clone());
     let plugins = plugin_files(&settings.plugin_directory.path);
     files
         .with(plugins, before, |path| file::read(path).ok())
-        .with(secrets.chain(logo), before, read_regular)
+        .with(secrets.chain(logo_path), before, read_regular)
 }
 
 fn is_plugin(path: &Path) -> bool {
@@ -70,20 +70,20 @@ mod tests {
 
     fn scan_files(at: &tempfile::TempDir, before: &WatchedFiles) -> WatchedFiles {
         let file = at.path().join("hookgate.toml");
-        let loaded = hookgate_settings::load(&file, &ProcessEnvironment).unwrap();
-        snapshot(&file, &loaded.settings, before)
+        let loaded_config = hookgate_settings::load(&file, &ProcessEnvironment).unwrap();
+        snapshot(&file, &loaded_config.settings, before)
     }
 
     #[test]
     fn new_changed_replaced_and_removed_files_are_seen_and_touched_ones_are_not() {
         let temp_dir = directory();
         let path = |name: &str| temp_dir.path().join(name);
-        let mut last = scan_files(&temp_dir, &WatchedFiles::default());
-        assert_eq!(last.paths().count(), 3, "{last:?}");
+        let mut last_snapshot = scan_files(&temp_dir, &WatchedFiles::default());
+        assert_eq!(last_snapshot.paths().count(), 3, "{last_snapshot:?}");
         let mut is_seen = |message: &str, expected: bool| {
-            let now = scan_files(&temp_dir, &last);
-            assert_eq!(now != last, expected, "{message}");
-            last = now;
+            let now = scan_files(&temp_dir, &last_snapshot);
+            assert_eq!(now != last_snapshot, expected, "{message}");
+            last_snapshot = now;
         };
         is_seen("nothing", false);
         fs::write(path("plugins/a.wasm"), "a").unwrap();

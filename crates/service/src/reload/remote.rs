@@ -23,7 +23,7 @@ use crate::consumers::ConsumerListenerConfig;
 use crate::history;
 
 /// The maximum number of problems that are reported individually. An outage causes one problem for every secret.
-const MAX_REPORTED: usize = 20;
+const MAX_REPORTED_PROBLEMS: usize = 20;
 
 /// The configuration and secrets that were fetched from AWS, and the current problems with them.
 pub(super) struct AwsRefresher {
@@ -55,7 +55,7 @@ impl AwsRefresher {
     pub(super) fn mark_applied(&mut self, to: &Reloader) {
         self.unusable.clear();
         // The reload has already applied the secrets. This call logs which sources have a new secret.
-        self.rotate(to);
+        self.apply_changed_secrets(to);
         self.save(&to.file, self.fetched.text().map(<[u8]>::to_vec));
     }
 
@@ -81,15 +81,17 @@ impl AwsRefresher {
     }
 
     /// Applies the secrets whose values have changed, and returns whether there were any.
-    pub(super) fn rotate(&mut self, to: &Reloader) -> bool {
+    pub(super) fn apply_changed_secrets(&mut self, to: &Reloader) -> bool {
         let changed = self.fetched.secrets.take_changed();
         let live_config = to.live.load_full();
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
         let settings = &live_config.loaded.settings;
-        let users = settings.sources.iter();
-        let users = users.filter(|source| source.references().any(is_changed));
-        let users = users.map(|source| (source.tenant.as_str(), source.name.as_str()));
-        self.renew_sources(&users.collect(), &live_config, to);
+        let affected_sources = settings.sources.iter();
+        let affected_sources =
+            affected_sources.filter(|source| source.references().any(is_changed));
+        let affected_sources =
+            affected_sources.map(|source| (source.tenant.as_str(), source.name.as_str()));
+        self.renew_sources(&affected_sources.collect(), &live_config, to);
         if settings.access_keys().any(is_changed) {
             let (consumers, found) =
                 ConsumerListenerConfig::read(&live_config.loaded, &self.fetched);
@@ -144,7 +146,7 @@ impl AwsRefresher {
         let previous = PreviousSources::new(&loaded.settings.sources, &old_tenants);
         let context = SourceContext { keys, telemetry };
         let (renewed, _) = loaded.tenants_after(&previous, &live.registry, &self.fetched, &context);
-        let choose = |old: &Arc<Source>| {
+        let renewed_or_old = |old: &Arc<Source>| {
             let (tenant, name) = old.names();
             let new = renewed.find(tenant, name).filter(|new| {
                 let error = || new.state.as_ref().err().map(|reason| reason.reason.clone());
@@ -154,7 +156,7 @@ impl AwsRefresher {
             });
             Arc::clone(new.unwrap_or(old))
         };
-        let sources: Tenants = old_tenants.sources().map(choose).collect();
+        let sources: Tenants = old_tenants.sources().map(renewed_or_old).collect();
         to.replace_file_sources(&sources.with_file_bindings(old_tenants.file_bindings()));
     }
 
@@ -198,20 +200,20 @@ impl AwsRefresher {
         to.gateway
             .telemetry
             .set_refresh_problems(all_problems.len());
-        if let Some(omitted @ 1..) = all_problems.len().checked_sub(MAX_REPORTED) {
-            all_problems.truncate(MAX_REPORTED);
+        if let Some(omitted @ 1..) = all_problems.len().checked_sub(MAX_REPORTED_PROBLEMS) {
+            all_problems.truncate(MAX_REPORTED_PROBLEMS);
             all_problems.push(format!(
                 "{omitted} more secrets have problems: `hookgate check` lists all of them"
             ));
         }
-        let reported = to.readiness.refresh_problems();
+        let reported_problems = to.readiness.refresh_problems();
         for problem in all_problems
             .iter()
-            .filter(|problem| !reported.all.contains(problem))
+            .filter(|problem| !reported_problems.all.contains(problem))
         {
             tracing::error!(target: target::RELOAD, "{problem}");
         }
-        if all_problems.is_empty() && !reported.all.is_empty() {
+        if all_problems.is_empty() && !reported_problems.all.is_empty() {
             tracing::info!(target: target::RELOAD, "all problems with the configuration and secrets from AWS are resolved");
         }
         let live_config = to.live.load();

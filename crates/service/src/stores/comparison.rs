@@ -6,7 +6,7 @@ use hookgate_parking::identity::ParkingIdentity;
 /// Higher sequence numbers come from SQS. The embedded queue cannot continue after them.
 const MAX_SEQUENCE: u64 = 1 << 53;
 
-pub(super) const OLDER_PARKING: &str = "the parking store was restored from an older copy: events that it received after \
+pub(super) const OLDER_PARKING_WARNING: &str = "the parking store was restored from an older copy: events that it received after \
     that copy are missing, and others may be delivered again";
 
 /// A reason not to start.
@@ -37,8 +37,8 @@ pub(super) struct StoreComparison {
 impl StoreComparison {
     /// Returns the queue's record, unless the configuration has since selected another kind of store, table or schema.
     pub fn recorded_parking(&self) -> Option<&RecordedParking> {
-        let recorded = self.queue.as_ref()?.parking.as_ref();
-        recorded.filter(|recorded| recorded.location == self.location)
+        let recorded_store = self.queue.as_ref()?.parking.as_ref();
+        recorded_store.filter(|recorded_store| recorded_store.location == self.location)
     }
 
     pub fn mismatch(&self) -> Option<StoreMismatch> {
@@ -81,7 +81,7 @@ impl StoreComparison {
                 recorded.location, self.location
             )),
             Some(recorded) if recorded.generation > self.parking.generation => {
-                warnings.push(OLDER_PARKING.into());
+                warnings.push(OLDER_PARKING_WARNING.into());
             }
             _ => {}
         }
@@ -140,12 +140,12 @@ mod tests {
 
     #[test]
     fn a_parking_store_without_an_id_is_an_older_copy_only_if_it_has_events() {
-        let mut found = after_writes(4);
-        found.parking = ParkingIdentity::default();
-        assert_eq!(found.mismatch(), Some(StoreMismatch::ParkingLost));
-        found.stored_sequence = Some(0);
-        assert_eq!(found.mismatch(), None);
-        assert!(found.warnings()[0].contains("older copy"));
+        let mut comparison = after_writes(4);
+        comparison.parking = ParkingIdentity::default();
+        assert_eq!(comparison.mismatch(), Some(StoreMismatch::ParkingLost));
+        comparison.stored_sequence = Some(0);
+        assert_eq!(comparison.mismatch(), None);
+        assert!(comparison.warnings()[0].contains("older copy"));
     }
 
     #[test]

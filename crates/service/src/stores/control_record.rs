@@ -66,11 +66,11 @@ impl ControlRecord {
         call: impl FnOnce(&ControlStore, &str) -> Result<T, ControlError> + Send + 'static,
     ) -> io::Result<T> {
         let Self { control, name } = self.clone();
-        let work = move || match ControlStore::open_existing(&control)? {
+        let blocking_call = move || match ControlStore::open_existing(&control)? {
             Some(store) => call(&store, &name),
             None => Ok(T::default()),
         };
-        tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(work))
+        tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(blocking_call))
             .await??
             .map_err(io::Error::other)
     }

@@ -17,7 +17,7 @@ fn directories(settings: &Settings) -> StoreDirectories {
 }
 
 /// Returns the directory with the record for a remote queue. It is never the payload directory, which several machines may mount.
-fn record_holder(settings: &Settings) -> Option<PathBuf> {
+fn record_directory(settings: &Settings) -> Option<PathBuf> {
     if !settings.worker_queue.is_remote() {
         return None;
     }
@@ -35,7 +35,7 @@ pub(super) fn problems(settings: &Settings) -> Vec<Problem> {
         Some(queue) => {
             QueueIdentity::read_file_only(queue).map(|queue| directories.losses(&queue.directories))
         }
-        None => record_holder(settings).map(|holder| directories.losses_recorded_in(&holder)),
+        None => record_directory(settings).map(|holder| directories.losses_recorded_in(&holder)),
     };
     losses.unwrap_or_default()
 }
@@ -49,7 +49,7 @@ pub(super) fn record(settings: &Settings) {
         }) {
             tracing::warn!(target: target::SERVE, %error, "the identity of the embedded queue cannot be recorded");
         }
-    } else if let Some(holder) = record_holder(settings)
+    } else if let Some(holder) = record_directory(settings)
         && let Err(error) = directories.record_in(&holder)
     {
         tracing::warn!(target: target::SERVE, %error, "the ids of the history and payload directories cannot be recorded");

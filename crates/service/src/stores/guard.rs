@@ -19,14 +19,14 @@ use hookgate_worker::hosted::ParkingHandle;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::comparison::{OLDER_PARKING, StoreComparison, StoreMismatch};
-use super::pair::{IdentityError, QUEUE_MARKER, StorePair, TIMEOUT};
+use super::comparison::{OLDER_PARKING_WARNING, StoreComparison, StoreMismatch};
+use super::pair::{IdentityError, QUEUE_MARKER_FILE, StorePair, TIMEOUT};
 
 /// The time between attempts at the first comparison.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The time between later comparisons.
-const INTERVAL: Duration = Duration::from_mins(1);
+const COMPARISON_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The stores of a running process.
 pub(crate) struct StoreGuard {
@@ -84,7 +84,7 @@ impl StoreGuard {
         let Some(pair) = self.pair_with(parking) else {
             return Ok(());
         };
-        let mut slot = self.attached.lock().await;
+        let mut attached_slot = self.attached.lock().await;
         let mut attached = AttachedStore {
             pair,
             store,
@@ -98,7 +98,7 @@ impl StoreGuard {
             ),
             Ok(()) => {}
         }
-        *slot = Some(attached);
+        *attached_slot = Some(attached);
         Ok(())
     }
 
@@ -162,14 +162,14 @@ impl StoreGuard {
             {
                 *compared_at = Some(Instant::now());
                 if found.generation < recorded.generation {
-                    tracing::warn!(target: target::SERVE, "{OLDER_PARKING}");
+                    tracing::warn!(target: target::SERVE, "{OLDER_PARKING_WARNING}");
                 }
                 if pair.has_worker() {
                     let generation = recorded.generation.max(found.generation) + 1;
-                    let write = pair
+                    let write_generation = pair
                         .with_timeout(TIMEOUT, store.set_generation(generation, found.sequence));
                     record
-                        .advance(recorded, generation, Box::pin(write))
+                        .advance(recorded, generation, Box::pin(write_generation))
                         .await?;
                 }
             }
@@ -206,7 +206,7 @@ impl StoreGuard {
             if let Some(attached) = slot.as_mut()
                 && attached
                     .compared_at
-                    .is_none_or(|at| at.elapsed() >= INTERVAL)
+                    .is_none_or(|at| at.elapsed() >= COMPARISON_INTERVAL)
             {
                 match Box::pin(self.compare(attached, false)).await {
                     Ok(()) => {
@@ -282,14 +282,14 @@ async fn record(
         .await?;
     let is_adopted = found.recorded_parking().is_none();
     let is_shared = pair.parking_directory().is_none();
-    let marker = pair
+    let marker_path = pair
         .parking_directory()
         .filter(|_| pair.role == Role::Worker)
-        .map(|parking| parking.join(QUEUE_MARKER));
-    let update = tokio::task::spawn_blocking(move || {
-        if let Some(marker) = marker {
+        .map(|parking| parking.join(QUEUE_MARKER_FILE));
+    let update_task = tokio::task::spawn_blocking(move || {
+        if let Some(marker_path) = marker_path {
             // A failure must not prevent the queue's record, and the next record tries again.
-            let _ = std::fs::write(marker, "");
+            let _ = std::fs::write(marker_path, "");
         }
         QueueIdentity::update(&directory, |queue| {
             if is_adopted {
@@ -303,5 +303,5 @@ async fn record(
             });
         })
     });
-    Ok(update.await.map_err(io::Error::other)??)
+    Ok(update_task.await.map_err(io::Error::other)??)
 }

@@ -29,7 +29,7 @@ const SCAN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An empty file beside the parking file of a separate worker. It shows that the store belongs to an embedded queue,
 /// which a gateway cannot read from the store while the worker has it open.
-pub(super) const QUEUE_MARKER: &str = "HAS-QUEUE";
+pub(super) const QUEUE_MARKER_FILE: &str = "HAS-QUEUE";
 
 /// The reason why the stores do not belong together, or why their records cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -99,7 +99,7 @@ impl StorePair {
     /// Returns `None` if the secrets of the parking store are unusable.
     pub fn from_settings(settings: &Settings, environment: &impl Environment) -> Option<Self> {
         let sections = &settings.worker.sections;
-        let control = settings
+        let control_location = settings
             .api
             .as_ref()
             .and_then(|api| match api.store_directory() {
@@ -110,7 +110,7 @@ impl StorePair {
             Self::new(settings, sections.parking(environment).ok()?).with_control(
                 settings,
                 environment,
-                control,
+                control_location,
             ),
         )
     }
@@ -144,20 +144,20 @@ impl StorePair {
         })
     }
 
-    /// Fails if the control store records another parking store. With `adopts`, it records this one if it has none.
+    /// Fails if the control store records another parking store. With `may_adopt`, it records this one if it has none.
     /// Returns the record, if there is one, with the state of the parking store.
     pub(super) async fn compare_with_control(
         &self,
         record: &ControlRecord,
         store: &ParkingHandle,
-        adopts: bool,
+        may_adopt: bool,
     ) -> Result<Option<(ParkingRecord, ParkingIdentity)>, IdentityError> {
         // The record is read first, because other processes write it last.
-        let mut recorded = record.get().await?;
-        let mut found = self.with_timeout(TIMEOUT, store.identity()).await?;
-        if adopts
-            && recorded.is_none()
-            && let Some(id) = found.id.clone()
+        let mut recorded_parking = record.get().await?;
+        let mut parking_identity = self.with_timeout(TIMEOUT, store.identity()).await?;
+        if may_adopt
+            && recorded_parking.is_none()
+            && let Some(id) = parking_identity.id.clone()
         {
             record
                 .replace(
@@ -168,13 +168,15 @@ impl StorePair {
                     }),
                 )
                 .await?;
-            recorded = record.get().await?;
-            found = self.with_timeout(TIMEOUT, store.identity()).await?;
+            recorded_parking = record.get().await?;
+            parking_identity = self.with_timeout(TIMEOUT, store.identity()).await?;
         }
-        match (recorded, &found.id) {
+        match (recorded_parking, &parking_identity.id) {
             (None, _) => Ok(None),
             (Some(_), None) => Err(self.error(StoreMismatch::ParkingLost)),
-            (Some(recorded), Some(id)) if recorded.id == *id => Ok(Some((recorded, found))),
+            (Some(recorded_parking), Some(id)) if recorded_parking.id == *id => {
+                Ok(Some((recorded_parking, parking_identity)))
+            }
             _ => Err(self.error(StoreMismatch::OtherParking)),
         }
     }
@@ -211,7 +213,7 @@ impl StorePair {
             ),
             None => (self.location(), "restore it from the database's backup"),
         };
-        let owner = match &self.remote {
+        let queue_description = match &self.remote {
             Some((url, _)) => format!("the queue {url}"),
             None => format!("the embedded queue in {queue}"),
         };
@@ -244,7 +246,7 @@ impl StorePair {
                  one is lost, run `hookgate stores accept-loss queue` or `hookgate stores accept-loss parking`"
             ),
             StoreMismatch::OtherParking => format!(
-                "the parking store in {parking} is not the one that {owner} was used with\n\
+                "the parking store in {parking} is not the one that {queue_description} was used with\n\
                  hint: check [parking], {restore}, or give up the previous store's events with \
                  `hookgate stores accept-loss parking`"
             ),
@@ -316,7 +318,7 @@ impl StorePair {
         let is_marked = self.role != Role::Worker
             && self
                 .parking_directory()
-                .is_some_and(|directory| directory.join(QUEUE_MARKER).exists());
+                .is_some_and(|directory| directory.join(QUEUE_MARKER_FILE).exists());
         match Box::pin(self.inspect(false)).await {
             Err(lost @ IdentityError::Mismatch { .. }) => Err(lost),
             Err(IdentityError::Parking(ParkingError::InUse(_))) if is_marked => {
@@ -341,10 +343,10 @@ impl StorePair {
         if queue.is_none() && (self.role == Role::Worker || !loss::is_unused(directory)) {
             return Ok(None);
         }
-        let parking = self.with_timeout(TIMEOUT, store.identity()).await?;
+        let parking_identity = self.with_timeout(TIMEOUT, store.identity()).await?;
         let mut found = StoreComparison {
             queue,
-            parking,
+            parking: parking_identity,
             location: self.location(),
             ..StoreComparison::default()
         };

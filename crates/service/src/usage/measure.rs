@@ -92,17 +92,17 @@ impl ParkingReader {
 
 /// Waits until the next measurement is due, after one that has taken `elapsed`. A single slow measurement may only have waited
 /// for a compaction, so the `previous` one must have been slow too.
-async fn pause(
+async fn wait_for_next_measurement(
     ledger: &StorageLedger,
-    usual: Duration,
+    interval: Duration,
     elapsed: Duration,
     previous: &mut Duration,
 ) {
     let elapsed = elapsed.min(std::mem::replace(previous, elapsed));
-    let longest = (elapsed * PAUSE_FACTOR).clamp(usual, MAX_PAUSE);
+    let max_pause = (elapsed * PAUSE_FACTOR).clamp(interval, MAX_PAUSE);
     let _ = tokio::join!(
-        sleep(elapsed.max(longest / SPEED_UP_FACTOR)),
-        timeout(longest, ledger.near_limit.notified())
+        sleep(elapsed.max(max_pause / SPEED_UP_FACTOR)),
+        timeout(max_pause, ledger.near_limit.notified())
     );
 }
 
@@ -128,7 +128,7 @@ pub(super) async fn record_start(sources: UsageSources) {
 
 /// Measures a parking store in DynamoDB or PostgreSQL. Never returns.
 pub(super) async fn measure_shared_parking(sources: UsageSources) {
-    let mut previous = Duration::ZERO;
+    let mut previous_elapsed = Duration::ZERO;
     let mut reader = ParkingReader::new(&sources);
     loop {
         let started_at = Instant::now();
@@ -139,11 +139,11 @@ pub(super) async fn measure_shared_parking(sources: UsageSources) {
         if reader.is_failing {
             sleep(SHARED_PAUSE).await;
         } else {
-            pause(
+            wait_for_next_measurement(
                 sources.ledger(),
                 SHARED_PAUSE,
                 started_at.elapsed(),
-                &mut previous,
+                &mut previous_elapsed,
             )
             .await;
             wait_while_idle(sources.ledger(), started_at, reader.records).await;
@@ -157,30 +157,31 @@ pub(super) async fn measure_local_stores(sources: UsageSources, live: Arc<ArcSwa
     let mut reader = ParkingReader::new(&sources);
     let mut previous = Duration::ZERO;
     let read_disks = |mut local: HashMap<TenantId, LocalUsage>| {
-        let active = live.load_full();
+        let active_config = live.load_full();
         let has_worker = sources.worker.get().is_some();
         spawn_blocking(move || {
-            let found = disks(&active.loaded.settings, has_worker, &mut local);
-            (local, found)
+            let measured_disks =
+                local_disks(&active_config.loaded.settings, has_worker, &mut local);
+            (local, measured_disks)
         })
     };
     // The first measurement can be slow, and the shares must apply meanwhile.
-    let (local, found) = read_disks(HashMap::new()).await.unwrap_or_default();
-    ledger.end_measurement(&local, &found);
+    let (local, measured_disks) = read_disks(HashMap::new()).await.unwrap_or_default();
+    ledger.end_measurement(&local, &measured_disks);
     loop {
         let started_at = Instant::now();
-        let copy = sources.clone();
-        let local = spawn_blocking(move || local_usage(&copy))
+        let task_sources = sources.clone();
+        let local = spawn_blocking(move || local_usage(&task_sources))
             .await
             .unwrap_or_default();
         let store = sources.parking().map(|parking| parking.store());
         if let Some(store) = store.filter(|store| !store.is_shared()) {
             reader.read(&*store, ledger).await;
         }
-        let (local, found) = read_disks(local).await.unwrap_or_default();
-        ledger.end_measurement(&local, &found);
+        let (local, measured_disks) = read_disks(local).await.unwrap_or_default();
+        ledger.end_measurement(&local, &measured_disks);
         sources.allow_copies();
-        pause(ledger, LOCAL_PAUSE, started_at.elapsed(), &mut previous).await;
+        wait_for_next_measurement(ledger, LOCAL_PAUSE, started_at.elapsed(), &mut previous).await;
         ledger.begin_measurement();
         sleep(COMMIT_TIME).await;
     }
@@ -202,7 +203,7 @@ fn local_usage(UsageSources { gateway, .. }: &UsageSources) -> HashMap<TenantId,
     }
     if let Some(database) = gateway.backend.embedded() {
         for (tenant, bytes) in database.claim_bytes_by_tenant() {
-            let parts = tenant.map_or_else(
+            let bytes_by_tenant = tenant.map_or_else(
                 || {
                     gateway
                         .pressure
@@ -212,7 +213,7 @@ fn local_usage(UsageSources { gateway, .. }: &UsageSources) -> HashMap<TenantId,
                 },
                 |tenant| vec![(tenant, bytes)],
             );
-            for (tenant, bytes) in parts {
+            for (tenant, bytes) in bytes_by_tenant {
                 usage_by_tenant.entry(tenant).or_default().claims += bytes;
             }
         }
@@ -243,7 +244,7 @@ fn attribute_kept_copies(
     files: &[(String, u64)],
     local: &mut HashMap<TenantId, LocalUsage>,
 ) -> u64 {
-    let mut unattributed = 0;
+    let mut unattributed_bytes = 0;
     for (name, size) in files {
         if let Some(tenant) = tenant_of_copy(name) {
             local
@@ -251,20 +252,20 @@ fn attribute_kept_copies(
                 .or_default()
                 .kept_bodies += size;
         } else {
-            unattributed += size;
+            unattributed_bytes += size;
         }
     }
-    unattributed
+    unattributed_bytes
 }
 
 /// Returns the file systems of the local stores, and adds the kept copies to `local` unless they count as part of the parking
 /// file. This function blocks.
-fn disks(
+fn local_disks(
     settings: &Settings,
     has_worker: bool,
     local: &mut HashMap<TenantId, LocalUsage>,
 ) -> Vec<Disk> {
-    let parking = settings
+    let parking_directory = settings
         .worker
         .sections
         .parking_directory()
@@ -279,7 +280,7 @@ fn disks(
     if let Some(disk) = disk_of(database, &mut disks) {
         disk.has_database = true;
     }
-    if let Some(disk) = disk_of(parking.as_deref(), &mut disks) {
+    if let Some(disk) = disk_of(parking_directory.as_deref(), &mut disks) {
         disk.has_parking = true;
     }
     if let Some(disk) = disk_of(payloads, &mut disks) {
@@ -298,19 +299,19 @@ fn disk_of<'a>(
     directory: Option<&Path>,
     disks: &'a mut BTreeMap<u64, Disk>,
 ) -> Option<&'a mut Disk> {
-    let existing = directory?
+    let existing_ancestor = directory?
         .ancestors()
         .map(|path| path.join("."))
         .find(|path| path.exists())?;
-    let space = rustix::fs::statvfs(&existing)
+    let disk_stats = rustix::fs::statvfs(&existing_ancestor)
         .ok()
-        .filter(|space| space.f_blocks > 0)?;
+        .filter(|disk_stats| disk_stats.f_blocks > 0)?;
     Some(
         disks
-            .entry(existing.metadata().ok()?.dev())
+            .entry(existing_ancestor.metadata().ok()?.dev())
             .or_insert(Disk {
-                total: space.f_blocks.saturating_mul(space.f_frsize),
-                free: space.f_bavail.saturating_mul(space.f_frsize),
+                total: disk_stats.f_blocks.saturating_mul(disk_stats.f_frsize),
+                free: disk_stats.f_bavail.saturating_mul(disk_stats.f_frsize),
                 ..Disk::default()
             }),
     )
@@ -327,10 +328,10 @@ mod tests {
             ("store/YWNtZS5naA.1.0".to_owned(), 5),
             ("store/fng.1.0".to_owned(), 7),
         ];
-        let mut local = HashMap::new();
-        assert_eq!(attribute_kept_copies(&files, &mut local), 7);
-        assert_eq!(local.len(), 1);
-        assert_eq!(local[&TenantId::from_name("acme")].kept_bodies, 5);
+        let mut usage_by_tenant = HashMap::new();
+        assert_eq!(attribute_kept_copies(&files, &mut usage_by_tenant), 7);
+        assert_eq!(usage_by_tenant.len(), 1);
+        assert_eq!(usage_by_tenant[&TenantId::from_name("acme")].kept_bodies, 5);
     }
 
     #[tokio::test(start_paused = true)]

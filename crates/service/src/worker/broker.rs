@@ -67,10 +67,11 @@ impl LocalBroker {
             attempt: None,
             stop: self.interrupt.clone(),
         };
-        let received = self.queues.receive(self.queue, &request).await;
-        self.is_working.store(received.is_ok(), Relaxed);
-        let received = received.map_err(|error| BrokerError::Unavailable(error.to_string()))?;
-        Ok(received.into_iter().map(to_pulled).collect())
+        let received_messages = self.queues.receive(self.queue, &request).await;
+        self.is_working.store(received_messages.is_ok(), Relaxed);
+        let received_messages =
+            received_messages.map_err(|error| BrokerError::Unavailable(error.to_string()))?;
+        Ok(received_messages.into_iter().map(to_pulled).collect())
     }
 
     fn parse_receipt(&self, receipt: &str) -> Result<ReceiptHandle, BrokerError> {
@@ -133,11 +134,11 @@ impl Broker for LocalBroker {
         max: usize,
         tenants: &[String],
     ) -> Result<Vec<Pulled>, BrokerError> {
-        let skipped = tenants
+        let skipped_tenants = tenants
             .iter()
             .map(|name| TenantId::from_name(name))
             .collect();
-        self.receive(max, false, skipped).await
+        self.receive(max, false, skipped_tenants).await
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {

@@ -13,7 +13,7 @@ use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
 use tokio::time::sleep;
 
 /// The time between readings of the queue's id.
-const INTERVAL: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Processes events until the worker is stopped, then drains.
 pub(super) async fn run(worker: &WorkerInstance, settings: &WorkerDatabaseQueue) {
@@ -28,18 +28,18 @@ pub(super) async fn run(worker: &WorkerInstance, settings: &WorkerDatabaseQueue)
 
 /// Records the queue's id, and again whenever its tables are replaced. Never returns.
 async fn record_queue(queue: &PostgresQueue, parking: &ParkingHandle) {
-    let mut recorded = None;
+    let mut recorded_name = None;
     loop {
         // The engine reports a failing queue.
         if let Ok(name) = queue.identity().await
-            && recorded.as_ref() != Some(&name)
+            && recorded_name.as_ref() != Some(&name)
         {
-            recorded = Some(name);
-            if let Some(changed) = parking.record_urls(recorded.as_slice()).await {
+            recorded_name = Some(name);
+            if let Some(changed) = parking.record_urls(recorded_name.as_slice()).await {
                 tracing::warn!(target: target::SERVE, "{changed}");
             }
         }
-        sleep(INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -184,19 +184,22 @@ fn the_redelivery_delay_must_cover_the_providers_retry_period() {
         problem_messages(&with_redelivery(None), r#""max_attempts": 1"#),
         [""; 0]
     );
-    let retries = r#""retry_window_s": 3600"#;
+    let retry_window_field = r#""retry_window_s": 3600"#;
     let short_delay = with_redelivery(Some(3599 * SECOND));
     assert_eq!(
-        problem_messages(&short_delay, retries),
+        problem_messages(&short_delay, retry_window_field),
         ["error redelivery"]
     );
     assert_eq!(
-        problem_messages(&with_redelivery(Some(3600 * SECOND)), retries),
+        problem_messages(&with_redelivery(Some(3600 * SECOND)), retry_window_field),
         [""; 0]
     );
     // The default is never too short. This matters because a new release may change a provider's known retry period.
-    assert_eq!(problem_messages(&with_redelivery(None), retries), [""; 0]);
-    let provider = provider(retries);
+    assert_eq!(
+        problem_messages(&with_redelivery(None), retry_window_field),
+        [""; 0]
+    );
+    let provider = provider(retry_window_field);
     let policy = policy(&with_redelivery(None), &provider, &Timing::default());
     assert_eq!(policy.redelivery_after, Some(3600 * SECOND));
     assert_eq!(

@@ -9,17 +9,17 @@ use crate::problem::{KeyPath, Problem, Problems};
 use crate::units::format_duration;
 
 /// The default of `max_receives` if the file configures a worker.
-pub(crate) const WORKER_RECEIVES: u32 = 100;
+pub(crate) const WORKER_MAX_RECEIVES: u32 = 100;
 
 /// Checks the values that come from `[queue.SECTION]`.
 pub(crate) fn validate_policy(policy: &QueuePolicy, section: &str, problems: &mut Problems) {
     let key_path = |key| KeyPath::new(&["queue", section, key]);
-    let minimum = Duration::from_mins(1);
+    let min_retention = Duration::from_mins(1);
     for (key, kept) in [
         ("retention", policy.retention),
         ("dead_letter_retention", policy.dead_retention),
     ] {
-        if !(minimum..=SQS_MAX_RETENTION).contains(&kept) {
+        if !(min_retention..=SQS_MAX_RETENTION).contains(&kept) {
             let message = format!(
                 "{} is not between 1 minute and 14 days",
                 format_duration(kept)

@@ -5,7 +5,7 @@ use hookgate_worker::hosted::{NamedDatabase, WorkerSections};
 use serde::Deserialize;
 
 use super::Queue;
-use super::policy::{WORKER_RECEIVES, validate_policy};
+use super::policy::{WORKER_MAX_RECEIVES, validate_policy};
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::units::Time;
 
@@ -30,7 +30,7 @@ impl Default for PostgresQueue {
         Self {
             retention: Time(policy.retention),
             dead_letter_retention: Time(policy.dead_retention),
-            max_receives: WORKER_RECEIVES,
+            max_receives: WORKER_MAX_RECEIVES,
         }
     }
 }

@@ -12,7 +12,7 @@ use hookgate_schema::{NoEventId, RepeatPolicy};
 
 use super::missing_setting_error;
 use super::trials::PassedTrials;
-use crate::problem::{KeyPath, Problem, Severity, nearest};
+use crate::problem::{KeyPath, Problem, Severity, nearest_name_hint};
 use crate::settings::SourceSettings;
 
 /// Reports required options that the source does not set.
@@ -38,11 +38,11 @@ pub(super) fn unknown_options(
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
     let known_options = || manifest.options.iter().map(|option| option.name.as_str());
-    let unknown = source
+    let unknown_names = source
         .options
         .keys()
         .filter(move |name| !known_options().any(|k| k == *name));
-    unknown.map(move |name| {
+    unknown_names.map(move |name| {
         let message = format!("the plugin `{}` has no option of that name", manifest.name);
         let problem = Problem::warning(path.then("options").then(name), message);
         problem.hint(if name == "ordering_key" {
@@ -50,7 +50,7 @@ pub(super) fn unknown_options(
         } else if manifest.options.is_empty() {
             "remove the option, because the plugin declares none".to_owned()
         } else {
-            nearest(name, "its options", known_options())
+            nearest_name_hint(name, "its options", known_options())
         })
     })
 }
@@ -67,7 +67,7 @@ pub(super) fn invalid_options(
         || options
             .get("signed")
             .is_some_and(|signed| signed.contains("{id}"));
-    let invalid = manifest.options.iter().filter_map(|option| {
+    let problems = manifest.options.iter().filter_map(|option| {
         let value = options.get(&option.name)?;
         let path = path.then("options").then(&option.name);
         let is_list = matches!(option.grammar, Grammar::List { .. });
@@ -81,7 +81,7 @@ pub(super) fn invalid_options(
         let grammar_error = option.grammar.check(value).err()?;
         let hint = match &grammar_error.suggestion {
             Some((configured, called, known)) => {
-                nearest(configured, called, known.iter().map(String::as_str))
+                nearest_name_hint(configured, called, known.iter().map(String::as_str))
             }
             None => option.description.clone(),
         };
@@ -93,7 +93,7 @@ pub(super) fn invalid_options(
         };
         Some(problem.hint(hint))
     });
-    invalid.collect()
+    problems.collect()
 }
 
 /// Runs a sample delivery through the plugin. This detects inconsistent options, with which genuine deliveries would be
@@ -145,14 +145,14 @@ fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool 
         // Commands that fetch no keys have no `remote`, even if hosts are approved.
         None => !source.key_hosts.is_empty(),
     };
-    let configured = |name: &str| {
+    let non_empty_option = |name: &str| {
         ready
             .setup
             .options
             .get(name)
             .filter(|text| !text.is_empty())
     };
-    let url = configured("algorithms").and(configured("jwks"));
+    let url = non_empty_option("algorithms").and(non_empty_option("jwks"));
     url.is_some_and(|url| url.starts_with("http") && !is_approved(url))
 }
 

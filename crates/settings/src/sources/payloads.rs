@@ -8,7 +8,7 @@ use hookgate_schema::OverloadPolicy;
 use crate::problem::Problem;
 use crate::settings::{Settings, SourceSettings};
 
-const ADD_STORE: &str = "add a [payloads] section, and restart";
+const ADD_STORE_HINT: &str = "add a [payloads] section, and restart";
 
 /// Sets both in `policy`, and returns their problems.
 pub(super) fn apply(
@@ -19,13 +19,13 @@ pub(super) fn apply(
 ) -> Vec<Problem> {
     let has_store = settings.payloads.is_some();
     let http = &settings.http;
-    let largest = MAX_LARGE_BODY.min(http.memory_budget / 2);
+    let max_large_body = MAX_LARGE_BODY.min(http.memory_budget / 2);
     let key_path = |key| source.path().then(key);
-    let documented = manifest
+    let provider_max_body = manifest
         .max_body_bytes
-        .map(|bytes| bytes.min(largest))
+        .map(|bytes| bytes.min(max_large_body))
         .filter(|bytes| has_store && *bytes > http.max_body);
-    policy.max_body = source.max_body.or(documented);
+    policy.max_body = source.max_body.or(provider_max_body);
     policy.spills = has_store
         && source.overload.map_or(
             manifest.never_retries() || source.account.is_some(),
@@ -41,11 +41,11 @@ pub(super) fn apply(
             key_path("max_body"),
             "the value must not exceed \"32MiB\"",
         )),
-        _ if bytes > largest.max(http.max_body) => Some(
+        _ if bytes > max_large_body.max(http.max_body) => Some(
             Problem::error(
                 key_path("max_body"),
                 format!(
-                    "large bodies may use only half of `server.memory_budget`: {largest} bytes"
+                    "large bodies may use only half of `server.memory_budget`: {max_large_body} bytes"
                 ),
             )
             .hint("raise the budget, or lower this limit"),
@@ -58,12 +58,12 @@ pub(super) fn apply(
                     settings.max_message
                 ),
             )
-            .hint(ADD_STORE),
+            .hint(ADD_STORE_HINT),
         ),
         _ => None,
     });
     let spill = (!has_store && source.overload == Some(OverloadPolicy::Spill)).then(|| {
-        Problem::error(key_path("overload"), "\"spill\" needs a payload store").hint(ADD_STORE)
+        Problem::error(key_path("overload"), "\"spill\" needs a payload store").hint(ADD_STORE_HINT)
     });
     size.into_iter().chain(spill).collect()
 }

@@ -9,7 +9,7 @@ use hookgate_providers::registry::{LoadError, Loader, Registry, UnavailableReaso
 use hookgate_providers::shipped;
 
 use crate::LoadedConfig;
-use crate::problem::{KeyPath, Problem, Problems, file_hint, io_reason, nearest};
+use crate::problem::{KeyPath, Problem, Problems, file_hint, io_reason, nearest_name_hint};
 
 /// The set of available plugins.
 pub trait PluginCatalog {
@@ -26,7 +26,7 @@ pub trait PluginCatalog {
 
     /// Returns the error for a source whose key at `path` names an unavailable plugin.
     fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
-        unknown_plugin_error(name, path).hint(nearest(name, "plugins", self.names()))
+        unknown_plugin_error(name, path).hint(nearest_name_hint(name, "plugins", self.names()))
     }
 }
 
@@ -53,7 +53,7 @@ impl PluginCatalog for Registry {
                 describe_withheld_plugin(name, self.unavailable_reason(name)),
             );
         }
-        let mut hint = nearest(name, "plugins", PluginCatalog::names(self));
+        let mut hint = nearest_name_hint(name, "plugins", PluginCatalog::names(self));
         if hint.starts_with("plugins: ") {
             hint =
                 "`hookgate providers` lists the names; put your own plugins in `plugins.directory`"
@@ -110,7 +110,7 @@ impl LoadedConfig {
         };
         let sources = self.settings.sources.iter();
         let used_plugins = sources.map(|source| source.plugin.as_str());
-        let registry = Registry::load(loader, directory.to_read(), used_plugins);
+        let registry = Registry::load(loader, directory.path_to_read(), used_plugins);
         let mut problems = self.problems.none();
         problems.add_all(plugin_problems(&directory.path, registry.as_ref()));
         let registry = registry.unwrap_or_default();
@@ -129,13 +129,13 @@ fn overridden_providers_note(registry: &Registry) -> Vec<Problem> {
         .filter_map(|name| registry.overriding_file(name));
     let mut files = files.map(|file| file.display().to_string());
     let listed_files: Vec<_> = files.by_ref().take(MAX_LISTED_FILES).collect();
-    let extra = match files.count() {
+    let more_suffix = match files.count() {
         _ if listed_files.is_empty() => return Vec::new(),
         0 => String::new(),
-        extra => format!(", and {extra} more"),
+        count => format!(", and {count} more"),
     };
     let message = format!(
-        "these files override built-in providers: {}{extra}",
+        "these files override built-in providers: {}{more_suffix}",
         listed_files.join(", ")
     );
     vec![Problem::note(
@@ -166,7 +166,7 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
         .names()
         .filter_map(|name| registry.get(name))
         .map(|plugin| plugin.manifest());
-    let newer = manifests
+    let unknown_key_warnings = manifests
         .filter(|manifest| !manifest.unknown.is_empty())
         .map(|manifest| {
             let keys: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
@@ -179,5 +179,5 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
                 ),
             )
         });
-    rejected_warnings.chain(newer).collect()
+    rejected_warnings.chain(unknown_key_warnings).collect()
 }

@@ -1,7 +1,7 @@
 //! Finds the running sources that a reload can keep instead of building and testing them again.
 //!
 //! A source is built from its settings, its plugin, the values of its secrets, and settings of the gateway that no
-//! reload changes (see `Settings::keep_fixed`).
+//! reload changes (see `Settings::restore_fixed_settings`).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,10 +39,10 @@ impl<'a> PreviousSources<'a> {
         environment: &impl Environment,
     ) -> Option<Arc<Source>> {
         let source = self.tenants.find(now.tenant.as_str(), now.name.as_str())?;
-        let ready = source.state.as_ref().ok()?;
+        let ready_source = source.state.as_ref().ok()?;
         let is_unchanged = *self.settings.get(&(&now.tenant, &now.name))? == now
-            && Arc::ptr_eq(&ready.plugin, &plugins.plugin(&now.plugin)?)
-            && ready.secrets_digest? == secrets::current_digest(now, environment)?;
+            && Arc::ptr_eq(&ready_source.plugin, &plugins.plugin(&now.plugin)?)
+            && ready_source.secrets_digest? == secrets::current_digest(now, environment)?;
         is_unchanged.then(|| Arc::clone(source))
     }
 

@@ -103,23 +103,23 @@ pub(super) fn read(
                 }
             };
             digest.add(&value);
-            let mut added = add(&mut keys, spec, form, &value, source.allow_weak_key);
+            let mut add_result = add(&mut keys, spec, form, &value, source.allow_weak_key);
             // A value that is a valid key only with its newline is used with it.
-            if added.is_err()
+            if add_result.is_err()
                 && let Some(whole) = value.with_newline()
                 && add(&mut keys, spec, form, &whole, source.allow_weak_key).is_ok()
             {
-                (added, value) = (Ok(()), whole);
+                (add_result, value) = (Ok(()), whole);
             }
             match (
-                added,
+                add_result,
                 missing_json_key_warning(at, &value, form).or(secret_warning(&value, form)),
             ) {
                 (Err(error), warning) => {
                     problems.push(Problem::error(path, describe_key_error(at, error, warning)));
                 }
                 // A PEM or JWK document that was parsed successfully needs no warning about stray characters.
-                (Ok(()), Some(warning)) if !is_document(form) => {
+                (Ok(()), Some(warning)) if !is_pem_or_jwk(form) => {
                     let message = format!("{at} looks wrong: {}", warning.message);
                     problems.push(Problem::warning(path, &message).hint(warning.hint));
                     secret_warnings.push(message);
@@ -176,12 +176,12 @@ struct SecretWarning {
     hint: &'static str,
 }
 
-fn is_document(form: KeyForm) -> bool {
+fn is_pem_or_jwk(form: KeyForm) -> bool {
     matches!(form, KeyForm::Pem | KeyForm::Jwk)
 }
 
 fn secret_warning(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
-    let message = if is_document(form) {
+    let message = if is_pem_or_jwk(form) {
         // Ignore whitespace around a PEM or JWK document, including its final line ending.
         SecretValue::new(value.expose().trim_ascii().to_vec()).lint_warning()
     } else {

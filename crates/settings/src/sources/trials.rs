@@ -13,7 +13,7 @@ use hookgate_plugin_host::{Plugin, TrialResult};
 use crate::settings::SourceSettings;
 
 /// The number of results that are remembered. Tenants can choose any number of different options.
-const MAX_RESULTS: usize = 1024;
+const MAX_REMEMBERED_RESULTS: usize = 1024;
 
 /// The settings with which a plugin's sample has passed, each with that version of the plugin.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl PassedTrials {
         let result = ready.plugin.run_trial(&ready.setup);
         if let Some(inputs) = inputs.filter(|_| result == TrialResult::Passed) {
             let mut passed_trials = lock_passed();
-            if passed_trials.len() >= MAX_RESULTS {
+            if passed_trials.len() >= MAX_REMEMBERED_RESULTS {
                 passed_trials.clear();
             }
             passed_trials.insert(inputs, plugin);

@@ -62,20 +62,20 @@ fn a_fixed_ttl_that_does_not_outlive_the_queues_messages_is_rejected_with_the_nu
     let text = "[store]\nclaim_ttl = \"5days\"\n\
                 [tenants.a.sources.longer]\nplugin = \"github\"\nclaim_ttl = \"20days\"\n\
                 [tenants.a.sources.auto]\nplugin = \"github\"\nclaim_ttl = \"auto\"\n";
-    let loaded = World::with_config(text).load().unwrap();
+    let loaded_config = World::with_config(text).load().unwrap();
     let day = Duration::from_hours(24);
     let retention_days = |queue, dead_letters: Option<u32>| Retention {
         queue: queue * day,
         dead_letters: dead_letters.map(|days| days * day),
     };
-    let (problems, shortfall) = loaded.check_claim_ttls(retention_days(4, Some(14)));
+    let (problems, shortfall) = loaded_config.check_claim_ttls(retention_days(4, Some(14)));
     insta::assert_snapshot!(problems);
     assert_eq!(shortfall, 14 * day);
-    let (problems, shortfall) = loaded.check_claim_ttls(retention_days(4, None));
+    let (problems, shortfall) = loaded_config.check_claim_ttls(retention_days(4, None));
     insta::assert_snapshot!(problems);
     assert_eq!(shortfall, Duration::from_secs(1), "as long is not longer");
     assert!(
-        !loaded
+        !loaded_config
             .check_claim_ttls(retention_days(3, None))
             .0
             .has_errors()
@@ -278,6 +278,6 @@ fn both_roles_need_the_secrets_of_the_queues_database_and_claims_outlive_its_ret
         );
     }
     let settings = World::with_config(text).load().unwrap().settings;
-    let lifetime = retention::fallback_auto_claim_ttl(&settings.backend.queue);
-    assert_eq!(lifetime, Duration::from_hours((1 + 14 + 2) * 24));
+    let claim_ttl = retention::fallback_auto_claim_ttl(&settings.backend.queue);
+    assert_eq!(claim_ttl, Duration::from_hours((1 + 14 + 2) * 24));
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const VALID: &str = "
+const VALID_CONFIG: &str = "
     [history]
     [api]
     encryption_keys = ['env:GOOD']
@@ -15,7 +15,7 @@ const VALID: &str = "
 
 #[test]
 fn whitespace_and_a_trailing_slash_are_trimmed_from_console_settings() {
-    let world = World::with_config(VALID);
+    let world = World::with_config(VALID_CONFIG);
     assert!(!world.report().contains("api."), "{}", world.report());
     let api = world.load().unwrap().settings.api.unwrap();
     assert_eq!(api.console_url.unwrap(), "https://webhooks.example.com");
@@ -76,7 +76,7 @@ fn each_invalid_console_setting_is_reported() {
         ),
         ("[history]", "", false, "the console cannot show events"),
     ] {
-        let world = World::with_config(&VALID.replace(valid, mistake));
+        let world = World::with_config(&VALID_CONFIG.replace(valid, mistake));
         assert!(
             world.report().contains(expected),
             "{mistake}: {}",
@@ -93,7 +93,7 @@ fn an_unusable_logo_is_a_warning() {
         portal_name = ' Shop Cloud '
         portal_logo = 'brand.svg'";
     let svg = "\u{feff}<?xml version='1.0'?>\r\n<svg xmlns='http://www.w3.org/2000/svg'/>\r\n";
-    let large = format!("{svg}{}", " ".repeat(256 << 10));
+    let oversized_svg = format!("{svg}{}", " ".repeat(256 << 10));
     for (file, content, warning) in [
         ("brand.svg", svg, None),
         ("other.svg", svg, Some("brand.svg cannot be read")),
@@ -102,7 +102,11 @@ fn an_unusable_logo_is_a_warning() {
             "<html></html>",
             Some("is not a PNG, JPEG, WebP or SVG image"),
         ),
-        ("brand.svg", large.as_str(), Some("is larger than 256 KiB")),
+        (
+            "brand.svg",
+            oversized_svg.as_str(),
+            Some("is larger than 256 KiB"),
+        ),
     ] {
         let world = World::with_config(text)
             .variable("LONG", "an encryption key of more than 32 characters")

@@ -4,17 +4,19 @@ use super::*;
 
 #[test]
 fn an_unknown_key_is_reported_with_the_nearest_one() {
-    insta::assert_snapshot!(github("max_aeg = \"300s\"\n[server]\nbananas = 1").report());
+    insta::assert_snapshot!(github_world("max_aeg = \"300s\"\n[server]\nbananas = 1").report());
 }
 
 #[test]
 fn a_bad_duration_is_reported_with_examples() {
-    insta::assert_snapshot!(github("max_age = \"soon\"\n[server]\nmax_body = \"1 loaf\"").report());
+    insta::assert_snapshot!(
+        github_world("max_age = \"soon\"\n[server]\nmax_body = \"1 loaf\"").report()
+    );
 }
 
 #[test]
 fn a_bare_number_is_rejected_with_its_unit() {
-    let world = github(
+    let world = github_world(
         "max_age = 300\nclaim_ttl = 1.5\n[server]\nmax_body = 1048576\nbody_timeout = \"10\"",
     );
     insta::assert_snapshot!(world.report());
@@ -42,9 +44,9 @@ fn a_missing_file_is_reported_with_the_base_directory() {
 fn the_text_in_an_environment_variable_is_read_and_its_paths_start_at_the_working_directory() {
     let text = "[plugins]\ndirectory = \"providers\"\n";
     let world = World::default().variable("HOOKGATE_CONFIG", text);
-    let loaded = load(Path::new("env:HOOKGATE_CONFIG"), &world).unwrap();
+    let loaded_config = load(Path::new("env:HOOKGATE_CONFIG"), &world).unwrap();
     assert_eq!(
-        loaded.settings.plugin_directory.path,
+        loaded_config.settings.plugin_directory.path,
         Path::new("providers")
     );
 }
@@ -182,14 +184,18 @@ fn a_duplicate_is_reported_with_its_first_location_and_hides_no_other_error() {
 #[test]
 fn durations_out_of_range_are_rejected() {
     let huge_duration = format!("\"{}s\"", u64::MAX);
-    let world = github(&format!(
+    let world = github_world(&format!(
         "max_age = {huge_duration}\nclaim_ttl = {huge_duration}\ncontent_ttl = {huge_duration}\n[queue]\nwindow = {huge_duration}\n\
          [store]\nclaim_ttl = {huge_duration}\n[server]\nheader_timeout = {huge_duration}\nbody_timeout = {huge_duration}"
     ));
     let report = world.report();
     assert!(report.ends_with("7 problems in hookgate.toml"), "{report}");
-    let longest = github("max_age = \"1000years\"\nclaim_ttl = \"1000years\"");
-    assert!(longest.load().is_ok(), "{}", longest.report());
+    let longest_durations = github_world("max_age = \"1000years\"\nclaim_ttl = \"1000years\"");
+    assert!(
+        longest_durations.load().is_ok(),
+        "{}",
+        longest_durations.report()
+    );
 }
 
 #[test]

@@ -9,7 +9,7 @@ use hookgate_telemetry::Telemetry;
 use super::{Catalogue, World};
 use crate::sources::{PluginCatalog, PreviousSources, SourceContext};
 
-const TEXT: &str = "[tenants.t]
+const BASE_CONFIG: &str = "[tenants.t]
     limits.rate = '5/s'
     sources.a = { plugin = 'github', secrets.secret = ['env:GOOD'] }
     sources.b = { plugin = 'github', secrets.secret = ['env:GOOD', 'env:OTHER'], max_age = '1m' }";
@@ -33,10 +33,10 @@ fn world(text: &str) -> World {
 
 /// Reloads from one environment to another, and returns the names of the sources that were kept.
 fn kept_sources(before: &World, after: &World, plugins: &impl PluginCatalog) -> String {
-    let loaded = before.load().unwrap();
+    let loaded_config = before.load().unwrap();
     let telemetry = &Telemetry::default();
-    let (old, _) = loaded.tenants(plugins, before, telemetry, None);
-    let previous = PreviousSources::new(&loaded.settings.sources, &old);
+    let (old, _) = loaded_config.tenants(plugins, before, telemetry, None);
+    let previous = PreviousSources::new(&loaded_config.settings.sources, &old);
     let context = SourceContext {
         keys: None,
         telemetry,
@@ -57,32 +57,35 @@ fn kept_sources(before: &World, after: &World, plugins: &impl PluginCatalog) -> 
 #[test]
 fn a_source_is_kept_only_with_the_same_settings_secrets_and_plugin() {
     let plugin = OnePlugin(Catalogue.plugin("github").unwrap());
-    let secret = |value| world(TEXT).variable("OTHER", value);
+    let secret = |value| world(BASE_CONFIG).variable("OTHER", value);
     for (after, expected) in [
-        (world(TEXT), "ab"),
-        (world(&TEXT.replace("1m", "2m")), "a"),
+        (world(BASE_CONFIG), "ab"),
+        (world(&BASE_CONFIG.replace("1m", "2m")), "a"),
         (
-            world(&TEXT.replace(
+            world(&BASE_CONFIG.replace(
                 "max_age = '1m'",
                 "max_age = '1m', allow_from = ['192.0.2.1']",
             )),
             "a",
         ),
-        (world(&TEXT.replace("5/s", "6/s")), ""),
+        (world(&BASE_CONFIG.replace("5/s", "6/s")), ""),
         (secret("a second key, LONG enough"), "a"),
         (secret("a second key, long enough\n"), "a"),
-        (World::with_config(TEXT), "a"),
+        (World::with_config(BASE_CONFIG), "a"),
     ] {
-        assert_eq!(kept_sources(&world(TEXT), &after, &plugin), expected);
+        assert_eq!(kept_sources(&world(BASE_CONFIG), &after, &plugin), expected);
     }
-    assert_eq!(kept_sources(&world(TEXT), &world(TEXT), &Catalogue), "");
+    assert_eq!(
+        kept_sources(&world(BASE_CONFIG), &world(BASE_CONFIG), &Catalogue),
+        ""
+    );
 }
 
 #[test]
 fn a_source_with_an_error_or_a_warning_is_checked_again() {
     let plugin = OnePlugin(Catalogue.plugin("github").unwrap());
     for value in ["short", " a key that starts with a space"] {
-        let world = world(TEXT).variable("OTHER", value);
+        let world = world(BASE_CONFIG).variable("OTHER", value);
         assert_eq!(kept_sources(&world, &world, &plugin), "a");
     }
 }

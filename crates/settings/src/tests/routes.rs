@@ -54,12 +54,17 @@ fn destinations_make_the_worker_a_consumer_of_the_embedded_queue_however_the_fil
         VALID_CONFIG.to_owned(),
         format!("\u{feff}{}", VALID_CONFIG.replace('\n', " \r\n")),
     ] {
-        let loaded = World::with_config(&text).load().unwrap();
-        assert_eq!(loaded.problems.iter().count(), 0, "{}", loaded.problems);
-        let policy = &loaded.settings.backend.policy;
+        let loaded_config = World::with_config(&text).load().unwrap();
+        assert_eq!(
+            loaded_config.problems.iter().count(),
+            0,
+            "{}",
+            loaded_config.problems
+        );
+        let policy = &loaded_config.settings.backend.policy;
         assert_eq!((policy.is_consumed, policy.max_receives), (true, 100));
         assert!(
-            !format!("{loaded:?}").contains("acme.example"),
+            !format!("{loaded_config:?}").contains("acme.example"),
             "a URL may contain a token"
         );
     }
@@ -221,10 +226,10 @@ fn a_route_for_one_type_of_a_source_without_types_is_a_warning() {
 
 #[test]
 fn a_source_whose_other_types_would_be_parked_is_a_warning() {
-    const SKIP: &str = "[worker]\nunmatched = 'skip'\n";
+    const SKIP_UNMATCHED: &str = "[worker]\nunmatched = 'skip'\n";
     const TENANT_ROUTE: &str = "[[tenants.new.routes]]\ntype = 'github.push'\nto = ['audit']\n";
-    const GLOBAL: &str = "[[routes]]\ntype = 'github.push'\nto = ['audit']\n";
-    const ALERTS: &str = "[tenants.new.destinations.alerts]\nurl = 'https://new.example'\n\
+    const GLOBAL_ROUTE: &str = "[[routes]]\ntype = 'github.push'\nto = ['audit']\n";
+    const ALERTS_CONFIG: &str = "[tenants.new.destinations.alerts]\nurl = 'https://new.example'\n\
         [[tenants.new.routes]]\ntype = 'hookgate.*'\nto = ['alerts']\n";
     for (sections, is_parked) in [
         (&[TENANT_ROUTE][..], true),
@@ -232,11 +237,14 @@ fn a_source_whose_other_types_would_be_parked_is_a_warning() {
             &[TENANT_ROUTE, "[[routes]]\ntype = 'github.*'\nto = []\n"],
             false,
         ),
-        (&[SKIP, TENANT_ROUTE], false),
+        (&[SKIP_UNMATCHED, TENANT_ROUTE], false),
         (&["unmatched = 'skip'\n", TENANT_ROUTE], false),
-        (&["unmatched = 'park'\n", SKIP, TENANT_ROUTE], true),
-        (&[SKIP, GLOBAL], false),
-        (&[SKIP, GLOBAL, ALERTS], true),
+        (
+            &["unmatched = 'park'\n", SKIP_UNMATCHED, TENANT_ROUTE],
+            true,
+        ),
+        (&[SKIP_UNMATCHED, GLOBAL_ROUTE], false),
+        (&[SKIP_UNMATCHED, GLOBAL_ROUTE, ALERTS_CONFIG], true),
     ] {
         let text = format!(
             "[tenants.new]\nsources.code.plugin = 'github'\n{}",
@@ -287,9 +295,12 @@ fn a_tenants_destination_gets_no_events_of_other_tenants() {
 
 #[test]
 fn other_mistakes_in_the_workers_sections_name_their_key() {
-    let unused = "[tenants.acme.destinations.'a b']\nurl = 'https://a.example'\n[[tenants.acme.routes]]\nto = ['a b']";
+    let invalid_name_config = "[tenants.acme.destinations.'a b']\nurl = 'https://a.example'\n[[tenants.acme.routes]]\nto = ['a b']";
     for (extra, message) in [
-        (unused, "not a valid name for a tenant's destination"),
+        (
+            invalid_name_config,
+            "not a valid name for a tenant's destination",
+        ),
         (
             "[tenants.acme.destinations.more]\nurl = 'https://a.example'",
             "tenants.acme.destinations.more: no route uses",
@@ -325,7 +336,7 @@ fn other_mistakes_in_the_workers_sections_name_their_key() {
 
 #[test]
 fn every_secret_and_pem_file_of_a_destination_is_watched() {
-    let extra = r#"
+    let extra_config = r#"
 secrets = ["file:1"]
 secret_headers.a = "file:2"
 oauth2 = { token_url = "https://a.example", client_id = "a", client_secret = "file:3" }
@@ -349,7 +360,7 @@ password = "file:11"
 [[tenants.acme.routes]]
 to = ["basic", "stage", "inbox"]
 "#;
-    let settings = World::with_config(&format!("{VALID_CONFIG}{extra}"))
+    let settings = World::with_config(&format!("{VALID_CONFIG}{extra_config}"))
         .load()
         .unwrap()
         .settings;
@@ -364,10 +375,10 @@ to = ["basic", "stage", "inbox"]
 #[test]
 fn max_stored_gets_a_warning_if_the_gateway_can_read_no_parking_store() {
     let source = "[tenants.acme.sources.github]\nplugin = 'github'\n";
-    let shared = format!("{source}[parking]\ntable = 'parked'\n");
+    let shared_parking_config = format!("{source}[parking]\ntable = 'parked'\n");
     for (rest, is_warned) in [
         (source, true),
-        (shared.as_str(), false),
+        (shared_parking_config.as_str(), false),
         (VALID_CONFIG, false),
     ] {
         let world = World::with_config(&format!("[limits]\nmax_stored = '2GiB'\n{rest}"));

@@ -29,19 +29,19 @@ fn a_secret_file_that_is_missing_is_reported_with_its_path() {
 }
 
 /// Returns a configuration with one source whose plugin accepts either a secret or a public key.
-fn either(lines: &str) -> World {
+fn secret_or_key_world(lines: &str) -> World {
     let text = format!("[tenants.a.sources.s]\nplugin = \"either\"\n{lines}\n");
     World::with_config(&text)
 }
 
 #[test]
 fn any_one_of_the_optional_secrets_is_required() {
-    let report = either("").report();
+    let report = secret_or_key_world("").report();
     let message =
         "tenants.a.sources.s.secrets: the plugin `either` needs at least one of `secret`, `key`";
     assert!(report.contains(message), "{report}");
     let key = "whpk_1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
-    let world = either("secrets.key = [\"env:PUBLIC\"]").variable("PUBLIC", key);
+    let world = secret_or_key_world("secrets.key = [\"env:PUBLIC\"]").variable("PUBLIC", key);
     let tenants = world.tenants();
     let source = tenants.find("a", "s").unwrap();
     let keys = &source.state.as_ref().unwrap().setup.keys;
@@ -67,7 +67,7 @@ fn a_public_key_that_is_invalid_is_reported_with_the_reason_and_never_shown() {
         ),
     ];
     for (value, reason) in cases {
-        let world = either("secrets.key = [\"env:PUBLIC\"]").variable("PUBLIC", value);
+        let world = secret_or_key_world("secrets.key = [\"env:PUBLIC\"]").variable("PUBLIC", value);
         let report = world.report();
         assert!(
             report.contains(&format!("env:PUBLIC cannot be a key: {reason}")),
@@ -102,9 +102,10 @@ fn a_secret_in_the_wrong_place_is_never_echoed() {
 
 #[test]
 fn loaded_secrets_never_appear_in_debug_output_or_problems() {
-    let world = github("key_forms.secret = \"hex\"");
-    let loaded = world.load().unwrap();
-    let (tenants, problems) = loaded.tenants(&Catalogue, &world, &Telemetry::default(), None);
+    let world = github_world("key_forms.secret = \"hex\"");
+    let loaded_config = world.load().unwrap();
+    let (tenants, problems) =
+        loaded_config.tenants(&Catalogue, &world, &Telemetry::default(), None);
     let reason = &tenants
         .find("acme", "gh")
         .unwrap()
@@ -113,7 +114,7 @@ fn loaded_secrets_never_appear_in_debug_output_or_problems() {
         .err()
         .unwrap()
         .reason;
-    let output = format!("{loaded:?} {problems} {problems:?} {reason}");
+    let output = format!("{loaded_config:?} {problems} {problems:?} {reason}");
     assert!(
         reason.contains("not hexadecimal") && !output.contains("horse"),
         "{output}"
@@ -129,12 +130,12 @@ fn one_newline_at_a_secret_files_end_is_dropped() {
              secrets.secret = [\"file:{file}\"]\n"
         )
     };
-    let digits = "00112233445566778899aabbccddeeff";
+    let hex_key = "00112233445566778899aabbccddeeff";
     let tenants = World::with_config(&["none", "one", "crlf", "two"].map(source).concat())
-        .file("none", digits)
-        .file("one", &format!("{digits}\n"))
-        .file("crlf", &format!("{digits}\r\n"))
-        .file("two", &format!("{digits}\n\n"))
+        .file("none", hex_key)
+        .file("one", &format!("{hex_key}\n"))
+        .file("crlf", &format!("{hex_key}\r\n"))
+        .file("two", &format!("{hex_key}\n\n"))
         .tenants();
     let is_available = |source: &str| tenants.find("a", source).unwrap().state.is_ok();
     assert_eq!(
@@ -145,7 +146,7 @@ fn one_newline_at_a_secret_files_end_is_dropped() {
 
 #[test]
 fn every_active_value_of_a_secret_becomes_a_key() {
-    let world = github("secrets.other = []").file("old", KEY);
+    let world = github_world("secrets.other = []").file("old", KEY);
     assert!(
         world.load().is_err(),
         "a secret without values is a mistake"
@@ -155,10 +156,10 @@ fn every_active_value_of_a_secret_becomes_a_key() {
     )
     .file("old", KEY);
     let tenants = world.tenants();
-    let ready = tenants.find("a", "s").unwrap().state.as_ref().ok().unwrap();
-    assert_eq!(ready.setup.keys.get("secret").unwrap().len(), 2);
-    assert_eq!(ready.signature_headers, ["x-hub-signature-256"]);
-    assert_eq!(ready.setup.label, "/a/s");
+    let ready_source = tenants.find("a", "s").unwrap().state.as_ref().ok().unwrap();
+    assert_eq!(ready_source.setup.keys.get("secret").unwrap().len(), 2);
+    assert_eq!(ready_source.signature_headers, ["x-hub-signature-256"]);
+    assert_eq!(ready_source.setup.label, "/a/s");
 }
 
 /// The secret is given as an enum value and contains the backticks with which serde quotes names in its errors.
@@ -171,7 +172,7 @@ fn a_misplaced_secret_is_not_printed_whatever_characters_it_contains() {
         "`hush",
     ] {
         for key in ["ordering", "key_forms.secret", "in_flight"] {
-            let report = github(&format!("{key} = \"{secret}\"")).report();
+            let report = github_world(&format!("{key} = \"{secret}\"")).report();
             assert!(report.contains("error"), "{key} = {secret}: {report}");
             assert!(!report.contains("hush"), "{key} = {secret}: {report}");
         }

@@ -6,9 +6,9 @@ use super::*;
 fn a_missing_or_unknown_plugin_is_reported_with_the_known_ones() {
     let source_table = "[tenants.acme.sources.none]\n";
     insta::assert_snapshot!("missing_plugin", World::with_config(source_table).report());
-    let unknown = "[tenants.acme.sources.a]\nplugin = \"githbu\"\n\
+    let config_text = "[tenants.acme.sources.a]\nplugin = \"githbu\"\n\
                    [tenants.acme.sources.b]\nplugin = \"payments\"\nsecrets.secret = [\"env:ABSENT\"]\n";
-    insta::assert_snapshot!("unknown_plugin", World::with_config(unknown).report());
+    insta::assert_snapshot!("unknown_plugin", World::with_config(config_text).report());
 }
 
 #[test]
@@ -35,7 +35,7 @@ public_url = \"hooks.example.com/in/acme/vague\"
 
 #[test]
 fn a_plugin_directory_that_is_missing_is_reported_with_the_base_directory() {
-    let loaded = github("[plugins]\ndirectory = \"no-such-directory\"")
+    let loaded_config = github_world("[plugins]\ndirectory = \"no-such-directory\"")
         .load()
         .unwrap();
     let sandbox = Sandbox::new(SandboxLimits {
@@ -43,7 +43,7 @@ fn a_plugin_directory_that_is_missing_is_reported_with_the_base_directory() {
         ..SandboxLimits::default()
     })
     .unwrap();
-    let (registry, problems) = loaded.plugins(&sandbox);
+    let (registry, problems) = loaded_config.plugins(&sandbox);
     assert_eq!(registry.names().count(), 0);
     insta::assert_snapshot!(problems);
 }
@@ -53,7 +53,7 @@ fn a_file_that_is_not_a_plugin_is_a_warning() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("junk.wasm"), "junk").unwrap();
     let directory_path = directory.path().display();
-    let loaded = github(&format!("[plugins]\ndirectory = \"{directory_path}\""))
+    let loaded = github_world(&format!("[plugins]\ndirectory = \"{directory_path}\""))
         .load()
         .unwrap();
     let sandbox = Sandbox::new(SandboxLimits {
@@ -106,19 +106,19 @@ fn options_reach_the_plugin_as_text_or_json() {
          header = \"X-Sig\"\nlimit = 3\nlist = [\"a\", true]\nday = 2024-02-29\n",
     );
     let tenants = world.tenants();
-    let ready = tenants.find("a", "s").unwrap().state.as_ref().ok().unwrap();
-    let options = &ready.setup.options;
+    let ready_source = tenants.find("a", "s").unwrap().state.as_ref().ok().unwrap();
+    let options = &ready_source.setup.options;
     let option = |name: &str| options[name].as_str();
     assert_eq!(
         ["header", "limit", "list", "day"].map(option),
         ["X-Sig", "3", "[\"a\",true]", "\"2024-02-29\""]
     );
-    assert_eq!(ready.signature_headers, ["x-sig"]);
+    assert_eq!(ready_source.signature_headers, ["x-sig"]);
 }
 
 #[test]
 fn source_settings_override_the_plugin_manifest() {
-    let tenants = github(
+    let tenants = github_world(
         "in_flight = \"wait\"\nno_event_id = \"hash\"\nsame_id_other_body = \"duplicate\"\nrepeat = \"deliver\"\n\
          claim_ttl = \"20days\"\nordering = \"source\"\nmax_future = \"1s\"",
     )
@@ -135,7 +135,7 @@ fn source_settings_override_the_plugin_manifest() {
 
 #[test]
 fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
-    let world = github(
+    let world = github_world(
         "claim_ttl = '2M'\nmax_body = '1M'\noptions.retention = '1m'\n[limits]\nrate = '600/M'\n[history]\nretention = '59m'\n\
          [queue.embedded]\nretention = '1H'\n[destinations.app]\nurl = 'http://127.0.0.1/'\nallow_private = true\nbreaker_rest = '1M'\n[[routes]]\nto = ['app']",
     );
@@ -173,7 +173,7 @@ fn an_ordering_key_or_option_that_would_be_ignored_is_reported() {
             "no effect on the order",
         ),
     ] {
-        let report = github(lines).report();
+        let report = github_world(lines).report();
         assert!(report.contains(expected), "{report}");
     }
 }
@@ -181,7 +181,7 @@ fn an_ordering_key_or_option_that_would_be_ignored_is_reported() {
 #[test]
 fn an_ordering_key_from_an_unsigned_header_is_marked_as_unsigned() {
     for (locator, is_unsigned) in [("json:/c", false), ("json:/c|header:X-Shop", true)] {
-        let tenants = github(&format!("ordering_key = '{locator}'")).tenants();
+        let tenants = github_world(&format!("ordering_key = '{locator}'")).tenants();
         let rules = &tenants
             .find("acme", "gh")
             .unwrap()

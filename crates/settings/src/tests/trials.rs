@@ -74,12 +74,12 @@ fn plugin() -> Arc<TriedPlugin> {
 fn a_cached_trial_result_applies_only_to_the_same_plugin_version() {
     let world =
         World::with_config("tenants.t.sources.a = { plugin = 'p', secrets.secret = ['env:GOOD'] }");
-    let loaded = world.load().unwrap();
+    let loaded_config = world.load().unwrap();
     let trials = PassedTrials::default();
     for version in [plugin(), plugin()] {
         for _ in 0..2 {
             let catalog = Remembering(&version, &trials);
-            loaded.tenants(&catalog, &world, &Telemetry::default(), None);
+            loaded_config.tenants(&catalog, &world, &Telemetry::default(), None);
         }
         assert_eq!(*version.tried.lock().unwrap(), ["/t/a"]);
     }

@@ -36,14 +36,17 @@ pub(super) fn backend_settings(
             );
         }
     }
-    let unused = [
+    let unused_path_checks = [
         ("store", store.path.is_some() && !store.kind.is_embedded()),
         (
             "queue",
             queue.path.is_some() && (!queue.kind.is_embedded() || both_embedded),
         ),
     ];
-    for (section, _) in unused.into_iter().filter(|(_, unused)| *unused) {
+    for (section, _) in unused_path_checks
+        .into_iter()
+        .filter(|(_, is_unused)| *is_unused)
+    {
         let message = if both_embedded {
             "this key is ignored, because the store and the queue share one database at `store.path`".to_owned()
         } else {
@@ -75,36 +78,40 @@ pub(super) fn pressure_limits(
     config: &Config,
     problems: &mut Problems,
 ) -> pressure::PressureLimits {
-    let configured = &config.queue.pressure;
+    let pressure_table = &config.queue.pressure;
     let key_path = |key| KeyPath::new(&["queue", "pressure", key]);
-    let low_water = configured
+    let low_water = pressure_table
         .low_water
-        .unwrap_or(configured.high_water / 5 * 4);
-    let zero = [
-        ("high_water", configured.high_water == 0),
-        ("poll", configured.poll.0.is_zero()),
-        ("max_running", configured.max_running == 0),
-        ("slow_send", configured.slow_send.0.is_zero()),
+        .unwrap_or(pressure_table.high_water / 5 * 4);
+    let zero_checks = [
+        ("high_water", pressure_table.high_water == 0),
+        ("poll", pressure_table.poll.0.is_zero()),
+        ("max_running", pressure_table.max_running == 0),
+        ("slow_send", pressure_table.slow_send.0.is_zero()),
     ];
-    for (key, _) in zero.into_iter().filter(|(_, zero)| *zero) {
+    for (key, _) in zero_checks.into_iter().filter(|(_, is_zero)| *is_zero) {
         problems.add_new(Problem::error(
             key_path(key),
             "the value must be greater than zero",
         ));
     }
-    if low_water > configured.high_water {
+    if low_water > pressure_table.high_water {
         let message = "the value must not exceed `high_water`";
         problems.add_new(Problem::error(key_path("low_water"), message));
     }
-    if let Some(warning) = config.queue.kind.high_water_problem(configured.high_water) {
+    if let Some(warning) = config
+        .queue
+        .kind
+        .high_water_problem(pressure_table.high_water)
+    {
         problems.add_new(warning);
     }
     pressure::PressureLimits {
-        high_water: configured.high_water,
+        high_water: pressure_table.high_water,
         low_water,
-        poll: configured.poll.0,
-        max_running: configured.max_running,
-        slow_send: configured.slow_send.0,
+        poll: pressure_table.poll.0,
+        max_running: pressure_table.max_running,
+        slow_send: pressure_table.slow_send.0,
         memory_budget: config.server.memory_budget.0,
     }
 }
@@ -112,19 +119,19 @@ pub(super) fn pressure_limits(
 /// Validates and returns the timing settings. Clock skew is zero if both the store and the queue run inside this
 /// process.
 pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
-    let standard = Timing::default();
+    let default_timing = Timing::default();
     let is_local = config.store.kind.is_local() && config.queue.kind.is_local();
     let timing = Timing {
         window: config.queue.window.0,
         skew: if is_local {
             Duration::ZERO
         } else {
-            standard.skew
+            default_timing.skew
         },
-        ..standard
+        ..default_timing
     };
     if !timing.allows_lease(MAX_LEASE) {
-        let minimum = 2 * (MAX_LEASE + 2 * timing.skew + timing.enqueue_timeout);
+        let min_window = 2 * (MAX_LEASE + 2 * timing.skew + timing.enqueue_timeout);
         let message = format!(
             "{} is too short: a lease of {} and an enqueue timeout of {} must fit into half of the window",
             format_duration(timing.window),
@@ -134,7 +141,7 @@ pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
         let path = KeyPath::new(&["queue", "window"]);
         problems.add_new(
             Problem::error(path, message)
-                .hint(format!("use at least \"{}\"", format_duration(minimum))),
+                .hint(format!("use at least \"{}\"", format_duration(min_window))),
         );
     }
     timing
@@ -149,10 +156,10 @@ pub(super) fn check_store_ttl(config: &Config, timing: &Timing, problems: &mut P
     {
         let ttl = format_duration(ttl);
         let window = format_duration(timing.window);
-        let longest = format_duration(MAX_LEASE);
+        let max_lease_text = format_duration(MAX_LEASE);
         let message = format!(
             "{ttl} is too short: claims must last for at least the queue's deduplication window ({window}) plus one \
-             lease ({longest})"
+             lease ({max_lease_text})"
         );
         let problem = Problem::error(KeyPath::new(&["store", "claim_ttl"]), message);
         problems.add_new(problem.hint(format!(

@@ -25,7 +25,7 @@ pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
 }
 
 fn invalid_url_reason(text: &str, url: &Url<'_>) -> Option<&'static str> {
-    let sent = url.text();
+    let sent_url = url.text();
     let port = url
         .host
         .rsplit_once(':')
@@ -41,7 +41,7 @@ fn invalid_url_reason(text: &str, url: &Url<'_>) -> Option<&'static str> {
             "the URL has no host"
         } else if port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
             "the URL's port is not a number from 0 to 65535"
-        } else if !sent.is_ascii() || sent.contains(['"', '\\']) {
+        } else if !sent_url.is_ascii() || sent_url.contains(['"', '\\']) {
             "the URL contains a quote, a backslash or a non-ASCII character, which most providers escape before \
              signing"
         } else {
@@ -116,7 +116,7 @@ mod tests {
         ] {
             assert_eq!(problem_for(url), None, "{url}");
         }
-        let fragment = problem_for("https://hooks.example/in/acme/s#rc=3&rp=all").unwrap();
-        assert_eq!(fragment.severity, Severity::Note);
+        let fragment_problem = problem_for("https://hooks.example/in/acme/s#rc=3&rp=all").unwrap();
+        assert_eq!(fragment_problem.severity, Severity::Note);
     }
 }

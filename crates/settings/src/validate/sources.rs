@@ -52,12 +52,12 @@ pub(super) fn sources(
                 if let Some(Err(error)) = written.account.as_deref().map(AccountSetting::parse) {
                     problems.add_new(Problem::error(path.then("account"), error.to_string()));
                 }
-                check_search(&written.search, &path.then("search"), problems);
+                check_search_fields(&written.search, &path.then("search"), problems);
             }
             if let Some(url) = &written.public_url {
                 let route = format!("/in/{tenant}/{source}");
-                let found = public_url::check(url, &route, path.then("public_url"));
-                problems.add_all(found.into_iter().collect());
+                let url_problem = public_url::check(url, &route, path.then("public_url"));
+                problems.add_all(url_problem.into_iter().collect());
             }
             let source_name = validate_name(source, &path, "", problems);
             if let (Some(tenant), Some(name)) = (&tenant_name, source_name) {
@@ -170,7 +170,7 @@ fn check_ordering_key(source: &Source, path: KeyPath, problems: &mut Problems) {
     }
 }
 
-fn check_search(pointers: &[String], path: &KeyPath, problems: &mut Problems) {
+fn check_search_fields(pointers: &[String], path: &KeyPath, problems: &mut Problems) {
     if pointers.len() > MAX_SEARCH_FIELDS {
         let message = format!("the list must not have more than {MAX_SEARCH_FIELDS} pointers");
         return problems.add_new(Problem::error(path.clone(), message));

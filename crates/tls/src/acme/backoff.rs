@@ -27,14 +27,14 @@ pub(super) struct OrderBackoff {
 impl OrderBackoff {
     /// Continues from a stored state, unless that is damaged or for other domains.
     pub fn resume(json: &[u8], domains: &[String]) -> Self {
-        let stored = serde_json::from_slice::<Self>(json).ok();
-        let stored = stored
-            .filter(|stored| stored.domains == domains)
+        let stored_backoff = serde_json::from_slice::<Self>(json).ok();
+        let stored_backoff = stored_backoff
+            .filter(|stored_backoff| stored_backoff.domains == domains)
             .unwrap_or_default();
         Self {
             domains: domains.to_vec(),
-            delay: stored.delay.min(DELAY_AFTER_RESTART),
-            ..stored
+            delay: stored_backoff.delay.min(DELAY_AFTER_RESTART),
+            ..stored_backoff
         }
     }
 

@@ -19,7 +19,7 @@ use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use super::{AcmeError, AcmeSettings};
 
 /// The maximum size of a response, in bytes.
-const MAX_RESPONSE: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// A client for one order or query. Times are in seconds since the Unix epoch.
 #[derive(Clone)]
@@ -77,7 +77,9 @@ impl HttpClient for AcmeClient {
             let response = response.map_err(|error| Error::Other(error.into()))?;
             let retry_at = retry_time(response.headers(), client.started_at);
             client.retry_at.store(retry_at.unwrap_or(0), Relaxed);
-            Ok(response.map(|body| Limited::new(body, MAX_RESPONSE)).into())
+            Ok(response
+                .map(|body| Limited::new(body, MAX_RESPONSE_BYTES))
+                .into())
         })
     }
 }

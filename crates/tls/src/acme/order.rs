@@ -16,7 +16,7 @@ use super::client::AcmeClient;
 use super::{AcmeError, AcmeSettings, storage};
 use crate::listener::CertificateSet;
 
-const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_mins(2));
+const POLLING_POLICY: RetryPolicy = RetryPolicy::new().timeout(Duration::from_mins(2));
 
 /// Returns a new key and its certificate chain, in PEM format.
 pub(super) async fn order_certificate(
@@ -39,15 +39,18 @@ pub(super) async fn order_certificate(
             challenge.set_ready().await?;
         }
     }
-    let status = order.poll_ready(&POLLING).await;
+    let status = order.poll_ready(&POLLING_POLICY).await;
     if !matches!(status, Ok(OrderStatus::Ready)) {
         report_failed_challenge(&mut order).await?;
         return Err(format!("the order has the status {:?}", status?).into());
     }
     let key = Zeroizing::new(order.finalize().await?);
-    Ok([key.as_str(), &order.poll_certificate(&POLLING).await?]
-        .concat()
-        .into())
+    Ok([
+        key.as_str(),
+        &order.poll_certificate(&POLLING_POLICY).await?,
+    ]
+    .concat()
+    .into())
 }
 
 /// Starts an order with the stored account, or with a new account if the server does not accept that one.
@@ -67,8 +70,8 @@ async fn new_order(
         order = order.replaces(replaced);
     }
     let builder = || Account::builder_with_http(Box::new(client.clone()));
-    let stored = storage::read(storage::account_path(settings)).await;
-    if let Some(credentials) = stored.and_then(|json| serde_json::from_slice(&json).ok()) {
+    let account_json = storage::read(storage::account_path(settings)).await;
+    if let Some(credentials) = account_json.and_then(|json| serde_json::from_slice(&json).ok()) {
         let is_about_account =
             |kind: &str| kind.ends_with(":accountDoesNotExist") || kind.ends_with(":unauthorized");
         match builder()
@@ -94,9 +97,13 @@ async fn new_order(
         terms_of_service_agreed: true,
         only_return_existing: false,
     };
-    let binding = settings.external_account_key()?;
+    let external_key = settings.external_account_key()?;
     let (account, credentials) = builder()
-        .create(&account, settings.directory_url.clone(), binding.as_ref())
+        .create(
+            &account,
+            settings.directory_url.clone(),
+            external_key.as_ref(),
+        )
         .await?;
     storage::write(
         storage::account_path(settings),

@@ -44,7 +44,7 @@ async fn get(client: &impl HttpClient, url: &str) -> Option<(Value, HeaderMap)> 
 
 impl RenewalAdvice {
     /// The time between queries, unless the server names one.
-    pub const INTERVAL: u64 = 6 * HOUR;
+    pub const DEFAULT_INTERVAL_SECONDS: u64 = 6 * HOUR;
 
     /// Returns `None` if the server gives no usable advice.
     pub async fn fetch(
@@ -54,16 +54,16 @@ impl RenewalAdvice {
         now: u64,
     ) -> Option<Self> {
         let (directory, _) = get(client, directory_url).await?;
-        let base = directory["renewalInfo"].as_str()?.trim_end_matches('/');
-        let (info, headers) = get(client, &format!("{base}/{certificate}")).await?;
+        let base_url = directory["renewalInfo"].as_str()?.trim_end_matches('/');
+        let (info, headers) = get(client, &format!("{base_url}/{certificate}")).await?;
         let time = |name: &str| {
             let time = humantime::parse_rfc3339(info["suggestedWindow"][name].as_str()?).ok()?;
             Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
         };
-        let window = time("start")?..time("end")?;
-        let refresh_at = retry_time(&headers, now).unwrap_or(now + Self::INTERVAL);
-        (!window.is_empty()).then(|| Self {
-            renew_at: Some(fastrand::u64(window)),
+        let renewal_window = time("start")?..time("end")?;
+        let refresh_at = retry_time(&headers, now).unwrap_or(now + Self::DEFAULT_INTERVAL_SECONDS);
+        (!renewal_window.is_empty()).then(|| Self {
+            renew_at: Some(fastrand::u64(renewal_window)),
             refresh_at: refresh_at.clamp(now + 60, now + DAY),
         })
     }

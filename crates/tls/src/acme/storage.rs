@@ -42,23 +42,24 @@ pub(super) async fn read(path: PathBuf) -> Option<Zeroizing<Vec<u8>>> {
 /// Replaces a file atomically and durably. Only the owner can read it.
 pub(super) async fn write(path: PathBuf, text: Zeroizing<String>) -> Result<(), AcmeError> {
     let write_file = move || {
-        replace(&path, &text).map_err(|error| format!("cannot write {}: {error}", path.display()))
+        replace_file(&path, &text)
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
     };
     Ok(tokio::task::spawn_blocking(write_file).await??)
 }
 
-fn replace(path: &Path, text: &str) -> io::Result<()> {
+fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let directory = path.with_file_name("");
-    let temporary = path.with_extension("tmp");
+    let temporary_path = path.with_extension("tmp");
     create_private_directory(&directory)?;
     let mut file = File::options()
         .write(true)
         .create(true)
         .truncate(true)
         .mode(0o600)
-        .open(&temporary)?;
+        .open(&temporary_path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(temporary, path)?;
+    fs::rename(temporary_path, path)?;
     File::open(directory)?.sync_all()
 }

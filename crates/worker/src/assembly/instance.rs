@@ -67,20 +67,20 @@ impl<D: Deliver> WorkerInstance<D> {
         let payloads = plan
             .payloads
             .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
-        let mut work = Processor::with_routing(
+        let mut processor = Processor::with_routing(
             plan.routing,
             Arc::new(parking),
             Arc::new(telemetry),
             stop,
             &plan.limits,
         );
-        work.share_rates(plan.limit_scope == LimitScope::Fleet);
+        processor.share_rates(plan.limit_scope == LimitScope::Fleet);
         if let Some(store) = payloads.clone() {
-            let parking = work.parking.backlog_store();
-            work.large = LargeBodies::new(store, parking, plan.limits.max_bytes);
+            let parking = processor.parking.backlog_store();
+            processor.large = LargeBodies::new(store, parking, plan.limits.max_bytes);
         }
         Ok(Self {
-            work: Arc::new(work),
+            work: Arc::new(processor),
             history,
             payloads,
             limits: plan.limits,
@@ -141,26 +141,26 @@ impl<D: Deliver> WorkerInstance<D> {
             .zip(names)
             .map(|((queue, dead), name)| engine.for_queue(name, queue, dead))
             .collect();
-        let mut background = JoinSet::new();
-        background.spawn(Arc::clone(&engine).prune(other_engines.clone()));
+        let mut background_tasks = JoinSet::new();
+        background_tasks.spawn(Arc::clone(&engine).prune(other_engines.clone()));
         let store = self.work.parking.backlog_store();
-        background.spawn(async move { store.reclaim_space().await });
+        background_tasks.spawn(async move { store.reclaim_space().await });
         if let Some(kept_bodies) = self.work.kept_bodies() {
-            background.spawn(kept_bodies.clean_up());
+            background_tasks.spawn(kept_bodies.clean_up());
         }
         if let Some(store) = &self.payloads {
-            background.spawn(self.history().clone().copy_large_bodies(Arc::clone(store)));
+            background_tasks.spawn(self.history().clone().copy_large_bodies(Arc::clone(store)));
         }
-        self.watch_stores(&mut background);
-        let mut replays = JoinSet::new();
-        replays.spawn(replays::run(
+        self.watch_stores(&mut background_tasks);
+        let mut replay_tasks = JoinSet::new();
+        replay_tasks.spawn(replays::run(
             Arc::clone(&self.work),
             self.history.clone(),
             self.limits.drain,
         ));
         engine.run_with(&other_engines).await;
-        replays.join_next().await;
-        background.shutdown().await;
+        replay_tasks.join_next().await;
+        background_tasks.shutdown().await;
         // The store is still locked, so the file cannot belong to the next worker.
         let _ = self.admin_file().map(std::fs::remove_file);
     }
@@ -182,7 +182,7 @@ impl<D: Deliver> WorkerInstance<D> {
 
     /// Describes the loss of the parking store, if it is not the one that this worker started with.
     pub fn parking_loss(&self) -> Option<&'static str> {
-        (self.work.telemetry.parking_lost.get() > 0).then_some(lost_stores::PARKING_LOST)
+        (self.work.telemetry.parking_lost.get() > 0).then_some(lost_stores::PARKING_LOST_MESSAGE)
     }
 
     /// Like [`Self::run`], for queues that are reached with the SQS protocol.

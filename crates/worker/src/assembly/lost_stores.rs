@@ -15,50 +15,52 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-/// The time before the first repetition of a check that has failed. It doubles up to [`INTERVAL`].
-const FIRST_RETRY: Duration = Duration::from_millis(250);
+/// The time before the first repetition of a check that has failed. It doubles up to [`CHECK_INTERVAL`].
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The time between checks.
-const INTERVAL: Duration = Duration::from_secs(30);
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The time that a statement in the history may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) const PARKING_LOST: &str = "the parking store was emptied or replaced while this process ran\n\
+pub(super) const PARKING_LOST_MESSAGE: &str = "the parking store was emptied or replaced while this process ran\n\
     hint: restore it from the database's backup, or give up its events with `hookgate stores accept-loss parking` and restart";
 
 /// Waits for the next check. The worker reports the failures of its stores elsewhere.
 async fn wait(delay: &mut Duration, has_succeeded: bool) {
     if has_succeeded {
-        *delay = INTERVAL;
+        *delay = CHECK_INTERVAL;
     }
     sleep(*delay).await;
-    *delay = INTERVAL.min(*delay * 2);
+    *delay = CHECK_INTERVAL.min(*delay * 2);
 }
 
 /// Compares the parking store's id with the first one that it had. Writes nothing, so that a restore can run meanwhile.
 pub(super) async fn watch_parking(parking: Arc<AnyParking>, telemetry: Arc<Telemetry>) {
-    let mut first = None;
-    let mut delay = FIRST_RETRY;
+    let mut first_id = None;
+    let mut delay = FIRST_RETRY_DELAY;
     loop {
         if let Ok(found) = parking.identity().await {
-            first = first.or_else(|| found.id.clone());
-            let is_lost = found.id != first;
+            first_id = first_id.or_else(|| found.id.clone());
+            let is_lost = found.id != first_id;
             match (telemetry.parking_lost.set(i64::from(is_lost)), is_lost) {
-                (0, true) => tracing::error!(target: "hookgate_consumer::worker", "{PARKING_LOST}"),
+                (0, true) => {
+                    tracing::error!(target: "hookgate_consumer::worker", "{PARKING_LOST_MESSAGE}");
+                }
                 (1, false) => {
                     tracing::info!(target: "hookgate_consumer::worker", "the parking store was restored");
                 }
                 _ => {}
             }
         }
-        wait(&mut delay, first.is_some()).await;
+        wait(&mut delay, first_id.is_some()).await;
     }
 }
 
 /// Checks the marker in the history, whenever that is in PostgreSQL.
 pub(super) async fn watch_history(parking: Arc<AnyParking>, history: Recorder) {
-    let mut delay = FIRST_RETRY;
+    let mut delay = FIRST_RETRY_DELAY;
     loop {
         let (_, location) = history.location();
         let is_checked = match location.filter(|location| location.directory().is_none()) {
@@ -82,7 +84,7 @@ pub(super) async fn watch_payloads(parking: Arc<AnyParking>, location: PayloadLo
     let store = format!("the payload store in {location}");
     let consequence = "spilled events are lost, and a large event without its body is parked";
     let payloads = PayloadStore::new(location, Counter::default());
-    let mut delay = FIRST_RETRY;
+    let mut delay = FIRST_RETRY_DELAY;
     loop {
         let check_result = check(&parking, &store, consequence, |id| {
             mark_payloads(&payloads, id)

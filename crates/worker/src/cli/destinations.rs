@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use hookgate_config::problem::nearest;
+use hookgate_config::problem::nearest_name_hint;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_destinations::ConfiguredDestination;
@@ -37,7 +37,7 @@ pub fn set_paused(
     };
     let endpoint = worker.endpoint(true)?;
     let result = runtime()?.block_on(async {
-        let unreachable =
+        let unreachable_error =
             match send_request(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await {
                 Ok((status, result)) if status.is_success() => return Ok(result.into()),
                 Ok((_, result)) => return Err(command_failure(String::from_utf8_lossy(&result))),
@@ -47,10 +47,10 @@ pub fn set_paused(
             worker.destination_names(),
             ParkingAccess::open(worker, true).await,
         ) else {
-            return Err(unreachable);
+            return Err(unreachable_error);
         };
         if !names.iter().any(|known| known == name) {
-            let hint = nearest(name, "destinations", names.iter().map(String::as_str));
+            let hint = nearest_name_hint(name, "destinations", names.iter().map(String::as_str));
             return Err(command_failure(format!(
                 "there is no destination {name:?}\nhint: {hint}"
             )));
@@ -76,7 +76,7 @@ pub fn set_paused(
 
 /// Prints the SQL statements of a destination that has `merge`.
 pub fn statements(plan: &WorkerPlan, name: &str, out: &mut dyn Write) -> Result<(), CommandError> {
-    let merges =
+    let merge_destinations =
         plan.routing
             .sorted()
             .into_iter()
@@ -84,11 +84,11 @@ pub fn statements(plan: &WorkerPlan, name: &str, out: &mut dyn Write) -> Result<
                 ConfiguredDestination::Merge(merge) => Some((name, merge)),
                 _ => None,
             });
-    let Some((_, merge)) = merges.clone().find(|(other, _)| *other == name) else {
-        let hint = nearest(
+    let Some((_, merge)) = merge_destinations.clone().find(|(other, _)| *other == name) else {
+        let hint = nearest_name_hint(
             name,
             "destinations with `merge`",
-            merges.map(|(name, _)| name),
+            merge_destinations.map(|(name, _)| name),
         );
         return Err(command_failure(format!(
             "there is no destination {name:?} with `merge`\nhint: {hint}"

@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use clap::Args;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::BacklogId;
-use hookgate_delivery::parking::backlog::settings::{BacklogSettings, ENABLED};
+use hookgate_delivery::parking::backlog::settings::{BacklogSettings, ENABLED_SETTING};
 use hookgate_delivery::program;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::FileParking;
 
 use super::source::WORKER_FILE;
 use super::{CONFIG, CommandError, command_failure, runtime};
-use crate::config::database::of_flag;
+use crate::config::database::parse_url_flag;
 use crate::config::{self, MigrationTargets};
 
 pub(super) const MIGRATE_HELP: &str = "\
@@ -43,11 +43,11 @@ pub(super) struct MigrateCommand {
 
 impl MigrateCommand {
     pub fn run(&self, out: &mut dyn Write) -> Result<(), CommandError> {
-        let configured = |is_revert| {
+        let load_targets = |is_revert| {
             config::load_migration_targets(&self.config, is_revert)
                 .map_err(|problems| (CONFIG, problems.to_string()))
         };
-        self.options.run(configured, out)
+        self.options.run(load_targets, out)
     }
 }
 
@@ -60,8 +60,8 @@ impl MigrateOptions {
     ) -> Result<(), CommandError> {
         let targets = match &self.to {
             Some(url) => {
-                let database =
-                    of_flag(url).map_err(|error| (CONFIG, format!("error: --to: {error}")))?;
+                let database = parse_url_flag(url)
+                    .map_err(|error| (CONFIG, format!("error: --to: {error}")))?;
                 MigrationTargets {
                     parking: Some(ParkingSettings::Database(database.clone())),
                     databases: vec![("--to".to_owned(), database)],
@@ -82,12 +82,16 @@ impl MigrateOptions {
 
 async fn migrate(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), CommandError> {
     for (name, database) in targets.databases {
-        let migrated = database
+        let migration_outcome = database
             .migrate()
             .await
             .map_err(|error| command_failure(format!("{name}: {error}")))?;
-        writeln!(out, "{name}: the schema `{}` {migrated}", database.schema)
-            .map_err(command_failure)?;
+        writeln!(
+            out,
+            "{name}: the schema `{}` {migration_outcome}",
+            database.schema
+        )
+        .map_err(command_failure)?;
     }
     // The backlog of a file is always on.
     let Some(settings) = targets
@@ -111,7 +115,7 @@ async fn migrate(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), C
     }
     if !was_enabled {
         store
-            .put_setting(ENABLED, "true")
+            .put_setting(ENABLED_SETTING, "true")
             .await
             .map_err(command_failure)?;
     }
@@ -145,14 +149,14 @@ async fn revert(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), Co
             .is_enabled
     {
         store
-            .put_setting(ENABLED, "false")
+            .put_setting(ENABLED_SETTING, "false")
             .await
             .map_err(command_failure)?;
         // Running workers notice the change at their next poll, and may start backlogs until then.
         tokio::time::sleep(store.poll_interval() * 4).await;
         writeln!(out, "parking: the backlog was turned off").map_err(command_failure)?;
     }
-    let waiting: u64 = store
+    let waiting_events: u64 = store
         .overview()
         .await
         .map_err(command_failure)?
@@ -165,7 +169,7 @@ async fn revert(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), Co
         .map_err(command_failure)?
         .pop();
     let name = program::name();
-    match (waiting, parked) {
+    match (waiting_events, parked) {
         (0, None) => writeln!(out, "parking: the backlog is empty").map_err(command_failure),
         (0, Some(record)) => Err(command_failure(format!(
             "keys are still parked for the destination {0}, and earlier releases cannot read them\n\
@@ -173,7 +177,7 @@ async fn revert(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), Co
             record.id.destination
         ))),
         _ => Err(command_failure(format!(
-            "the backlog still has {waiting} events, and earlier releases cannot read them\n\
+            "the backlog still has {waiting_events} events, and earlier releases cannot read them\n\
              hint: let a worker of this release deliver them, resume paused destinations, and run this command again"
         ))),
     }

@@ -263,7 +263,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
             Self::Audit { limit, common } => return common.print_audit(limit.get(), out),
         };
-        let unit = match self {
+        let skip_unit = match self {
             Self::Skip {
                 whole_event: true, ..
             } => SkipUnit::Event,
@@ -292,7 +292,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             let report = store
                 .run(
                     (&command, destination.as_deref()),
-                    unit,
+                    skip_unit,
                     &WorkerHistory(Arc::new(history.clone())),
                     err,
                 )
@@ -344,13 +344,13 @@ impl<L: WorkerLocator> CommonArgs<L> {
     }
 
     fn print_audit(&self, limit: usize, out: &mut dyn Write) -> Result<(), CommandError> {
-        let read = async {
+        let read_records = async {
             ParkingAccess::open(&self.config, false)
                 .await?
                 .audit(limit)
                 .await
         };
-        let records = runtime()?.block_on(read)?;
+        let records = runtime()?.block_on(read_records)?;
         print::print_buffered(out, |out| {
             if self.json {
                 print::print_json(&serde_json::json!({ "records": records }), out)

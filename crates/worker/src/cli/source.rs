@@ -13,7 +13,7 @@ use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
 
 use super::{CONFIG, CommandError};
-use crate::assembly::{PARKING, StandaloneWorker};
+use crate::assembly::{DEFAULT_PARKING_DIRECTORY, StandaloneWorker};
 use crate::config::admin::AdminEndpoint;
 use crate::config::gateway::{self, DestinationFlags};
 use crate::config::reloadable::ReloadableFile;
@@ -80,8 +80,8 @@ impl ConfigSource {
         let path = self.path()?;
         Ok(match self.flags() {
             Some(flags) => {
-                let loaded = self.load_flags(path, &flags, offline);
-                loaded.map(|loaded| loaded.map(|worker| Program::Worker(worker.into())))
+                let load_result = self.load_flags(path, &flags, offline);
+                load_result.map(|loaded| loaded.map(|worker| Program::Worker(worker.into())))
             }
             None => config::load_either(path, offline),
         })
@@ -171,11 +171,11 @@ impl ConfigFile {
         if self.config.is_some() || path.exists() {
             return Ok(Some(path));
         }
-        if Path::new(PARKING).is_dir() {
+        if Path::new(DEFAULT_PARKING_DIRECTORY).is_dir() {
             return Ok(None);
         }
         let message = format!(
-            "error: there is neither a {WORKER_FILE} nor a worker's {PARKING}/ here\n\
+            "error: there is neither a {WORKER_FILE} nor a worker's {DEFAULT_PARKING_DIRECTORY}/ here\n\
              hint: run this in the directory where the worker was started, or specify its configuration with \
              `--config`"
         );
@@ -186,7 +186,10 @@ impl ConfigFile {
 impl WorkerLocator for ConfigFile {
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
         let Some(path) = self.path()? else {
-            return Ok((ParkingSettings::File(PARKING.into()), None));
+            return Ok((
+                ParkingSettings::File(DEFAULT_PARKING_DIRECTORY.into()),
+                None,
+            ));
         };
         config::load_parking(path).map_err(|problems| (CONFIG, problems.to_string()))
     }
@@ -210,7 +213,7 @@ impl WorkerLocator for ConfigFile {
         let Some(path) = self.path()? else {
             return Ok(AdminEndpoint {
                 admin: gateway::ADMIN_ADDRESS,
-                directory: Some(PARKING.into()),
+                directory: Some(DEFAULT_PARKING_DIRECTORY.into()),
                 token: None,
             });
         };

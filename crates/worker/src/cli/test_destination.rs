@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use hookgate_config::problem::nearest;
+use hookgate_config::problem::nearest_name_hint;
 use hookgate_delivery::program;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::http::Http;
@@ -21,12 +21,12 @@ pub(super) fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let loaded =
+    let loaded_config =
         config::load_either(path, false).map_err(|problems| (CONFIG, problems.to_string()))?;
-    if loaded.problems.iter().next().is_some() {
-        writeln!(err, "{}", loaded.problems).map_err(command_failure)?;
+    if loaded_config.problems.iter().next().is_some() {
+        writeln!(err, "{}", loaded_config.problems).map_err(command_failure)?;
     }
-    match &loaded.settings {
+    match &loaded_config.settings {
         Program::Worker(worker) => test_destination(&worker.plan, name, out),
         Program::Relay(relay) => {
             let all_destinations = relay
@@ -71,7 +71,7 @@ hint: `{} check` tests the other kinds without writing to them",
             program::name()
         ))),
         None => {
-            let hint = nearest(name, "destinations", all.map(|(name, _)| name));
+            let hint = nearest_name_hint(name, "destinations", all.map(|(name, _)| name));
             Err(command_failure(format!(
                 "there is no destination {name:?}
 hint: {hint}"

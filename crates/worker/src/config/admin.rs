@@ -35,7 +35,7 @@ fn read_token(admin: &Admin, loader: &mut Loader<'_>) -> Option<AdminToken> {
 
 /// Reads how to reach the running worker. The only secret that is read is the token, and only if `with_token` is set.
 pub(crate) fn load_endpoint(path: &Path, with_token: bool) -> Result<AdminEndpoint, Problems> {
-    let loaded = Loader::load(path, |file: File, loader| {
+    let load_result = Loader::load(path, |file: File, loader| {
         if with_token {
             loader.read_aws_proxy(file.aws.proxy.as_deref());
         }
@@ -50,5 +50,5 @@ pub(crate) fn load_endpoint(path: &Path, with_token: bool) -> Result<AdminEndpoi
                 .flatten(),
         })
     });
-    Ok(loaded?.settings)
+    Ok(load_result?.settings)
 }

@@ -7,7 +7,7 @@ use hookgate_delivery::broker::MAX_VISIBILITY_TIMEOUT;
 use hookgate_engine::limits::Limits;
 
 /// Checks the URL of a queue.
-pub fn queue_url(url: &str) -> Option<&'static str> {
+pub fn check_queue_url(url: &str) -> Option<&'static str> {
     let uri = url.parse::<http::Uri>();
     if !uri.is_ok_and(|uri| uri.host().is_some() && uri.scheme().is_some()) {
         return Some(
@@ -30,16 +30,16 @@ pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
             "visibility",
             (!is_in_range).then_some("the value must be between 3 seconds and 12 hours"),
         ),
-        ("max_in_flight", not_zero(&limits.max_in_flight)),
-        ("max_bytes", not_zero(&limits.max_bytes)),
+        ("max_in_flight", check_not_zero(&limits.max_in_flight)),
+        ("max_bytes", check_not_zero(&limits.max_bytes)),
     ]
 }
 
 /// Checks the timeout of an attempt.
-pub fn timeout(timeout: Duration) -> Option<&'static str> {
+pub fn check_timeout(timeout: Duration) -> Option<&'static str> {
     let too_long_message = "the value must not exceed 12 hours, the longest time that a message can stay invisible\n\
         hint: make the destination store the event and respond, and do the slow work afterwards";
-    not_zero(&timeout).or((timeout > MAX_VISIBILITY_TIMEOUT).then_some(too_long_message))
+    check_not_zero(&timeout).or((timeout > MAX_VISIBILITY_TIMEOUT).then_some(too_long_message))
 }
 
 /// The upper limit for `max_connections`, which is more than a server accepts in practice. A limit is needed because
@@ -47,13 +47,13 @@ pub fn timeout(timeout: Duration) -> Option<&'static str> {
 pub const MAX_CONNECTIONS: usize = 10_000;
 
 /// Checks the size of a connection pool.
-pub fn connections(connections: usize) -> Option<&'static str> {
+pub fn check_connections(connections: usize) -> Option<&'static str> {
     let too_many_message = "the value must not exceed 10000\nhint: a few connections per CPU core of the database server are enough";
-    not_zero(&connections).or((connections > MAX_CONNECTIONS).then_some(too_many_message))
+    check_not_zero(&connections).or((connections > MAX_CONNECTIONS).then_some(too_many_message))
 }
 
 /// Rejects zero.
-pub fn not_zero<T: Default + PartialEq>(value: &T) -> Option<&'static str> {
+pub fn check_not_zero<T: Default + PartialEq>(value: &T) -> Option<&'static str> {
     (*value == T::default()).then_some(
         "the value must be greater than zero\nhint: omit this setting to use the default",
     )

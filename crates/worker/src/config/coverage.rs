@@ -6,7 +6,7 @@ use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_delivery::pattern::matches_pattern;
 use hookgate_engine::reshape::script::Script;
 use hookgate_engine::routing::route::{
-    FilteredRoute, NOTIFICATION_PREFIX, Route, RouteIndex, SYSTEM, can_match,
+    FilteredRoute, NOTIFICATION_PREFIX, Route, RouteIndex, SYSTEM_NAME, can_match,
 };
 use hookgate_schema::{RequestMode, Unmatched};
 
@@ -49,14 +49,14 @@ pub(super) fn check(
 ) -> Vec<Problem> {
     let index = routes::build_index(file, routes);
     let mut problems = Vec::new();
-    let originals = file
+    let original_destinations = file
         .all_destinations()
         .filter(|to| to.section.request == Some(RequestMode::Original));
-    let originals: HashSet<_> = originals.map(|to| to.name).collect();
+    let original_destinations: HashSet<_> = original_destinations.map(|to| to.name).collect();
     let mut matched_sources = vec![MatchedSources::default(); routes.len()];
     for source in sources {
         let mut is_routed = false;
-        let mut original = None;
+        let mut original_destination = None;
         for (position, route) in routes_of(&index, source) {
             matched_sources[position].names.insert(source.name);
             *matched_sources[position]
@@ -65,7 +65,10 @@ pub(super) fn check(
                 .or_default() |= source.has_types;
             if route.kinds().any(|kind| can_match(kind, source.plugin)) {
                 is_routed = true;
-                original = original.or(route.to.iter().find(|name| originals.contains(*name)));
+                original_destination = original_destination.or(route
+                    .to
+                    .iter()
+                    .find(|name| original_destinations.contains(*name)));
             }
         }
         if !is_routed {
@@ -77,13 +80,13 @@ pub(super) fn check(
             }));
         }
         problems.extend(partial_routes_warning(&index, source, file.is_api_tenant));
-        if let Some(name) = original.filter(|_| source.name.contains('_')) {
+        if let Some(name) = original_destination.filter(|_| source.name.contains('_')) {
             let message = format!(
                 "the destination `{name}` has `request = \"original\"`, but the events of a bound account never have the \
                  provider's signature\nhint: let the application verify Hookgate's signature instead"
             );
             problems.push(Problem::warning(source.at.clone(), message));
-        } else if let Some(name) = original.filter(|_| !source.keeps_signature) {
+        } else if let Some(name) = original_destination.filter(|_| !source.keeps_signature) {
             let message = format!(
                 "the destination `{name}` has `request = \"original\"`, but this source's requests reach it without \
                  the provider's signature\nhint: if the application verifies that signature, set `keep_signature = true`"
@@ -174,7 +177,7 @@ fn unused_pattern_warnings(
     };
     if !has_tenant {
         // A tenant's route has no key `tenant`.
-        let key_path = if routes::is_owned(at) {
+        let key_path = if routes::is_tenant_route(at) {
             at.clone()
         } else {
             at.then("tenant")
@@ -193,7 +196,7 @@ fn unused_pattern_warnings(
             .names
             .iter()
             .any(|name| matches_pattern(pattern, name))
-            || (route.names_notifications() && matches_pattern(pattern, SYSTEM));
+            || (route.names_notifications() && matches_pattern(pattern, SYSTEM_NAME));
         if !is_used && source_pattern_hint(pattern).is_none() {
             let message = never_matches_warning(&route.source, pattern, "there is no such source");
             let shared_source = sources.iter().find(|source| {
@@ -225,8 +228,9 @@ fn unused_pattern_warnings(
 impl MatchedSources<'_> {
     /// Returns a hint if there are sources, and `pattern` matches none of their types.
     fn type_hint(&self, pattern: &str) -> Option<String> {
-        let first = self.plugins.keys().next()?;
-        let mut hint = format!("a type starts with the plugin's name, as in \"{first}.*\"");
+        let example_plugin = self.plugins.keys().next()?;
+        let mut hint =
+            format!("a type starts with the plugin's name, as in \"{example_plugin}.*\"");
         for (plugin, has_types) in self
             .plugins
             .iter()

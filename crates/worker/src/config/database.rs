@@ -102,11 +102,11 @@ pub(super) fn store_location(
 
 /// Returns the location of a store whose database has unusable secrets. Connecting fails as it does during an outage.
 pub(super) fn unavailable_store(schema: String) -> Location {
-    let connect =
+    let fail_to_connect =
         || Box::pin(async { Err("the secrets of its database cannot be used".to_owned()) }) as _;
     Location::Postgres {
         schema,
-        connect: Arc::new(connect),
+        connect: Arc::new(fail_to_connect),
     }
 }
 
@@ -140,7 +140,7 @@ fn read_connection(
     let key_path = |key| KeyPath::new(&["databases", name, key]);
     loader.reject(
         key_path("max_connections"),
-        bounds::connections(section.max_connections),
+        bounds::check_connections(section.max_connections),
     );
     let schema = loader.ok_or_report(&key_path("schema"), schema_name(&section.schema));
     let password = section.password.as_ref();
@@ -163,20 +163,20 @@ fn read_connection(
 }
 
 fn read_url(section: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
-    let missing = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
-    let text = loader.ok_or_report(at, section.url.as_deref().ok_or(missing))?;
+    let missing_message = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
+    let text = loader.ok_or_report(at, section.url.as_deref().ok_or(missing_message))?;
     if let Some(secret_ref) = SecretRef::parse(text.trim()) {
         let url = loader.read(at, &secret_ref)?;
         let settings = DatabaseSettings::from_url_relative_to(
             &String::from_utf8_lossy(url.expose()),
             loader.directory,
         );
-        let cause = url
+        let lint_note = url
             .lint_warning()
             .map_or(String::new(), |oddity| format!(" looks wrong ({oddity})"));
         return loader.ok_or_report(
             at,
-            settings.map_err(|error| format!("{secret_ref}{cause}: {error}")),
+            settings.map_err(|error| format!("{secret_ref}{lint_note}: {error}")),
         );
     }
     let settings = loader.ok_or_report(
@@ -192,7 +192,7 @@ fn read_url(section: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option
 }
 
 /// Parses a database URL from the command line. If the URL has no password, `PGPASSWORD` is used.
-pub fn of_flag(url: &str) -> Result<DatabaseSettings, hookgate_postgres::UrlError> {
+pub fn parse_url_flag(url: &str) -> Result<DatabaseSettings, hookgate_postgres::UrlError> {
     let mut settings = DatabaseSettings::from_url(url)?;
     settings.read_password_variable(&ProcessEnvironment);
     Ok(settings)

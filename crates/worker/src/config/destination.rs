@@ -30,15 +30,18 @@ pub(super) fn read_limits(
     loader: &mut Loader<'_>,
 ) -> breaker::Limits {
     for (key, message) in [
-        ("timeout", bounds::timeout(section.timeout)),
+        ("timeout", bounds::check_timeout(section.timeout)),
         (
             "connect_timeout",
-            bounds::not_zero(&section.connect_timeout),
+            bounds::check_not_zero(&section.connect_timeout),
         ),
-        ("max_concurrent", bounds::not_zero(&section.max_concurrent)),
+        (
+            "max_concurrent",
+            bounds::check_not_zero(&section.max_concurrent),
+        ),
         (
             "breaker_failures",
-            bounds::not_zero(&section.breaker_failures),
+            bounds::check_not_zero(&section.breaker_failures),
         ),
     ] {
         loader.reject(at(key), message);
@@ -125,7 +128,7 @@ pub(super) fn sqs_destination(
 ) -> Destination<ConfiguredDestination> {
     reject_inapplicable_keys(QUEUE_KIND, section, &at, loader);
     let pace = Pace::new(section.max_concurrent, 0).with_interval(section.interval());
-    loader.reject(at("queue"), bounds::queue_url(url.trim()));
+    loader.reject(at("queue"), bounds::check_queue_url(url.trim()));
     let queue = Queue::new(url.trim(), section.timeout, pace, loader.aws.proxy.clone());
     Destination {
         call: ConfiguredDestination::Queue(Box::new(match name {
@@ -160,7 +163,7 @@ pub(super) fn postgres_destination(
             return None;
         }
     };
-    let call = Postgres::new(PostgresSettings {
+    let postgres = Postgres::new(PostgresSettings {
         name: name.to_owned(),
         database: database?,
         function,
@@ -172,7 +175,7 @@ pub(super) fn postgres_destination(
     })
     .with_interval(section.interval());
     Some(Destination {
-        call: ConfiguredDestination::Postgres(Box::new(call)),
+        call: ConfiguredDestination::Postgres(Box::new(postgres)),
         breaker: Breaker::new(limits.within(attempts)),
     })
 }
@@ -207,14 +210,14 @@ pub(super) fn warn_of_endless_attempts(
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) {
-    let waits = retry
+    let total_backoff = retry
         .most
         .saturating_mul(retry.attempts().saturating_sub(1));
-    let longest = section
+    let max_delivery_time = section
         .timeout
         .saturating_mul(retry.attempts())
-        .saturating_add(waits);
-    if longest > MAX_VISIBILITY_TIMEOUT && section.timeout <= MAX_VISIBILITY_TIMEOUT {
+        .saturating_add(total_backoff);
+    if max_delivery_time > MAX_VISIBILITY_TIMEOUT && section.timeout <= MAX_VISIBILITY_TIMEOUT {
         let message = "an event's attempts may take more than 12 hours, after which the event is redelivered and its \
             attempt count restarts\n\
             hint: lower `timeout`, `retry.attempts` or `retry.most`";

@@ -40,7 +40,7 @@ pub(super) fn read(
             .as_ref()
             .map(|name| (file.databases.get(name), &file.horizon));
         (section, database, file.retry.attempts, file.retry.max_age).hash(&mut fingerprint);
-        let placeholder = || Destination {
+        let unavailable_destination = || Destination {
             call: ConfiguredDestination::Unavailable(Box::new(Unavailable {
                 reason: error
                     .clone()
@@ -55,7 +55,7 @@ pub(super) fn read(
             declared.name.clone(),
             built_destination
                 .filter(|_| error.is_none())
-                .unwrap_or_else(placeholder),
+                .unwrap_or_else(unavailable_destination),
         );
         let declaration = Declaration {
             at: declared.at,

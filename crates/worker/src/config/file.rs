@@ -26,7 +26,7 @@ use hookgate_template::program::ProgramLoader;
 pub use payloads::Payloads;
 use serde::Deserialize;
 
-use crate::assembly::PARKING;
+use crate::assembly::DEFAULT_PARKING_DIRECTORY;
 
 /// The top level of the configuration file.
 #[derive(Default, Deserialize)]
@@ -69,14 +69,14 @@ pub(super) struct File {
 impl File {
     /// Returns the global destinations, and then those of the tenants.
     pub fn all_destinations(&self) -> impl Iterator<Item = DeclaredDestination<'_>> {
-        let global = self.destinations.iter().map(|named| (None, named));
+        let global_destinations = self.destinations.iter().map(|named| (None, named));
         let tenant_destinations = self.tenants.iter().flat_map(|(tenant, tenant_section)| {
             tenant_section
                 .destinations
                 .iter()
                 .map(|named| (Some(tenant.as_str()), named))
         });
-        global
+        global_destinations
             .chain(tenant_destinations)
             .map(|(tenant, (name, section))| DeclaredDestination {
                 name: tenant.map_or_else(|| name.clone(), |tenant| format!("{tenant}/{name}")),
@@ -390,7 +390,13 @@ impl Parking {
     /// Returns the store's directory, resolved against `base`, or `None` if the store is not a file.
     pub(super) fn directory(&self, base: &Path) -> Option<PathBuf> {
         let is_file = self.table.is_none() && self.database.is_none();
-        is_file.then(|| base.join(self.path.as_deref().unwrap_or(Path::new(PARKING))))
+        is_file.then(|| {
+            base.join(
+                self.path
+                    .as_deref()
+                    .unwrap_or(Path::new(DEFAULT_PARKING_DIRECTORY)),
+            )
+        })
     }
 }
 

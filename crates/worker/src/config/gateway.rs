@@ -28,7 +28,7 @@ use serde::Deserialize;
 use super::file::{Database, File, History, Horizon, Payloads, Retry};
 use super::loader::{Loader, SecretSource};
 use super::{Loaded, database, destination, history};
-use crate::assembly::{PARKING, Worker, WorkerOptions};
+use crate::assembly::{DEFAULT_PARKING_DIRECTORY, Worker, WorkerOptions};
 use crate::config::bounds;
 
 /// The name of the only destination.
@@ -38,7 +38,7 @@ const DESTINATION_NAME: &str = "app";
 pub(crate) const ADMIN_ADDRESS: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
-const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and restart the \
+const ADD_LISTENER_HINT: &str = "add these lines, run `hookgate queue keys new`, and restart the \
     gateway:\n[queue.listen]\naccess_keys.worker = \"file:worker.key\"";
 
 /// The command-line flags that describe the destination.
@@ -293,7 +293,7 @@ pub(crate) fn load_with(
             proxy: None,
         };
         loader.read_aws_proxy(aws.proxy.as_deref());
-        let flag = |key: &str| {
+        let flag_for_key = |key: &str| {
             KeyPath::new(&[match key {
                 "secrets" => "--secret",
                 "function" => "--function",
@@ -301,19 +301,20 @@ pub(crate) fn load_with(
                 _ => "--to",
             }])
         };
-        let section = destination_from_flags(to, request, &flag("secrets"), loader);
+        let section = destination_from_flags(to, request, &flag_for_key("secrets"), loader);
         let backoff = Backoff::default();
         let destination = if hookgate_postgres::is_url(to.url) {
-            let database = loader.ok_or_report(&flag("url"), database::of_flag(to.url));
+            let database =
+                loader.ok_or_report(&flag_for_key("url"), database::parse_url_flag(to.url));
             destination::postgres_destination(
                 (DESTINATION_NAME, &section),
                 database,
                 backoff.attempts,
-                flag,
+                flag_for_key,
                 loader,
             )
         } else {
-            super::http::read(&section, &Retry::default(), flag, loader)
+            super::http::read(&section, &Retry::default(), flag_for_key, loader)
         };
         let limits = Limits::default();
         let (queue, dead_letters, key) = read_queues(queue, aws, limits.visibility, loader)?;
@@ -323,7 +324,7 @@ pub(crate) fn load_with(
             key,
             limits,
             backoff,
-            parking: ParkingSettings::File(loader.directory.join(PARKING)),
+            parking: ParkingSettings::File(loader.directory.join(DEFAULT_PARKING_DIRECTORY)),
             admin: Some(ADMIN_ADDRESS),
             routes: vec![Route::all_to(DESTINATION_NAME)],
             destinations: [(DESTINATION_NAME.to_owned(), destination?)].into(),
@@ -371,7 +372,7 @@ fn read_queues(
                     .url
                     .ok_or("this key is required\nhint: set it to the queue's URL"),
             )?;
-            loader.reject(key, bounds::queue_url(&url));
+            loader.reject(key, bounds::check_queue_url(&url));
             let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
             (queue_settings(&url).with(region, aws.endpoint), None, None)
         }
@@ -430,7 +431,7 @@ fn read_listener(
 ) -> Option<([String; 2], AccessKey)> {
     let key_path = KeyPath::new(&["queue", "listen"]);
     let missing = format!(
-        "the section [queue.listen] is missing, so the queue cannot be consumed\nhint: {ADD_LISTENER}"
+        "the section [queue.listen] is missing, so the queue cannot be consumed\nhint: {ADD_LISTENER_HINT}"
     );
     let listen = loader.ok_or_report(&key_path, listen.ok_or(missing))?;
     if listen.address().port() == 0 {
@@ -441,7 +442,7 @@ fn read_listener(
     }
     let key_path = key_path.then("access_keys");
     let keys = &listen.access_keys;
-    let readable = keys.iter().find(|(_, secret_ref)| {
+    let chosen_key = keys.iter().find(|(_, secret_ref)| {
         secret_ref
             .below(loader.directory)
             .read(&ProcessEnvironment)
@@ -451,10 +452,10 @@ fn read_listener(
     let in_aws = keys
         .iter()
         .filter(|(_, secret_ref)| secret_ref.at_aws().is_some());
-    let readable = readable.or_else(|| in_aws.min_by_key(|(id, _)| *id != "worker"));
+    let chosen_key = chosen_key.or_else(|| in_aws.min_by_key(|(id, _)| *id != "worker"));
     let no_key_message = "no access key has a readable secret\n\
         hint: create a key with `hookgate queue keys new`; for `env:NAME`, also set the variable for the worker";
-    let (id, secret_ref) = loader.ok_or_report(&key_path, readable.ok_or(no_key_message))?;
+    let (id, secret_ref) = loader.ok_or_report(&key_path, chosen_key.ok_or(no_key_message))?;
     let key = loader.access_key(&key_path.then(id), id, secret_ref)?;
     Some((listen.urls(), key))
 }

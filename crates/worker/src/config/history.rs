@@ -11,7 +11,7 @@ use super::{database, load_file};
 use crate::config::bounds;
 
 /// Below this size, the empty tables of the partitions would take much of the space.
-const MIN_SIZE: usize = 16 << 20;
+const MIN_HISTORY_BYTES: usize = 16 << 20;
 
 fn retention(section: &History) -> Retention {
     Retention {
@@ -24,10 +24,13 @@ fn retention(section: &History) -> Retention {
 pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
     let section = file.history.as_ref()?;
     let key_path = |key| KeyPath::new(&["history", key]);
-    loader.reject(key_path("retention"), bounds::not_zero(&section.retention));
+    loader.reject(
+        key_path("retention"),
+        bounds::check_not_zero(&section.retention),
+    );
     loader.reject(
         key_path("max_size"),
-        (section.max_size.0 < MIN_SIZE).then_some("the value must be at least \"16MiB\""),
+        (section.max_size.0 < MIN_HISTORY_BYTES).then_some("the value must be at least \"16MiB\""),
     );
     let is_empty = section
         .path

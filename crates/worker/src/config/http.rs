@@ -44,9 +44,9 @@ fn read_url(
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Uri> {
-    let missing =
+    let missing_message =
         "this key is required\nhint: set the URL to which events are posted, or set `database`";
-    let text = loader.ok_or_report(at, section.url.as_deref().ok_or(missing))?;
+    let text = loader.ok_or_report(at, section.url.as_deref().ok_or(missing_message))?;
     let Some(secret_ref) = SecretRef::parse(text.trim()) else {
         return loader.ok_or_report(at, parse_url(text));
     };

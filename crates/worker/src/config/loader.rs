@@ -235,8 +235,8 @@ impl<'a> Loader<'a> {
             // cannot block.
             std::thread::scope(|scope| drop(scope.spawn(|| cache.fetch(aws, None, [secret_ref]))));
         }
-        let skipped = || Err("AWS was unreachable for an earlier secret".into());
-        let value = cache.get(secret).unwrap_or_else(skipped);
+        let skipped_error = || Err("AWS was unreachable for an earlier secret".into());
+        let value = cache.get(secret).unwrap_or_else(skipped_error);
         value.map_err(|reason| format!("cannot read {secret_ref}: {reason}"))
     }
 

@@ -76,7 +76,7 @@ pub(super) fn read(
             return None;
         }
     };
-    let call = Merge::new(MergeSettings {
+    let merge_destination = Merge::new(MergeSettings {
         target,
         statements,
         max_events: merge.max_events,
@@ -85,7 +85,7 @@ pub(super) fn read(
         interval: section.interval(),
     });
     Some(Destination {
-        call: ConfiguredDestination::Merge(Box::new(call)),
+        call: ConfiguredDestination::Merge(Box::new(merge_destination)),
         breaker: Breaker::new(limits.within(file.retry.attempts())),
     })
 }
@@ -128,11 +128,11 @@ fn read_stage(
         .and_then(|url| loader.ok_or_report(&at.then("endpoint"), destination::parse_url(url)));
     let location = loader.ok_or_report(&at.then("stage"), Location::read(url))?;
     // The credentials in the environment are for AWS and must not be sent to Google.
-    let keyless = "this key is required for gs://\n\
+    let missing_key_message = "this key is required for gs://\n\
         hint: create a Cloud Storage HMAC key, and set `access_key` and `secret`";
     loader.reject(
         at.then("access_key"),
-        (location.is_google && merge.access_key.is_none()).then_some(keyless),
+        (location.is_google && merge.access_key.is_none()).then_some(missing_key_message),
     );
     let warehouse = merge.warehouse.as_deref().unwrap_or_default();
     let dialect = match &*warehouse.trim().to_ascii_lowercase() {

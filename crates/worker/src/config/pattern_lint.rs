@@ -4,7 +4,7 @@ use hookgate_config::problem::KeyPath;
 use hookgate_delivery::pattern::matches_pattern;
 use hookgate_engine::notify::notification::NotificationKind;
 use hookgate_engine::reshape::script::Script;
-use hookgate_engine::routing::route::{LIST_SEPARATOR, NOTIFICATION_PREFIX, Route, SYSTEM};
+use hookgate_engine::routing::route::{LIST_SEPARATOR, NOTIFICATION_PREFIX, Route, SYSTEM_NAME};
 
 use super::loader::Loader;
 
@@ -59,7 +59,7 @@ pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Lo
         "no notification has such a type",
         notification_pattern_hint,
     );
-    if route.names_notifications() && !route.names_source(SYSTEM) {
+    if route.names_notifications() && !route.names_source(SYSTEM_NAME) {
         loader.warn(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
     }
 }
@@ -91,7 +91,7 @@ pub(super) fn comparison_hint(route: &Route, kind: &str) -> Option<String> {
         Some("a comparison has no wildcard, so use `event.type.startswith(…)`".into())
     } else if type_pattern_hint(kind).is_some() {
         Some("compare the whole type, as in 'github.push' or 'github.issues.opened'".into())
-    } else if kind.starts_with(NOTIFICATION_PREFIX) && !route.matches_type(SYSTEM, kind)
+    } else if kind.starts_with(NOTIFICATION_PREFIX) && !route.matches_type(SYSTEM_NAME, kind)
         || !route.matches_type("", kind)
     {
         Some("add it to the route's `type`".into())
@@ -189,7 +189,7 @@ pub(super) fn name_pattern_hint(pattern: &str) -> Option<String> {
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '*';
         !pattern.is_empty() && pattern.chars().all(is_allowed)
     };
-    if is_valid_pattern(pattern) || pattern == SYSTEM {
+    if is_valid_pattern(pattern) || pattern == SYSTEM_NAME {
         return None;
     }
     let normalized = pattern.trim().trim_matches('/').to_ascii_lowercase();

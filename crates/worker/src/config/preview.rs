@@ -112,7 +112,7 @@ impl WorkerSections {
             .as_mut()
             .filter(|_| audience == Audience::Tenant)
         {
-            hookgate_destinations::unavailable::UNUSABLE.clone_into(error);
+            hookgate_destinations::unavailable::UNUSABLE_ERROR.clone_into(error);
         }
         previewed
     }

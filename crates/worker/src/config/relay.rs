@@ -71,11 +71,11 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
     }
     let access = super::admin::read_access(&file.admin, loader);
     let backoff = read_backoff(&file.retry, loader);
-    let missing = "this key is required\n\
+    let missing_message = "this key is required\n\
         hint: set it to the name of the database in [databases] that contains the outbox";
     let database_name = loader.ok_or_report(
         &key_path("database"),
-        outbox.database.as_ref().ok_or(missing),
+        outbox.database.as_ref().ok_or(missing_message),
     )?;
     reject_unused(file, loader);
     Some(Relay {

@@ -19,7 +19,7 @@ use crate::assembly::StandaloneWorker;
 use crate::assembly::plan::WorkerPlan;
 
 /// The default of `aws.secret_refresh`.
-const SECRET_REFRESH: Duration = Duration::from_mins(1);
+const DEFAULT_SECRET_REFRESH: Duration = Duration::from_mins(1);
 
 /// A configuration file, and the state of its last load.
 pub(crate) struct ReloadableFile {
@@ -87,14 +87,14 @@ impl ReloadableFile {
         let file = self.active.as_ref().map(|active| &active.file);
         let intervals = [
             file.map(|file| file.reload.watch),
-            file.map(|file| file.aws.secret_refresh.unwrap_or(SECRET_REFRESH)),
+            file.map(|file| file.aws.secret_refresh.unwrap_or(DEFAULT_SECRET_REFRESH)),
         ];
         intervals.map(|interval| interval.filter(|interval| !interval.is_zero()))
     }
 
     /// Fetches the destinations' secrets from AWS again. If one has changed, builds a plan from the active sections, so
     /// that an error in the file does not hold back a rotation.
-    pub fn refresh(&mut self) -> Option<(WorkerPlan, Vec<Problem>)> {
+    pub fn refresh_secrets(&mut self) -> Option<(WorkerPlan, Vec<Problem>)> {
         let active = self.active.as_ref()?;
         let aws = AwsSettings {
             proxy: active.aws_proxy.clone(),

@@ -179,8 +179,8 @@ fn read_transform(
     let conflict_message =
         "this key cannot be combined with `first_sequence`, because items have no sequence numbers";
     loader.reject(at.clone(), section.first_sequence.map(|_| conflict_message));
-    let missing = "this program has no WebAssembly sandbox\nhint: move the destination to hookgate.toml, and run `hookgate serve --role worker`";
-    let programs = loader.ok_or_report(at, file.programs.as_ref().ok_or(missing))?;
+    let no_sandbox_message = "this program has no WebAssembly sandbox\nhint: move the destination to hookgate.toml, and run `hookgate serve --role worker`";
+    let programs = loader.ok_or_report(at, file.programs.as_ref().ok_or(no_sandbox_message))?;
     let path = section
         .transform_file()
         .map(|path| loader.directory.join(path));

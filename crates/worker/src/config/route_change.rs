@@ -55,21 +55,21 @@ fn names_losing_routes(before: &[Route], after: &[Route]) -> BTreeSet<String> {
 
 /// Returns whether every event that `old` matches gets a destination that it did not have before.
 fn is_replaced(old: &Route, before: &[Route], after: &[Route]) -> bool {
-    let previous: BTreeSet<&String> = before
+    let previous_destinations: BTreeSet<&String> = before
         .iter()
-        .filter(|other| compare(other, old, lists_overlap))
+        .filter(|other| relation_holds(other, old, lists_overlap))
         .flat_map(|other| &other.to)
         .collect();
     after
         .iter()
         .filter(|new| new.names_notifications() || !old.names_notifications())
-        .filter(|new| compare(new, old, list_covers))
+        .filter(|new| relation_holds(new, old, list_covers))
         .flat_map(|new| &new.to)
-        .any(|name| !previous.contains(name))
+        .any(|name| !previous_destinations.contains(name))
 }
 
 /// Returns whether a relation holds between the sources of two routes, and between their types.
-fn compare(first: &Route, second: &Route, relation: fn(&str, &str) -> bool) -> bool {
+fn relation_holds(first: &Route, second: &Route, relation: fn(&str, &str) -> bool) -> bool {
     let both_routes = |has: fn(&Route) -> bool| has(first) && has(second);
     (both_routes(Route::names_notifications)
         || both_routes(|route| route.provider_kinds().next().is_some()))

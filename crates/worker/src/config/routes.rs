@@ -61,11 +61,16 @@ pub(super) fn for_tenant(
     tenant: &str,
     loader: &mut Loader<'_>,
 ) -> Vec<(KeyPath, FilteredRoute)> {
-    let list = file
+    let tenant_routes = file
         .tenants
         .get(tenant)
         .map_or(&[][..], |tenant_section| &tenant_section.routes);
-    read_list(RouteScope { file, outer }, Some(tenant), list, loader)
+    read_list(
+        RouteScope { file, outer },
+        Some(tenant),
+        tenant_routes,
+        loader,
+    )
 }
 
 /// Returns only the global routes.
@@ -105,13 +110,13 @@ pub(super) fn build_index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> R
     index.unmatched = UnmatchedRules {
         default: file.queue.unmatched,
         tenants: tenants.collect(),
-        global_routes: routes.partition_point(|(at, _)| !is_owned(at)),
+        global_routes: routes.partition_point(|(at, _)| !is_tenant_route(at)),
     };
     index
 }
 
 /// Returns whether the route at this place belongs to a tenant.
-pub(super) fn is_owned(at: &KeyPath) -> bool {
+pub(super) fn is_tenant_route(at: &KeyPath) -> bool {
     at.keys().first().is_some_and(|table| table == "tenants")
 }
 
@@ -125,7 +130,7 @@ fn compile_filter(
     if route.to.is_empty() {
         loader.warn(at.clone(), "this filter has no effect, because `to = []` does not keep an event from other routes\nhint: put the opposite condition on those routes");
     }
-    let find = |name: &String| {
+    let find_destination = |name: &String| {
         let tenant_destination = name
             .split_once('/')
             .and_then(|(tenant, name)| scope.file.tenants.get(tenant)?.destinations.get(name));
@@ -134,7 +139,7 @@ fn compile_filter(
     if route
         .to
         .iter()
-        .filter_map(find)
+        .filter_map(find_destination)
         .any(|to| to.first_sequence.is_some())
     {
         loader.warn(at.clone(), "a destination has `first_sequence`, so an excluded event leaves a gap that parks its key\nhint: exclude only whole keys");
@@ -165,14 +170,13 @@ fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Fil
         expected += list.len();
         routes.extend(read_list(scope, owner, list, loader));
     }
-    let used: HashSet<_> = routes
+    let routed_destinations: HashSet<_> = routes
         .iter()
         .flat_map(|(_, (route, _))| &route.to)
         .collect();
-    for unused in file
-        .all_destinations()
-        .filter(|declared| routes.len() == expected && !used.contains(&declared.name))
-    {
+    for unused in file.all_destinations().filter(|declared| {
+        routes.len() == expected && !routed_destinations.contains(&declared.name)
+    }) {
         let message =
             "no route uses this destination\nhint: add it to a route's `to` list, or remove it";
         // The API creates a destination before its route, and its routes may be all that use a global destination.

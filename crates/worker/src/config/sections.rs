@@ -169,7 +169,7 @@ impl WorkerSections {
         let key_path = KeyPath::new(&["worker"]);
         loader.reject(
             key_path.then("dead_letters"),
-            self.dead_letters().and_then(bounds::queue_url),
+            self.dead_letters().and_then(bounds::check_queue_url),
         );
         self.build(&mut loader);
         history::read(&self.file, &mut loader);

@@ -22,7 +22,7 @@ pub(super) fn load_text(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Pr
     load(&directory.path().join("worker.toml"))
 }
 
-fn report(loaded: Result<Loaded, Problems>) -> String {
+fn problem_report(loaded: Result<Loaded, Problems>) -> String {
     loaded
         .map_or_else(|problems| problems, |loaded| loaded.problems)
         .to_string()
@@ -61,7 +61,7 @@ fn a_pasted_character_that_breaks_a_line_is_named() {
         ),
         ("source = “orders”", "typographic quote (U+201C)"),
     ] {
-        let output = report(load_text(
+        let output = problem_report(load_text(
             &VALID_CONFIG.replace("source = \"orders\"", line),
             &[],
         ));
@@ -96,7 +96,7 @@ fn every_error_is_reported_once_with_its_line_and_without_secrets() {
         [destinations.orders]\nurl = 'http://10.0.0.1/hunter2'\nsecrets = 'hunter2'\ntimeout = '13h'\n\
         [destinations.mail]\nsecrets = ['hunter2']\n\
         [[routes]]\nto = ['order']\n[[routes]]\nsorce = 'x'\n";
-    let report_text = report(load_text(text, &[]));
+    let report_text = problem_report(load_text(text, &[]));
     for expected in [
         ":2: error: queue.url: this is not a FIFO queue",
         ":3: error: queue.visiblity: unknown key\n  hint: did you mean `visibility`?",
@@ -156,7 +156,7 @@ fn settings_that_cannot_work_as_intended_are_reported() {
             "warning: destinations.orders.timeout: an event's attempts",
         ),
     ] {
-        let report_text = report(load_text(&VALID_CONFIG.replace(from, to), &[]));
+        let report_text = problem_report(load_text(&VALID_CONFIG.replace(from, to), &[]));
         assert!(
             report_text.contains(expected) && report_text.contains("1 problem in"),
             "{expected}: {report_text}"
@@ -172,7 +172,7 @@ fn a_secrets_file_is_read_as_the_gateway_reads_it() {
         .settings
         .key;
     assert_eq!(*key.unwrap().secret, "secret");
-    let report_with_bom = report(load_text(&text, &[("key", "\u{feff}secret")]));
+    let report_with_bom = problem_report(load_text(&text, &[("key", "\u{feff}secret")]));
     assert!(
         report_with_bom.contains("byte order mark"),
         "{report_with_bom}"
@@ -228,7 +228,7 @@ fn settings_missing_from_the_gateway_config_are_reported() {
         ("queue.kind = 'sqs'", "queue.sqs.url: this key is required"),
         (LISTEN_SECTION, "add `--allow-private`"),
     ] {
-        let report_text = report(load_with_gateway(text, "http://10.0.0.1/"));
+        let report_text = problem_report(load_with_gateway(text, "http://10.0.0.1/"));
         assert!(report_text.contains(expected), "{expected}: {report_text}");
     }
 }
@@ -263,7 +263,7 @@ fn a_ttl_within_the_redelivery_horizon_is_rejected_with_the_durations() {
         ":7: error: databases.shop.processed_ttl: {}",
         documented_error.unwrap()
     );
-    let output = report(load_with_extra("processed_ttl = '30days'"));
+    let output = problem_report(load_with_extra("processed_ttl = '30days'"));
     assert!(output.contains(&expected), "{output}");
     assert!(load_with_extra("processed_ttl = '81days'").is_err());
     assert!(load_with_extra("processed_ttl = '81days 1s'").is_ok());
@@ -273,7 +273,7 @@ fn a_ttl_within_the_redelivery_horizon_is_rejected_with_the_durations() {
 #[test]
 fn a_database_config_error_is_reported_once_without_the_password() {
     let url = "/shop\"";
-    let user = "database = \"shop\"";
+    let shop_line = "database = \"shop\"";
     let with_extra_line =
         |line: &str, extra: &str| DATABASE_CONFIG.replace(line, &format!("{line}\n{extra}"));
     let as_parking = |text: String| text + "[parking]\ndatabase = 'shop'\n";
@@ -288,11 +288,11 @@ fn a_database_config_error_is_reported_once_without_the_password() {
             "looks wrong (the value is in quotes",
         ),
         (
-            DATABASE_CONFIG.replace(user, "database = 'Shop'"),
+            DATABASE_CONFIG.replace(shop_line, "database = 'Shop'"),
             "did you mean `shop`?",
         ),
         (
-            DATABASE_CONFIG.replace(user, &format!("database = '{url_with_password}'")),
+            DATABASE_CONFIG.replace(shop_line, &format!("database = '{url_with_password}'")),
             "set the URL as `url` in [databases.NAME]",
         ),
         (
@@ -324,15 +324,15 @@ fn a_database_config_error_is_reported_once_without_the_password() {
             "password: the value is neither `env:NAME`",
         ),
         (
-            with_extra_line(user, "url = 'http://a/'"),
+            with_extra_line(shop_line, "url = 'http://a/'"),
             "orders.url: this key applies only to HTTP",
         ),
         (
-            with_extra_line(user, "inbox = false"),
+            with_extra_line(shop_line, "inbox = false"),
             "inbox: events would be discarded",
         ),
         (
-            with_extra_line(user, "function = 'f(event)'"),
+            with_extra_line(shop_line, "function = 'f(event)'"),
             "function: the value is not a valid function name",
         ),
         (
@@ -340,7 +340,7 @@ fn a_database_config_error_is_reported_once_without_the_password() {
             "parking.database: this key cannot be combined with `parking.path` or",
         ),
     ] {
-        let report_text = report(load_text(
+        let report_text = problem_report(load_text(
             &text,
             &[("quoted", &format!("\"{url_with_password}\""))],
         ));
@@ -421,7 +421,7 @@ fn invalid_relay_settings_are_reported() {
         let problems_for = problems_for(&valid_config.replace(from, to)).expect(expected);
         assert!(problems_for.contains(expected), "{problems_for}");
     }
-    let problems_for = report(load_text(
+    let problems_for = problem_report(load_text(
         &VALID_CONFIG.replace("allow_private = true", "queue = 'a'"),
         &[],
     ));
@@ -435,14 +435,14 @@ fn invalid_relay_settings_are_reported() {
 fn invalid_merge_settings_are_reported() {
     let problems_for = |keys: &str| {
         let http = "url = \"http://127.0.0.1:1/\"\nallow_private = true";
-        report(load_text(
+        problem_report(load_text(
             &VALID_CONFIG.replace(http, keys),
             &[("key", "a-secret")],
         ))
     };
-    let google = "stage = 'gs://a', access_key = 'a', secret = 'file:key'";
+    let gcs_settings = "stage = 'gs://a', access_key = 'a', secret = 'file:key'";
     let valid_config =
-        format!("merge = {{ {google}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
+        format!("merge = {{ {gcs_settings}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
     assert!(
         problems_for(&valid_config).starts_with("no problems"),
         "{}",
@@ -479,7 +479,10 @@ fn invalid_merge_settings_are_reported() {
             "stage = 'gs://a', warehouse = 'snowflake'",
             "create a Cloud Storage HMAC key",
         ),
-        (&format!("{google}, warehouse = 'bigquery'"), "DATASET.NAME"),
+        (
+            &format!("{gcs_settings}, warehouse = 'bigquery'"),
+            "DATASET.NAME",
+        ),
     ] {
         let problems_for = problems_for(&format!("merge = {{ {keys} }}"));
         assert!(problems_for.contains(expected), "{keys}: {problems_for}");

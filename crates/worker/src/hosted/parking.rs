@@ -72,11 +72,11 @@ impl ParkingHandle {
 
     /// Returns the number of waiting events by tenant. An event counts once for each of its destinations.
     pub async fn backlog_counts(&self) -> Result<HashMap<String, u64>, ParkingError> {
-        let mut counts = HashMap::new();
+        let mut events_by_tenant = HashMap::new();
         for ((_, tenant), events) in self.0.backlog_store().overview().await?.totals {
-            *counts.entry(tenant).or_default() += events;
+            *events_by_tenant.entry(tenant).or_default() += events;
         }
-        Ok(counts)
+        Ok(events_by_tenant)
     }
 
     /// Returns the number of a tenant's waiting events by destination.
@@ -148,20 +148,23 @@ impl ParkingHandle {
             .totals
             .iter()
             .map(|((name, _), events)| (name, *events));
-        let mut found = BTreeMap::new();
+        let mut stored_destinations = BTreeMap::new();
         for (name, events) in totals.chain(settings.recorded_names().map(|name| (name, 0))) {
             let paused_since = settings.pause(name).since;
             if events > 0 || paused_since.is_some() {
-                let empty = StoredDestination {
+                let empty_destination = StoredDestination {
                     paused_since,
                     is_paused_by_operator: settings.pause(name).by_operator,
                     events: 0,
                     oldest: None,
                 };
-                found.entry(name.clone()).or_insert(empty).events += events;
+                stored_destinations
+                    .entry(name.clone())
+                    .or_insert(empty_destination)
+                    .events += events;
             }
         }
-        Ok(found)
+        Ok(stored_destinations)
     }
 
     /// Runs a command on one page of the keys of all tenants.
@@ -225,7 +228,7 @@ impl ParkingHandle {
             "{tenant}/{}",
             command.which.source.as_deref().unwrap_or("*")
         );
-        let mut rest = Command {
+        let mut page_command = Command {
             which: KeyFilter {
                 source: Some(source),
                 ..command.which
@@ -235,14 +238,14 @@ impl ParkingHandle {
         let related_stores = self.related_stores(history);
         let mut full_report = DetailedReport::default();
         for prefix in [&format!("{tenant}."), DIGEST_PREFIX] {
-            let start_after = rest.after.take().filter(|after| **after > *prefix);
-            let start = rest.which.key.as_ref().or(start_after.as_ref());
+            let start_after = page_command.after.take().filter(|after| **after > *prefix);
+            let start = page_command.which.key.as_ref().or(start_after.as_ref());
             if start.is_some_and(|key| !key.starts_with(prefix)) {
-                rest.after = start_after;
+                page_command.after = start_after;
                 continue;
             }
-            rest.after = Some(start_after.unwrap_or_else(|| prefix.to_owned()));
-            if rest.limit == Some(0) {
+            page_command.after = Some(start_after.unwrap_or_else(|| prefix.to_owned()));
+            if page_command.limit == Some(0) {
                 full_report.report.next = Some(prefix.to_owned());
                 break;
             }
@@ -251,12 +254,13 @@ impl ParkingHandle {
                 destinations,
             };
             let page =
-                Box::pin(rest.page_in(&*self.0, scope, unit, &related_stores, wall_ms())).await?;
+                Box::pin(page_command.page_in(&*self.0, scope, unit, &related_stores, wall_ms()))
+                    .await?;
             full_report.extend(page);
             if full_report.report.next.is_some() {
                 break;
             }
-            rest.limit = rest
+            page_command.limit = page_command
                 .limit
                 .map(|limit| limit.saturating_sub(full_report.report.keys.len()));
         }

@@ -44,8 +44,12 @@ impl WorkerInstance {
         let running_tenant = routing.tenant(tenant)?;
         let destinations = names.iter().map(|name| {
             let name = format!("{tenant}/{name}");
-            let active = Arc::clone(running_tenant.destinations.get(&name)?);
-            active.declaration.error.is_none().then_some((name, active))
+            let active_destination = Arc::clone(running_tenant.destinations.get(&name)?);
+            active_destination
+                .declaration
+                .error
+                .is_none()
+                .then_some((name, active_destination))
         });
         Some(KeptParts {
             skipped: names.clone(),

@@ -17,7 +17,7 @@ use hookgate_postgres::{Database, DatabaseSettings, RequiredVersion};
 ///
 /// The server's clock may have been set back. A row is therefore also due if it still has the time of its insertion, or if
 /// it has been leased before and its time is more than `$5` seconds ahead.
-const LEASE_ROWS: &str = r#"
+const LEASE_ROWS_SQL: &str = r#"
     WITH RECURSIVE firsts AS (
         (SELECT key, position, due_at, created_at, leases FROM {schema}.outbox WHERE destination = $1 AND key > $2 ORDER BY key, position LIMIT 1)
         UNION ALL
@@ -64,7 +64,7 @@ pub(super) struct LeasedRow {
 
 impl LeasedRow {
     fn read(row: &tokio_postgres::Row) -> Result<Self, Failure> {
-        let optional = |name| {
+        let optional_text = |name| {
             row.try_get::<_, Option<String>>(name)
                 .map(|text| text.filter(|text| !text.is_empty()))
         };
@@ -78,8 +78,8 @@ impl LeasedRow {
             key: row.try_get("key")?,
             idempotency_key: row.try_get("effect")?,
             kind: row.try_get("type")?,
-            content_type: optional("content_type")?,
-            traceparent: optional("traceparent")?,
+            content_type: optional_text("content_type")?,
+            traceparent: optional_text("traceparent")?,
             body: row.try_get("body")?,
             time: row.try_get("time")?,
             millis: row
@@ -112,7 +112,10 @@ pub(crate) struct Outbox(Database);
 
 impl Outbox {
     pub fn new(settings: DatabaseSettings) -> Self {
-        Self(Database::needing(settings, RequiredVersion::Outbox))
+        Self(Database::with_required_version(
+            settings,
+            RequiredVersion::Outbox,
+        ))
     }
 
     pub fn schema(&self) -> &str {
@@ -157,7 +160,7 @@ impl Outbox {
             .saturating_add(DUE_MARGIN);
         let rows = self
             .run(
-                LEASE_ROWS,
+                LEASE_ROWS_SQL,
                 &[
                     &destination,
                     &after,
@@ -177,9 +180,9 @@ impl Outbox {
 
     /// Releases the lease on a row, unless the row has been leased again since.
     pub(super) async fn release(&self, row: &LeasedRow) -> Result<(), Failure> {
-        let release =
+        let release_sql =
             "UPDATE {schema}.outbox SET due_at = now() WHERE position = $1 AND leases = $2";
-        self.run(release, &[&row.position, &row.lease])
+        self.run(release_sql, &[&row.position, &row.lease])
             .await
             .map(drop)
     }
@@ -193,15 +196,18 @@ impl Outbox {
         error: &str,
         wait: Option<Duration>,
     ) -> Result<(), Failure> {
-        let fail = "
+        let failure_sql = "
             UPDATE {schema}.outbox SET attempts = $3, error = $4, due_at = now() + make_interval(secs => $5)
             WHERE position = $1 AND leases = $2";
         let attempts = i64::from(attempts);
         let wait = wait.map(|wait| wait.as_secs_f64());
         let error = error.replace('\0', " ");
-        self.run(fail, &[&row.position, &row.lease, &attempts, &error, &wait])
-            .await
-            .map(drop)
+        self.run(
+            failure_sql,
+            &[&row.position, &row.lease, &attempts, &error, &wait],
+        )
+        .await
+        .map(drop)
     }
 
     /// Returns the row counts and the age of the oldest row for each destination.

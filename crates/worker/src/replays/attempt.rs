@@ -61,7 +61,7 @@ pub(super) struct Attempt<D, P> {
 }
 
 /// Returns the destinations to which a job sends an event.
-pub(super) fn targets<'a>(
+pub(super) fn target_destinations<'a>(
     routing: &'a Routing<impl Deliver>,
     request: &'a ReplayRequest,
     (tenant, source, kind): (&str, &str, &str),
@@ -87,11 +87,11 @@ fn replay_idempotency_key(replay: &Replay, idempotency_key: &str) -> String {
 
 /// The job holds its own lease while its attempts run.
 impl<D: Deliver, P: Parking> WorkLease for Attempt<D, P> {
-    fn over(&self) -> &CancellationToken {
+    fn cancellation(&self) -> &CancellationToken {
         &self.interrupt
     }
 
-    async fn lasts(&self) -> bool {
+    async fn is_valid(&self) -> bool {
         !self.interrupt.is_cancelled()
     }
 }
@@ -113,7 +113,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let Some(active) = routing.get(&self.destination) else {
             return self.reject(&event, REMOVED_REASON);
         };
-        if !targets(&routing, request, (event.tenant, event.source, event.kind))
+        if !target_destinations(&routing, request, (event.tenant, event.source, event.kind))
             .contains(&&*self.destination)
         {
             return AttemptEnd::Outcome(ReplayOutcome::Unrouted);
@@ -212,13 +212,13 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let name = &*self.destination;
         let destination = &active.destination;
         let telemetry = &self.work.telemetry;
-        let turn = async {
+        let acquire_permits = async {
             let key = KeyDigest::new(event.tenant, event.group);
             let permit = destination.breaker.throttle.admit(key, false).await;
             let slots = OptionFuture::from(destination.call.pace().map(Pace::spare_turn));
             (permit, slots.await)
         };
-        let Ok((permit, _slots)) = timeout_at(start_by, turn).await else {
+        let Ok((permit, _slots)) = timeout_at(start_by, acquire_permits).await else {
             return AttemptEnd::Deferred;
         };
         // After the process was suspended, the turn can arrive before the timeout is noticed.
@@ -231,8 +231,8 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let mut response = telemetry.history.capture(event);
         let started_at = Instant::now();
         let span = (telemetry.start_span)(event, name);
-        let traced = span.as_ref().map(|span| span.propagate(event));
-        let outgoing_event = traced.as_deref().unwrap_or(event);
+        let traced_event = span.as_ref().map(|span| span.propagate(event));
+        let outgoing_event = traced_event.as_deref().unwrap_or(event);
         let outcome = match self
             .call(outgoing_event, active, cache, &permit, &mut response)
             .await
@@ -292,7 +292,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             id = event.id,
             key = event.group,
             destination,
-            error = hookgate_delivery::history::loggable(error, event),
+            error = hookgate_delivery::history::loggable_part(error, event),
             "a replayed event was not accepted"
         );
     }

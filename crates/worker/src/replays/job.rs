@@ -15,7 +15,7 @@ use hookgate_history::{
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::attempt::targets;
+use super::attempt::target_destinations;
 use super::queue::EarlierFailures;
 use super::{LOG_TARGET, lease_duration};
 
@@ -137,14 +137,14 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         Ok(result.map_err(|_| Interruption::Expired)??)
     }
 
-    fn count(&mut self, outcome: ReplayOutcome) {
+    fn count_outcome(&mut self, outcome: ReplayOutcome) {
         self.progress.counts.add(outcome);
         self.work.telemetry.replay_event(outcome.name());
     }
 
     /// Notes the outcome of an item. The next [`Self::save`] stores it.
     pub fn finish_item(&mut self, destination: &str, item: ReplayItem, outcome: ReplayOutcome) {
-        self.count(outcome);
+        self.count_outcome(outcome);
         self.unsaved.removed.push((destination.to_owned(), item));
         if outcome == ReplayOutcome::Failed {
             self.unsaved.failed.push((destination.to_owned(), item));
@@ -215,9 +215,9 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         let routing = self.work.routing.load();
         let replay = Arc::clone(&self.replay);
         let (tenant, source) = event.source.split_once('/').unwrap_or_default();
-        let names = targets(&routing, &replay.request, (tenant, source, &event.kind));
+        let names = target_destinations(&routing, &replay.request, (tenant, source, &event.kind));
         if names.is_empty() {
-            self.count(ReplayOutcome::Unrouted);
+            self.count_outcome(ReplayOutcome::Unrouted);
         }
         self.progress.total += names.len().max(1) as u64;
         self.progress.last_selected = Some(event.delivery);

@@ -179,7 +179,7 @@ impl DestinationQueue {
         if let Some(earlier) = self.earlier.remove(&item.event) {
             key.failures = Some(earlier);
         }
-        let next = match end {
+        let delay_or_outcome = match end {
             AttemptEnd::Outcome(outcome) => Err(*outcome),
             AttemptEnd::Deferred => Ok(Duration::ZERO),
             AttemptEnd::Failed(failure) => {
@@ -195,7 +195,7 @@ impl DestinationQueue {
                     .ok_or(ReplayOutcome::Failed)
             }
         };
-        let outcome = match next {
+        let outcome = match delay_or_outcome {
             Ok(delay) => {
                 self.delayed.insert((now + delay, item.group));
                 return Vec::new();
@@ -208,14 +208,14 @@ impl DestinationQueue {
             1
         };
         let outcomes = std::iter::once(outcome).chain(std::iter::repeat(ReplayOutcome::Blocked));
-        let finished = key.items.drain(..count).zip(outcomes).collect();
+        let finished_items = key.items.drain(..count).zip(outcomes).collect();
         (key.failures, self.len) = (None, self.len - count);
         if key.items.is_empty() {
             self.keys.remove(&item.group);
         } else {
             self.ready.push_back(item.group);
         }
-        finished
+        finished_items
     }
 
     fn update_circuit(&mut self, item: ReplayItem, end: &AttemptEnd, now: Instant) {
@@ -252,7 +252,7 @@ mod tests {
     const HOUR: Duration = Duration::from_hours(1);
 
     /// Returns a queue with one item for each of these keys. An item's size is its position.
-    fn queue(groups: &[i64]) -> DestinationQueue {
+    fn queue_with_keys(groups: &[i64]) -> DestinationQueue {
         let mut queue = DestinationQueue::new("app".into());
         for (body_bytes, &group) in (0..).zip(groups) {
             queue.push(ReplayItem {
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn a_key_has_one_item_in_flight_and_stops_when_its_attempts_are_used_up() {
-        let mut queue = queue(&[1, 2, 1]);
+        let mut queue = queue_with_keys(&[1, 2, 1]);
         let start = Instant::now();
         let transient = failed_attempt(Failure::transient("500"), None, Duration::ZERO);
         assert_eq!(attempt(&mut queue, &transient, start), []);
@@ -316,7 +316,7 @@ mod tests {
         for hours in 0..8 {
             let mut queue = DestinationQueue {
                 earlier: earlier_failures,
-                ..queue(&[1])
+                ..queue_with_keys(&[1])
             };
             outcomes.extend(attempt(&mut queue, &transient, start + HOUR * hours));
             earlier_failures = queue.into_failures().1;
@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn an_outage_uses_up_no_attempts_and_is_probed_by_one_key_at_a_time() {
-        let mut queue = queue(&[1, 2, 3]);
+        let mut queue = queue_with_keys(&[1, 2, 3]);
         let start = Instant::now();
         let unavailable = failed_attempt(Failure::unavailable("read-only"), None, Duration::ZERO);
         for hours in 0..99 {
@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn always_failing_keys_exhaust_their_attempts_at_one_attempt_per_second() {
-        let mut queue = queue(&(0..100).collect::<Vec<_>>());
+        let mut queue = queue_with_keys(&(0..100).collect::<Vec<_>>());
         let start = Instant::now();
         let transient = failed_attempt(Failure::transient("500"), None, Duration::ZERO);
         let backoff = Backoff::default();
@@ -368,19 +368,22 @@ mod tests {
 
     #[test]
     fn the_maximum_age_does_not_include_pauses() {
-        let mut queue = queue(&[1]);
+        let mut queue = queue_with_keys(&[1]);
         let start = Instant::now();
-        let unreachable = |paused| {
+        let unreachable_attempt = |paused| {
             failed_attempt(
                 FailedAttempt::unreachable(Failure::unavailable("refused")),
                 Some(HOUR * 2),
                 HOUR * paused,
             )
         };
-        assert_eq!(attempt(&mut queue, &unreachable(5), start), []);
-        assert_eq!(attempt(&mut queue, &unreachable(14), start + HOUR * 10), []);
+        assert_eq!(attempt(&mut queue, &unreachable_attempt(5), start), []);
         assert_eq!(
-            attempt(&mut queue, &unreachable(14), start + HOUR * 11),
+            attempt(&mut queue, &unreachable_attempt(14), start + HOUR * 10),
+            []
+        );
+        assert_eq!(
+            attempt(&mut queue, &unreachable_attempt(14), start + HOUR * 11),
             [(0, ReplayOutcome::Failed)]
         );
     }

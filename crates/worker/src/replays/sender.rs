@@ -23,13 +23,13 @@ use super::queue::DestinationQueue;
 const MAX_IN_FLIGHT: usize = 256;
 
 /// No further attempt starts while the bodies in flight have this size.
-const MAX_BYTES: u64 = 8 << 20;
+const MAX_IN_FLIGHT_BYTES: u64 = 8 << 20;
 
 /// The number of items that all queues of a job hold together, unless that leaves too few for each.
-const READ_AHEAD: usize = 16_384;
+const READ_AHEAD_ITEMS: usize = 16_384;
 
 /// The smallest and the largest number of items in a queue.
-const QUEUE_LENGTH: (usize, usize) = (4, 512);
+const QUEUE_LENGTH_RANGE: (usize, usize) = (4, 512);
 
 /// The number of queues that are filled before the job does its other work.
 const READS_PER_ROUND: usize = 16;
@@ -150,11 +150,11 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 .map(|to| &to.destination.breaker)
                 .is_some_and(|breaker| breaker.is_paused() || breaker.throttle.is_held())
         };
-        let waiting = self
+        let stalled_queues = self
             .queues
             .iter()
             .filter(|queue| !queue.is_done() && (queue.is_failing() || is_stopped(&queue.name)));
-        self.job.progress.waiting_for = waiting
+        self.job.progress.waiting_for = stalled_queues
             .take(MAX_NAMED_DESTINATIONS)
             .map(|queue| queue.name.clone())
             .collect();
@@ -162,7 +162,8 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
 
     /// Reads further items into the queues that are at most half full. Returns whether it has read any queue.
     async fn fill_queues(&mut self) -> Result<bool, Interruption> {
-        let length = (READ_AHEAD / self.active.len().max(1)).clamp(QUEUE_LENGTH.0, QUEUE_LENGTH.1);
+        let length = (READ_AHEAD_ITEMS / self.active.len().max(1))
+            .clamp(QUEUE_LENGTH_RANGE.0, QUEUE_LENGTH_RANGE.1);
         let needs_refill =
             |queue: &DestinationQueue| !queue.is_exhausted && queue.len() <= length / 2;
         let queues_to_refill = self
@@ -208,7 +209,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
         while idle_queues < self.active.len()
             && self.next_start <= now
             && self.attempts.len() + items.len() < MAX_IN_FLIGHT
-            && self.bytes_in_flight < MAX_BYTES
+            && self.bytes_in_flight < MAX_IN_FLIGHT_BYTES
         {
             let position = self.active[0];
             self.active.rotate_left(1);

@@ -75,7 +75,7 @@ pub(in crate::cli) struct ApiResponse {
     pub etag: Option<HeaderValue>,
 }
 
-fn token(reference: &SecretRef, environment: &impl Environment) -> Result<AdminToken> {
+fn load_token(reference: &SecretRef, environment: &impl Environment) -> Result<AdminToken> {
     let token_result = read_token(reference, environment);
     token_result.map(|(token, _)| token).map_err(|error| {
         AdminClientError::Absent(format!("the API's token cannot be used: {error}"))
@@ -190,7 +190,7 @@ impl ApiAddress {
             Some(text) => Some(SecretRef::parse(text).ok_or_else(invalid_reference)?),
             None => env_variable(TOKEN_VARIABLE).map(|_| SecretRef::Env(TOKEN_VARIABLE.into())),
         };
-        let token_result = reference.map(|reference| token(&reference, &ProcessEnvironment));
+        let token_result = reference.map(|reference| load_token(&reference, &ProcessEnvironment));
         token_result.transpose()
     }
 
@@ -226,7 +226,7 @@ impl ApiAddress {
             })?;
             if let Some(reference) = api.admin_token().filter(|_| found.is_none()) {
                 fetched.fetch_secrets(&loaded.settings, [reference]);
-                found = Some(token(reference, &fetched)?);
+                found = Some(load_token(reference, &fetched)?);
             }
             let certificate = loaded.settings.own_certificate(TlsListener::Api);
             let certificate = certificate.map_err(AdminClientError::other)?;
@@ -243,7 +243,7 @@ impl ApiAddress {
         let (endpoint, path) = Endpoint::from_url(&url, certificate).map_err(|error| {
             AdminClientError::Absent(format!("the URL of the API cannot be used: {error}"))
         })?;
-        let missing = || {
+        let missing_token_error = || {
             AdminClientError::Absent(format!(
                 "the API needs a token\nhint: pass `--token file:PATH`, or set {TOKEN_VARIABLE}"
             ))
@@ -254,7 +254,7 @@ impl ApiAddress {
                 "{}/api/v1",
                 path.trim_end_matches('/').trim_end_matches("/api/v1")
             ),
-            token: found.ok_or_else(missing)?,
+            token: found.ok_or_else(missing_token_error)?,
             own_tenant: OnceLock::new(),
             json: false,
         })
@@ -325,8 +325,9 @@ impl ApiClient {
         if let Some((name, value)) = precondition {
             request = request.header(name, value);
         }
-        let sent = send_to(ListenerKind::Api, &self.endpoint, request, body.into());
-        let response = runtime()?.block_on(async { tokio::time::timeout(TIMEOUT, sent).await });
+        let pending_response = send_to(ListenerKind::Api, &self.endpoint, request, body.into());
+        let response =
+            runtime()?.block_on(async { tokio::time::timeout(TIMEOUT, pending_response).await });
         let response = response.map_err(|_| {
             AdminClientError::Absent("the API did not respond within 2 minutes".into())
         })??;

@@ -22,7 +22,7 @@ pub(in crate::cli) struct ObjectKind {
     columns: [(&'static str, &'static str); 3],
 }
 
-const MANAGED_BY: (&str, &str) = ("MANAGED BY", "/managed_by");
+const MANAGED_BY_COLUMN: (&str, &str) = ("MANAGED BY", "/managed_by");
 
 /// The columns that a list has only if one of its objects has a value. At most two apply to one kind of object.
 const OPTIONAL_COLUMNS: [(&str, &str); 3] = [
@@ -34,7 +34,11 @@ const OPTIONAL_COLUMNS: [(&str, &str); 3] = [
 const SOURCES: ObjectKind = ObjectKind {
     noun: "source",
     schema: "SourceSettings",
-    columns: [("PLUGIN", "/settings/plugin"), ("URL", "/url"), MANAGED_BY],
+    columns: [
+        ("PLUGIN", "/settings/plugin"),
+        ("URL", "/url"),
+        MANAGED_BY_COLUMN,
+    ],
 };
 
 pub(in crate::cli) const DESTINATIONS: ObjectKind = ObjectKind {
@@ -43,7 +47,7 @@ pub(in crate::cli) const DESTINATIONS: ObjectKind = ObjectKind {
     columns: [
         ("URL", "/settings/url"),
         ("REQUEST", "/settings/request"),
-        MANAGED_BY,
+        MANAGED_BY_COLUMN,
     ],
 };
 
@@ -142,10 +146,10 @@ pub(super) fn update(
     schema: &str,
     change: &SettingsArgs,
 ) -> Result<Value, AdminClientError> {
-    let mut current = client.send(Method::GET, path, None, &Value::Null)?;
-    let settings = change.apply(schema, current.body["settings"].take())?;
+    let mut current_object = client.send(Method::GET, path, None, &Value::Null)?;
+    let settings = change.apply(schema, current_object.body["settings"].take())?;
     let target = format!("{path}{}", change.query());
-    let precondition = current.etag.map(|etag| (header::IF_MATCH, etag));
+    let precondition = current_object.etag.map(|etag| (header::IF_MATCH, etag));
     Ok(client
         .send(Method::PUT, &target, precondition, &settings)?
         .body)
@@ -181,12 +185,12 @@ impl ObjectKind {
             let mut items = body["items"].as_array().into_iter().flatten();
             items.any(|item| item.pointer(pointer).is_some())
         };
-        let used: Vec<_> = OPTIONAL_COLUMNS
+        let used_columns: Vec<_> = OPTIONAL_COLUMNS
             .into_iter()
             .filter(|(_, pointer)| is_used(pointer))
             .collect();
         let [name, first, second, third] = columns;
-        client.print(&body, out, |out| match used[..] {
+        client.print(&body, out, |out| match used_columns[..] {
             [] => print::print_list(&body, self.noun, columns, out),
             [fourth] => {
                 print::print_list(&body, self.noun, [name, first, second, third, fourth], out)

@@ -16,7 +16,7 @@ use crate::cli::admin_client::AdminClientError;
 use crate::cli::help;
 
 /// The API's limit for a plugin.
-const MAX_UPLOAD: usize = 64 << 20;
+const MAX_UPLOAD_BYTES: usize = 64 << 20;
 
 /// The subcommands of `plugin` that call the API.
 #[derive(Debug, Subcommand)]
@@ -123,7 +123,7 @@ fn read_plugin_file(path: &Path, given: Option<&str>) -> Result<(String, Vec<u8>
         return Err("the file's name must end in .wasm or .json".into());
     }
     let content = file::read(path).map_err(|error| io_reason(&error))?;
-    if content.len() > MAX_UPLOAD {
+    if content.len() > MAX_UPLOAD_BYTES {
         return Err("the file is larger than 64 MiB".into());
     }
     let plugin_name = match given {

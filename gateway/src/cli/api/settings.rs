@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use hookgate_config::problem::{io_reason, nearest};
+use hookgate_config::problem::{io_reason, nearest_name_hint};
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
 use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
@@ -113,13 +113,13 @@ impl<'a> Schema<'a> {
         let (first, rest) = key
             .split_once('.')
             .map_or((key, None), |(first, rest)| (first, Some(rest)));
-        let unknown = || {
+        let unknown_key_error = || {
             format!(
                 "there is no such key\nhint: {}",
-                nearest(first, "keys", properties.keys().map(String::as_str))
+                nearest_name_hint(first, "keys", properties.keys().map(String::as_str))
             )
         };
-        let inner = self.subschema(properties.get(first).ok_or_else(unknown)?);
+        let inner = self.subschema(properties.get(first).ok_or_else(unknown_key_error)?);
         let (path, found) = rest.map_or(Ok((Vec::new(), inner)), |rest| inner.find(rest))?;
         Ok(([&[first], &path[..]].concat(), found))
     }
@@ -195,13 +195,12 @@ impl SettingsArgs {
 
     /// Returns the settings after the change. `schema` is the name of their schema.
     pub(super) fn apply(&self, schema: &str, current: Value) -> Result<Value, AdminClientError> {
-        let failed = |location: &str, message| {
+        let setting_error = |location: &str, message| {
             AdminClientError::Absent(format!("{}: {message}", escape::line(location)))
         };
         let mut settings = match &self.file {
-            Some(path) => {
-                read_file(path).map_err(|message| failed(&path.display().to_string(), message))?
-            }
+            Some(path) => read_file(path)
+                .map_err(|message| setting_error(&path.display().to_string(), message))?,
             None => current,
         };
         let document = hookgate_control::openapi();
@@ -209,15 +208,15 @@ impl SettingsArgs {
         let schema = Schema::from_name(&document["components"]["schemas"], schema);
         for (position, pair) in (1..).zip(&self.pairs) {
             // The error does not quote the argument, which may be a secret.
-            let malformed = || {
-                failed(
+            let malformed_error = || {
+                setting_error(
                     &format!("setting {position}"),
                     "write it as KEY=VALUE".into(),
                 )
             };
-            let (key, text) = pair.split_once('=').ok_or_else(malformed)?;
+            let (key, text) = pair.split_once('=').ok_or_else(malformed_error)?;
             if !seen_keys.insert(key) {
-                return Err(failed(
+                return Err(setting_error(
                     key,
                     "the key is given twice\nhint: separate the values of a list with commas"
                         .into(),
@@ -225,12 +224,12 @@ impl SettingsArgs {
             }
             let (path, schema) = schema
                 .find(key.trim())
-                .map_err(|message| failed(key, message))?;
+                .map_err(|message| setting_error(key, message))?;
             let value = (!text.is_empty()).then(|| schema.parse(text)).transpose();
             set(
                 &mut settings,
                 &path,
-                value.map_err(|message| failed(key, message))?,
+                value.map_err(|message| setting_error(key, message))?,
             );
         }
         Ok(settings)

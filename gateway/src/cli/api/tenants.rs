@@ -91,9 +91,9 @@ fn update_tenant(
     let path = format!("tenants/{}", named.tenant);
     // A misspelled name must not create a tenant.
     client.get(&path)?;
-    let exists = (header::IF_MATCH, HeaderValue::from_static("*"));
+    let must_exist_header = (header::IF_MATCH, HeaderValue::from_static("*"));
     let body = client
-        .send(Method::PUT, &path, Some(exists), settings)?
+        .send(Method::PUT, &path, Some(must_exist_header), settings)?
         .body;
     client.print(&body, out, |out| print_state(&body, out))
 }
@@ -146,7 +146,7 @@ fn show_or_set_limits(
 
 impl ApiCommand for TenantsCommand {
     fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
-        let locate = |named: &NamedTenant| {
+        let client_and_path = |named: &NamedTenant| {
             named
                 .api
                 .connect()
@@ -168,7 +168,7 @@ impl ApiCommand for TenantsCommand {
                 })
             }
             Self::Show(named) => {
-                let (client, path) = locate(named)?;
+                let (client, path) = client_and_path(named)?;
                 let body = client.get(&path)?;
                 client.print(&body, out, |out| print::print_fields("", &body, out))
             }
@@ -177,7 +177,7 @@ impl ApiCommand for TenantsCommand {
                 inherit,
                 display_name,
             } => {
-                let (client, path) = locate(named)?;
+                let (client, path) = client_and_path(named)?;
                 let settings = new_settings(*inherit, display_name.as_deref());
                 let body = create(&client, &path, &settings)?;
                 client.print(&body, out, |out| print_state(&body, out))
@@ -190,7 +190,7 @@ impl ApiCommand for TenantsCommand {
             Self::Disable(named) => update_tenant(named, &json!({ "state": "disabled" }), out),
             Self::Resume(named) => update_tenant(named, &json!({ "state": "active" }), out),
             Self::Delete { named, .. } => {
-                let (client, path) = locate(named)?;
+                let (client, path) = client_and_path(named)?;
                 let body = client.call(Method::DELETE, &path, &Value::Null)?;
                 client.print(&body, out, |out| {
                     print_state(&body, out)?;
@@ -198,7 +198,7 @@ impl ApiCommand for TenantsCommand {
                 })
             }
             Self::Routing { named, settings } => {
-                let (client, path) = locate(named)?;
+                let (client, path) = client_and_path(named)?;
                 let path = format!("{path}/routing");
                 let body = if settings.is_empty() {
                     client.get(&path)?

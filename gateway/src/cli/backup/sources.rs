@@ -49,7 +49,7 @@ impl BackupSource {
 /// Takes a snapshot of, or locks, every store that exists, in the order of [`BackupStore::ALL`].
 pub(super) fn open(admin: &AdminAddress) -> Result<Vec<BackupSource>, AdminClientError> {
     let Some(settings) = admin.running_settings()? else {
-        let download = request(&admin.resolve()?)?;
+        let download = start_download(&admin.resolve()?)?;
         if let Some(omitted) = download.head.headers.get(OMITTED_HEADER) {
             let name = String::from_utf8_lossy(omitted.as_bytes()).into_owned();
             return Err(BackupError::Elsewhere(name).into());
@@ -101,13 +101,15 @@ fn request_from_running_process(
         cause,
     };
     let download = match store {
-        BackupStore::Data => request(&admin.resolve_despite_errors()?)?,
+        BackupStore::Data => start_download(&admin.resolve_despite_errors()?)?,
         BackupStore::Parking => {
-            let recorded = fs::read_to_string(directory.join(ADMIN_FILE)).unwrap_or_default();
-            let Ok(address) = recorded.trim().parse() else {
+            let recorded_address =
+                fs::read_to_string(directory.join(ADMIN_FILE)).unwrap_or_default();
+            let Ok(address) = recorded_address.trim().parse() else {
                 return Err(in_use("it has not recorded its admin address".into()).into());
             };
-            request(&admin.resolve_at(address)?).map_err(|error| in_use(error.to_string()))?
+            start_download(&admin.resolve_at(address)?)
+                .map_err(|error| in_use(error.to_string()))?
         }
     };
     let source = source_from_download(download)?;
@@ -118,7 +120,7 @@ fn request_from_running_process(
     }
 }
 
-fn request(client: &AdminClient) -> Result<Download, AdminClientError> {
+fn start_download(client: &AdminClient) -> Result<Download, AdminClientError> {
     let mut download = Download::start(runtime()?, client.token.as_ref(), client.address, PATH)?;
     let status = download.head.status;
     let headers = &download.head.headers;

@@ -13,8 +13,12 @@ use super::{ClaimsError, FoundClaim};
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::{ApiClient, parse, with_query};
 
-fn inspect(api: &ApiClient, event: &str, forgets: bool) -> Result<ClaimReport, AdminClientError> {
-    if forgets {
+fn inspect(
+    api: &ApiClient,
+    event: &str,
+    should_forget: bool,
+) -> Result<ClaimReport, AdminClientError> {
+    if should_forget {
         parse(api.call(Method::POST, "claims/forget", &json!({ "event": event }))?)
     } else {
         api.read(&with_query("claims", [("event", Some(event.to_owned()))]))
@@ -25,10 +29,10 @@ pub(super) fn find(
     api: &ApiClient,
     event: &str,
     key: &str,
-    forgets: bool,
+    should_forget: bool,
 ) -> Result<FoundClaim, ClaimsError> {
     let mut found_claim = FoundClaim {
-        report: inspect(api, key, forgets)?,
+        report: inspect(api, key, should_forget)?,
         unsearched: None,
     };
     let event_key =
@@ -54,7 +58,7 @@ pub(super) fn find(
             found_claim.report = inspect(
                 api,
                 &format!("{}/{}/{id}", named.tenant(), named.source()),
-                forgets,
+                should_forget,
             )?;
         }
         ids => return Err(ClaimsError::Ambiguous(ids.to_vec())),

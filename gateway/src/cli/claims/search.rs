@@ -155,7 +155,7 @@ fn load_plugins(settings: &Settings) -> Option<Registry> {
         pins: &settings.pins,
         before: &Registry::default(),
     };
-    Registry::load(loader, settings.plugin_directory.to_read(), []).ok()
+    Registry::load(loader, settings.plugin_directory.path_to_read(), []).ok()
 }
 
 /// Reports the progress of a scan at intervals.

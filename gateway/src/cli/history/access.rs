@@ -20,10 +20,10 @@ pub(super) enum History {
 
 impl History {
     /// Returns the name for an audit record, given the value of `--who`.
-    pub fn operator(&self, who: Option<&str>) -> Result<String> {
-        match (self, who) {
+    pub fn operator(&self, operator_name: Option<&str>) -> Result<String> {
+        match (self, operator_name) {
             (Self::Remote(_), Some(_)) => Err(AdminClientError::other(WHO_NOT_SUPPORTED)),
-            _ => Ok(operator(who)),
+            _ => Ok(operator(operator_name)),
         }
     }
 
@@ -118,8 +118,12 @@ impl History {
         }
     }
 
-    pub fn cancel_replay(&mut self, id: u64, who: Option<&str>) -> Result<Option<Replay>> {
-        let actor = self.operator(who)?;
+    pub fn cancel_replay(
+        &mut self,
+        id: u64,
+        operator_name: Option<&str>,
+    ) -> Result<Option<Replay>> {
+        let actor = self.operator(operator_name)?;
         match self {
             Self::Local(store) => Ok(store.cancel_replay(id, &actor, SystemClock.wall_ms())?),
             Self::Remote(api) => api.cancel_replay(id),

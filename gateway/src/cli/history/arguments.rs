@@ -21,7 +21,7 @@ fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 10] {
     ]
 }
 
-fn fields(filter: &Filter) -> impl Iterator<Item = String> {
+fn field_conditions(filter: &Filter) -> impl Iterator<Item = String> {
     filter
         .fields
         .iter()
@@ -31,7 +31,7 @@ fn fields(filter: &Filter) -> impl Iterator<Item = String> {
 
 /// Returns the API's parameters.
 pub(super) fn query_parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)> {
-    let fields = fields(filter).reduce(|all, next| format!("{all}\n{next}"));
+    let fields = field_conditions(filter).reduce(|all, next| format!("{all}\n{next}"));
     conditions(filter)
         .into_iter()
         .chain([("field", fields)])
@@ -41,7 +41,7 @@ pub(super) fn query_parameters(filter: &Filter) -> Vec<(&'static str, Option<Str
 pub(super) fn to_cli_arguments(filter: &Filter) -> String {
     let flags: Vec<_> = conditions(filter)
         .into_iter()
-        .chain(fields(filter).map(|field| ("field", Some(field))))
+        .chain(field_conditions(filter).map(|field| ("field", Some(field))))
         .filter_map(|(name, value)| Some(format!("--{name} {}", shell_quote(&value?))))
         .collect();
     if flags.is_empty() {

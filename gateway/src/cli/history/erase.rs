@@ -67,10 +67,15 @@ impl EraseCommand {
             None => self.within.filter(),
         };
         let mut line = Progress::new(err);
-        let progress = move |erased| {
+        let show_progress = move |erased| {
             line.show(|| format!("{} erased so far", count_with_noun(erased, "event")));
         };
-        let erased = history.erase(self.id.as_deref(), &scope_filter, self.dry_run, progress)?;
+        let erased = history.erase(
+            self.id.as_deref(),
+            &scope_filter,
+            self.dry_run,
+            show_progress,
+        )?;
         if self.json {
             return Ok(write_json(
                 &serde_json::json!({ "erased": erased, "dry_run": self.dry_run }),

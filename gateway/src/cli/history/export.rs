@@ -29,7 +29,7 @@ pub(super) fn run(
     let mut out = BufWriter::new(out);
     let mut progress = Progress::new(err);
     let mut exported = 0;
-    let mut damaged = Vec::new();
+    let mut damaged_payloads = Vec::new();
     let mut page_cursor = None;
     let mut limit = MAX_PAGE;
     loop {
@@ -42,7 +42,7 @@ pub(super) fn run(
             writeln!(out, "{}", escape::line(&line.map_err(io::Error::from)?))?;
         }
         out.flush()?;
-        damaged.extend(payloads.damaged);
+        damaged_payloads.extend(payloads.damaged);
         exported += page.events.len() as u64;
         progress.show(|| format!("{} exported so far", count_with_noun(exported, "event")));
         // Large bodies end a page early, and the events after them would be searched for in vain.
@@ -57,18 +57,18 @@ pub(super) fn run(
     let (gaps, removed) = history.omissions(&filter)?;
     filter::warn_of_retention(removed, &filter, err)?;
     warn_of_gaps(&gaps, err)?;
-    for delivery in &damaged {
+    for delivery in &damaged_payloads {
         writeln!(
             err,
             "warning: the payload of delivery {delivery} is damaged"
         )?;
     }
-    if damaged.is_empty() {
+    if damaged_payloads.is_empty() {
         return Ok(());
     }
     Err(AdminClientError::other(format!(
         "the export lacks {}, because {}",
-        count_with_noun(damaged.len() as u64, "payload"),
+        count_with_noun(damaged_payloads.len() as u64, "payload"),
         HistoryError::Damaged
     )))
 }

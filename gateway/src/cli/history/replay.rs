@@ -141,14 +141,17 @@ impl Preview {
                 "warning: {events} cannot be replayed, because of `store_bodies = false`"
             )?;
         }
-        let undelivered = [
+        let undelivered_counts = [
             (
                 self.still_live,
                 "still queued, waiting or parked, which may arrive twice",
             ),
             (self.dropped, "that had been dropped"),
         ];
-        for (number, state) in undelivered.into_iter().filter(|(number, _)| *number > 0) {
+        for (number, state) in undelivered_counts
+            .into_iter()
+            .filter(|(number, _)| *number > 0)
+        {
             writeln!(
                 err,
                 "warning: the selection has {} {state}",
@@ -169,7 +172,7 @@ impl ReplayCommand {
     /// Returns the tenant that owns a destination. Fails if the configuration has destinations, but not this one.
     /// Without any, they may be in a worker's own file.
     fn owner_of(&self, history: &History, name: &str) -> Result<Option<String>, AdminClientError> {
-        let unknown = || {
+        let unknown_destination_error = || {
             AdminClientError::Absent(format!(
                 "the configuration has no destination `{}`\n\
                  hint: `hookgate destinations list` prints the names; a tenant's destination is TENANT/NAME",
@@ -179,7 +182,7 @@ impl ReplayCommand {
         if let History::Remote(api) = history {
             // The API checks that a tenant's destination exists.
             return match (api.is_global(name)?, name.split_once('/')) {
-                (Some(false), None) => Err(unknown()),
+                (Some(false), None) => Err(unknown_destination_error()),
                 (Some(true), _) | (None, None) => Ok(None),
                 (_, Some((tenant, _))) => Ok(Some(tenant.to_owned())),
             };
@@ -207,7 +210,7 @@ impl ReplayCommand {
         if may_be_elsewhere || names.iter().any(|known| known == name) {
             Ok(sections.destination_owner(name).map(str::to_owned))
         } else {
-            Err(unknown())
+            Err(unknown_destination_error())
         }
     }
 

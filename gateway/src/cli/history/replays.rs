@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const START_DELAY: Duration = Duration::from_secs(3);
 
 /// The default number of jobs or stopped keys to show.
-const MAX_SHOWN: u64 = 20;
+const DEFAULT_LIST_LIMIT: u64 = 20;
 
 /// The subcommands of `replays`.
 #[derive(Debug, Subcommand)]
@@ -37,7 +37,7 @@ pub enum ReplaysCommand {
         #[arg(long, value_parser = parse_name)]
         tenant: Option<String>,
         /// Maximum number of jobs to show
-        #[arg(long, default_value_t = MAX_SHOWN)]
+        #[arg(long, default_value_t = DEFAULT_LIST_LIMIT)]
         limit: u64,
         /// Print one JSON object with `replays`
         #[arg(long)]
@@ -84,7 +84,7 @@ pub struct ShowOptions {
     #[arg(long)]
     follow: bool,
     /// Maximum number of stopped keys to show
-    #[arg(long, default_value_t = MAX_SHOWN)]
+    #[arg(long, default_value_t = DEFAULT_LIST_LIMIT)]
     limit: u64,
     /// Print one JSON object, with `failures` and `gaps`
     #[arg(long)]
@@ -150,12 +150,12 @@ fn list(replays: &[Replay], json: bool, out: &mut dyn Write) -> Result<(), Admin
 fn cancel(
     history: &mut History,
     id: u64,
-    who: Option<&str>,
+    operator_name: Option<&str>,
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let now = SystemClock.wall_ms();
-    let replay = require_replay(history.cancel_replay(id, who)?, id)?;
+    let replay = require_replay(history.cancel_replay(id, operator_name)?, id)?;
     if replay.cancelled.is_none() {
         return Err(AdminClientError::Absent(format!(
             "replay {id} has already ended"
@@ -174,7 +174,7 @@ fn cancel(
 
 fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> String {
     let progress = &replay.progress;
-    let amount = if progress.is_selected {
+    let progress_text = if progress.is_selected {
         format!(
             "{} {}",
             progress_bar(progress.counts.done(), progress.total),
@@ -187,8 +187,8 @@ fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> S
         )
     };
     match report::stall_reason(replay, state).filter(|_| names_obstacle) {
-        Some(obstacle) => format!("{amount}; {obstacle}"),
-        None => amount,
+        Some(obstacle) => format!("{progress_text}; {obstacle}"),
+        None => progress_text,
     }
 }
 
@@ -217,7 +217,7 @@ impl ShowOptions {
     pub(super) fn for_new_job(follow: bool, json: bool) -> Self {
         Self {
             follow,
-            limit: MAX_SHOWN,
+            limit: DEFAULT_LIST_LIMIT,
             json,
             is_new: true,
         }

@@ -43,7 +43,7 @@ pub struct SearchCommand {
     json: bool,
 }
 
-fn row(event: &EventSummary) -> [String; 7] {
+fn event_row(event: &EventSummary) -> [String; 7] {
     let destinations = event.destinations.iter().map(|(name, state)| {
         if *state == event.state {
             name.clone()
@@ -64,7 +64,7 @@ fn row(event: &EventSummary) -> [String; 7] {
 }
 
 fn write_page(page: &Page, out: &mut dyn Write) -> io::Result<()> {
-    let rows: Vec<_> = page.events.iter().map(row).collect();
+    let rows: Vec<_> = page.events.iter().map(event_row).collect();
     if !rows.is_empty() {
         let titles = [
             "TIME",
@@ -117,12 +117,12 @@ impl SearchCommand {
             (page.events.is_empty(), &filter.tenant, &filter.source)
         {
             let name = source.rsplit('/').next().unwrap_or_default();
-            let shared = Filter {
+            let shared_source_filter = Filter {
                 source: Some(format!("*_{name}")),
                 ..filter.clone()
             };
             if let Some(event) = store
-                .search(&shared, Order::NewestFirst, None, 1)?
+                .search(&shared_source_filter, Order::NewestFirst, None, 1)?
                 .events
                 .first()
             {
@@ -147,7 +147,7 @@ impl SearchCommand {
                 escape::line(&serde_json::json!(event).to_string())
             )
         } else {
-            writeln!(out, "{}", row(event).join("  ").trim_end())
+            writeln!(out, "{}", event_row(event).join("  ").trim_end())
         }
     }
 
@@ -204,13 +204,13 @@ impl SearchCommand {
                 page.events
                     .iter()
                     .try_for_each(|event| print(event, since, out))?;
-                let new: Vec<_> = page
+                let new_gaps: Vec<_> = page
                     .gaps
                     .into_iter()
                     .filter(|gap| known_gaps.iter().all(|known| known.from != gap.from))
                     .collect();
-                warn_of_gaps(&new, err)?;
-                known_gaps.extend(new);
+                warn_of_gaps(&new_gaps, err)?;
+                known_gaps.extend(new_gaps);
                 page_cursor = page.next;
                 if page_cursor.is_none() {
                     break;

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use hookgate_history::{Payload, Timeline, TimelineEntry};
 use hookgate_message::escape;
-use hookgate_worker::hosted::commands::readable;
+use hookgate_worker::hosted::commands::format_payload;
 
 use super::{count_with_noun, format_time};
 use crate::cli::table;
@@ -21,27 +21,27 @@ pub(super) fn write_field(name: &str, value: &str, out: &mut dyn Write) -> io::R
 
 /// Returns an entry's ids, status, latency and the start of its response. The text is not escaped yet.
 pub(super) fn details(entry: &TimelineEntry) -> String {
-    let words = entry
+    let detail_line = entry
         .detail
         .split_whitespace()
         .collect::<Vec<_>>()
         .join(" ");
-    let truncated = words
+    let truncated_line = detail_line
         .char_indices()
         .nth(MAX_DETAIL_CHARS)
-        .map(|(end, _)| format!("{}…", &words[..end]));
+        .map(|(end, _)| format!("{}…", &detail_line[..end]));
     let details = [
         entry.delivery.map(|id| format!("delivery {id}")),
         entry.sender.map(|sender| format!("from {sender}")),
         entry.replay.map(|id| format!("replay {id}")),
         entry.status.map(|status| status.to_string()),
         entry.latency_ms.map(|latency| format!("{latency:.1} ms")),
-        Some(truncated.unwrap_or(words)).filter(|words| !words.is_empty()),
+        Some(truncated_line.unwrap_or(detail_line)).filter(|line| !line.is_empty()),
     ];
     details.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn row(entry: &TimelineEntry) -> [String; 4] {
+fn timeline_row(entry: &TimelineEntry) -> [String; 4] {
     [
         &*format_time(entry.at),
         &entry.what,
@@ -61,7 +61,7 @@ fn write_payload(payload: &Payload, out: &mut dyn Write) -> io::Result<()> {
             out,
         )?;
     }
-    let (form, text) = readable(&payload.body);
+    let (form, text) = format_payload(&payload.body);
     write_field(
         "body",
         &format!(
@@ -94,7 +94,7 @@ pub(super) fn write(timeline: &Timeline, out: &mut dyn Write) -> io::Result<()> 
         )?,
     }
     writeln!(out)?;
-    let rows: Vec<_> = timeline.entries.iter().map(row).collect();
+    let rows: Vec<_> = timeline.entries.iter().map(timeline_row).collect();
     table::write(
         &["TIME", "WHAT", "DESTINATION", "DETAILS"].map(str::to_owned),
         &rows,

@@ -11,20 +11,20 @@ use toml::Value;
 
 use super::InitCommand;
 
-const COMMON: &str = include_str!("hookgate.toml.txt");
-const LOCAL: &str = include_str!("local.toml.txt");
-const FLEET: &str = include_str!("fleet.toml.txt");
-const API: &str = include_str!("api.toml.txt");
-const WITHOUT_WORKER: &str = "\
+const COMMON_TEMPLATE: &str = include_str!("hookgate.toml.txt");
+const LOCAL_TEMPLATE: &str = include_str!("local.toml.txt");
+const FLEET_TEMPLATE: &str = include_str!("fleet.toml.txt");
+const API_TEMPLATE: &str = include_str!("api.toml.txt");
+const NO_WORKER_TEMPLATE: &str = "\
 # Leaves the events in the queue. To have `hookgate serve` deliver them instead, remove this line and [queue.listen].
 destinations = false
 ";
-const FLEET_API: &str = "\
+const FLEET_API_TEMPLATE: &str = "\
 # Keeps the tenants in the database. The directory `control` then has only a copy, for use during an outage.
 database = \"main\"
 ";
-const CONSUMERS: &str = include_str!("consumers.toml.txt");
-const DESTINATION: &str = include_str!("destination.toml.txt");
+const CONSUMERS_TEMPLATE: &str = include_str!("consumers.toml.txt");
+const DESTINATION_TEMPLATE: &str = include_str!("destination.toml.txt");
 
 /// The secret file for the URL of a database.
 pub(super) const DATABASE_FILE: &str = "database.key";
@@ -68,12 +68,19 @@ impl Template<'_> {
         let destination = self.destination();
         let Some(url) = &self.init.database else {
             return match destination {
-                Some(destination) => [COMMON, LOCAL, API, &source, &destination].join("\n"),
+                Some(destination) => [
+                    COMMON_TEMPLATE,
+                    LOCAL_TEMPLATE,
+                    API_TEMPLATE,
+                    &source,
+                    &destination,
+                ]
+                .join("\n"),
                 None => [
-                    COMMON,
-                    LOCAL,
-                    &[API, WITHOUT_WORKER].concat(),
-                    CONSUMERS,
+                    COMMON_TEMPLATE,
+                    LOCAL_TEMPLATE,
+                    &[API_TEMPLATE, NO_WORKER_TEMPLATE].concat(),
+                    CONSUMERS_TEMPLATE,
                     &source,
                 ]
                 .join("\n"),
@@ -83,8 +90,14 @@ impl Template<'_> {
             Some(_) => format!("file:{DATABASE_FILE}"),
             None => url.trim().to_owned(),
         };
-        let stores = FLEET.replace("{url}", &Value::from(url).to_string());
-        let text = [COMMON, &stores, &[API, FLEET_API].concat(), &source].join("\n");
+        let stores = FLEET_TEMPLATE.replace("{url}", &Value::from(url).to_string());
+        let text = [
+            COMMON_TEMPLATE,
+            &stores,
+            &[API_TEMPLATE, FLEET_API_TEMPLATE].concat(),
+            &source,
+        ]
+        .join("\n");
         destination
             .into_iter()
             .fold(text, |text, destination| [text, destination].join("\n"))
@@ -93,7 +106,7 @@ impl Template<'_> {
     fn destination(&self) -> Option<String> {
         let url = self.init.to.as_deref()?.trim();
         // The URL is inserted last, because it may contain one of the other placeholders.
-        let text = DESTINATION
+        let text = DESTINATION_TEMPLATE
             .replace("{tenant}", self.init.tenant.as_str())
             .replace("{provider}", &self.manifest.name)
             .replace("{allow_private}", &is_private_url(url).to_string())
@@ -112,26 +125,26 @@ impl Template<'_> {
         if self.secrets().next().is_some() {
             text.push_str("# The provider and this file must have the same secret. Use \"env:NAME\" to read an environment variable instead.\n");
         }
-        let mut set = |keys: &[&str], value: Value| {
+        let mut write_setting = |keys: &[&str], value: Value| {
             let _ = writeln!(text, "{} = {value}", KeyPath::new(keys));
         };
         for (secret, file) in self.secrets() {
-            set(
+            write_setting(
                 &["secrets", &secret.name],
                 vec![format!("file:{file}")].into(),
             );
         }
         for (name, value) in &self.init.options {
-            set(&["options", name], value.as_str().into());
+            write_setting(&["options", name], value.as_str().into());
         }
         if let Some(url) = &self.init.public_url {
-            set(&["public_url"], url.trim().into());
+            write_setting(&["public_url"], url.trim().into());
         }
         if !self.manifest.key_hosts.is_empty() {
-            set(&["key_hosts"], self.manifest.key_hosts.clone().into());
+            write_setting(&["key_hosts"], self.manifest.key_hosts.clone().into());
         }
         if self.manifest.challenge.is_some() {
-            set(&["sign_challenges"], true.into());
+            write_setting(&["sign_challenges"], true.into());
         }
         text
     }

@@ -17,7 +17,7 @@ use super::{ListenCommand, POLL_INTERVAL};
 use crate::cli::admin_client::AdminClientError;
 
 /// Maximum number of characters shown from the application's error response.
-const MAX_SHOWN: usize = 200;
+const MAX_ERROR_CHARS: usize = 200;
 
 pub(super) fn to_message(event: EventMessage) -> Message {
     let attributes = event.attributes.into_iter();
@@ -150,7 +150,7 @@ impl<'a> EventForwarder<'a> {
                 Ok(reply) => {
                     let response_body = String::from_utf8_lossy(&reply.body);
                     let response_body: String =
-                        response_body.trim().chars().take(MAX_SHOWN).collect();
+                        response_body.trim().chars().take(MAX_ERROR_CHARS).collect();
                     break format!("{} {response_body}", reply.status);
                 }
                 Err(ClientError::NoResponse { reason, .. }) => {

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const LOOK_BACK: Duration = Duration::from_secs(15);
 
 /// The size from which a body may be in the payload store, and reach the history after its event.
-const LARGE_BODY: u64 = 128 << 10;
+const LARGE_BODY_BYTES: u64 = 128 << 10;
 
 #[derive(Deserialize)]
 struct EventPage {
@@ -170,8 +170,8 @@ impl<'a> HistoryFollower<'a> {
     /// Moves the cursor past the events and gaps that exist now.
     fn skip_earlier_events(&mut self) -> Result<(), AdminClientError> {
         let page: EventPage = self.get(&format!("{}limit=1", self.events))?;
-        let newest = page.items.first().map_or(0, |event| event.received_at.0);
-        self.cursor.since = newest.saturating_sub(millis(LOOK_BACK));
+        let newest_received_at = page.items.first().map_or(0, |event| event.received_at.0);
+        self.cursor.since = newest_received_at.saturating_sub(millis(LOOK_BACK));
         let (events, _) = self.fetch_unseen()?;
         self.cursor.seen.extend(
             events
@@ -198,7 +198,7 @@ impl<'a> HistoryFollower<'a> {
                 Err(AdminClientError::Api(StatusCode::NOT_FOUND, _)) => return Ok(None),
                 result => return result.map(|stored| stored.message),
             }
-            if event.body_bytes < LARGE_BODY || polled.elapsed() >= LOOK_BACK {
+            if event.body_bytes < LARGE_BODY_BYTES || polled.elapsed() >= LOOK_BACK {
                 return Ok(None);
             }
             self.pause();

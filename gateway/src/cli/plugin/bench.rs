@@ -69,7 +69,7 @@ pub(super) fn run(
     let mac = Mac::Hmac(Hash::Sha256);
     let signature = sign(mac, &key, &pieces);
     let keys = [key];
-    let native = || {
+    let verify_natively = || {
         black_box(verify_mac(
             mac,
             black_box(&keys),
@@ -77,15 +77,15 @@ pub(super) fn run(
             &signature,
         ));
     };
-    let sandboxed = || {
+    let verify_in_sandbox = || {
         let _ = black_box(plugin.handle(black_box(&delivery), &setup));
     };
-    (0..WARM_UP_CALLS).for_each(|_| sandboxed());
+    (0..WARM_UP_CALLS).for_each(|_| verify_in_sandbox());
     let mut in_sandbox = Vec::new();
     let mut native_times = Vec::new();
     for _ in 0..ROUNDS {
-        in_sandbox.extend((0..CALLS_PER_ROUND).map(|_| time_call(sandboxed)));
-        native_times.extend((0..CALLS_PER_ROUND).map(|_| time_call(native)));
+        in_sandbox.extend((0..CALLS_PER_ROUND).map(|_| time_call(verify_in_sandbox)));
+        native_times.extend((0..CALLS_PER_ROUND).map(|_| time_call(verify_natively)));
     }
     let report = BenchReport {
         in_sandbox: Timings::new(in_sandbox),
@@ -142,19 +142,23 @@ fn select_bench_case(
         return Ok(("a published delivery", Arc::new(delivery), Arc::new(setup)));
     }
     let setup = Arc::new(sample_setup(plugin.manifest()));
-    let draft = SampleValues {
+    let sample_values = SampleValues {
         path: "/in/bench/bench".into(),
         id: "evt_of_the_bench".into(),
         now_ms: 1_760_000_000_000,
         headers: Vec::new(),
         body: None,
     };
-    let request = sample::sign(plugin, &setup, &draft).map_err(|error| {
+    let request = sample::sign(plugin, &setup, &sample_values).map_err(|error| {
         PluginCommandError::Bench(format!(
             "{error}\nhint: use `--vectors FILE` to benchmark one of the provider's deliveries instead of a generated sample"
         ))
     })?;
-    Ok(("its sample, signed", request.delivery(&draft), setup))
+    Ok((
+        "its sample, signed",
+        request.delivery(&sample_values),
+        setup,
+    ))
 }
 
 /// Builds a source that uses the plugin's default options, and `SECRET` for every MAC secret and token.

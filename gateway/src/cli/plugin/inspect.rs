@@ -46,7 +46,7 @@ fn summary(manifest: &Manifest) -> Value {
     let (secrets, options): (Value, Value) = (secrets.collect(), options.collect());
     json!({
         "name": manifest.name, "version": manifest.version, "documentation": manifest.documentation,
-        "schemes": manifest.schemes, "ordering_key": manifest.default_key(),
+        "schemes": manifest.schemes, "ordering_key": manifest.default_ordering_key(),
         "needs_public_url": manifest.needs_public_url, "secrets": secrets, "options": options,
     })
 }
@@ -75,7 +75,7 @@ fn property_rows(manifest: &Manifest) -> Vec<(&'static str, String)> {
     });
     let public_url = "public_url: the scheme signs the URL";
     let public_url_row = manifest.needs_public_url.then_some(public_url);
-    let mut facts = vec![
+    let mut rows = vec![
         ("name", manifest.name.clone()),
         ("version", manifest.version.clone()),
         ("documentation", manifest.documentation.clone()),
@@ -121,13 +121,13 @@ fn property_rows(manifest: &Manifest) -> Vec<(&'static str, String)> {
         ("known by", manifest.describe_event_id()),
         (
             "ordering key",
-            manifest.default_key().unwrap_or_default().into(),
+            manifest.default_ordering_key().unwrap_or_default().into(),
         ),
         ("keys from", manifest.key_hosts.join(", ")),
         ("needs", public_url_row.unwrap_or_default().into()),
     ];
-    facts.extend(manifest.notes.iter().map(|note| ("note", note.clone())));
-    facts
+    rows.extend(manifest.notes.iter().map(|note| ("note", note.clone())));
+    rows
 }
 
 pub(super) fn format_with_unit(value: Option<impl Display>, unit: &str) -> String {

@@ -81,10 +81,10 @@ pub(super) fn create_preset(
             request,
         ))
     };
-    let trimmed = request.without_last_line_break();
+    let trimmed_request = request.without_last_line_break();
     let untrimmed_match = find_proof(request);
     let matches_untrimmed = untrimmed_match.is_some();
-    let proof_and_request = untrimmed_match.or_else(|| trimmed.and_then(find_proof));
+    let proof_and_request = untrimmed_match.or_else(|| trimmed_request.and_then(find_proof));
     let (proof, request) = proof_and_request.ok_or_else(|| match secret.lint_warning() {
         Some(odd) => PresetCommandError::Secret(format!(
             "no signature scheme matches, and {} looks wrong: {odd}",
@@ -177,7 +177,7 @@ fn verify_with_preset(
         path: requested.to.clone(),
         reason,
     };
-    let vector = vector(requested, request, secret).map_err(not_accepted_error)?;
+    let vector = build_vector(requested, request, secret).map_err(not_accepted_error)?;
     let (delivery, setup) =
         vectors::source(&plugin, &vector, &OptionsFile::default()).map_err(not_accepted_error)?;
     let call_result = plugin.handle(&Arc::new(delivery), &Arc::new(setup));
@@ -194,7 +194,7 @@ fn verify_with_preset(
     }
 }
 
-fn vector(
+fn build_vector(
     requested: &PresetRequest,
     request: &CapturedRequest,
     secret: &[u8],

@@ -34,11 +34,11 @@ pub(super) fn configure(
     let sources = ConfiguredSources::new(&loaded)?;
     for recorded in recordings {
         let name = route(&recorded.target).map_or("", |(name, _)| name);
-        let usable = sources.get(name)?;
+        let usable_source = sources.get(name)?;
         recorded.source = Some(Arc::new(ConfiguredSource {
-            setup: usable.setup,
-            max_age: usable.source.policy.max_age,
-            max_future: usable.source.policy.max_future,
+            setup: usable_source.setup,
+            max_age: usable_source.source.policy.max_age,
+            max_future: usable_source.source.policy.max_future,
             secrets: sources.first_secret(name, manifest)?,
         }));
     }

@@ -21,14 +21,14 @@ const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1.2.0","documentation"
 fn run_command(command: PluginCommand) -> (Result<CommandOutcome, String>, String, String) {
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let finding =
+    let outcome =
         run(command, &mut json!({}), &mut out, &mut err).map_err(|error| error.to_string());
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    (finding, text(out), text(err))
+    (outcome, text(out), text(err))
 }
 
 /// Returns a directory with a plugin that accepts everything, and a file of vectors.
-fn directory(vectors: &str) -> tempfile::TempDir {
+fn plugin_directory(vectors: &str) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     let plugin = Guest::new(ACCEPT).manifest(MANIFEST).wasm();
     fs::write(directory.path().join("acme.wasm"), plugin).unwrap();
@@ -37,7 +37,7 @@ fn directory(vectors: &str) -> tempfile::TempDir {
 }
 
 fn test_with(vectors: &str) -> (Result<CommandOutcome, String>, String) {
-    let directory = directory(vectors);
+    let directory = plugin_directory(vectors);
     let (finding, out, _) = run_command(PluginCommand::Test {
         json: false,
         config: ConfigFile {
@@ -55,14 +55,14 @@ fn test_with(vectors: &str) -> (Result<CommandOutcome, String>, String) {
     (finding.map_err(|error| error.replace(&prefix, "")), out)
 }
 
-fn vector(scheme: &str, expect: &str) -> String {
+fn vector_json(scheme: &str, expect: &str) -> String {
     let id = r#""headers":{"X-Id":"evt_1"},"event_id":"evt_1","sig_header":"X-Sig""#;
     format!(r#"{{"provider":"acme","scheme":"{scheme}",{id},"expect":"{expect}"}}"#)
 }
 
 #[test]
 fn inspect_shows_the_manifest_and_warns_of_keys_that_are_not_known() {
-    let directory = directory("[]");
+    let directory = plugin_directory("[]");
     let file = directory.path().join("acme.wasm");
     let (finding, out, err) = run_command(PluginCommand::Inspect {
         json: false,
@@ -81,9 +81,9 @@ fn inspect_shows_the_manifest_and_warns_of_keys_that_are_not_known() {
 #[test]
 fn plugin_test_prints_a_line_for_each_vector_and_then_the_totals() {
     let vectors = [
-        vector("acme", "valid"),
-        vector("other", "valid"),
-        vector("acme-v2", "invalid"),
+        vector_json("acme", "valid"),
+        vector_json("other", "valid"),
+        vector_json("acme-v2", "invalid"),
     ];
     let (finding, out) = test_with(&format!("[{}]", vectors.join(",")));
     assert_eq!(finding, Ok(CommandOutcome::Bad));
@@ -98,10 +98,10 @@ fn plugin_test_prints_a_line_for_each_vector_and_then_the_totals() {
 
 #[test]
 fn plugin_test_fails_if_no_vector_was_run() {
-    let (finding, out) = test_with(&format!("[{}]", vector("acme", "valid")));
+    let (finding, out) = test_with(&format!("[{}]", vector_json("acme", "valid")));
     assert_eq!(finding.map(CommandOutcome::exit_code), Ok(0));
     assert!(out.ends_with("\n0 skipped\n1 passed, 0 failed\n"), "{out}");
-    let (finding, out) = test_with(&format!("[{}]", vector("other", "valid")));
+    let (finding, out) = test_with(&format!("[{}]", vector_json("other", "valid")));
     assert_eq!(finding.map(CommandOutcome::exit_code), Ok(1));
     let expected = "nothing was run; 1 skipped, for schemes that the manifest does not list: other (1)\n\
         0 passed, 0 failed\n";
@@ -124,7 +124,7 @@ fn vectors_that_cannot_be_read_are_reported_with_the_location() {
 
 #[test]
 fn a_file_that_is_not_a_plugin_is_reported_with_the_reason() {
-    let directory = directory("[]");
+    let directory = plugin_directory("[]");
     let inspect = |name: &str| {
         let file = directory.path().join(name);
         let (finding, ..) = run_command(PluginCommand::Inspect {
@@ -166,7 +166,7 @@ fn a_file_that_is_not_there_is_reported_with_a_hint() {
 
 #[test]
 fn a_directory_without_a_crate_builds_nothing() {
-    let directory = directory("[]");
+    let directory = plugin_directory("[]");
     let (finding, out, _) = run_command(PluginCommand::Build {
         json: false,
         directory: directory.path().into(),
@@ -187,8 +187,11 @@ const PRESET: &str =
 #[test]
 fn a_preset_is_inspected_and_tested_like_a_plugin() {
     let preset_vector =
-        vector("acme", "valid").replace(r#""provider":"acme""#, r#""provider":"lighthouse""#);
-    let directory = directory(&format!("[{preset_vector},{}]", vector("acme", "invalid")));
+        vector_json("acme", "valid").replace(r#""provider":"acme""#, r#""provider":"lighthouse""#);
+    let directory = plugin_directory(&format!(
+        "[{preset_vector},{}]",
+        vector_json("acme", "invalid")
+    ));
     let file = directory.path().join("lighthouse.json");
     fs::write(&file, PRESET).unwrap();
     let limits = RuntimeLimits::default();
@@ -296,7 +299,7 @@ fn bench_measures_presets_that_use_a_signature_or_a_token() {
 
 #[test]
 fn inspect_prints_the_manifest_as_json() {
-    let directory = directory("[]");
+    let directory = plugin_directory("[]");
     let command = AnyPluginCommand::Local(PluginCommand::Inspect {
         file: directory.path().join("acme.wasm"),
         upon: BasePluginArgs::default(),

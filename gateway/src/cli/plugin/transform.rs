@@ -184,11 +184,11 @@ pub(super) fn test(
         None => TransformSource::File(transform),
     };
     let files = example_files(examples).map_err(|error| unreadable(examples, error))?;
-    let mut failed: usize = 0;
+    let mut failure_count: usize = 0;
     for path in &files {
         let example = TransformExample::read(path).map_err(|error| unreadable(path, error))?;
         if let Some(reason) = example.run_and_describe_failure(source, runtimes) {
-            failed += 1;
+            failure_count += 1;
             writeln!(
                 out,
                 "FAILED {}: {}",
@@ -197,10 +197,14 @@ pub(super) fn test(
             )?;
         }
     }
-    report["passed"] = (files.len() - failed).into();
-    report["failed"] = failed.into();
-    writeln!(out, "{} passed, {failed} failed", files.len() - failed)?;
-    Ok(if failed == 0 {
+    report["passed"] = (files.len() - failure_count).into();
+    report["failed"] = failure_count.into();
+    writeln!(
+        out,
+        "{} passed, {failure_count} failed",
+        files.len() - failure_count
+    )?;
+    Ok(if failure_count == 0 {
         CommandOutcome::Good
     } else {
         CommandOutcome::Bad

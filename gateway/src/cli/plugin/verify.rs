@@ -31,8 +31,8 @@ impl VectorTest<'_> {
     fn diagnose(&self, line: &vectors::VectorResult) -> Vec<String> {
         let vector = self.vectors.get(line.position - 1);
         let is_valid = |vector: &&vectors::Vector| vector.expect == vectors::Expectation::Valid;
-        let failed = vector.filter(is_valid).filter(|_| !line.passed);
-        failed.map_or_else(Vec::new, |vector| {
+        let failed_vector = vector.filter(is_valid).filter(|_| !line.passed);
+        failed_vector.map_or_else(Vec::new, |vector| {
             vectors::explain(self.plugin, vector, self.presets)
         })
     }

@@ -116,7 +116,7 @@ impl SendRecordedCommand {
         for file in &files {
             for (mut request, expect) in read(file)? {
                 if let (Some(sources), Expectation::Valid) = (&sources, expect) {
-                    request = signed(sources, &request, file)?;
+                    request = sign_recorded(sources, &request, file)?;
                 }
                 let name = escape::line(&file.display().to_string());
                 writeln!(
@@ -186,7 +186,7 @@ fn source_of(request: &SampleRequest) -> &str {
     route(&request.target).map_or("", |(source, _)| source)
 }
 
-fn signed(
+fn sign_recorded(
     sources: &ConfiguredSources<'_>,
     old: &SampleRequest,
     file: &Path,
@@ -194,14 +194,14 @@ fn signed(
     let name = source_of(old);
     let source = sources.get(name)?;
     let path = format!("/in/{name}");
-    let signed = sample::sign_again(
+    let sign_result = sample::sign_again(
         &source.plugin,
         &source.setup,
         old,
         path,
         SystemClock.wall_ms(),
     );
-    signed.map_err(|error| SendRecordedError::Sign {
+    sign_result.map_err(|error| SendRecordedError::Sign {
         path: file.into(),
         reason: escape::line(&match error {
             SampleError::Rejected { reason, .. } => {

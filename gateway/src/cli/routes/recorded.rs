@@ -56,7 +56,7 @@ pub(super) fn message(
     let sources = ConfiguredSources::new(loaded).map_err(escaped_error)?;
     let source = sources.find(&name).map_err(escaped_error)?;
     let delivery = Arc::new(delivery);
-    let build = |bindings| {
+    let build_message = |bindings| {
         let message = runtime()?.block_on(async {
             let timing = Timing::default();
             let backend = MemoryPair::new(&clock, timing.window);
@@ -70,7 +70,7 @@ pub(super) fn message(
             escaped_error(format!("{name} would not queue this delivery: {reason}"))
         })
     };
-    let mut message = build(Bindings::default())?;
+    let mut message = build_message(Bindings::default())?;
     if let Some(account) = Received::read(&message)
         .ok()
         .as_ref()
@@ -79,7 +79,7 @@ pub(super) fn message(
     {
         let mut bindings = Bindings::default();
         bindings.set(&holder.tenant, Some(holder.bound_tenant(None, 0)));
-        message = build(bindings)?;
+        message = build_message(bindings)?;
     }
     let source = message.attribute(attribute::SOURCE).unwrap_or_default();
     Ok((source.trim_start_matches('/').to_owned(), message))

@@ -7,7 +7,7 @@ use hookgate_message::escape;
 
 use crate::cli::table;
 
-fn row(route: &RoutePreview, tenant: &str) -> [String; 4] {
+fn route_row(route: &RoutePreview, tenant: &str) -> [String; 4] {
     let name = if route.global {
         format!("global {}", route.name)
     } else {
@@ -80,7 +80,7 @@ pub(super) fn write(preview: &EventPreview, tenant: &str, out: &mut dyn Write) -
     let rows: Vec<_> = preview
         .routes
         .iter()
-        .map(|route| row(route, tenant))
+        .map(|route| route_row(route, tenant))
         .collect();
     table::write(
         &["ROUTE", "RESULT", "TO", "REASON"].map(str::to_owned),

@@ -123,15 +123,18 @@ impl<'a> ConfiguredSources<'a> {
         name: &str,
     ) -> Result<Arc<WasmPlugin>, SourceError> {
         let mut uploads = Uploads::default();
-        let mut next = Some(name.to_owned());
-        while let Some(name) = next.take().filter(|name| !uploads.0.contains_key(name)) {
+        let mut next_name = Some(name.to_owned());
+        while let Some(name) = next_name
+            .take()
+            .filter(|name| !uploads.0.contains_key(name))
+        {
             let content = tenants.store.plugin_file(&name);
             if let Some(content) =
                 content.map_err(|error| SourceError::ControlStore(error.to_string()))?
             {
                 let upload =
                     Upload::read(&self.sandbox, &content).map_err(SourceError::Unavailable)?;
-                next = upload.base().map(str::to_owned);
+                next_name = upload.base().map(str::to_owned);
                 uploads = uploads.with_upload(&name, Some(Arc::new(upload)));
             }
         }
@@ -189,7 +192,7 @@ impl<'a> ConfiguredSources<'a> {
     /// Returns a source by its name, TENANT/SOURCE.
     pub fn get(&self, name: &str) -> Result<UsableSource, SourceError> {
         let source = self.find(name)?;
-        let ready = source
+        let ready_source = source
             .state
             .as_ref()
             .map_err(|state| SourceError::Unavailable(state.reason.clone()))?;
@@ -201,12 +204,12 @@ impl<'a> ConfiguredSources<'a> {
         let plugin = api_plugin.or_else(|| {
             self.registry
                 .borrow()
-                .get(&ready.plugin.manifest().name)
+                .get(&ready_source.plugin.manifest().name)
                 .cloned()
         });
         Ok(UsableSource {
             plugin: plugin.ok_or_else(unavailable_error)?,
-            setup: Arc::clone(&ready.setup),
+            setup: Arc::clone(&ready_source.setup),
             source,
         })
     }

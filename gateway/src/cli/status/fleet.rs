@@ -13,7 +13,7 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_ROWS, age, print_parked, print_table};
+use super::{MAX_ROWS, format_seconds, print_parked, print_table};
 use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, with_query};
 use crate::cli::table;
@@ -81,7 +81,7 @@ fn seconds_since(time: Timestamp) -> u64 {
 
 fn format_time_ago(time: Option<Timestamp>) -> String {
     time.map_or("-".into(), |time| {
-        format!("{} ago", age(seconds_since(time)))
+        format!("{} ago", format_seconds(seconds_since(time)))
     })
 }
 
@@ -198,16 +198,16 @@ impl FleetStatus {
         let mut tenants = vec![tenant.map(str::to_owned)];
         self.is_complete = tenant.or(api.own_tenant()?).is_some();
         if !self.is_complete {
-            let first = self.ignore_unavailable(
+            let first_page = self.ignore_unavailable(
                 api.read::<List<Tenant>>(&format!("tenants?limit={MAX_ROWS}")),
             )?;
-            if let Some(all) = first.filter(|page| page.next.is_none()) {
+            if let Some(all) = first_page.filter(|page| page.next.is_none()) {
                 self.is_complete = true;
-                let existing = all
+                let existing_tenants = all
                     .items
                     .into_iter()
                     .filter(|tenant| !tenant.state.is_deleted());
-                tenants.extend(existing.map(|tenant| Some(tenant.name)));
+                tenants.extend(existing_tenants.map(|tenant| Some(tenant.name)));
             }
         }
         let mut sources = BTreeMap::new();
@@ -254,11 +254,11 @@ impl FleetStatus {
     }
 
     fn print_problems(&self, out: &mut dyn Write) -> io::Result<()> {
-        let disk = self
+        let disk_problems = self
             .queue
             .iter()
             .filter_map(|queue| queue.disk_problem.as_ref());
-        (self.troubles.iter().chain(disk))
+        (self.troubles.iter().chain(disk_problems))
             .try_for_each(|problem| writeln!(out, "problem: {}", escape::lines(problem)))
     }
 
@@ -329,7 +329,7 @@ impl FleetStatus {
                 writeln!(
                     out,
                     "Spill:   {events} waiting, the oldest for {}",
-                    age(seconds)
+                    format_seconds(seconds)
                 )?;
             }
         }

@@ -30,7 +30,7 @@ pub(super) fn command_error(error: AdminClientError) -> CommandError {
 }
 
 fn to_row(key: ParkedKey) -> Row {
-    let first = key.events.into_iter().next().unwrap_or_default();
+    let first_event = key.events.into_iter().next().unwrap_or_default();
     Row {
         key: key.key,
         state: if key.retrying {
@@ -45,15 +45,15 @@ fn to_row(key: ParkedKey) -> Row {
         } else {
             format!("/{}/{}", key.tenant, key.source)
         },
-        kind: first.kind,
-        first: first.id,
+        kind: first_event.kind,
+        first: first_event.id,
         sequence: key.sequence,
         // The API omits the empty name, which a failure without a destination has.
-        destination: first
+        destination: first_event
             .destination
-            .or_else(|| first.error.as_ref().map(|_| String::new())),
-        error: first.error,
-        attempts: first.attempts,
+            .or_else(|| first_event.error.as_ref().map(|_| String::new())),
+        error: first_event.error,
+        attempts: first_event.attempts,
         all: Vec::new(),
     }
 }

@@ -31,8 +31,8 @@ pub fn skew_monitor() -> SkewMonitor {
 /// Builds the same SDK configuration as a gateway does, with the credentials of `account`.
 pub async fn sdk_config(endpoint: &str, account: &str) -> SdkConfig {
     let credentials = Credentials::new(account, "secret", None, None, "test");
-    let shared = aws::configuration(&aws_settings(endpoint), CALL_TIMEOUT).await;
-    shared
+    let base_config = aws::configuration(&aws_settings(endpoint), CALL_TIMEOUT).await;
+    base_config
         .into_builder()
         .credentials_provider(SharedCredentialsProvider::new(credentials))
         .build()
@@ -155,7 +155,7 @@ pub fn settings(endpoint: &str, url: &str) -> SqsSettings {
 }
 
 /// The attributes that the gateway requires of its queue.
-pub const FIFO: [(QueueAttributeName, &str); 3] = [
+pub const FIFO_ATTRIBUTES: [(QueueAttributeName, &str); 3] = [
     (QueueAttributeName::FifoQueue, "true"),
     (QueueAttributeName::DeduplicationScope, "messageGroup"),
     (QueueAttributeName::FifoThroughputLimit, "perMessageGroupId"),
@@ -184,7 +184,12 @@ pub async fn queue(name: &str, attributes: &[(QueueAttributeName, &str)], throug
 }
 
 pub async fn sqs() -> Fifo {
-    queue("events.fifo", &FIFO, &shared_emulator().endpoint()).await
+    queue(
+        "events.fifo",
+        &FIFO_ATTRIBUTES,
+        &shared_emulator().endpoint(),
+    )
+    .await
 }
 
 impl QueueBench for Fifo {
@@ -240,8 +245,8 @@ impl Fifo {
 }
 
 fn from_sqs_message(message: &aws_sdk_sqs::types::Message) -> Message {
-    let system = message.attributes.as_ref().unwrap();
-    let system_attribute = |name: MessageSystemAttributeName| system[&name].clone();
+    let system_attributes = message.attributes.as_ref().unwrap();
+    let system_attribute = |name: MessageSystemAttributeName| system_attributes[&name].clone();
     let mut attributes: Vec<_> = message.message_attributes.iter().flatten().collect();
     attributes.sort_by_key(|(name, _)| *name);
     Message {

@@ -92,7 +92,7 @@ async fn a_table_with_the_wrong_key_or_without_ttl_is_reported() {
             .attribute_definitions(attribute.build().unwrap());
         create.send().await.unwrap();
     }
-    let found = |table: &'static str| async {
+    let findings_for = |table: &'static str| async {
         findings_text(
             &store(&dynamo.endpoint, table)
                 .await
@@ -101,12 +101,12 @@ async fn a_table_with_the_wrong_key_or_without_ttl_is_reported() {
                 .findings,
         )
     };
-    let all = [
-        found("by-id").await,
-        found("by-number").await,
-        found("for-ever").await,
+    let all_findings = [
+        findings_for("by-id").await,
+        findings_for("by-number").await,
+        findings_for("for-ever").await,
     ];
-    insta::assert_snapshot!(all.join("\n\n"));
+    insta::assert_snapshot!(all_findings.join("\n\n"));
 }
 
 #[tokio::test]
@@ -119,18 +119,18 @@ async fn missing_permissions_are_reported_by_action() {
         "GetItem",
         "DescribeTable",
     ] {
-        let broken =
+        let faulty_dynamo =
             dynamo_with_faults(Plan::always(denied.clone()).for_operation(operation)).await;
         insta::assert_snapshot!(
             operation,
-            findings_text(&broken.store.inspect().await.findings)
+            findings_text(&faulty_dynamo.store.inspect().await.findings)
         );
     }
     let expired = Fault::aws(400, "ExpiredTokenException");
-    let broken = dynamo_with_faults(Plan::always(expired)).await;
+    let faulty_dynamo = dynamo_with_faults(Plan::always(expired)).await;
     insta::assert_snapshot!(
         "expired",
-        findings_text(&broken.store.inspect().await.findings)
+        findings_text(&faulty_dynamo.store.inspect().await.findings)
     );
 }
 
@@ -159,10 +159,10 @@ async fn throttling_is_reported_as_busy_and_changes_nothing() {
     ] {
         let broken = dynamo_with_faults(Plan::script([Fault::aws(400, code)])).await;
         let request = request(&unique_key("throttled"));
-        let busy = broken.store.claim(&request).await;
+        let claim_result = broken.store.claim(&request).await;
         assert!(
-            matches!(&busy, Err(StoreError::Busy(why)) if why.contains(code)),
-            "{busy:?}"
+            matches!(&claim_result, Err(StoreError::Busy(why)) if why.contains(code)),
+            "{claim_result:?}"
         );
         assert_eq!(broken.dynamo.lookup(&request.key).await, None);
         assert!(matches!(
@@ -185,9 +185,9 @@ async fn rejections_are_definite_and_server_errors_are_not() {
         broken
             .proxy
             .set_plan(Plan::always(Fault::aws(status, code)));
-        let claimed = broken.store.claim(&request(&unique_key("refused"))).await;
-        let is_definite = matches!(claimed, Err(StoreError::Refused(_)));
-        assert_eq!(is_definite, definite, "{claimed:?}");
+        let claim_result = broken.store.claim(&request(&unique_key("refused"))).await;
+        let is_definite = matches!(claim_result, Err(StoreError::Refused(_)));
+        assert_eq!(is_definite, definite, "{claim_result:?}");
     }
 }
 
@@ -196,8 +196,11 @@ async fn a_claim_with_a_lost_response_is_ambiguous_and_its_retry_is_granted() {
     for (fault, applied) in [(Fault::CutAfter, true), (Fault::CutBefore, false)] {
         let broken = dynamo_with_faults(Plan::script([fault])).await;
         let own_request = long_lease_request(&unique_key("lost"));
-        let lost = broken.store.claim(&own_request).await;
-        assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
+        let claim_result = broken.store.claim(&own_request).await;
+        assert!(
+            matches!(claim_result, Err(StoreError::Ambiguous(_))),
+            "{claim_result:?}"
+        );
         assert_eq!(
             broken.dynamo.lookup(&own_request.key).await.is_some(),
             applied
@@ -214,9 +217,9 @@ async fn a_claim_with_a_lost_response_is_ambiguous_and_its_retry_is_granted() {
             grant.taken_over, applied,
             "it may have met its own takeover"
         );
-        let other = broken.store.claim(&request(&own_request.key)).await;
+        let competing_claim = broken.store.claim(&request(&own_request.key)).await;
         assert!(
-            matches!(other, Ok(ClaimResult::InFlight { owner, .. }) if owner == own_request.token)
+            matches!(competing_claim, Ok(ClaimResult::InFlight { owner, .. }) if owner == own_request.token)
         );
     }
 }
@@ -224,10 +227,10 @@ async fn a_claim_with_a_lost_response_is_ambiguous_and_its_retry_is_granted() {
 #[tokio::test]
 async fn a_claim_takes_one_round_trip_and_a_takeover_takes_two() {
     let broken = dynamo_with_faults(Plan::healthy()).await;
-    let mut trips = 0;
+    let mut request_count = 0;
     let mut new_trips = || {
-        let before = std::mem::replace(&mut trips, broken.proxy.requests());
-        broken.proxy.requests() - before
+        let previous_count = std::mem::replace(&mut request_count, broken.proxy.requests());
+        broken.proxy.requests() - previous_count
     };
     let own_request = request(&unique_key("trips"));
     broken.store.claim(&own_request).await.unwrap();
@@ -267,19 +270,19 @@ async fn claims_cost_the_documented_capacity_units() {
         let usage = dynamo.proxy.take_usage();
         costs.push((cause, usage.read_units, usage.write_units));
     };
-    let first = long_lease_request(&unique_key("costs"));
-    dynamo.expect_grant(&first).await;
+    let first_request = long_lease_request(&unique_key("costs"));
+    dynamo.expect_grant(&first_request).await;
     count("claim");
-    let mut second = long_lease_request(&first.key);
-    second.take_over = Some(first.token);
+    let mut second = long_lease_request(&first_request.key);
+    second.take_over = Some(first_request.token);
     dynamo.expect_grant(&second).await;
     count("takeover");
     let claim = accepted_claim(dynamo.now(), second.token, 0, "first");
-    dynamo.settle(&first.key, &claim).await;
+    dynamo.settle(&first_request.key, &claim).await;
     count("settlement");
-    dynamo.claim(&request(&first.key)).await;
+    dynamo.claim(&request(&first_request.key)).await;
     count("duplicate");
-    dynamo.lookup(&first.key).await;
+    dynamo.lookup(&first_request.key).await;
     count("lookup");
     let expected = [
         ("claim", 0, 1),
@@ -339,8 +342,11 @@ async fn a_search_reads_every_page_and_retries_a_throttled_one() {
     claim.group = "g".repeat(100_000);
     let events: Vec<_> = (0..25).map(|id| event(&format!("t/s/{id}"))).collect();
     for id in 0..events.len() {
-        let distinct = event(&format!("t/s/{id}~{}", claim.body_sha256));
-        broken.dynamo.settle(distinct.claim_key(), &claim).await;
+        let distinct_event = event(&format!("t/s/{id}~{}", claim.body_sha256));
+        broken
+            .dynamo
+            .settle(distinct_event.claim_key(), &claim)
+            .await;
     }
     let mut pages = 1;
     let found = Box::pin(scan_for(&broken.store, &events, |_| pages += 1)).await;

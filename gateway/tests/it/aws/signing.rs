@@ -52,12 +52,12 @@ impl Endpoint {
 
     /// Answers one request, and returns its timestamp.
     async fn next_timestamp(&self) -> HeaderValue {
-        let accepted = tokio::time::timeout(CALL_TIMEOUT, self.listener.accept()).await;
-        let stream = TokioIo::new(accepted.unwrap().unwrap().0);
+        let connection = tokio::time::timeout(CALL_TIMEOUT, self.listener.accept()).await;
+        let stream = TokioIo::new(connection.unwrap().unwrap().0);
         let timestamp = std::sync::OnceLock::new();
         let service = service_fn(|request| {
-            let sent = request.headers()["x-amz-date"].clone();
-            timestamp.set(sent).unwrap();
+            let request_date = request.headers()["x-amz-date"].clone();
+            timestamp.set(request_date).unwrap();
             async { Ok::<_, Infallible>(Response::new("{}".to_owned())) }
         });
         let mut server = http1::Builder::new();

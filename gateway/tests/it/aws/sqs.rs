@@ -11,7 +11,7 @@ use hookgate_backend::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
-use super::bench::{FIFO, Fifo, queue, shared_emulator, sqs};
+use super::bench::{FIFO_ATTRIBUTES, Fifo, queue, shared_emulator, sqs};
 use super::dynamodb::findings_text;
 use crate::contract::{QueueBench as _, message, unique_key};
 
@@ -23,7 +23,12 @@ async fn queue_with_faults(plan: Plan) -> (FaultProxy, Fifo) {
     let proxy = FaultProxy::start(upstream, Protocol::Http, plan)
         .await
         .unwrap();
-    let fifo = queue("events.fifo", &FIFO, &format!("http://{}", proxy.address())).await;
+    let fifo = queue(
+        "events.fifo",
+        &FIFO_ATTRIBUTES,
+        &format!("http://{}", proxy.address()),
+    )
+    .await;
     (proxy, fifo)
 }
 
@@ -95,11 +100,11 @@ async fn a_queue_with_a_dead_letter_queue_reports_its_retention() {
     } = fifo.queue.inspect().await;
     assert_eq!(findings_text(&findings), "");
     let day = Duration::from_hours(24);
-    let kept = Retention {
+    let expected_retention = Retention {
         queue: 4 * day,
         dead_letters: Some(14 * day),
     };
-    assert_eq!(facts.unwrap().retention, kept);
+    assert_eq!(facts.unwrap().retention, expected_retention);
     assert!(
         fifo.receive_all().await.is_empty(),
         "checking sends nothing"
@@ -109,14 +114,14 @@ async fn a_queue_with_a_dead_letter_queue_reports_its_retention() {
 #[tokio::test]
 async fn unsuitable_queues_are_reported() {
     let at = shared_emulator().endpoint();
-    let mut all = Vec::new();
+    let mut reports = Vec::new();
     for (name, attributes) in [
         ("standard", &[][..]),
-        ("bare.fifo", &FIFO[..1]),
+        ("bare.fifo", &FIFO_ATTRIBUTES[..1]),
         (
             "odd.fifo",
             &[
-                FIFO[0].clone(),
+                FIFO_ATTRIBUTES[0].clone(),
                 (QueueAttributeName::ContentBasedDeduplication, "true"),
                 (QueueAttributeName::DelaySeconds, "5"),
             ],
@@ -125,9 +130,9 @@ async fn unsuitable_queues_are_reported() {
         let fifo = queue(name, attributes, &at).await;
         let account = fifo.url.split('/').nth(3).unwrap();
         let report = findings_text(&fifo.queue.inspect().await.findings);
-        all.push(report.replace(&at, "http://AT").replace(account, "ACCOUNT"));
+        reports.push(report.replace(&at, "http://AT").replace(account, "ACCOUNT"));
     }
-    insta::assert_snapshot!(all.join("\n\n"));
+    insta::assert_snapshot!(reports.join("\n\n"));
 }
 
 #[tokio::test]
@@ -153,8 +158,8 @@ async fn a_missing_queue_and_missing_permissions_are_reported() {
 async fn concurrent_messages_are_sent_in_batches_of_ten() {
     let (proxy, fifo) = queue_with_faults(Plan::healthy()).await;
     let messages = messages(100, 100);
-    let sent = send_all(&fifo, &messages).await;
-    assert!(sent.iter().all(Result::is_ok), "{sent:?}");
+    let send_results = send_all(&fifo, &messages).await;
+    assert!(send_results.iter().all(Result::is_ok), "{send_results:?}");
     // The first message is sent immediately, in a batch by itself. The others fill the following batches.
     let requests = proxy.requests();
     assert!((10..=14).contains(&requests), "{requests}");
@@ -249,14 +254,14 @@ async fn a_message_resent_after_a_lost_confirmation_is_queued_once() {
     let (proxy, fifo) =
         queue_with_faults(Plan::script([Fault::CutAfter]).for_operation("SendMessageBatch")).await;
     let messages = messages(5, 10);
-    let mut lost = 0;
+    let mut lost_count = 0;
     for (message, sent) in messages.iter().zip(send_all(&fifo, &messages).await) {
         if sent.is_err() {
-            lost += 1;
+            lost_count += 1;
             assert_eq!(send(&fifo, message).await.unwrap(), SendResult::Held);
         }
     }
-    assert!(lost > 0 && !proxy.injected_faults().is_empty());
+    assert!(lost_count > 0 && !proxy.injected_faults().is_empty());
     assert_eq!(fifo.receive_all().await.len(), 5);
 }
 
@@ -264,17 +269,17 @@ async fn a_message_resent_after_a_lost_confirmation_is_queued_once() {
 async fn an_owner_whose_lease_ends_while_its_batch_waits_does_not_send() {
     let fifo = sqs().await;
     let clock: SharedClock = hookgate_process::clock::ManualClock::at(1_000_000);
-    let expired = Deadline::start(&clock, Duration::ZERO);
+    let expired_lease = Deadline::start(&clock, Duration::ZERO);
     let manual = hookgate_process::clock::ManualClock::at(1_000_000);
     let shared: SharedClock =
         std::sync::Arc::<hookgate_process::clock::ManualClock>::clone(&manual);
-    let late = Deadline::start(&shared, LEASE);
+    let late_lease = Deadline::start(&shared, LEASE);
     manual.advance(LEASE + Duration::from_millis(1));
     let message = &messages(1, 10)[0];
-    let result = fifo.queue.send(message, &late).await;
+    let result = fifo.queue.send(message, &late_lease).await;
     assert!(matches!(result, Err(QueueError::LeaseEnded)), "{result:?}");
     assert!(
-        fifo.queue.send(message, &expired).await.is_ok(),
+        fifo.queue.send(message, &expired_lease).await.is_ok(),
         "it still runs at its last moment"
     );
 }
@@ -301,12 +306,18 @@ async fn the_depth_includes_messages_in_flight() {
     let fifo = sqs().await;
     let sent = send_all(&fifo, &messages(7, 10)).await;
     assert_eq!(sent.len(), 7);
-    let receive = fifo
+    let receive_request = fifo
         .client
         .receive_message()
         .queue_url(&fifo.url)
         .max_number_of_messages(3);
-    let received = receive.send().await.unwrap().messages.unwrap().len() as u64;
+    let received = receive_request
+        .send()
+        .await
+        .unwrap()
+        .messages
+        .unwrap()
+        .len() as u64;
     let depth = fifo.queue.depth().await.unwrap();
     assert_eq!((depth.total(), depth.in_flight), (7, received));
 }
@@ -316,16 +327,17 @@ async fn a_call_to_an_unresponsive_queue_times_out() {
     let short_timeout = Duration::from_millis(50);
     let (proxy, fifo) = queue_with_faults(Plan::always(Fault::Blackhole)).await;
     let at = format!("http://{}", proxy.address());
-    let shared = hookgate_aws::configuration(&super::bench::aws_settings(&at), short_timeout).await;
+    let sdk_config =
+        hookgate_aws::configuration(&super::bench::aws_settings(&at), short_timeout).await;
     let credentials = aws_sdk_sqs::config::Credentials::new("test", "secret", None, None, "test");
     let credentials = aws_sdk_sqs::config::SharedCredentialsProvider::new(credentials);
-    let shared = shared
+    let sdk_config = sdk_config
         .into_builder()
         .credentials_provider(credentials)
         .build();
     let mut settings = super::bench::settings(&at, &fifo.url);
     settings.timeout = short_timeout;
-    let queue = SqsQueue::new(&shared, &settings, super::bench::skew_monitor());
+    let queue = SqsQueue::new(&sdk_config, &settings, super::bench::skew_monitor());
     let depth = queue.depth().await;
     assert!(matches!(depth, Err(QueueError::Ambiguous(_))), "{depth:?}");
     let Inspection {
@@ -346,23 +358,26 @@ async fn a_takeover_sends_to_the_recorded_queue_while_it_exists() {
     let fifo = sqs().await;
     let create = fifo.client.create_queue().queue_name("before.fifo");
     let create = create.attributes(QueueAttributeName::FifoQueue, "true");
-    let before = create.send().await.unwrap().queue_url.unwrap();
+    let old_queue_url = create.send().await.unwrap().queue_url.unwrap();
     let id = unique_key("recorded");
     let copy = message(&id, &id, "body");
-    let sent = fifo.queue.send_recorded(&before, &copy, &lease()).await;
+    let sent = fifo
+        .queue
+        .send_recorded(&old_queue_url, &copy, &lease())
+        .await;
     assert_eq!(sent.unwrap(), SendResult::Held);
     assert!(fifo.receive_all().await.is_empty());
     let received = fifo
         .client
         .receive_message()
-        .queue_url(&before)
+        .queue_url(&old_queue_url)
         .send()
         .await
         .unwrap();
     assert_eq!(received.messages.unwrap().len(), 1);
-    let delete = fifo.client.delete_queue().queue_url(&before);
+    let delete = fifo.client.delete_queue().queue_url(&old_queue_url);
     delete.send().await.unwrap();
-    for gone in [before.as_str(), "memory"] {
+    for gone in [old_queue_url.as_str(), "memory"] {
         let id = unique_key("gone");
         let copy = message(&id, &id, "body");
         let sent = fifo.queue.send_recorded(gone, &copy, &lease()).await;

@@ -60,11 +60,11 @@ impl Life {
 
     fn transition(&self, from: State, to: State) {
         self.0.send_if_modified(|state| {
-            let changes = *state == from;
-            if changes {
+            let should_change = *state == from;
+            if should_change {
                 *state = to;
             }
-            changes
+            should_change
         });
     }
 

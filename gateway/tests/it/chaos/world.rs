@@ -232,7 +232,7 @@ impl World {
             start,
             calls: Arc::default(),
         };
-        world.in_flight = super::policy(&world);
+        world.in_flight = super::random_policy(&world);
         world.judges = world.dice.pick(&[Judge::Store, Judge::Gateways]);
         let two_instances = vec![world.instance(), world.instance()];
         *world.instances.lock().unwrap() = two_instances;
@@ -301,9 +301,9 @@ impl World {
                 liveness.kill();
             } else {
                 world.dice.tally.lock().unwrap().stopped += 1;
-                let longest = world.dice.pick(&[LEASE, WINDOW, 2 * WINDOW]);
-                let time = world.dice.duration_up_to(longest);
-                liveness.stop_for(time);
+                let max_pause = world.dice.pick(&[LEASE, WINDOW, 2 * WINDOW]);
+                let pause = world.dice.duration_up_to(max_pause);
+                liveness.stop_for(pause);
             }
         }
     }

@@ -20,9 +20,9 @@ async fn an_event_is_claimed_sent_settled_and_then_a_duplicate(
     let own_request = request(&unique_key("story"));
     let lease = bench.lease(TTL);
     let grant = bench.expect_grant(&own_request).await;
-    let sent = message(&own_request.key, &grant.group, "body");
-    let confirmed = bench.queue().send(&sent, &lease).await.unwrap();
-    assert_eq!(confirmed, bench.expected_result(SendResult::New));
+    let sent_message = message(&own_request.key, &grant.group, "body");
+    let send_result = bench.queue().send(&sent_message, &lease).await.unwrap();
+    assert_eq!(send_result, bench.expected_result(SendResult::New));
     bench
         .settle(
             &own_request.key,
@@ -33,7 +33,7 @@ async fn an_event_is_claimed_sent_settled_and_then_a_duplicate(
         panic!("not a duplicate")
     };
     assert_eq!(response_body_of(&claim), b"first");
-    assert_eq!(bench.queued_messages(&[&grant.group]).await, [sent]);
+    assert_eq!(bench.queued_messages(&[&grant.group]).await, [sent_message]);
 }
 
 async fn a_send_after_a_takeover_is_deduplicated_inside_the_window(
@@ -49,9 +49,9 @@ async fn a_send_after_a_takeover_is_deduplicated_inside_the_window(
     takeover_request.group = "what the taker would have chosen".into();
     let lease = bench.lease(TTL);
     let grant = bench.expect_grant(&takeover_request).await;
-    let copy = message(&crashed_request.key, &grant.group, "taker's");
+    let message_copy = message(&crashed_request.key, &grant.group, "taker's");
     assert_eq!(
-        bench.queue().send(&copy, &lease).await.unwrap(),
+        bench.queue().send(&message_copy, &lease).await.unwrap(),
         bench.expected_result(SendResult::Deduplicated)
     );
     assert_eq!(
@@ -112,8 +112,11 @@ async fn an_acceptance_writes_a_claim_and_a_message_atomically(bench: impl Fused
         bench.queued_messages(&[&acceptance.key]).await,
         [acceptance.message]
     );
-    let claimed = bench.claim(&request(&acceptance.key)).await;
-    assert_eq!(claimed, ClaimResult::Duplicate(Box::new(acceptance.claim)));
+    let claim_result = bench.claim(&request(&acceptance.key)).await;
+    assert_eq!(
+        claim_result,
+        ClaimResult::Duplicate(Box::new(acceptance.claim))
+    );
 }
 
 async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl FusedBench) {

@@ -10,16 +10,16 @@ use hookgate_backend::queue::{QueueError, SendResult};
 
 use super::{LEASE, QueueBench, message, unique_key};
 
-const MARGIN: Duration = Duration::from_millis(1);
+const WINDOW_MARGIN: Duration = Duration::from_millis(1);
 
 async fn send(bench: &impl QueueBench, id: &str, group: &str, body: &str) -> SendResult {
     use hookgate_backend::queue::EventQueue as _;
     let lease = bench.lease(super::TTL);
-    let sent = bench.queue().send(&message(id, group, body), &lease).await;
-    sent.unwrap()
+    let send_result = bench.queue().send(&message(id, group, body), &lease).await;
+    send_result.unwrap()
 }
 
-async fn bodies(bench: &impl QueueBench, groups: &[&str]) -> Vec<String> {
+async fn queued_bodies(bench: &impl QueueBench, groups: &[&str]) -> Vec<String> {
     let queued = bench.queued_messages(groups).await;
     let bodies = queued.iter().map(|message| message.body.to_vec());
     bodies
@@ -56,25 +56,25 @@ async fn a_copy_inside_the_dedup_window_is_dropped(bench: impl QueueBench) {
         send(&bench, &id, &id, "second").await,
         bench.expected_result(SendResult::Deduplicated)
     );
-    assert_eq!(bodies(&bench, &[&id]).await, ["first"]);
+    assert_eq!(queued_bodies(&bench, &[&id]).await, ["first"]);
 }
 
 async fn the_dedup_window_starts_at_the_first_accepted_copy(bench: impl QueueBench) {
     let id = unique_key("window");
     send(&bench, &id, &id, "first").await;
     bench
-        .advance_time(bench.window().saturating_sub(MARGIN))
+        .advance_time(bench.window().saturating_sub(WINDOW_MARGIN))
         .await;
     assert_eq!(
         send(&bench, &id, &id, "second").await,
         bench.expected_result(SendResult::Deduplicated)
     );
-    bench.advance_time(MARGIN).await;
+    bench.advance_time(WINDOW_MARGIN).await;
     assert_eq!(
         send(&bench, &id, &id, "third").await,
         bench.expected_result(SendResult::New)
     );
-    assert_eq!(bodies(&bench, &[&id]).await, ["first", "third"]);
+    assert_eq!(queued_bodies(&bench, &[&id]).await, ["first", "third"]);
     bench
         .advance_time(bench.window().saturating_sub(LEASE))
         .await;
@@ -103,14 +103,14 @@ async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
         send(&bench, &next_generation_id, &id, "g1").await,
         bench.expected_result(SendResult::Deduplicated)
     );
-    assert_eq!(bodies(&bench, &[&id]).await, ["g0", "g1"]);
+    assert_eq!(queued_bodies(&bench, &[&id]).await, ["g0", "g1"]);
 }
 
 async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
     use hookgate_backend::queue::EventQueue as _;
     let id = unique_key("ended");
     let lease = bench.lease(LEASE);
-    bench.advance_time(LEASE + MARGIN).await;
+    bench.advance_time(LEASE + WINDOW_MARGIN).await;
     let result = bench.queue().send(&message(&id, &id, "late"), &lease).await;
     assert!(matches!(result, Err(QueueError::LeaseEnded)), "{result:?}");
     assert!(bench.queued_messages(&[&id]).await.is_empty());

@@ -43,36 +43,39 @@ async fn a_new_event_is_claimed_as_requested(bench: impl StoreBench) {
 }
 
 async fn a_claim_of_another_owner_is_in_flight_until_its_lease_expires(bench: impl StoreBench) {
-    let first = request(&unique_key("lapse"));
-    let mut second = request(&first.key);
-    second.group = "another group".into();
-    second.queue = "another queue".into();
-    let granted = bench.expect_grant(&first).await;
+    let first_request = request(&unique_key("lapse"));
+    let mut second_request = request(&first_request.key);
+    second_request.group = "another group".into();
+    second_request.queue = "another queue".into();
+    let granted = bench.expect_grant(&first_request).await;
     bench.advance_time(LEASE / 4).await;
-    let takeover = match bench.claim(&second).await {
+    let takeover_grant = match bench.claim(&second_request).await {
         ClaimResult::InFlight { lease_left, owner } => {
             assert!(lease_left <= LEASE * 3 / 4, "{lease_left:?}");
-            assert_eq!(owner, first.token);
+            assert_eq!(owner, first_request.token);
             bench.advance_time(LEASE * 3 / 4).await;
-            bench.expect_grant(&second).await
+            bench.expect_grant(&second_request).await
         }
         // On a busy machine, the lease may already have expired.
         ClaimResult::Owner(grant) if bench.now() >= granted.first_at + 200 => grant,
         other => panic!("{other:?}"),
     };
-    assert!(takeover.taken_over);
+    assert!(takeover_grant.taken_over);
     assert_eq!(
         (
-            &takeover.group,
-            &takeover.queue,
-            takeover.first_at,
-            takeover.generation
+            &takeover_grant.group,
+            &takeover_grant.queue,
+            takeover_grant.first_at,
+            takeover_grant.generation
         ),
         (&granted.group, &granted.queue, granted.first_at, 0),
         "the recorded facts survive a takeover"
     );
-    let claim = bench.lookup(&first.key).await.unwrap();
-    assert_eq!((claim.token, claim.group), (second.token, first.group));
+    let claim = bench.lookup(&first_request.key).await.unwrap();
+    assert_eq!(
+        (claim.token, claim.group),
+        (second_request.token, first_request.group)
+    );
 }
 
 async fn a_claims_original_fields_survive_any_number_of_takeovers(bench: impl StoreBench) {
@@ -153,19 +156,22 @@ async fn a_forced_takeover_of_an_accepted_event_is_a_duplicate(bench: impl Store
 }
 
 async fn an_expired_record_counts_as_absent(bench: impl StoreBench) {
-    let mut short = request(&unique_key("expired"));
-    short.ttl = Duration::from_secs(1);
-    bench.expect_grant(&short).await;
+    let mut short_ttl_request = request(&unique_key("expired"));
+    short_ttl_request.ttl = Duration::from_secs(1);
+    bench.expect_grant(&short_ttl_request).await;
     bench
-        .settle(&short.key, &short_lived_claim(&bench, &short.token))
+        .settle(
+            &short_ttl_request.key,
+            &short_lived_claim(&bench, &short_ttl_request.token),
+        )
         .await;
     assert!(matches!(
-        bench.claim(&request(&short.key)).await,
+        bench.claim(&request(&short_ttl_request.key)).await,
         ClaimResult::Duplicate(_)
     ));
     bench.advance_time(Duration::from_secs(2)).await;
-    assert_eq!(bench.lookup(&short.key).await, None);
-    let grant = bench.expect_grant(&request(&short.key)).await;
+    assert_eq!(bench.lookup(&short_ttl_request.key).await, None);
+    let grant = bench.expect_grant(&request(&short_ttl_request.key)).await;
     assert!(!grant.taken_over && grant.first_at >= bench.now() - 1000);
 }
 
@@ -460,33 +466,45 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
             .await
             .unwrap()
     );
-    let open = bench.lookup(&first.key).await.unwrap();
-    assert_eq!((open.state, open.generation), (ClaimState::Processing, 1));
-    assert_eq!((&open.response, open.accepted_at), (&None, None));
+    let reopened_claim = bench.lookup(&first.key).await.unwrap();
     assert_eq!(
-        (&open.group, open.lease_left(bench.now())),
+        (reopened_claim.state, reopened_claim.generation),
+        (ClaimState::Processing, 1)
+    );
+    assert_eq!(
+        (&reopened_claim.response, reopened_claim.accepted_at),
+        (&None, None)
+    );
+    assert_eq!(
+        (
+            &reopened_claim.group,
+            reopened_claim.lease_left(bench.now())
+        ),
         (&claim.group, None)
     );
     assert!(
-        open.first_at >= claim.first_at + 200,
+        reopened_claim.first_at >= claim.first_at + 200,
         "its window begins anew"
     );
-    assert!(open.expires_at >= claim.expires_at);
-    assert_ne!(open.token, first.token);
+    assert!(reopened_claim.expires_at >= claim.expires_at);
+    assert_ne!(reopened_claim.token, first.token);
     // A late settle call from the previous owner must not apply to the new generation.
     bench.settle(&first.key, &claim).await;
-    let next = request(&first.key);
-    let grant = bench.expect_grant(&next).await;
+    let next_request = request(&first.key);
+    let grant = bench.expect_grant(&next_request).await;
     assert_eq!((grant.generation, grant.taken_over), (1, true));
-    assert_eq!((grant.group, grant.first_at), (claim.group, open.first_at));
+    assert_eq!(
+        (grant.group, grant.first_at),
+        (claim.group, reopened_claim.first_at)
+    );
     bench
         .settle(
             &first.key,
-            &accepted_claim(bench.now(), next.token, 1, "again"),
+            &accepted_claim(bench.now(), next_request.token, 1, "again"),
         )
         .await;
-    let claimed = bench.claim(&request(&first.key)).await;
-    assert!(matches!(claimed, ClaimResult::Duplicate(claim) if claim.generation == 1));
+    let claim_result = bench.claim(&request(&first.key)).await;
+    assert!(matches!(claim_result, ClaimResult::Duplicate(claim) if claim.generation == 1));
 }
 
 async fn only_the_accepted_generation_that_was_seen_is_forgotten(bench: impl StoreBench) {
@@ -598,9 +616,9 @@ async fn a_record_with_different_content_is_reported_and_unchanged(bench: impl S
 
 async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBench) {
     let key = unique_key("version-1");
-    let mut old = accepted_claim(bench.now(), ClaimToken::new(), 0, "first");
-    (old.version, old.body_sha256) = (1, "22".repeat(32));
-    bench.insert_record(&key, old.clone()).await;
+    let mut old_claim = accepted_claim(bench.now(), ClaimToken::new(), 0, "first");
+    (old_claim.version, old_claim.body_sha256) = (1, "22".repeat(32));
+    bench.insert_record(&key, old_claim.clone()).await;
     let request_with_v1 = |of_version_1: Option<&str>| {
         let content = ContentDigests {
             digest: "11".repeat(32),
@@ -612,7 +630,7 @@ async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBe
         }
     };
     let claimed = bench.claim(&request_with_v1(Some("22"))).await;
-    assert_eq!(claimed, ClaimResult::Duplicate(Box::new(old)));
+    assert_eq!(claimed, ClaimResult::Duplicate(Box::new(old_claim)));
     for other in [Some("33"), Some(""), None] {
         let claimed = bench.claim(&request_with_v1(other)).await;
         assert_eq!(claimed, ClaimResult::OtherEvent, "{other:?}");
@@ -655,12 +673,12 @@ async fn a_search_finds_the_unexpired_claims_of_an_id_and_no_others(bench: impl 
     // There are enough claims that each primary of a cluster almost certainly holds some.
     let mut records: Vec<_> = (0..24).map(|n| (format!("t/s/{id}"), record(n))).collect();
     let expected: Vec<_> = (0..24).map(|n| format!("{id}~{n:064x}")).collect();
-    let expired = Claim {
+    let expired_claim = Claim {
         expires_at: bench.now() / 1000 - 1,
         ..record(100)
     };
     records.extend([
-        (format!("t/s/{id}"), expired),
+        (format!("t/s/{id}"), expired_claim),
         (format!("t/s/{id}-other"), record(101)),
         (format!("t/other/{id}"), record(102)),
         (format!("other/s/{id}"), record(103)),

@@ -5,8 +5,8 @@ use hookgate_backend::delivery::{RejectKind, Response, Verdict};
 use http::Method;
 
 use super::{
-    SECRET, assert_rejected, base64, delivery, event, expect_response, hex, setup_with, verdict,
-    verdict_of,
+    SECRET, assert_rejected, base64_signature, delivery, event, expect_response, hex_signature,
+    setup_with, verdict, verdict_of,
 };
 use crate::plugins::expect_accepted;
 
@@ -23,7 +23,7 @@ fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
 /// Sends a signed POST to the `hmac` plugin with these options and returns the verdict.
 fn signed_verdict(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
     let source = setup_with("hmac", &[&[("header", "X-Sig")], options].concat());
-    let signature = hex(body);
+    let signature = hex_signature(body);
     let headers = [&[("X-Sig", signature.as_str())], headers].concat();
     verdict_of(
         "hmac",
@@ -70,8 +70,8 @@ fn a_request_that_may_be_an_event_or_a_handshake_succeeds_as_both() {
             assert_eq!(event.extra, [("challenge".to_owned(), "c1".to_owned())]);
             assert_eq!(event.response.unwrap().body, "c1");
         }
-        let anonymous = token_verdict(&options, Method::POST, &headers[..1], body);
-        assert_eq!(expect_response(anonymous).body, "c1");
+        let anonymous_verdict = token_verdict(&options, Method::POST, &headers[..1], body);
+        assert_eq!(expect_response(anonymous_verdict).body, "c1");
     }
     assert_eq!(
         expect_response(token_verdict(&options, Method::GET, &headers, "")).body,
@@ -142,7 +142,7 @@ fn a_token_in_the_header_of_the_challenge_is_not_echoed() {
 #[test]
 fn the_signed_handshake_of_front_is_not_queued() {
     let verdict_for = |body: &str| {
-        let signature = base64(&format!("1760000000000:{body}"));
+        let signature = base64_signature(&format!("1760000000000:{body}"));
         let headers = [
             ("X-Front-Request-Timestamp", "1760000000000"),
             ("X-Front-Signature", signature.as_str()),
@@ -166,8 +166,8 @@ fn unsigned_pings_are_answered_and_unsigned_deliveries_are_not() {
     );
     assert_rejected("woocommerce", &form, "id=5");
     assert_rejected("woocommerce", &[], r#"{"id":5}"#);
-    let signed = [form[0], ("X-WC-Webhook-Signature", "bm8=")];
-    assert_rejected("woocommerce", &signed, "webhook_id=5");
+    let signed_headers = [form[0], ("X-WC-Webhook-Signature", "bm8=")];
+    assert_rejected("woocommerce", &signed_headers, "webhook_id=5");
 
     let ping = [("X-Event-Key", "diagnostics:ping")];
     assert_eq!(
@@ -179,25 +179,25 @@ fn unsigned_pings_are_answered_and_unsigned_deliveries_are_not() {
         &[("X-Event-Key", "repo:push")],
         r#"{"test":true}"#,
     );
-    let signed = [ping[0], ("X-Hub-Signature", "sha256=00")];
-    assert_rejected("bitbucket", &signed, r#"{"test":true}"#);
+    let signed_headers = [ping[0], ("X-Hub-Signature", "sha256=00")];
+    assert_rejected("bitbucket", &signed_headers, r#"{"test":true}"#);
 
-    let empty = [("content-length", "2")];
-    let unsigned = expect_response(verdict("vercel-drains", &empty, "[]"));
+    let empty_batch_headers = [("content-length", "2")];
+    let unsigned_response = expect_response(verdict("vercel-drains", &empty_batch_headers, "[]"));
     assert!(
-        unsigned
+        unsigned_response
             .headers
             .iter()
             .any(|(name, _)| name == "x-vercel-verify")
     );
     assert_rejected(
         "vercel-drains",
-        &[empty[0], ("x-vercel-signature", "00")],
+        &[empty_batch_headers[0], ("x-vercel-signature", "00")],
         "[]",
     );
     // An unsigned log drain request must not get a response that suggests it was queued.
-    let logs = r#"[{"id":"1"}]"#;
-    assert_rejected("vercel-drains", &[("content-length", "12")], logs);
+    let logs_body = r#"[{"id":"1"}]"#;
+    assert_rejected("vercel-drains", &[("content-length", "12")], logs_body);
 }
 
 #[test]
@@ -230,15 +230,15 @@ fn a_method_or_header_can_trigger_a_constant_response() {
 
 #[test]
 fn the_unsigned_checks_of_statsig_scrapfly_and_worldline_are_answered() {
-    let check = r#"{"data":{"event":"url_verification","verification_code":"c1"}}"#;
+    let challenge_body = r#"{"data":{"event":"url_verification","verification_code":"c1"}}"#;
     assert_eq!(
-        expect_response(verdict("statsig", &[], check)).body,
+        expect_response(verdict("statsig", &[], challenge_body)).body,
         r#"{"verification_code":"c1"}"#
     );
     assert_rejected(
         "statsig",
         &[],
-        check.replace("url_verification", "exposure"),
+        challenge_body.replace("url_verification", "exposure"),
     );
 
     let kind = "X-Scrapfly-Webhook-Resource-Type";
@@ -372,11 +372,11 @@ fn a_placeholders_brace_is_not_treated_as_json_and_a_header_keeps_its_braces() {
 fn a_challenge_too_long_to_echo_is_a_sender_error() {
     let long_token = "a".repeat(5000);
     let query = format!("{PATH}?validationToken={long_token}");
-    let escaped = format!(r#"{{"challenge":"{}"}}"#, "<".repeat(1000));
+    let markup_challenge = format!(r#"{{"challenge":"{}"}}"#, "<".repeat(1000));
     for (name, target, headers, body) in [
         ("microsoft-graph", &*query, &[][..], ""),
         ("asana", PATH, &[("X-Hook-Secret", &*long_token)], ""),
-        ("smartsheet", PATH, &[], &*escaped),
+        ("smartsheet", PATH, &[], &*markup_challenge),
     ] {
         let post = delivery(Method::POST, target, headers, body.as_bytes());
         let Verdict::Reject(rejection) = verdict_of(name, &setup_with(name, &[]), post) else {
@@ -392,12 +392,12 @@ fn a_challenge_too_long_to_echo_is_a_sender_error() {
 
 #[test]
 fn the_content_type_of_an_event_response_matches_its_text() {
-    let longest = "a".repeat(4000);
+    let longest_challenge = "a".repeat(4000);
     for (configured, media_type) in [
         ("{}", "application/json"),
         ("\r\n <?xml?><a/>", "text/xml; charset=utf-8"),
         ("[accepted]", "text/plain; charset=utf-8"),
-        (&longest, "text/plain; charset=utf-8"),
+        (&longest_challenge, "text/plain; charset=utf-8"),
     ] {
         let event = expect_accepted(signed_verdict(
             &[("accepted_answer", configured)],
@@ -410,7 +410,7 @@ fn the_content_type_of_an_event_response_matches_its_text() {
     }
     let event = event(
         "shiphero",
-        &[("x-shiphero-hmac-sha256", &base64("{}"))],
+        &[("x-shiphero-hmac-sha256", &base64_signature("{}"))],
         "{}",
     );
     assert_eq!(

@@ -10,7 +10,9 @@ use hookgate_plugin_host::{Plugin as _, Sandbox, SandboxLimits};
 use http::Method;
 use ring::{digest, hmac};
 
-use super::{SECRET, assert_rejected, delivery, event, hex, mac, setup_with, verdict, verdict_of};
+use super::{
+    SECRET, assert_rejected, delivery, event, hex_signature, mac, setup_with, verdict, verdict_of,
+};
 
 #[test]
 fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
@@ -18,14 +20,14 @@ fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
     let sign_with_time: Sign = |body| {
         format!(
             "t=1760000000,v1={},v1={}",
-            hex("old"),
-            hex(&format!("1760000000.{body}"))
+            hex_signature("old"),
+            hex_signature(&format!("1760000000.{body}"))
         )
     };
     let coinbase: Sign = |body| {
         format!(
             "t=1760000000,v0={},h=a b",
-            hex(&format!("1760000000.{body}"))
+            hex_signature(&format!("1760000000.{body}"))
         )
     };
     let sign_affirm: Sign = |body| {
@@ -41,14 +43,14 @@ fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
     #[rustfmt::skip]
     let cases = [
         ("affirm", "Affirm-Signature", sign_affirm, "event=confirmed", None),
-        ("akeneo-event-platform", "X-Akeneo-Signature-Primary", hex, r#"{"id":"7","type":"t"}"#, Some("7")),
-        ("akeneo-event-platform", "X-Akeneo-Signature-Secondary", hex, r#"{"id":"7","type":"t"}"#, Some("7")),
+        ("akeneo-event-platform", "X-Akeneo-Signature-Primary", hex_signature, r#"{"id":"7","type":"t"}"#, Some("7")),
+        ("akeneo-event-platform", "X-Akeneo-Signature-Secondary", hex_signature, r#"{"id":"7","type":"t"}"#, Some("7")),
         ("coinbase-cdp", "X-Webhook-Signature", coinbase, "{}", None),
         ("kit", "X-Kit-Signature", sign_with_time, r#"{"delivery_id":1,"events":[{"id":"7","type":"t"}]}"#, Some("7")),
-        ("klarna", "Klarna-Signature", hex, r#"{"metadata":{"event_id":"7","event_type":"t"}}"#, Some("7")),
+        ("klarna", "Klarna-Signature", hex_signature, r#"{"metadata":{"event_id":"7","event_type":"t"}}"#, Some("7")),
         ("patreon", "X-Patreon-Signature", md5, r#"{"data":{"id":"7"}}"#, None),
         ("pennylane", "X-Pennylane-Signature", sign_with_time, r#"{"id":7,"event":"t"}"#, Some("7")),
-        ("usepylon", "X-Pylon-Signature", hex, "{}", None),
+        ("usepylon", "X-Pylon-Signature", hex_signature, "{}", None),
     ];
     for (name, header, sign, body, id) in cases {
         let headers = [(header, &*sign(body))];
@@ -61,18 +63,22 @@ fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
 
 #[test]
 fn standard_webhooks_providers_have_their_own_event_type_locations() {
-    let decoded = BASE64.decode(SECRET.as_bytes()).unwrap();
+    let decoded_secret = BASE64.decode(SECRET.as_bytes()).unwrap();
     for (name, key, body) in [
         (
             "anthropic",
-            &*decoded,
+            &*decoded_secret,
             r#"{"type":"event","data":{"type":"t"}}"#,
         ),
         ("bigcommerce", SECRET.as_bytes(), r#"{"scope":"t"}"#),
-        ("loops", &decoded, r#"{"eventName":"t"}"#),
-        ("recall-ai", &decoded, r#"{"event":"t"}"#),
-        ("recall-ai", &decoded, r#"{"type":"t"}"#),
-        ("surge-standard", &decoded, r#"{"type":"t","event":"u"}"#),
+        ("loops", &decoded_secret, r#"{"eventName":"t"}"#),
+        ("recall-ai", &decoded_secret, r#"{"event":"t"}"#),
+        ("recall-ai", &decoded_secret, r#"{"type":"t"}"#),
+        (
+            "surge-standard",
+            &decoded_secret,
+            r#"{"type":"t","event":"u"}"#,
+        ),
     ] {
         let mac = mac(hmac::HMAC_SHA256, key, &format!("m.1760000000.{body}"));
         let signature = format!("v1,{}", BASE64.encode(&mac));

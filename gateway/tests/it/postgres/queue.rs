@@ -7,7 +7,7 @@ mod plans;
 
 use std::time::Duration;
 
-use bench::{QueueFixture, VISIBILITY, direct, pooled};
+use bench::{QueueFixture, VISIBILITY_TIMEOUT, direct, pooled};
 use hookgate_backend::delivery::Message;
 use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
 use hookgate_backend::queue::{EventQueue as _, SendResult, TenantId};
@@ -33,8 +33,8 @@ async fn send(queue: &PostgresQueue, key: &str, bodies: &[&str]) {
     let clock: SharedClock = std::sync::Arc::new(SystemClock);
     for body in bodies {
         let lease = Deadline::start(&clock, TTL);
-        let sent = queue.send(&message_of(key, body), &lease).await;
-        assert_eq!(sent.unwrap(), SendResult::New);
+        let send_result = queue.send(&message_of(key, body), &lease).await;
+        assert_eq!(send_result.unwrap(), SendResult::New);
     }
 }
 
@@ -61,20 +61,20 @@ async fn a_leased_key_blocks_only_its_own_later_messages() {
         let queue = &fixture.pair.queue;
         let [first, second] = [(); 2].map(|()| fixture.broker(QueueId::Events));
         send(queue, "t.a", &["a1", "a2", "a3"]).await;
-        let leased = receive(&first, 2).await;
-        assert_eq!(summary(&leased), ["a1:1", "a2:1"]);
-        assert!(leased[0].event.sequence < leased[1].event.sequence);
+        let leased_messages = receive(&first, 2).await;
+        assert_eq!(summary(&leased_messages), ["a1:1", "a2:1"]);
+        assert!(leased_messages[0].event.sequence < leased_messages[1].event.sequence);
         send(queue, "t.b", &["b1"]).await;
         assert_eq!(summary(&receive(&second, 10).await), ["b1:1"]);
 
-        first.delete(&leased[0].receipt).await.unwrap();
+        first.delete(&leased_messages[0].receipt).await.unwrap();
         assert!(receive(&second, 10).await.is_empty());
-        first.delete(&leased[1].receipt).await.unwrap();
-        let last = receive(&second, 10).await;
-        assert_eq!(summary(&last), ["a3:1"]);
+        first.delete(&leased_messages[1].receipt).await.unwrap();
+        let last_batch = receive(&second, 10).await;
+        assert_eq!(summary(&last_batch), ["a3:1"]);
         // The response to a deletion may be lost.
         for _ in 0..2 {
-            second.delete(&last[0].receipt).await.unwrap();
+            second.delete(&last_batch[0].receipt).await.unwrap();
         }
         let keys = "SELECT group_id FROM hookgate.queue_keys";
         assert_eq!(fixture.sql.query(keys).await, "t.b");
@@ -86,26 +86,34 @@ async fn an_expired_lease_passes_to_another_worker_and_fences_the_first() {
     let fixture = direct().await;
     let [frozen, other] = [(); 2].map(|()| fixture.broker(QueueId::Events));
     send(&fixture.pair.queue, "t.a", &["1", "2", "3"]).await;
-    let old = receive(&frozen, 10).await;
-    frozen.delete(&old[0].receipt).await.unwrap();
+    let old_batch = receive(&frozen, 10).await;
+    frozen.delete(&old_batch[0].receipt).await.unwrap();
     fixture
-        .advance_time(VISIBILITY.saturating_sub(SECOND))
+        .advance_time(VISIBILITY_TIMEOUT.saturating_sub(SECOND))
         .await;
-    frozen.hide(&old[1].receipt, 2 * SECOND).await.unwrap();
+    frozen
+        .hide(&old_batch[1].receipt, 2 * SECOND)
+        .await
+        .unwrap();
     fixture.advance_time(SECOND).await;
     assert!(receive(&other, 10).await.is_empty());
 
     fixture.advance_time(SECOND).await;
-    assert!(is_lost(&frozen.hide(&old[1].receipt, VISIBILITY).await));
-    let new = receive(&other, 10).await;
-    assert_eq!(summary(&new), ["2:2", "3:2"]);
-    assert_eq!(new[0].event.sequence, old[1].event.sequence);
-    assert!(is_lost(&frozen.delete(&old[2].receipt).await));
-    frozen.hide(&old[1].receipt, Duration::ZERO).await.unwrap();
+    assert!(is_lost(
+        &frozen.hide(&old_batch[1].receipt, VISIBILITY_TIMEOUT).await
+    ));
+    let new_batch = receive(&other, 10).await;
+    assert_eq!(summary(&new_batch), ["2:2", "3:2"]);
+    assert_eq!(new_batch[0].event.sequence, old_batch[1].event.sequence);
+    assert!(is_lost(&frozen.delete(&old_batch[2].receipt).await));
+    frozen
+        .hide(&old_batch[1].receipt, Duration::ZERO)
+        .await
+        .unwrap();
     assert!(receive(&frozen, 10).await.is_empty());
     // A success would let the first worker continue with the next message.
-    other.delete(&new[0].receipt).await.unwrap();
-    assert!(is_lost(&frozen.delete(&old[1].receipt).await));
+    other.delete(&new_batch[0].receipt).await.unwrap();
+    assert!(is_lost(&frozen.delete(&old_batch[1].receipt).await));
 }
 
 #[tokio::test]
@@ -119,14 +127,14 @@ async fn tenants_and_their_keys_are_served_round_robin() {
     send(queue, "a.key", &["a"]).await;
     send(queue, "z.key", &["z"]).await;
     send(queue, "z.other", &["z"]).await;
-    let mut served = Vec::new();
+    let mut received_summaries = Vec::new();
     for _ in 0..4 {
-        served.extend(summary(&receive(&broker, 1).await));
+        received_summaries.extend(summary(&receive(&broker, 1).await));
     }
-    assert_eq!(served, ["a:1", "busy:1", "z:1", "busy:1"]);
+    assert_eq!(received_summaries, ["a:1", "busy:1", "z:1", "busy:1"]);
 
-    let skipping = broker.pull_except(10, &["busy".into()]).await.unwrap();
-    assert_eq!(summary(&skipping), ["z:1"]);
+    let other_messages = broker.pull_except(10, &["busy".into()]).await.unwrap();
+    assert_eq!(summary(&other_messages), ["z:1"]);
     assert_eq!(summary(&receive(&broker, 10).await), ["busy:1"; 10]);
 }
 
@@ -151,9 +159,9 @@ async fn a_message_that_is_never_deleted_becomes_a_dead_letter() {
     let state = fixture.pair.queue.state().await.unwrap();
     assert_eq!((state.depth.total(), state.dead_letters), (1, 1));
 
-    let letters = receive(&dead, 10).await;
-    assert_eq!(summary(&letters), ["poison:3"]);
-    dead.delete(&letters[0].receipt).await.unwrap();
+    let dead_letters = receive(&dead, 10).await;
+    assert_eq!(summary(&dead_letters), ["poison:3"]);
+    dead.delete(&dead_letters[0].receipt).await.unwrap();
     assert_eq!(fixture.pair.queue.state().await.unwrap().dead_letters, 0);
 }
 
@@ -185,11 +193,11 @@ async fn retention_deletes_only_expired_messages_with_their_keys_and_ids() {
     fixture.advance_time(QueuePolicy::default().retention).await;
     send(queue, "t.0", &["new"]).await;
     queue.start_maintenance();
-    let remaining = "
+    let row_counts_sql = "
         SELECT (SELECT count(*) FROM hookgate.queue_keys), (SELECT count(*) FROM hookgate.queue_sent),
             count(*), sum(messages)
         FROM hookgate.queue_counts";
-    until(&fixture.sql, remaining, "1|1|1|1").await;
+    until(&fixture.sql, row_counts_sql, "1|1|1|1").await;
     let pulled = receive(&fixture.broker(QueueId::Events), 10).await;
     assert_eq!(summary(&pulled), ["new:1"]);
 }

@@ -16,16 +16,16 @@ use super::bench::shared;
 use super::{short_timeout_settings, store};
 use crate::contract::{LEASE, accepted_claim, request, unique_key};
 
-const SEEDS: u64 = 4;
-const KEYS: usize = 3;
-const OWNERS: u64 = 5;
+const SEED_COUNT: u64 = 4;
+const KEY_COUNT: usize = 3;
+const OWNER_COUNT: u64 = 5;
 const ITERATIONS: usize = 6;
 
 /// The resolution of leases. Redis measures them in whole milliseconds, rounded down.
 const LEASE_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// The pause before a failed call is retried.
-const PAUSE: Duration = Duration::from_millis(5);
+const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// A period during which an owner knew that it held a claim. It starts with the response to the claim. It ends when the
 /// owner gives up the claim or when the lease expires, counted from just before the request was sent.
@@ -62,7 +62,7 @@ struct Owner {
 impl Owner {
     async fn run(mut self) -> Self {
         for _ in 0..ITERATIONS {
-            let key = self.random.usize(..KEYS);
+            let key = self.random.usize(..KEY_COUNT);
             let claim = request(&self.keys[key]);
             let Some(sent) = self.acquire(&claim).await else {
                 continue;
@@ -87,14 +87,14 @@ impl Owner {
     /// attempt was sent.
     async fn acquire(&self, claim: &ClaimRequest) -> Option<Instant> {
         for _ in 0..60 {
-            let sent = Instant::now();
+            let sent_at = Instant::now();
             match self.store.claim(claim).await {
-                Ok(ClaimResult::Owner(_)) => return Some(sent),
+                Ok(ClaimResult::Owner(_)) => return Some(sent_at),
                 Ok(ClaimResult::Duplicate(_) | ClaimResult::OtherEvent) => return None,
                 Ok(ClaimResult::InFlight { lease_left, .. }) => {
                     tokio::time::sleep(lease_left / 2).await;
                 }
-                Err(_) => tokio::time::sleep(PAUSE).await,
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
         None
@@ -110,7 +110,7 @@ impl Owner {
                 claim: record,
             };
             while self.store.settle(&settlement).await.is_err() {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             self.settled.push(key);
         } else {
@@ -122,8 +122,8 @@ impl Owner {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_event_never_has_two_owners_despite_network_faults() {
-    let mut storms: JoinSet<()> = (0..SEEDS).map(run_seed).collect();
-    while let Some(storm) = storms.join_next().await {
+    let mut runs: JoinSet<()> = (0..SEED_COUNT).map(run_seed).collect();
+    while let Some(storm) = runs.join_next().await {
         storm.unwrap();
     }
 }
@@ -132,9 +132,9 @@ async fn run_seed(seed: u64) {
     let plan = Plan::random(seed, faults());
     let proxy = FaultProxy::start(shared().address(), Protocol::Redis, plan);
     let proxy = proxy.await.unwrap();
-    let keys: Arc<Vec<_>> = Arc::new((0..KEYS).map(|_| unique_key("chaos")).collect());
+    let keys: Arc<Vec<_>> = Arc::new((0..KEY_COUNT).map(|_| unique_key("chaos")).collect());
     // Each owner has its own store client, like a separate gateway instance.
-    let owners = (0..OWNERS).map(|number| Owner {
+    let owners = (0..OWNER_COUNT).map(|number| Owner {
         number,
         store: store(short_timeout_settings(format!(
             "redis://{}",
@@ -156,7 +156,7 @@ async fn run_seed(seed: u64) {
         .flat_map(|owner| owner.leases.clone())
         .collect();
     assert!(
-        leases.len() as u64 > OWNERS,
+        leases.len() as u64 > OWNER_COUNT,
         "seed {seed}: {} were held",
         leases.len()
     );

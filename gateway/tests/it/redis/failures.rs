@@ -46,15 +46,15 @@ async fn a_full_server_rejects_and_writes_nothing() {
     let redis = server(&["--maxmemory", "1"]);
     let store = store(settings(redis.url()));
     let own_request = request("t.s.full");
-    let rejected = store.claim(&own_request).await;
+    let rejected_result = store.claim(&own_request).await;
     assert!(
-        matches!(&rejected, Err(StoreError::Refused(text)) if text.contains("OOM")),
-        "{rejected:?}"
+        matches!(&rejected_result, Err(StoreError::Refused(text)) if text.contains("OOM")),
+        "{rejected_result:?}"
     );
-    let rejected = store.settle(&settlement(&own_request)).await;
+    let rejected_result = store.settle(&settlement(&own_request)).await;
     assert!(
-        matches!(rejected, Err(StoreError::Refused(_))),
-        "{rejected:?}"
+        matches!(rejected_result, Err(StoreError::Refused(_))),
+        "{rejected_result:?}"
     );
     assert_eq!(redis.execute(&["DBSIZE"]).unwrap(), "0");
 }
@@ -90,12 +90,12 @@ async fn a_claim_sent_to_a_read_only_replica_is_reported_as_busy() {
     replica
         .wait_for_output("MASTER <-> REPLICA sync: Finished with success")
         .unwrap();
-    let busy = store(settings(replica.url()))
+    let claim_result = store(settings(replica.url()))
         .claim(&request("t.s.replica"))
         .await;
     assert!(
-        matches!(&busy, Err(StoreError::Busy(text)) if text.contains("READONLY")),
-        "{busy:?}"
+        matches!(&claim_result, Err(StoreError::Busy(text)) if text.contains("READONLY")),
+        "{claim_result:?}"
     );
     assert_eq!(primary.execute(&["DBSIZE"]).unwrap(), "0");
 }
@@ -122,16 +122,16 @@ async fn flushed_scripts_cost_one_extra_round_trip_once() {
     let proxy = FaultProxy::start(redis.address(), Protocol::Redis, Plan::healthy());
     let proxy = proxy.await.unwrap();
     let store = store(settings(format!("redis://{}", proxy.address())));
-    let trips = async |key: &str| {
-        let before = proxy.requests();
+    let count_round_trips = async |key: &str| {
+        let requests_before = proxy.requests();
         assert!(is_owner(&store.claim(&request(key)).await));
-        proxy.requests() - before
+        proxy.requests() - requests_before
     };
-    trips("t.s.first").await;
-    assert_eq!(trips("t.s.known").await, 1);
+    count_round_trips("t.s.first").await;
+    assert_eq!(count_round_trips("t.s.known").await, 1);
     redis.execute(&["SCRIPT", "FLUSH"]).unwrap();
-    assert_eq!(trips("t.s.forgotten").await, 2);
-    assert_eq!(trips("t.s.known-again").await, 1);
+    assert_eq!(count_round_trips("t.s.forgotten").await, 2);
+    assert_eq!(count_round_trips("t.s.known-again").await, 1);
 }
 
 #[tokio::test]
@@ -167,16 +167,19 @@ async fn a_disconnect_before_the_response_is_ambiguous_and_a_retry_with_the_same
         let was_done = fault == Fault::CutAfter;
         proxy.set_plan(for_script_calls(Plan::script([fault])));
         let own_request = request(&unique_key("cut"));
-        let lost = store.claim(&own_request).await;
-        assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
-        let recorded = store
+        let claim_result = store.claim(&own_request).await;
+        assert!(
+            matches!(claim_result, Err(StoreError::Ambiguous(_))),
+            "{claim_result:?}"
+        );
+        let recorded_token = store
             .get_claim(&own_request.key)
             .await
             .unwrap()
             .map(|claim| claim.token);
-        assert_eq!(recorded, was_done.then_some(own_request.token));
-        let other = store.claim(&request(&own_request.key)).await;
-        assert_eq!(is_owner(&other), !was_done, "{other:?}");
+        assert_eq!(recorded_token, was_done.then_some(own_request.token));
+        let competing_claim = store.claim(&request(&own_request.key)).await;
+        assert_eq!(is_owner(&competing_claim), !was_done, "{competing_claim:?}");
         assert_eq!(is_owner(&store.claim(&own_request).await), was_done);
     }
 }
@@ -234,8 +237,8 @@ async fn a_cancelled_call_also_discards_the_unresponsive_connection() {
             .await
             .is_err()
     );
-    let next = tokio::time::timeout(wait_limit, store.claim(&own_request)).await;
-    assert!(is_owner(&next.unwrap()));
+    let next_claim = tokio::time::timeout(wait_limit, store.claim(&own_request)).await;
+    assert!(is_owner(&next_claim.unwrap()));
 }
 
 #[tokio::test]
@@ -259,19 +262,19 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
     replica
         .wait_for_output("MASTER <-> REPLICA sync: Finished with success")
         .unwrap();
-    let waiting = RedisSettings {
+    let replicated_settings = RedisSettings {
         wait_replicas: 1,
         ..settings(primary.url())
     };
-    let store = store(waiting);
+    let store = store(replicated_settings);
     let own_request = request("t.s.waits");
     let settlement = settlement(&own_request);
     store.claim(&own_request).await.unwrap();
     settle_until_replicated(&store, &settlement).await;
-    let replicated = replica
+    let replica_state = replica
         .execute(&["HGET", &server_key(&own_request.key), "state"])
         .unwrap();
-    assert_eq!(replicated, "accepted", "confirmed means there");
+    assert_eq!(replica_state, "accepted", "confirmed means there");
 
     // Settling an already settled record still writes to it, because `WAIT` covers only writes made on the same
     // connection.
@@ -291,12 +294,12 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
         Replication::UnderReplicated
     );
     assert!(started.elapsed() >= CALL_TIMEOUT);
-    let stored = store
+    let stored_state = store
         .get_claim("t.s.late")
         .await
         .unwrap()
         .map(|claim| claim.state);
-    assert_eq!(stored, Some(ClaimState::Accepted));
+    assert_eq!(stored_state, Some(ClaimState::Accepted));
     // Subsequent settle calls do not wait for the missing replica.
     let started = Instant::now();
     for settlement in [&late, &settlement] {
@@ -312,9 +315,9 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
     );
     // After a second, one call waits for the replica again, without blocking other calls.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let slow = store.settle(&late);
+    let slow_settle = store.settle(&late);
     let started = Instant::now();
-    let (settle_result, lookup) = tokio::join!(slow, async {
+    let (settle_result, lookup) = tokio::join!(slow_settle, async {
         store.get_claim("t.s.late").await.unwrap();
         started.elapsed()
     });
@@ -329,12 +332,12 @@ async fn a_settlement_waits_for_replicas_and_reports_when_too_few_confirm() {
 
 /// Repeats the settle call until the replicas confirm it.
 async fn settle_until_replicated(store: &RedisStore, settlement: &Settlement) {
-    let repeat = async {
+    let settle_until_durable = async {
         while store.settle(settlement).await.ok() != Some(Replication::Durable) {
             tokio::time::sleep(CALL_TIMEOUT / 10).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), repeat)
+    tokio::time::timeout(Duration::from_secs(30), settle_until_durable)
         .await
         .unwrap();
 }

@@ -10,8 +10,11 @@ use super::{server, server_key, settings, store};
 use crate::contract::{long_lease_request, request};
 
 async fn assert_claim_granted(store: &RedisStore, key: &str) {
-    let claimed = store.claim(&long_lease_request(key)).await;
-    assert!(matches!(claimed, Ok(ClaimResult::Owner(_))), "{claimed:?}");
+    let claim_result = store.claim(&long_lease_request(key)).await;
+    assert!(
+        matches!(claim_result, Ok(ClaimResult::Owner(_))),
+        "{claim_result:?}"
+    );
 }
 
 fn has_key(node: &Redis, key: &str) -> bool {
@@ -63,13 +66,13 @@ async fn assert_follows_moving_slot(cluster: &RedisCluster) {
     });
     let key = |name: &str| format!("t.s.{{tag}}-{name}");
     assert_claim_granted(&store, &key("before")).await;
-    let home = cluster
+    let owner_index = cluster
         .nodes
         .iter()
         .position(|node| has_key(node, &key("before")));
-    let home = home.unwrap();
-    let source_node = &cluster.nodes[home];
-    let target_node = &cluster.nodes[(home + 1) % 3];
+    let owner_index = owner_index.unwrap();
+    let source_node = &cluster.nodes[owner_index];
+    let target_node = &cluster.nodes[(owner_index + 1) % 3];
     let slot = source_node
         .execute(&["CLUSTER", "KEYSLOT", &server_key(&key("before"))])
         .unwrap();
@@ -93,9 +96,9 @@ async fn assert_follows_moving_slot(cluster: &RedisCluster) {
     );
 
     let port = target_node.address().port().to_string();
-    let old = server_key(&key("before"));
+    let old_key = server_key(&key("before"));
     source_node
-        .execute(&["MIGRATE", "127.0.0.1", &port, &old, "0", "5000"])
+        .execute(&["MIGRATE", "127.0.0.1", &port, &old_key, "0", "5000"])
         .unwrap();
     for node in [target_node, source_node] {
         node.execute(&["CLUSTER", "SETSLOT", &slot, "NODE", &id(target_node)])
@@ -146,25 +149,32 @@ async fn a_failover_by_sentinel_is_followed() {
     promote(&sentinel).await;
     sentinel.server().wait_for_output("+switch-master").unwrap();
     // Demote the old primary now. The sentinel would do this a few seconds later.
-    let new = replica.address().port().to_string();
-    primary.execute(&["REPLICAOF", "127.0.0.1", &new]).unwrap();
-    let busy = store.claim(&request("t.s.readonly")).await;
-    assert!(matches!(busy, Err(StoreError::Busy(_))), "{busy:?}");
-    let found = async {
+    let replica_port = replica.address().port().to_string();
+    primary
+        .execute(&["REPLICAOF", "127.0.0.1", &replica_port])
+        .unwrap();
+    let claim_result = store.claim(&request("t.s.readonly")).await;
+    assert!(
+        matches!(claim_result, Err(StoreError::Busy(_))),
+        "{claim_result:?}"
+    );
+    let until_claim_succeeds = async {
         while store.claim(&request("t.s.after")).await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), found)
+    tokio::time::timeout(Duration::from_secs(30), until_claim_succeeds)
         .await
         .unwrap();
     assert!(has_key(&replica, "t.s.after"));
 
-    let unknown = RedisSettings {
+    let unknown_master_settings = RedisSettings {
         sentinel_master: Some("other".into()),
         ..by_sentinel
     };
-    let result = super::store(unknown).claim(&request("t.s.none")).await;
+    let result = super::store(unknown_master_settings)
+        .claim(&request("t.s.none"))
+        .await;
     let message = result.unwrap_err().to_string();
     assert!(
         message.contains("does not monitor a primary named \"other\""),

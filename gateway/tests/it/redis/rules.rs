@@ -17,8 +17,8 @@ use super::bench::shared;
 use super::{settings, store};
 use crate::contract::{accepted_claim, processing_claim, request, unique_key};
 
-const SEQUENCES: u64 = 150;
-const STEPS: usize = 14;
+const SEQUENCE_COUNT: u64 = 150;
+const STEPS_PER_SEQUENCE: usize = 14;
 
 /// The parts of a call's result that do not depend on timing.
 #[derive(Debug, PartialEq)]
@@ -110,8 +110,13 @@ async fn apply_call(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Opti
     let observed = match call {
         Call::Claim(request) => match on.claim(request).await.unwrap() {
             ClaimResult::Owner(grant) => {
-                let facts = (grant.generation, grant.group, grant.queue);
-                Seen::Owner(facts.0, facts.1, facts.2, grant.taken_over)
+                let grant_fields = (grant.generation, grant.group, grant.queue);
+                Seen::Owner(
+                    grant_fields.0,
+                    grant_fields.1,
+                    grant_fields.2,
+                    grant.taken_over,
+                )
             }
             ClaimResult::Duplicate(claim) => Seen::Duplicate(claim),
             ClaimResult::InFlight { owner, .. } => Seen::InFlight(owner),
@@ -136,15 +141,15 @@ fn align_with(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
     // Leases expire either immediately or in 20 s, so a threshold of 5 s separates the two cases.
     let check_time = SystemClock.wall_ms() + 5000;
     let mut aligned_claim = claim.clone();
-    let take = |value: &mut u64, other: u64, tolerance: u64| {
+    let adopt_if_close = |value: &mut u64, other: u64, tolerance: u64| {
         if value.abs_diff(other) <= tolerance {
             *value = other;
         }
     };
-    take(&mut aligned_claim.first_at, other.first_at, 10_000);
-    take(&mut aligned_claim.expires_at, other.expires_at, 10);
+    adopt_if_close(&mut aligned_claim.first_at, other.first_at, 10_000);
+    adopt_if_close(&mut aligned_claim.expires_at, other.expires_at, 10);
     if claim.lease_left(check_time).is_some() == other.lease_left(check_time).is_some() {
-        take(&mut aligned_claim.lease_until, other.lease_until, 10_000);
+        adopt_if_close(&mut aligned_claim.lease_until, other.lease_until, 10_000);
     }
     if !tokens.contains(&claim.token) && !tokens.contains(&other.token) {
         aligned_claim.token = other.token;
@@ -156,14 +161,14 @@ fn align_with(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
 async fn random_sequences_match_the_claim_rules() {
     let redis = store(settings(shared().url()));
     let memory = MemoryStore::new(Arc::new(SystemClock));
-    for seed in 0..SEQUENCES {
+    for seed in 0..SEQUENCE_COUNT {
         let mut run = Run {
             random: fastrand::Rng::with_seed(seed),
             key: unique_key("rules"),
             tokens: (0..3).map(|_| ClaimToken::new()).collect(),
             now: SystemClock.wall_ms(),
         };
-        for step in 0..STEPS {
+        for step in 0..STEPS_PER_SEQUENCE {
             let call = run.random_call();
             let (seen, found) = apply_call(&call, &run.key, &redis).await;
             let (expected, record) = apply_call(&call, &run.key, &memory).await;

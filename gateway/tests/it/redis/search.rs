@@ -11,7 +11,7 @@ use crate::contract::{accepted_claim, event};
 #[tokio::test]
 async fn a_search_reads_every_page_under_a_prefix_with_glob_characters() {
     let redis = server(&[]);
-    let prefixed = store(RedisSettings {
+    let prefixed_store = store(RedisSettings {
         key_prefix: r"[a]*?\:".into(),
         ..settings(redis.url())
     });
@@ -20,17 +20,20 @@ async fn a_search_reads_every_page_under_a_prefix_with_glob_characters() {
         let name = format!("t/s/{number}~{}", claim.body_sha256);
         let key = event(&name).claim_key().to_owned();
         let claim = claim.clone();
-        prefixed.settle(&Settlement { key, claim }).await.unwrap();
+        prefixed_store
+            .settle(&Settlement { key, claim })
+            .await
+            .unwrap();
     }
     let events: Vec<_> = (0..20).map(|id| event(&format!("t/s/{id}"))).collect();
     let mut pages = 1;
-    let found = Box::pin(scan_for(&prefixed, &events, |_| pages += 1)).await;
-    assert_eq!(found.unwrap().len(), events.len());
+    let found_claims = Box::pin(scan_for(&prefixed_store, &events, |_| pages += 1)).await;
+    assert_eq!(found_claims.unwrap().len(), events.len());
     assert!(pages > 1);
 
-    let other = store(settings(redis.url()));
-    let found = Box::pin(scan_for(&other, &events, |_| {})).await;
-    assert!(found.unwrap().is_empty());
+    let other_store = store(settings(redis.url()));
+    let found_claims = Box::pin(scan_for(&other_store, &events, |_| {})).await;
+    assert!(found_claims.unwrap().is_empty());
 }
 
 #[tokio::test]

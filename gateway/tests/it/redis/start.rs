@@ -35,54 +35,54 @@ async fn a_server_that_may_evict_claims_is_rejected_with_the_remedy() {
             redis.address()
         )
     );
-    let lenient = RedisSettings {
+    let lenient_settings = RedisSettings {
         allow_eviction: true,
         ..settings(redis.url())
     };
-    assert!(open(lenient).await.is_ok());
+    assert!(open(lenient_settings).await.is_ok());
 }
 
 #[tokio::test]
 async fn persistence_is_reported_and_required_if_configured() {
-    let volatile = settings(shared().url());
-    let found = findings(volatile.clone()).await;
-    let mentions = |found: &[Finding], description: &str| {
-        let mut mentions = found
+    let volatile_settings = settings(shared().url());
+    let all_findings = findings(volatile_settings.clone()).await;
+    let mentions = |all_findings: &[Finding], description: &str| {
+        let mut mentions = all_findings
             .iter()
             .filter(|finding| finding.message.contains(description));
         mentions.next().map(|finding| finding.severity)
     };
     assert_eq!(
-        mentions(&found, "AOF is off"),
+        mentions(&all_findings, "AOF is off"),
         Some(FindingSeverity::Warning)
     );
     assert_eq!(
-        mentions(&found, "has no replica"),
+        mentions(&all_findings, "has no replica"),
         Some(FindingSeverity::Note)
     );
-    let strict = RedisSettings {
+    let strict_settings = RedisSettings {
         require_persistence: true,
-        ..volatile
+        ..volatile_settings
     };
-    let message = startup_error(strict).await;
+    let message = startup_error(strict_settings).await;
     assert!(message.contains("AOF is off"), "{message}");
 
-    let logging = server(&["--appendonly", "yes"]);
-    let strict = RedisSettings {
+    let append_only_server = server(&["--appendonly", "yes"]);
+    let strict_settings = RedisSettings {
         require_persistence: true,
-        ..settings(logging.url())
+        ..settings(append_only_server.url())
     };
     assert_eq!(
-        mentions(&findings(strict.clone()).await, "(AOF)"),
+        mentions(&findings(strict_settings.clone()).await, "(AOF)"),
         Some(FindingSeverity::Note)
     );
-    assert!(open(strict).await.is_ok());
+    assert!(open(strict_settings).await.is_ok());
 }
 
 #[tokio::test]
 async fn a_server_that_cannot_store_a_claim_is_rejected_at_startup() {
-    let full = server(&["--maxmemory", "1"]);
-    let message = startup_error(settings(full.url())).await;
+    let full_server = server(&["--maxmemory", "1"]);
+    let message = startup_error(settings(full_server.url())).await;
     assert!(message.starts_with("a test claim failed"), "{message}");
     assert!(message.contains("OOM"), "{message}");
     let replica = server(&["--replicaof", "127.0.0.1", "1"]);
@@ -108,12 +108,12 @@ async fn a_denied_command_is_reported_with_the_required_commands() {
             "-pexpireat",
         ])
         .unwrap();
-    let login = RedisSettings {
+    let login_settings = RedisSettings {
         username: Some("joe".into()),
         password: Some(Password::new("s3cret")),
         ..settings(redis.url())
     };
-    let message = startup_error(login).await;
+    let message = startup_error(login_settings).await;
     assert!(
         message.contains("can't run this command") && message.contains("PEXPIREAT"),
         "{message}"
@@ -123,17 +123,17 @@ async fn a_denied_command_is_reported_with_the_required_commands() {
 #[tokio::test]
 async fn a_wrong_password_is_not_shown() {
     let redis = server(&["--requirepass", "r1ght"]);
-    let right = RedisSettings {
+    let right_settings = RedisSettings {
         password: Some(Password::new("r1ght")),
         ..settings(redis.url())
     };
-    assert!(open(right.clone()).await.is_ok());
-    let wrong = RedisSettings {
+    assert!(open(right_settings.clone()).await.is_ok());
+    let wrong_settings = RedisSettings {
         password: Some(Password::new("s3cret")),
-        ..right.clone()
+        ..right_settings.clone()
     };
-    assert!(!format!("{wrong:?}").contains("s3cret"));
-    let message = startup_error(wrong).await;
+    assert!(!format!("{wrong_settings:?}").contains("s3cret"));
+    let message = startup_error(wrong_settings).await;
     assert_eq!(
         message,
         format!(
@@ -144,7 +144,7 @@ async fn a_wrong_password_is_not_shown() {
     );
     let none = RedisSettings {
         password: None,
-        ..right
+        ..right_settings
     };
     let message = startup_error(none).await;
     assert!(message.contains("NOAUTH"), "{message}");
@@ -188,11 +188,11 @@ async fn invalid_addresses_are_rejected_with_the_reason() {
 
 #[tokio::test]
 async fn a_cluster_is_distinguished_from_a_single_server() {
-    let mistaken = RedisSettings {
+    let cluster_settings = RedisSettings {
         cluster: true,
         ..settings(shared().url())
     };
-    let message = startup_error(mistaken).await;
+    let message = startup_error(cluster_settings).await;
     assert!(message.contains("cluster support disabled"), "{message}");
     let cluster = server(&["--cluster-enabled", "yes", "--cluster-port", FREE_PORT]);
     let message = startup_error(settings(cluster.url())).await;
@@ -225,14 +225,14 @@ async fn tls_trusts_the_configured_certificate_authorities() {
         &path("own.crt"),
     ]);
     let url = format!("rediss://127.0.0.1:{}", redis.extra_ports()[0]);
-    let trusting = |name: &str| RedisSettings {
+    let settings_trusting = |name: &str| RedisSettings {
         certificate_authorities: Some(files.path().join(name)),
         ..settings(url.clone())
     };
-    assert!(open(trusting("own.crt")).await.is_ok());
-    let message = startup_error(trusting("other.crt")).await;
+    assert!(open(settings_trusting("own.crt")).await.is_ok());
+    let message = startup_error(settings_trusting("other.crt")).await;
     assert!(message.contains("certificate"), "{message}");
-    let message = startup_error(trusting("none.crt")).await;
+    let message = startup_error(settings_trusting("none.crt")).await;
     assert!(
         message.contains("cannot read") && message.contains("none.crt"),
         "{message}"
@@ -257,7 +257,7 @@ async fn a_record_is_human_readable_and_expires_automatically() {
         (field("group"), field("queue")),
         (own_request.group.clone(), "q".into())
     );
-    let ends = || -> u64 {
+    let expiry_ms = || -> u64 {
         shared()
             .execute(&["PEXPIRETIME", &key])
             .unwrap()
@@ -265,8 +265,8 @@ async fn a_record_is_human_readable_and_expires_automatically() {
             .unwrap()
     };
     let expires_at: u64 = field("expires_at").parse().unwrap();
-    assert_eq!(ends(), (expires_at + 60) * 1000);
-    let settled = accepted_claim(
+    assert_eq!(expiry_ms(), (expires_at + 60) * 1000);
+    let settled_claim = accepted_claim(
         field("first_at").parse().unwrap(),
         own_request.token,
         0,
@@ -274,12 +274,12 @@ async fn a_record_is_human_readable_and_expires_automatically() {
     );
     let settlement = hookgate_backend::store::Settlement {
         key: own_request.key.clone(),
-        claim: settled.clone(),
+        claim: settled_claim.clone(),
     };
     store.settle(&settlement).await.unwrap();
     assert_eq!(field("state"), "accepted");
     assert!(field("response").contains("hello"));
-    assert_eq!(ends(), (settled.expires_at + 60) * 1000);
+    assert_eq!(expiry_ms(), (settled_claim.expires_at + 60) * 1000);
 }
 
 #[tokio::test]

@@ -311,8 +311,8 @@ async fn forward(
                     Action::Put(size) => size,
                     Action::Delete => 0,
                     Action::Update => {
-                        let stored = exchange(server, &request.get_item(write)).await?;
-                        units::item_size(&json_body(&stored)["Item"])
+                        let item_response = exchange(server, &request.get_item(write)).await?;
+                        units::item_size(&json_body(&item_response)["Item"])
                     }
                 };
                 let mut state = lock(state);

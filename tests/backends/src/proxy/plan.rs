@@ -186,11 +186,11 @@ mod tests {
     #[test]
     fn faults_occur_at_the_configured_rate() {
         let decisions = decisions(1);
-        let share = |wanted: &Fault| decisions.iter().filter(|fault| *fault == wanted).count();
-        assert!((150..250).contains(&share(&Fault::CutBefore)));
-        assert!((250..350).contains(&share(&Fault::CutAfter)));
+        let count_of = |wanted: &Fault| decisions.iter().filter(|fault| *fault == wanted).count();
+        assert!((150..250).contains(&count_of(&Fault::CutBefore)));
+        assert!((250..350).contains(&count_of(&Fault::CutAfter)));
         assert_eq!(
-            share(&Fault::Refuse),
+            count_of(&Fault::Refuse),
             0,
             "connections are refused, not requests"
         );

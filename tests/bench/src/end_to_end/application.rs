@@ -101,13 +101,13 @@ impl Application {
         rate: u32,
         duration: Duration,
     ) -> Result<[f64; 4]> {
-        let first = provider.sent as usize;
+        let first_index = provider.sent as usize;
         let responses = provider.open_loop(rate, duration).await?;
         if responses.failed > 0 {
             return Err(format!("{} events were not accepted", responses.failed).into());
         }
         self.wait_for(provider).await?;
-        let times = &self.arrivals.times[first..provider.sent as usize];
+        let times = &self.arrivals.times[first_index..provider.sent as usize];
         let arrivals = responses.until(times.iter().filter_map(|time| time.get().copied()));
         Ok([
             responses.quantile_permille(500),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::application::Application;
-use crate::api::{API, KEY, put, source};
+use crate::api::{ADMIN_KEY, API_CONFIG, put, source};
 use crate::decision::SECRET;
 use crate::open_loop::connect;
 use crate::program::{BASE_CONFIG, Program};
@@ -16,7 +16,7 @@ use crate::report::Table;
 const ENDLESS_TEMPLATE: &str = "{% for a in range(9999) %}{% for b in range(9999) %}{% for c in range(9999) %}\
     {% endfor %}{% endfor %}{% endfor %}0";
 /// Each tenant's events per second.
-const RATE: u32 = 100;
+const EVENTS_PER_SECOND: u32 = 100;
 const DURATION: Duration = Duration::from_secs(4);
 
 async fn create_tenant(
@@ -25,7 +25,7 @@ async fn create_tenant(
     template: Option<&str>,
 ) -> Result<(Provider, Application)> {
     // With distinct keys, a parked event does not keep the next one from running the template.
-    let events = Events::sign(RATE * 60, DISTINCT_KEYS);
+    let events = Events::sign(EVENTS_PER_SECOND * 60, DISTINCT_KEYS);
     let application = Application::start(&events).await?;
     let mut destination =
         json!({ "url": format!("http://{}", application.address), "allow_private": true });
@@ -60,12 +60,12 @@ pub async fn measure(program: &str) -> Result<()> {
     );
     let cache = tempfile::tempdir()?;
     let text = format!(
-        "{BASE_CONFIG}{API}plugins.cache = '{}'\n",
+        "{BASE_CONFIG}{API_CONFIG}plugins.cache = '{}'\n",
         cache.path().display()
     );
     for (name, template) in [("no template", None), ("a template", Some("{{ body.n }}"))] {
         let directory = tempfile::tempdir()?;
-        std::fs::write(directory.path().join("key"), KEY)?;
+        std::fs::write(directory.path().join("key"), ADMIN_KEY)?;
         let config = directory.path().join("hookgate.toml");
         // Each parked event would log an error.
         let gateway =
@@ -84,7 +84,7 @@ pub async fn measure(program: &str) -> Result<()> {
             measure_row(&gateway, &mut provider, &application).await?,
         );
         let (load, concurrent) = tokio::try_join!(
-            looping.open_loop(RATE, DURATION),
+            looping.open_loop(EVENTS_PER_SECOND, DURATION),
             measure_row(&gateway, &mut provider, &application)
         )?;
         table.push(format!("{name}, beside the loop"), concurrent);
@@ -103,8 +103,9 @@ async fn measure_row(
 ) -> Result<[f64; 5]> {
     let cpu_before = gateway.cpu_time()?;
     let started = Instant::now();
-    let [p50, p99, arrival_p50, arrival_p99] =
-        application.latencies(provider, RATE, DURATION).await?;
+    let [p50, p99, arrival_p50, arrival_p99] = application
+        .latencies(provider, EVENTS_PER_SECOND, DURATION)
+        .await?;
     let cores = gateway
         .cpu_time()?
         .saturating_sub(cpu_before)

@@ -32,7 +32,7 @@ const MAX_MEMORY_MIB: u64 = 512;
 const MAX_DELAY: Duration = Duration::from_secs(2);
 
 /// The quiet tenant's events per second.
-const RATE: u32 = 4;
+const QUIET_EVENTS_PER_SECOND: u32 = 4;
 
 /// With its other three, the noisy tenant has as many destinations as the API allows.
 const SILENT_DESTINATIONS: u32 = 97;
@@ -116,8 +116,9 @@ async fn create_noisy_tenant(gateway: &Program) -> Result<()> {
             .await?;
         }
     }
-    let echo = json!({ "plugin": "standard-webhooks", "secrets": { "secret": [SIGNING_SECRET] } });
-    create("sources/echo".into(), echo).await?;
+    let echo_source =
+        json!({ "plugin": "standard-webhooks", "secrets": { "secret": [SIGNING_SECRET] } });
+    create("sources/echo".into(), echo_source).await?;
     create(
         "routes/echo".into(),
         json!({ "source": "echo", "to": ["looping-0"] }),
@@ -148,12 +149,12 @@ async fn flood(addresses: &[SocketAddr], duration: Duration) -> Result<BTreeMap<
         // A rejection may close the connection before the body has been sent, which is counted as status 0.
         let response = send_for_status(&mut connect(addresses[0]).await?, request).await;
         *statuses.entry(response.map_or(0, u16::from)).or_default() += 1;
-        let stale = Request::get("/api/v1/tenants/noisy")
+        let revoked_token_request = Request::get("/api/v1/tenants/noisy")
             .header("host", "ladder")
             .header("authorization", "Bearer a-token-that-has-been-revoked");
         send_for_status(
             &mut connect(addresses[2]).await?,
-            stale.body(Full::default())?,
+            revoked_token_request.body(Full::default())?,
         )
         .await;
         if response != Some(StatusCode::ACCEPTED) {
@@ -172,14 +173,14 @@ async fn measure_quiet_tenant(
     let mut delays = Vec::new();
     let started = Instant::now();
     while started.elapsed() < duration {
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         provider.closed_loop(1, duration, 1).await?;
         timeout(10 * MAX_DELAY, application.wait_for(provider)).await??;
-        delays.push(sent.elapsed());
-        sleep(Duration::from_secs(1) / RATE).await;
+        delays.push(sent_at.elapsed());
+        sleep(Duration::from_secs(1) / QUIET_EVENTS_PER_SECOND).await;
     }
-    let longest = delays.iter().max().copied().ok_or("no events")?;
-    Ok([crate::median(delays), longest])
+    let longest_delay = delays.iter().max().copied().ok_or("no events")?;
+    Ok([crate::median(delays), longest_delay])
 }
 
 /// Records the peaks of memory and disk use in MiB. Ends only if the memory exceeds its cap.
@@ -211,7 +212,7 @@ async fn count_in_history(gateway: &Program, expected: usize) -> Result<usize> {
 
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, seconds: u32) -> Result<()> {
-    if seconds * RATE >= 1000 {
+    if seconds * QUIET_EVENTS_PER_SECOND >= 1000 {
         return Err("the quiet tenant's events would not fit in one page of the history".into());
     }
     let duration = Duration::from_secs(seconds.into());

@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use hookgate_backends::postgres::Postgres;
 
-use super::{ACCEPT_RATE, COLUMNS, EVENT_RATE, SIGNED_EVENTS, Server, Work, measure_alternating};
+use super::{
+    ACCEPT_RATE_COLUMN, COLUMNS, EVENT_RATE_COLUMN, SIGNED_EVENT_COUNT, Server, Work,
+    measure_alternating,
+};
 use crate::postgres::pgbench_rate;
 use crate::provider::{BODY_LENGTH, CONNECTIONS, DISTINCT_KEYS, Events, text};
 use crate::queue::Result;
@@ -38,9 +41,9 @@ async fn pgbench_insert_rate(server: &Postgres) -> Result<[f64; 1]> {
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, peer: &str, rounds: u32) -> Result<()> {
     let server = Postgres::start("", &[])?;
-    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENTS, keys));
+    let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENT_COUNT, keys));
     let postgres = Server::Postgres(program, &server);
-    let embedded = Server::Minimal(program);
+    let embedded_server = Server::Minimal(program);
     let qhook = Server::QhookOnPostgres(peer, &server);
     let setups = [
         ("PostgreSQL, 100 keys", postgres, &keyed, Work::Latency),
@@ -50,10 +53,10 @@ pub async fn measure(program: &str, peer: &str, rounds: u32) -> Result<()> {
             &distinct,
             Work::Latency,
         ),
-        ("embedded, 100 keys", embedded, &keyed, Work::Latency),
+        ("embedded, 100 keys", embedded_server, &keyed, Work::Latency),
         (
             "embedded, distinct keys",
-            embedded,
+            embedded_server,
             &distinct,
             Work::Latency,
         ),
@@ -84,11 +87,11 @@ pub async fn measure(program: &str, peer: &str, rounds: u32) -> Result<()> {
     }
     let [pgbench] = medians(&pgbench);
     let [keyed, distinct, embedded_keyed, embedded_distinct, qhook, _] =
-        results.map(|figures| figures[EVENT_RATE]);
+        results.map(|figures| figures[EVENT_RATE_COLUMN]);
     let mut ratios = Table::new("ratio", ["measured", "target"]);
     ratios.push(
         "accepts, to pgbench",
-        [results[5][ACCEPT_RATE] / pgbench, 0.4],
+        [results[5][ACCEPT_RATE_COLUMN] / pgbench, 0.4],
     );
     ratios.push("100 keys, to embedded", [keyed / embedded_keyed, 0.3]);
     ratios.push(

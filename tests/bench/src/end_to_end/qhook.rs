@@ -19,7 +19,7 @@ use crate::program::Program;
 use crate::queue::Result;
 
 /// Creates an SQLite database with a `journal` mode, and returns qhook's settings for it.
-pub fn sqlite(journal: &str, directory: &Path) -> Result<Value> {
+pub fn create_sqlite(journal: &str, directory: &Path) -> Result<Value> {
     rusqlite::Connection::open(directory.join("qhook.db"))?.query_row(
         &format!("PRAGMA journal_mode = {journal}"),
         [],

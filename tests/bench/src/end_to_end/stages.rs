@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{PACED_RATE, SECOND, SIGNED_EVENTS, Server, Work};
+use super::{PACED_RATE, SECOND, SIGNED_EVENT_COUNT, Server, Work};
 use crate::provider::{CONNECTIONS, Events};
 use crate::queue::Result;
 use crate::report::{self, Table, to_f64};
@@ -46,7 +46,7 @@ fn stage_of(function: &str) -> Option<usize> {
 
 /// Returns the number of samples of each stage. `stacks` has a function on each line, and an empty line after each stack.
 fn count_samples(stacks: impl Iterator<Item = String>) -> [u64; STAGES.len()] {
-    let mut counts = [0; STAGES.len()];
+    let mut samples_per_stage = [0; STAGES.len()];
     let mut stage = None;
     let mut is_in_stack = false;
     for line in stacks.chain([String::new()]) {
@@ -54,16 +54,16 @@ fn count_samples(stacks: impl Iterator<Item = String>) -> [u64; STAGES.len()] {
             is_in_stack = true;
             stage = stage.or_else(|| stage_of(&line));
         } else if std::mem::take(&mut is_in_stack) {
-            counts[stage.take().unwrap_or(STAGES.len() - 1)] += 1;
+            samples_per_stage[stage.take().unwrap_or(STAGES.len() - 1)] += 1;
         }
     }
-    counts
+    samples_per_stage
 }
 
 /// Prints the stages, and leaves the samples in the file `output`.
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, output: &str, is_paced: bool) -> Result<()> {
-    let events = Events::sign(SIGNED_EVENTS, 100);
+    let events = Events::sign(SIGNED_EVENT_COUNT, 100);
     let mut deployment = Server::Initialized(program)
         .start(&events, Work::Deliver)
         .await?;

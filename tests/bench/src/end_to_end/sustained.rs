@@ -5,16 +5,17 @@ use std::time::{Duration, Instant};
 use hookgate_backends::postgres::Postgres;
 
 use super::{
-    Deployment, EVENT_RATE, SECOND, SIGNED_EVENTS, Server, Work, half_rate, measure_alternating,
+    Deployment, EVENT_RATE_COLUMN, SECOND, SIGNED_EVENT_COUNT, Server, Work, half_rate,
+    measure_alternating,
 };
 use crate::as_millis;
 use crate::open_loop::{Latencies, WARM_UP};
 use crate::program::disk_use;
 use crate::provider::{DISTINCT_KEYS, Events};
 use crate::queue::Result;
-use crate::report::{self, MISSING, Table, mebibytes, medians, to_f64};
+use crate::report::{self, NOT_MEASURED, Table, mebibytes, medians, to_f64};
 
-const QUEUE_BYTES: &str = "SELECT sum(pg_total_relation_size(oid)) FROM pg_class WHERE relkind = 'r' AND relname LIKE 'queue%'";
+const QUEUE_SIZE_SQL: &str = "SELECT sum(pg_total_relation_size(oid)) FROM pg_class WHERE relkind = 'r' AND relname LIKE 'queue%'";
 
 const COLUMNS: [&str; 8] = [
     "p50 ms",
@@ -45,15 +46,19 @@ async fn sample_each_minute(
         tokio::time::sleep_until(end.into()).await;
         // This thread also sends the load, so it must not wait for the disk.
         let directory = deployment.directory.path().to_owned();
-        let disk = mebibytes(match &deployment.database {
-            Some(sql) => sql.query(QUEUE_BYTES).await.parse()?,
+        let disk_mib = mebibytes(match &deployment.database {
+            Some(sql) => sql.query(QUEUE_SIZE_SQL).await.parse()?,
             None => tokio::task::spawn_blocking(move || disk_use(&directory)).await?,
         });
-        let memory = deployment.program.status_mib("VmRSS:")?;
-        eprintln!("minute {minute}: {memory:.0} MiB of memory, {disk:.0} MiB on disk");
+        let memory_mib = deployment.program.status_mib("VmRSS:")?;
+        eprintln!("minute {minute}: {memory_mib:.0} MiB of memory, {disk_mib:.0} MiB on disk");
         samples.push((
             end,
-            [memory, disk, to_f64(deployment.application.received())],
+            [
+                memory_mib,
+                disk_mib,
+                to_f64(deployment.application.received()),
+            ],
         ));
     }
     Ok(samples)
@@ -68,14 +73,14 @@ pub async fn measure(program: &str, seconds: u32, in_postgres: bool) -> Result<(
         .map_or(Server::Minimal(program), |postgres| {
             Server::Postgres(program, postgres)
         });
-    let events = Events::sign(SIGNED_EVENTS, DISTINCT_KEYS);
+    let events = Events::sign(SIGNED_EVENT_COUNT, DISTINCT_KEYS);
     let [rounds] = measure_alternating(
         &[("the maximum rate", server, &events, Work::Deliver)],
         3,
         SECOND,
     )
     .await?;
-    let rate = half_rate(medians(&rounds)[EVENT_RATE]);
+    let rate = half_rate(medians(&rounds)[EVENT_RATE_COLUMN]);
     // The additional second covers the warm-up.
     let events = Events::sign(rate * (seconds + 1), DISTINCT_KEYS);
     let deployment = server.start(&events, Work::Deliver).await?;
@@ -96,7 +101,7 @@ pub async fn measure(program: &str, seconds: u32, in_postgres: bool) -> Result<(
         table.push((index + 1).to_string(), row(&minute, sizes));
         start = end;
     }
-    table.push("all", row(&latencies, [MISSING; 3]));
+    table.push("all", row(&latencies, [NOT_MEASURED; 3]));
     println!(
         "{}, commit {}, responses at {rate} events/s for {seconds} s\n\n{table}",
         report::describe_machine(),

@@ -9,7 +9,7 @@ use crate::as_millis;
 use crate::program::{BASE_CONFIG, NO_BACKPRESSURE_CONFIG, Program, SOURCE, disk_use};
 use crate::provider::{BODY_LENGTH, DISTINCT_KEYS, Events, Provider};
 use crate::queue::{Result, filled_queue_directory, message};
-use crate::report::{MISSING, Table, mebibytes, to_f64};
+use crate::report::{NOT_MEASURED, Table, mebibytes, to_f64};
 
 const CONNECTIONS: usize = 256;
 /// The number of events that are accepted just before the kill, so that there is something to recover.
@@ -34,7 +34,7 @@ pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
             0,
             to_f64(message(depth / 2, DISTINCT_KEYS).size() as u64),
         ),
-        Fill::Deliveries => (tempfile::tempdir()?, depth, MISSING),
+        Fill::Deliveries => (tempfile::tempdir()?, depth, NOT_MEASURED),
     };
     let gateway = Program::serve(program, directory.path(), &text)?;
     let mut provider = Provider::new(
@@ -83,14 +83,14 @@ pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
     for name in ["a clean stop", "a kill"] {
         let started = Instant::now();
         let gateway = Program::serve(program, directory.path(), &text)?;
-        let ready = as_millis(started.elapsed());
+        let ready_ms = as_millis(started.elapsed());
         provider.address = gateway.addresses[0];
         provider.closed_loop(1, Duration::MAX, 1).await?;
-        let accepted = as_millis(started.elapsed());
+        let accepted_ms = as_millis(started.elapsed());
         sleep(SETTLE_TIME).await;
         let [resident, anonymous, peak] =
             ["VmRSS:", "RssAnon:", "VmHWM:"].map(|field| gateway.status_mib(field));
-        table.push(name, [ready, accepted, resident?, anonymous?, peak?]);
+        table.push(name, [ready_ms, accepted_ms, resident?, anonymous?, peak?]);
         provider
             .closed_loop(CONNECTIONS, Duration::MAX, EVENTS_BEFORE_KILL)
             .await?;

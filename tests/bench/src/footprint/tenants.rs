@@ -47,7 +47,7 @@ async fn start(
     let text = config(tenants, settings, "old");
     let started = Instant::now();
     let gateway = Program::serve(program, directory.path(), &text)?;
-    let ready = as_millis(started.elapsed());
+    let ready_ms = as_millis(started.elapsed());
     sleep(SETTLE_TIME).await;
     let rss_before = gateway.status_mib("VmRSS:")?;
 
@@ -67,19 +67,19 @@ async fn start(
         }
         sleep(Duration::from_millis(5)).await;
     }
-    let reload = as_millis(started.elapsed());
+    let reload_ms = as_millis(started.elapsed());
     sleep(SETTLE_TIME * 2).await;
     let rss_after = gateway.status_mib("VmRSS:")?;
-    let peak = gateway.status_mib("VmHWM:")?;
+    let peak_mib = gateway.status_mib("VmHWM:")?;
     let (_, page) = hookgate_listeners::client::get(gateway.addresses[1], "/metrics").await?;
     table.push(
         tenants.to_string(),
         [
-            ready,
-            reload,
+            ready_ms,
+            reload_ms,
             rss_before,
             rss_after,
-            peak,
+            peak_mib,
             to_f64(page.len() as u64) / 1e6,
         ],
     );

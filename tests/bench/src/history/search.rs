@@ -96,7 +96,7 @@ fn records(n: u32, tenants: u32) -> [Record; 2] {
 }
 
 fn time_command(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
-    let run = |_| {
+    let time_one_run = |_| {
         let started = Instant::now();
         let output = Command::new(gateway)
             .arg("history")
@@ -114,7 +114,9 @@ fn time_command(gateway: &str, config: &Path, command: &str) -> Result<Duration>
             .into())
         }
     };
-    Ok(median((0..REPETITIONS).map(run).collect::<Result<_>>()?))
+    Ok(median(
+        (0..REPETITIONS).map(time_one_run).collect::<Result<_>>()?,
+    ))
 }
 
 /// Opens the history that a configuration file names.

@@ -11,15 +11,15 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 
-use crate::decision::{SIGNATURE, native_key};
+use crate::decision::{SIGNATURE_HEADER, native_key};
 
 /// The number of concurrent deliveries in a burst.
-pub const DELIVERIES: u32 = 32;
+pub const DELIVERIES_PER_BURST: u32 = 32;
 /// Each burst leaves 800 MB in the payload directory.
 const MAX_BURSTS: u32 = 5;
 const TEXT_LENGTH: usize = 25_000_000;
 /// The pause before each burst, in which the small events are measured alone.
-pub const PAUSE: Duration = Duration::from_secs(4);
+pub const PAUSE_BEFORE_BURST: Duration = Duration::from_secs(4);
 /// A provider's socket buffers are on its own machine. With the default size, the sender would start each burst by filling
 /// 128 MiB of them on the gateway's cores.
 const SEND_BUFFER: u32 = 64 << 10;
@@ -37,27 +37,27 @@ pub struct BurstResults {
 }
 
 /// Returns the signed requests of each burst.
-pub fn prepare() -> Vec<Vec<RequestParts>> {
+pub fn prepare_bursts() -> Vec<Vec<RequestParts>> {
     let text = "x".repeat(TEXT_LENGTH);
-    let shared = Bytes::from(format!(r#"{{"action":"opened","text":"{text}","#));
-    let mut signed = hmac::Context::with_key(&native_key());
-    signed.update(&shared);
+    let body_prefix = Bytes::from(format!(r#"{{"action":"opened","text":"{text}","#));
+    let mut prefix_hmac = hmac::Context::with_key(&native_key());
+    prefix_hmac.update(&body_prefix);
     let request = |number: u32| {
         let end = format!(r#""repository":{{"id":{number}}}}}"#);
-        let mut context = signed.clone();
+        let mut context = prefix_hmac.clone();
         context.update(end.as_bytes());
         let head = format!(
             "POST /in/t/gh HTTP/1.1\r\nhost: ladder\r\ncontent-type: application/json\r\nx-github-event: issues\r\n\
-             x-github-delivery: large-{number}\r\n{SIGNATURE}: sha256={}\r\ncontent-length: {}\r\n\r\n",
+             x-github-delivery: large-{number}\r\n{SIGNATURE_HEADER}: sha256={}\r\ncontent-length: {}\r\n\r\n",
             data_encoding::HEXLOWER.encode(context.sign().as_ref()),
-            shared.len() + end.len()
+            body_prefix.len() + end.len()
         );
-        [Bytes::from(head), shared.clone(), Bytes::from(end)]
+        [Bytes::from(head), body_prefix.clone(), Bytes::from(end)]
     };
     (0..MAX_BURSTS)
         .map(|burst| {
-            (0..DELIVERIES)
-                .map(|n| request(burst * DELIVERIES + n))
+            (0..DELIVERIES_PER_BURST)
+                .map(|n| request(burst * DELIVERIES_PER_BURST + n))
                 .collect()
         })
         .collect()
@@ -72,16 +72,16 @@ pub async fn send_all(
 ) -> BurstResults {
     let mut results = BurstResults::default();
     for burst in bursts {
-        if Instant::now() + 2 * PAUSE > end {
+        if Instant::now() + 2 * PAUSE_BEFORE_BURST > end {
             break;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(PAUSE_BEFORE_BURST).await;
         let started = Instant::now();
-        let running: JoinSet<_> = burst
+        let send_tasks: JoinSet<_> = burst
             .into_iter()
             .map(|parts| send(address, parts))
             .collect();
-        for status in running.join_all().await {
+        for status in send_tasks.join_all().await {
             results
                 .statuses
                 .push(status.unwrap_or_else(|error| error.to_string()));

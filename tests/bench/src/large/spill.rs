@@ -21,12 +21,12 @@ pub async fn measure_rates(start: &dyn Fn(&str) -> Result<Program>) -> Result<()
     print_row("enqueued directly", EVENTS, direct_time);
 
     // The rate limit spills every event but the first.
-    let spilling = send(&start("limits.rate = '1/h'")?, EVENTS).await?;
-    print_row("spilled", EVENTS, spilling);
+    let spill_time = send(&start("limits.rate = '1/h'")?, EVENTS).await?;
+    print_row("spilled", EVENTS, spill_time);
 
     let gateway = start("")?;
     let drained = async || gateway.metric("hookgate_spill_drained_total").await;
-    let remaining = u64::from(EVENTS - 1).saturating_sub(drained().await?);
+    let remaining_events = u64::from(EVENTS - 1).saturating_sub(drained().await?);
     let started = Instant::now();
     while drained().await? < u64::from(EVENTS - 1) {
         if started.elapsed() > DRAIN_TIMEOUT {
@@ -34,7 +34,11 @@ pub async fn measure_rates(start: &dyn Fn(&str) -> Result<Program>) -> Result<()
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    print_row("drained", u32::try_from(remaining)?, started.elapsed());
+    print_row(
+        "drained",
+        u32::try_from(remaining_events)?,
+        started.elapsed(),
+    );
     Ok(())
 }
 

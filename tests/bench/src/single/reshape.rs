@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Setup, paired};
-use crate::api::{API, KEY, put, source};
+use crate::api::{ADMIN_KEY, API_CONFIG, put, source};
 use crate::decision::SECRET;
 use crate::open_loop::{connect, send_is_accepted};
 use crate::program::{BASE_CONFIG, Program, SOURCE, github_event};
@@ -73,8 +73,8 @@ impl Variant<'_> {
                 &format!("{head}[tenants.t]\n{SOURCE}{destination_toml}"),
             );
         }
-        std::fs::write(config.with_file_name("key"), KEY)?;
-        let program = Program::start(gateway, "serve", config, &format!("{head}{API}"))?;
+        std::fs::write(config.with_file_name("key"), ADMIN_KEY)?;
+        let program = Program::start(gateway, "serve", config, &format!("{head}{API_CONFIG}"))?;
         let mut api = connect(program.addresses[2]).await?;
         for (tenant, route) in [
             ("t", route),

@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::effects::{Count, Keys};
 use crate::report::{Report, print_line};
 use crate::restart::{POISON_ORDER, POISONED_CUSTOMER};
-use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
+use crate::site::{self, TOTAL_AS_TEXT, VALID_TOTAL, order};
 use crate::{Failure, STEP_TIMEOUT, until, within};
 
 /// Delivers all queued events to the shop, stops Hookgate, and counts how many events the shop processed.
@@ -35,7 +35,7 @@ pub async fn show(
     ));
     for customer in [POISONED_CUSTOMER, "ben"] {
         let id = format!("{customer}-late");
-        let delivery = order(&id, customer, TOTAL, now());
+        let delivery = order(&id, customer, VALID_TOTAL, now());
         let response = Connection::to(gateway.ingress).deliver(&delivery).await?;
         report.row(&format!("a new order from {customer}"), &response, &[202]);
         accepted_events
@@ -84,12 +84,12 @@ async fn kill_while_delivering(
     directory: &Path,
     shop: &Destination,
 ) -> Result<Gateway, Failure> {
-    let responded = report.accepted_events / 3;
-    shop.hang_after(Some(responded));
+    let calls_before_hang = report.accepted_events / 3;
+    shop.hang_after(Some(calls_before_hang));
     print_line("\nAdding the shop to hookgate.toml as a destination, without a restart");
     site::add_shop(directory, &first, shop.listen().await?)?;
     until("the shop to process a third of the events", async || {
-        Ok(shop.calls() > responded)
+        Ok(shop.calls() > calls_before_hang)
     })
     .await?;
     first.kill().await?;
@@ -180,8 +180,13 @@ async fn until_drained(gateway: &Gateway) -> Result<(), Failure> {
 async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
     let mut program = gateway::command(directory);
     program.args(line.split(' '));
-    let run = async { Ok(program.output().await?) };
-    let output = within(STEP_TIMEOUT, &format!("`hookgate {line}` to exit"), run).await?;
+    let pending_output = async { Ok(program.output().await?) };
+    let output = within(
+        STEP_TIMEOUT,
+        &format!("`hookgate {line}` to exit"),
+        pending_output,
+    )
+    .await?;
     let printed =
         [output.stderr, output.stdout].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     if output.status.success() {

@@ -83,14 +83,16 @@ mod tests {
     use super::*;
 
     fn count_effects(effects: &str) -> String {
-        let list = |text: &str| {
+        let split_words = |text: &str| {
             text.split_whitespace()
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         };
-        let accepted_events =
-            Keys::from([("a".into(), list("a1 a2 a3")), ("b".into(), list("b1"))]);
-        Count::from_effects(&list(effects), &accepted_events).to_string()
+        let accepted_events = Keys::from([
+            ("a".into(), split_words("a1 a2 a3")),
+            ("b".into(), split_words("b1")),
+        ]);
+        Count::from_effects(&split_words(effects), &accepted_events).to_string()
     }
 
     #[test]

@@ -9,7 +9,7 @@ use hookgate_tests::sign::{self, now};
 
 use crate::Failure;
 use crate::report::{Report, print_line, verdict};
-use crate::site::{GITHUB_SECRET, STRIPE_SECRET, TOTAL, order};
+use crate::site::{GITHUB_SECRET, STRIPE_SECRET, VALID_TOTAL, order};
 
 pub async fn show(
     report: &mut Report,
@@ -95,8 +95,8 @@ async fn deliver_fresh(report: &mut Report, connection: &mut Connection) -> Resu
     let event =
         r#"{"id":"evt_1","type":"invoice.paid","created":1,"data":{"object":{"id":"in_1"}}}"#;
     let stripe = sign::stripe("acme/stripe", STRIPE_SECRET, now(), event);
-    let new_order = order("o-1", "c-1", TOTAL, now());
-    let mut first = HashMap::new();
+    let new_order = order("o-1", "c-1", VALID_TOTAL, now());
+    let mut first_responses = HashMap::new();
     for (name, delivery) in [
         ("github", &github),
         ("stripe", &stripe),
@@ -104,7 +104,7 @@ async fn deliver_fresh(report: &mut Report, connection: &mut Connection) -> Resu
     ] {
         let response = connection.deliver(delivery).await?;
         report.row(name, &response, &[202]);
-        first.insert(name, response.body);
+        first_responses.insert(name, response.body);
     }
     for (name, delivery) in [
         ("github", &github),
@@ -112,7 +112,8 @@ async fn deliver_fresh(report: &mut Report, connection: &mut Connection) -> Resu
         ("generic hmac", &new_order),
     ] {
         let response = connection.deliver(delivery).await?;
-        let is_same_response = first.get(name) == Some(&response.body) && response.duplicate;
+        let is_same_response =
+            first_responses.get(name) == Some(&response.body) && response.duplicate;
         let title = format!("{name}, sent again");
         report.row(
             &title,
@@ -128,14 +129,16 @@ async fn deliver_fresh(report: &mut Report, connection: &mut Connection) -> Resu
         ("signed 10 minutes ago", now() - 600),
         ("timestamp 10 minutes in the future", now() + 600),
     ] {
-        let response = connection.deliver(&order("o-2", "c-1", TOTAL, at)).await?;
+        let response = connection
+            .deliver(&order("o-2", "c-1", VALID_TOTAL, at))
+            .await?;
         report.row(&format!("generic hmac, {name}"), &response, &[401]);
     }
     Ok(())
 }
 
 async fn deliver_copies(report: &mut Report, ingress: SocketAddr) -> Result<(), Failure> {
-    let delivery = order("o-3", "c-1", TOTAL, now());
+    let delivery = order("o-3", "c-1", VALID_TOTAL, now());
     let mut copies = tokio::task::JoinSet::new();
     for _ in 0..32 {
         let delivery = delivery.clone();

@@ -42,9 +42,9 @@ async fn run() -> Result<String, Failure> {
         return Err("no plugin names were given\nhint: run `make demo`, which passes the names as arguments".into());
     }
     let directory = tempfile::tempdir()?;
-    let story = Box::pin(run_demo(directory.path(), &plugins));
-    let reported = within(RUN_TIMEOUT, "the end of the demo", story).await;
-    reported.map_err(|error| {
+    let demo = Box::pin(run_demo(directory.path(), &plugins));
+    let demo_result = within(RUN_TIMEOUT, "the end of the demo", demo).await;
+    demo_result.map_err(|error| {
         let kept_directory = directory.keep();
         format!(
             "{error}\nhint: logs and data are in {}",
@@ -56,13 +56,13 @@ async fn run() -> Result<String, Failure> {
 
 async fn run_demo(directory: &Path, plugins: &[String]) -> Result<String, Failure> {
     let mut report = Report::default();
-    let published = site::configure(directory, plugins)?;
+    let published_vectors = site::configure(directory, plugins)?;
     let gateway = site::start(directory).await?;
     print_line(
         "This demo sends webhooks through one Hookgate process to an example shop, all on this machine.\n\
          Hookgate writes each event to its embedded queue on disk before it responds with a 2xx status.",
     );
-    ingress::show(&mut report, gateway.ingress, &published).await?;
+    ingress::show(&mut report, gateway.ingress, &published_vectors).await?;
     let gateway = restart::show(&mut report, gateway, directory).await?;
     let count = delivery::show(&mut report, gateway, directory).await?;
     report.close(count)

@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn a_wrong_response_a_wrong_effect_or_a_lost_event_fails_the_demo() {
-        let passes = |accepted_events, failures, out_of_order| {
+        let report_passes = |accepted_events, failures, out_of_order| {
             let report = Report {
                 deliveries: 3,
                 failures,
@@ -91,10 +91,10 @@ mod tests {
             };
             report.close(count).is_ok()
         };
-        assert!(passes(2, 0, 0));
-        assert!(!passes(2, 1, 0));
-        assert!(!passes(2, 0, 1));
-        assert!(!passes(3, 0, 0));
+        assert!(report_passes(2, 0, 0));
+        assert!(!report_passes(2, 1, 0));
+        assert!(!report_passes(2, 0, 1));
+        assert!(!report_passes(3, 0, 0));
     }
 
     #[test]

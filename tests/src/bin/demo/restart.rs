@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::report::{Report, print_line};
-use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
+use crate::site::{self, TOTAL_AS_TEXT, VALID_TOTAL, order};
 use crate::{Failure, until};
 
 /// The customers. Each has its own simulated provider and its own ordering key.
@@ -87,7 +87,7 @@ async fn deliver_orders(
         let total = if id == POISON_ORDER {
             TOTAL_AS_TEXT
         } else {
-            TOTAL
+            VALID_TOTAL
         };
         let delivery = order(id, customer, total, now());
         let ingress = ingress.clone();
@@ -123,11 +123,11 @@ async fn show_queue(
             .to_owned()
     };
     let mut by_source: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut times: HashMap<(String, String), usize> = HashMap::new();
+    let mut occurrences: HashMap<(String, String), usize> = HashMap::new();
     for event in &events {
         let source = attribute(event, "ce-source");
         let id = provider_id(&event["attributes"]);
-        *times.entry((source.clone(), id.clone())).or_default() += 1;
+        *occurrences.entry((source.clone(), id.clone())).or_default() += 1;
         by_source.entry(source).or_default().push(id);
     }
     print_line(&format!(
@@ -142,10 +142,10 @@ async fn show_queue(
         .iter()
         .filter(|(source, _)| !source.starts_with("/published"))
     {
-        let first = &ids[0];
-        let last = &ids[ids.len() - 1];
+        let first_id = &ids[0];
+        let last_id = &ids[ids.len() - 1];
         print_line(&format!(
-            "  {source:<28} {:>8}  {first:.24} .. {last:.24}",
+            "  {source:<28} {:>8}  {first_id:.24} .. {last_id:.24}",
             ids.len()
         ));
     }
@@ -155,7 +155,7 @@ async fn show_queue(
     ));
     report.check(
         "no event is in the queue more than once",
-        times.values().all(|times| *times == 1),
+        occurrences.values().all(|count| *count == 1),
     );
     report.check(
         &format!(

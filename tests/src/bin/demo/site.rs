@@ -16,7 +16,7 @@ pub const STRIPE_SECRET: &str = "whsec_demo_0123456789abcdef";
 const SIGNING_SECRET: &str = "a signing secret that only this demo knows";
 
 /// A valid order total in JSON. `TOTAL_AS_TEXT` is the malformed total of the event that the shop rejects.
-pub const TOTAL: &str = "100.50";
+pub const VALID_TOTAL: &str = "100.50";
 pub const TOTAL_AS_TEXT: &str = r#""100,50""#;
 
 /// The initial configuration. The visibility timeout is the minimum, because the events that were in flight at a kill
@@ -103,9 +103,9 @@ to = ["shop"]
     );
     std::fs::write(directory.join("signing.key"), SIGNING_SECRET)?;
     // The process also polls the file, so it must never see a partly written one.
-    let draft = directory.join("hookgate.toml.new");
-    std::fs::write(&draft, config)?;
-    std::fs::rename(&draft, &file)?;
+    let temporary_file = directory.join("hookgate.toml.new");
+    std::fs::write(&temporary_file, config)?;
+    std::fs::rename(&temporary_file, &file)?;
     Ok(gateway.signal(Signal::HUP)?)
 }
 

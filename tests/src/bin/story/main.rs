@@ -49,10 +49,10 @@ async fn main() -> ExitCode {
 /// Runs all scenarios in a temporary directory, which is kept if the run fails.
 async fn run() -> Result<(), Failure> {
     let directory = tempfile::tempdir()?;
-    let story = Box::pin(run_scenarios(directory.path()));
+    let scenarios = Box::pin(run_scenarios(directory.path()));
     // Handle Ctrl-C so that PostgreSQL shuts down cleanly and leaves no shared memory behind.
     let reported = tokio::select! {
-        reported = within(RUN_TIMEOUT, "the end of the story", story) => reported,
+        reported = within(RUN_TIMEOUT, "the end of the story", scenarios) => reported,
         _ = tokio::signal::ctrl_c() => return Err("interrupted".into()),
     };
     reported.map_err(|error| {
@@ -69,21 +69,24 @@ async fn run_scenarios(directory: &Path) -> Result<(), Failure> {
     let started = Instant::now();
     let mut table = Table::default();
     print_line(INTRODUCTION);
-    let stage = Environment::new(directory)?;
+    let environment = Environment::new(directory)?;
     print_line(&table.add(
         &slow_handler::ROW,
-        slow_handler::run_scenario(&stage).await?,
+        slow_handler::run_scenario(&environment).await?,
     ));
     print_line(&table.add(
         &two_handlers::ROW,
-        two_handlers::run_scenario(&stage).await?,
+        two_handlers::run_scenario(&environment).await?,
     ));
-    print_line(&table.add(&order::ROW, order::run_scenario(&stage).await?));
-    print_line(&table.add(&spellings::ROW, spellings::run_scenario(&stage).await?));
-    print_line(&table.add(&poison::ROW, poison::run_scenario(&stage).await?));
+    print_line(&table.add(&order::ROW, order::run_scenario(&environment).await?));
+    print_line(&table.add(
+        &spellings::ROW,
+        spellings::run_scenario(&environment).await?,
+    ));
+    print_line(&table.add(&poison::ROW, poison::run_scenario(&environment).await?));
     print_line(&table.add(&late_replica::ROW, late_replica::run_scenario().await?));
 
-    let sql = stage.postgres.database().await?;
+    let sql = environment.postgres.database().await?;
     let version = sql.query("SELECT split_part(version(), ' ', 2)").await;
     print_line(&format!(
         "\n{}. This run took {} s, with PostgreSQL {version} on {} cores.",

@@ -40,8 +40,8 @@ pub const ROW: Row<4> = Row {
     ],
 };
 
-const PAID: (&str, i64, u64) = ("Paid", 2, 50);
-const SHIPPED: (&str, i64, u64) = ("Shipped", 3, 5);
+const PAID_STEP: (&str, i64, u64) = ("Paid", 2, 50);
+const SHIPPED_STEP: (&str, i64, u64) = ("Shipped", 3, 5);
 
 #[derive(Deserialize)]
 struct Change {
@@ -123,8 +123,8 @@ impl Orders {
         let states = "SELECT string_agg(format('%s %s v%s', id, state, version), ', ' ORDER BY id) FROM orders";
         let states = self.sql.query(states).await;
         let times = self.times.lock().await;
-        let span = times.first().zip(times.last());
-        let elapsed = span.map_or(0, |(first, last)| (*last - *first).as_millis());
+        let first_and_last = times.first().zip(times.last());
+        let elapsed = first_and_last.map_or(0, |(first, last)| (*last - *first).as_millis());
         format!("{states} ({elapsed} ms)")
     }
 }
@@ -141,7 +141,7 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
 /// Starts a gateway and enqueues the four events.
 async fn site_with_events(stage: &Environment, name: &str) -> Result<Instance, Failure> {
     let site = stage.site(name).await?;
-    for step in [PAID, SHIPPED] {
+    for step in [PAID_STEP, SHIPPED_STEP] {
         for order in ["o1", "o2"] {
             site.send(&event(order, order, step)).await?;
         }
@@ -166,9 +166,9 @@ async fn run_naive(stage: &Environment, name: &str, concurrency: usize) -> Resul
 async fn run_per_key(stage: &Environment) -> Result<String, Failure> {
     let site = site_with_events(stage, "per-key").await?;
     let orders = Orders::new(stage).await?;
-    let shared = Arc::clone(&orders);
+    let shared_orders = Arc::clone(&orders);
     let handler = move |event| {
-        let orders = Arc::clone(&shared);
+        let orders = Arc::clone(&shared_orders);
         async move { orders.apply(parse_change(&event)?).await }
     };
     site.consume(handler, async { Ok(()) }).await?;
@@ -189,12 +189,12 @@ async fn run_with_version_guard(stage: &Environment) -> Result<String, Failure> 
         async move { orders.apply_if_next(parse_change(&event)?).await }
     };
     let provider = async {
-        site.send(&event("shipping", "o1", SHIPPED)).await?;
+        site.send(&event("shipping", "o1", SHIPPED_STEP)).await?;
         until("the guard to check Shipped", async || {
             Ok(!orders.verdicts.lock().await.is_empty())
         })
         .await?;
-        site.send(&event("payments", "o1", PAID)).await?;
+        site.send(&event("payments", "o1", PAID_STEP)).await?;
         // An empty queue is not enough, because Shipped may be waiting in the backlog.
         until("the guard to accept Shipped", async || {
             let verdicts = orders.verdicts.lock().await;

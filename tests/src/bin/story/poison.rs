@@ -30,11 +30,11 @@ pub const ROW: Row<4> = Row {
 
 const CUSTOMERS: [&str; 5] = ["ann", "ben", "cat", "dan", "eve"];
 const ROUNDS: [usize; 4] = [1, 2, 3, 4];
-const POISON: &str = "ann-2";
+const POISON_EVENT_ID: &str = "ann-2";
 
-fn body_check(body: &[u8]) -> Option<&'static str> {
+fn reject_poison(body: &[u8]) -> Option<&'static str> {
     let event: Value = serde_json::from_slice(body).ok()?;
-    (event["id"] == POISON).then_some("the total is not a number")
+    (event["id"] == POISON_EVENT_ID).then_some("the total is not a number")
 }
 
 /// Sends the rounds of events, with one ordering key per customer or with `one_key` for all. Returns the consumer lag
@@ -62,7 +62,7 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
 
     let site = stage.site("parking").await?;
     let shop = Destination::default();
-    shop.reject_if(body_check);
+    shop.reject_if(reject_poison);
     let config = format!(
         "queue = {{ url = '{}', access_key = '{ACCESS_KEY}', secret = 'file:../secret' }}\n\
          admin.listen = '127.0.0.1:0'\n\
@@ -74,7 +74,7 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     std::fs::write(site.directory.join("worker.toml"), config)?;
     let _worker = Worker::start(&site.directory, &[]).await?;
     let lags = send_rounds(&site, None, async || site.until_drained().await).await?;
-    let has_all_effects = |customer: &&str| effects(&shop, customer) == ROUNDS;
+    let has_all_effects = |customer: &&str| delivered_rounds(&shop, customer) == ROUNDS;
     let other_keys_result = if CUSTOMERS[1..].iter().all(has_all_effects) {
         format!("other keys continue (lag {})", join_numbers(&lags))
     } else {
@@ -87,16 +87,19 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let parked: Value =
         serde_json::from_slice(&run_command(&site, &["parked", "list", "--json"]).await?)?;
     let parked = &parked["keys"][0];
-    let poisoned_key_effects = effects(&shop, "ann");
-    let poisoned_key_result = if parked["first"] == POISON && poisoned_key_effects == [1] {
-        format!("are held ({} events, from {POISON})", parked["events"])
+    let poisoned_key_effects = delivered_rounds(&shop, "ann");
+    let poisoned_key_result = if parked["first"] == POISON_EVENT_ID && poisoned_key_effects == [1] {
+        format!(
+            "are held ({} events, from {POISON_EVENT_ID})",
+            parked["events"]
+        )
     } else {
         format!("delivered: {poisoned_key_effects:?}; parked: {parked}")
     };
 
     shop.recover();
     run_command(&site, &["replay", "--key", "acme.shop.ann"]).await?;
-    let replayed = match effects(&shop, "ann") {
+    let replayed = match delivered_rounds(&shop, "ann") {
         all if all == ROUNDS => format!("delivered in order (ann-{})", join_numbers(&all)),
         all => format!("delivered in the order {all:?}"),
     };
@@ -111,7 +114,7 @@ async fn run_naive(stage: &Environment) -> Result<String, Failure> {
     let consumer = async {
         loop {
             for message in queue.batch().await? {
-                while body_check(body(&message)).is_some() {
+                while reject_poison(body(&message)).is_some() {
                     rejections.fetch_add(1, Relaxed);
                     sleep(Duration::from_millis(10)).await;
                 }
@@ -119,14 +122,18 @@ async fn run_naive(stage: &Environment) -> Result<String, Failure> {
             }
         }
     };
-    let settled = async || {
+    let until_settled = async || {
         let rejection_limit = rejections.load(Relaxed) + 20;
         until("an empty queue, or 20 more rejections", async || {
             Ok(site.lag().await? == 0 || rejections.load(Relaxed) >= rejection_limit)
         })
         .await
     };
-    let lags = with_consumer(consumer, send_rounds(&site, Some("partition"), settled)).await?;
+    let lags = with_consumer(
+        consumer,
+        send_rounds(&site, Some("partition"), until_settled),
+    )
+    .await?;
     Ok(if lags.is_sorted_by(|before, after| before < after) {
         format!("the lag grows ({})", join_numbers(&lags))
     } else {
@@ -135,10 +142,13 @@ async fn run_naive(stage: &Environment) -> Result<String, Failure> {
 }
 
 /// Returns the round numbers of a customer's events that reached the shop, in order of arrival.
-fn effects(shop: &Destination, customer: &str) -> Vec<usize> {
+fn delivered_rounds(shop: &Destination, customer: &str) -> Vec<usize> {
     let event_prefix = format!("/acme/shop {customer}-");
-    let round = |event: &String| event.strip_prefix(&event_prefix)?.parse().ok();
-    shop.accepted_events().iter().filter_map(round).collect()
+    let parse_round = |event: &String| event.strip_prefix(&event_prefix)?.parse().ok();
+    shop.accepted_events()
+        .iter()
+        .filter_map(parse_round)
+        .collect()
 }
 
 fn join_numbers(numbers: &[usize]) -> String {

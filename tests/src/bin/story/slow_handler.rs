@@ -33,7 +33,7 @@ pub const ROW: Row<2> = Row {
     ],
 };
 
-const STEP: Duration = Duration::from_millis(50);
+const STEP_DURATION: Duration = Duration::from_millis(50);
 const PROVIDER_TIMEOUT: Duration = Duration::from_millis(100);
 const ATTEMPTS: usize = 4;
 
@@ -44,7 +44,7 @@ static EFFECTS: [AtomicUsize; 3] = [const { AtomicUsize::new(0) }; 3];
 async fn handle() {
     ACTIVE.fetch_add(1, Relaxed);
     for effect in &EFFECTS {
-        sleep(STEP).await;
+        sleep(STEP_DURATION).await;
         effect.fetch_add(1, Relaxed);
     }
     ACTIVE.fetch_sub(1, Relaxed);
@@ -56,7 +56,7 @@ async fn run_naive() -> Result<String, Failure> {
         StatusCode::OK
     });
     let attempts = deliver(endpoint.await?).await?;
-    Ok(format!("{}; {attempts}", effects().await?))
+    Ok(format!("{}; {attempts}", count_effects().await?))
 }
 
 pub async fn run_scenario(stage: &Environment) -> Result<[String; 2], Failure> {
@@ -72,11 +72,11 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 2], Failure> {
         // startup as gateway latency.
         site.send(&json!({"id": "before-the-story"})).await?;
         site.until_drained().await?;
-        effects().await?;
+        count_effects().await?;
         deliver(site.gateway.ingress).await
     };
     let attempts = site.consume(handler, provider).await?;
-    Ok([naive, format!("{}; {attempts}", effects().await?)])
+    Ok([naive, format!("{}; {attempts}", count_effects().await?)])
 }
 
 /// Delivers one event until a 2xx arrives in time or the retries are exhausted. Returns a description of the result.
@@ -94,13 +94,13 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
     for attempt in 1..=ATTEMPTS {
         let mut stream = TcpStream::connect(to).await?;
         stream.write_all(&request).await?;
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         let mut response = Vec::new();
         let read_result = timeout(PROVIDER_TIMEOUT, stream.read_to_end(&mut response)).await;
         if read_result.ok().transpose()?.is_none() {
             timed_out.push(stream);
         } else if (200..300).contains(&raw::RawResponse::parse(&response)?.status) {
-            let elapsed = sent.elapsed().as_millis();
+            let elapsed = sent_at.elapsed().as_millis();
             result = format!("{} ({elapsed} ms)", count_with_noun(attempt, "attempt"));
             break;
         }
@@ -112,7 +112,7 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
 }
 
 /// Waits for the handlers to finish, and counts their side effects since the previous call.
-async fn effects() -> Result<String, Failure> {
+async fn count_effects() -> Result<String, Failure> {
     until("the handlers to finish", async || {
         Ok(ACTIVE.load(Relaxed) == 0)
     })

@@ -17,10 +17,10 @@ use serde_json::Value;
 /// The secret that signs deliveries. It is also the secret of the queue's access key.
 pub const SECRET: &str = "a secret that only this story knows";
 pub const ACCESS_KEY: &str = "story";
-pub const TIMESTAMP: &str = "x-timestamp";
-pub const SIGNATURE: &str = "x-signature";
+pub const TIMESTAMP_HEADER: &str = "x-timestamp";
+pub const SIGNATURE_HEADER: &str = "x-signature";
 
-const GATEWAY: &str = r#"
+const GATEWAY_CONFIG: &str = r#"
 [server]
 listen = "127.0.0.1:0"
 
@@ -69,7 +69,7 @@ impl Environment {
     pub async fn site(&self, name: &str) -> Result<Instance, Failure> {
         let directory = self.directory.join(name);
         fs::create_dir(&directory)?;
-        fs::write(directory.join("hookgate.toml"), GATEWAY)?;
+        fs::write(directory.join("hookgate.toml"), GATEWAY_CONFIG)?;
         let gateway = Gateway::start(&directory, &[]).await?;
         let queue = gateway.queue.ok_or("the gateway has no queue listener")?;
         Ok(Instance {
@@ -84,7 +84,10 @@ impl Environment {
 pub fn signed_delivery(body: &str, at: u64) -> Signed {
     let timestamp = at.to_string();
     let signature = signature(&timestamp, body.as_bytes());
-    let headers = [(TIMESTAMP, &*timestamp), (SIGNATURE, &signature)];
+    let headers = [
+        (TIMESTAMP_HEADER, &*timestamp),
+        (SIGNATURE_HEADER, &signature),
+    ];
     Signed::post("acme/shop", &headers, body.to_owned())
 }
 

@@ -78,7 +78,7 @@ async fn run_naive(stage: &Environment, key: &str) -> Result<String, Failure> {
     };
     let mut outcomes: [_; 2] = tokio::try_join!(handler(), handler())?.into();
     outcomes.sort();
-    result(&sql, &outcomes.join(", "), "processed").await
+    describe_result(&sql, &outcomes.join(", "), "processed").await
 }
 
 async fn run_correct(stage: &Environment) -> Result<String, Failure> {
@@ -100,14 +100,14 @@ async fn run_correct(stage: &Environment) -> Result<String, Failure> {
     tokio::try_join!(consume(&first_site), consume(&second_site))?;
 
     let table = "hookgate.processed_events";
-    let skips = sql
+    let skip_count = sql
         .query(&format!("SELECT coalesce(sum(repeats), 0) FROM {table}"))
         .await;
     let outcomes = [
         ["applied"].repeat(CALLS.load(Relaxed)),
-        ["skipped"].repeat(skips.parse()?),
+        ["skipped"].repeat(skip_count.parse()?),
     ];
-    result(&sql, &outcomes.concat().join(", "), table).await
+    describe_result(&sql, &outcomes.concat().join(", "), table).await
 }
 
 /// Credits the wallet, but first waits until the other consumer is blocked on this transaction. That proves that both
@@ -122,7 +122,7 @@ async fn credit(transaction: &Transaction<'_>) -> Result<(), hookgate_consumer::
     Ok(transaction.batch_execute(CREDIT_SQL).await?)
 }
 
-async fn result(sql: &Sql, ends: &str, table: &str) -> Result<String, Failure> {
+async fn describe_result(sql: &Sql, ends: &str, table: &str) -> Result<String, Failure> {
     let balance = sql.query("SELECT balance FROM wallet").await;
     let rows = sql.query(&format!("SELECT count(*) FROM {table}")).await;
     Ok(format!(

@@ -20,7 +20,7 @@ enum Attribute {
 }
 
 pub fn to_json(item: &Item) -> Value {
-    let convert = |value: &AttributeValue| match value.clone() {
+    let to_attribute = |value: &AttributeValue| match value.clone() {
         AttributeValue::S(text) => Attribute::S(text),
         AttributeValue::N(number) => Attribute::N(number),
         AttributeValue::B(bytes) => Attribute::B(BASE64.encode(bytes.as_ref())),
@@ -29,7 +29,7 @@ pub fn to_json(item: &Item) -> Value {
     };
     let attributes = item.iter();
     attributes
-        .map(|(name, value)| (name, json!(convert(value))))
+        .map(|(name, value)| (name, json!(to_attribute(value))))
         .collect()
 }
 

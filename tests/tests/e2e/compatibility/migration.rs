@@ -25,16 +25,17 @@ use super::deployment::{
     ORDERS_SECRET, ParkingStore, QUEUE_SECRET, SECRETS, read_json, release_directory,
 };
 use super::{
-    RELEASE, assert_intact, copy, copy_release_fixtures, has_fields, output_text, read, run,
+    RELEASE_DIRECTORY, assert_intact, copy, copy_release_fixtures, has_fields, output_text, read,
+    run,
 };
 use crate::consume::client::{Consumer, error_code, ids, system_attribute};
 use crate::setup;
 use crate::tmpfs::Tmpfs;
 
-const DATABASE: &str = "hookgate.redb";
-const MESSAGES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("messages");
-const DEAD_LETTERS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
-const RECEIVED: TableDefinition<'_, u64, (u64, u32, u64, u64, u64, u64)> =
+const DATABASE_FILE: &str = "hookgate.redb";
+const MESSAGES_TABLE: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("messages");
+const DEAD_LETTERS_TABLE: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
+const RECEIVED_TABLE: TableDefinition<'_, u64, (u64, u32, u64, u64, u64, u64)> =
     TableDefinition::new("received");
 
 /// The fail points of a migration, and how often it passes each at least.
@@ -44,22 +45,22 @@ const FAIL_POINTS: [(&str, u32); 2] = [(INSIDE_MIGRATION, 6), (BEFORE_CHECKPOINT
 const SECOND_RELEASE: &str = "af32e6d";
 
 /// The handle of `queued-1` in those fixtures, once it is in flight.
-const IN_FLIGHT: ReceiptHandle = ReceiptHandle {
+const IN_FLIGHT_HANDLE: ReceiptHandle = ReceiptHandle {
     queue: QueueId::Events,
     sequence: 6,
     nonce: 0x0123_4567_89ab_cdef,
 };
 
 /// The sequence number of `parked-3` in those fixtures.
-const DEAD_LETTER: u64 = 7;
+const DEAD_LETTER_SEQUENCE: u64 = 7;
 
 /// Copies a data directory from release 0.1.0, and adds messages dated 2020 in that release's format until the queue
 /// has `count` messages.
 pub fn create_old_directory(data: &Path, count: u64) -> Result<(), Box<dyn Error>> {
-    copy(&Path::new(RELEASE).join("drained/data"), data);
-    let database = redb::Database::open(data.join(DATABASE))?;
+    copy(&Path::new(RELEASE_DIRECTORY).join("drained/data"), data);
+    let database = redb::Database::open(data.join(DATABASE_FILE))?;
     let transaction = database.begin_write()?;
-    let mut messages = transaction.open_table(MESSAGES)?;
+    let mut messages = transaction.open_table(MESSAGES_TABLE)?;
     let last = messages.last()?.ok_or("no message")?.0.value();
     for sequence in last + 1..=count {
         let message =
@@ -86,22 +87,22 @@ fn create_consumed_directory(data: &Path) -> Result<u64, Box<dyn Error>> {
     copy(&fixtures.join("data"), data);
     let now = UNIX_EPOCH.elapsed()?.as_secs() * 1000;
     let hidden_until = now + 3_600_000;
-    let database = redb::Database::open(data.join(DATABASE))?;
+    let database = redb::Database::open(data.join(DATABASE_FILE))?;
     let transaction = database.begin_write()?;
-    let mut messages = transaction.open_table(MESSAGES)?;
+    let mut messages = transaction.open_table(MESSAGES_TABLE)?;
     let row = messages
-        .remove(DEAD_LETTER)?
+        .remove(DEAD_LETTER_SEQUENCE)?
         .ok_or("no message")?
         .value()
         .to_vec();
     transaction
-        .open_table(DEAD_LETTERS)?
-        .insert(DEAD_LETTER, row.as_slice())?;
-    let mut received = transaction.open_table(RECEIVED)?;
-    received.insert(DEAD_LETTER, (now, 30, now, now, 1, 0))?;
+        .open_table(DEAD_LETTERS_TABLE)?
+        .insert(DEAD_LETTER_SEQUENCE, row.as_slice())?;
+    let mut received = transaction.open_table(RECEIVED_TABLE)?;
+    received.insert(DEAD_LETTER_SEQUENCE, (now, 30, now, now, 1, 0))?;
     received.insert(
-        IN_FLIGHT.sequence,
-        (0, 2, now, now, IN_FLIGHT.nonce, hidden_until),
+        IN_FLIGHT_HANDLE.sequence,
+        (0, 2, now, now, IN_FLIGHT_HANDLE.nonce, hidden_until),
     )?;
     drop((messages, received));
     transaction.commit()?;
@@ -109,9 +110,9 @@ fn create_consumed_directory(data: &Path) -> Result<u64, Box<dyn Error>> {
 }
 
 fn count_old_messages(data: &Path) -> Result<u64, Box<dyn Error>> {
-    let database = redb::Database::open(data.join(DATABASE))?;
+    let database = redb::Database::open(data.join(DATABASE_FILE))?;
     let transaction = database.begin_read()?;
-    let messages = transaction.open_table(MESSAGES)?;
+    let messages = transaction.open_table(MESSAGES_TABLE)?;
     Ok(messages.len()?)
 }
 
@@ -131,7 +132,7 @@ fn assert_format(data: &Path, version: u8) {
         fs::read_to_string(data.join("FORMAT")).expect("the marker"),
         format!("Hookgate embedded store and queue, format {version}\n")
     );
-    assert_eq!(data.join(DATABASE).exists(), version == 1);
+    assert_eq!(data.join(DATABASE_FILE).exists(), version == 1);
     assert_eq!(data.join("segments/CHECKPOINT").exists(), version == 2);
 }
 
@@ -148,15 +149,17 @@ async fn start_and_assert_migrated(directory: &Path) -> Gateway {
 async fn kill_at_every_step(directory: &Path, original: &Path, check: impl AsyncFn(&Gateway)) {
     let data = directory.join("data");
     for (point, minimum) in FAIL_POINTS {
-        let mut kills = 0;
+        let mut kill_count = 0;
         let mut was_killed = true;
         while was_killed {
             copy(original, &data);
-            let action = format!("{point}={kills}*off->return");
+            let action = format!("{point}={kill_count}*off->return");
             let mut environment = vec![("FAILPOINTS", action.as_str())];
             environment.extend(SECRETS);
             match Gateway::start(directory, &environment).await {
-                Err(StartError::Exited { status, .. }) if status.signal() == Some(9) => kills += 1,
+                Err(StartError::Exited { status, .. }) if status.signal() == Some(9) => {
+                    kill_count += 1;
+                }
                 Err(error) => panic!("{action}: {error}"),
                 Ok(gateway) => {
                     gateway.kill().await.expect("it is killed");
@@ -168,7 +171,7 @@ async fn kill_at_every_step(directory: &Path, original: &Path, check: impl Async
             gateway.kill().await.expect("it is killed");
             fs::remove_dir_all(&data).expect("the data is removed");
         }
-        assert!(kills >= minimum, "only {kills} kills at {point}");
+        assert!(kill_count >= minimum, "only {kill_count} kills at {point}");
     }
 }
 
@@ -217,7 +220,9 @@ async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
 
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", QUEUE_SECRET);
     assert_eq!(queue.depth().await, (1, 1));
-    let received = Message::builder().receipt_handle(IN_FLIGHT.text()).build();
+    let received = Message::builder()
+        .receipt_handle(IN_FLIGHT_HANDLE.text())
+        .build();
     assert_eq!(error_code(queue.delete(&received).await), "ok");
     assert_eq!(queue.drain().await, ["queued-2"]);
     let dead_letters = queue.dead_letter_consumer().receive(10).await;
@@ -246,7 +251,7 @@ async fn a_kill_at_any_step_keeps_dead_letters_and_messages_in_flight() {
 
 #[tokio::test]
 async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is_space() {
-    const COUNT: u64 = 10_000;
+    const MESSAGE_COUNT: u64 = 10_000;
     const DISK_KIB: usize = 32 << 10;
     /// Enough bytes to open the old database, but not to copy its messages.
     const FREE_BYTES: u64 = 192 << 10;
@@ -255,7 +260,7 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
         eprintln!("skipped, because mounting is not permitted");
         return;
     };
-    create_old_directory(disk.path(), COUNT).unwrap();
+    create_old_directory(disk.path(), MESSAGE_COUNT).unwrap();
     let filler_file = disk.path().join("other");
     assert!(fs::write(&filler_file, vec![1; DISK_KIB << 10]).is_err());
     let file = fs::File::options().write(true).open(&filler_file).unwrap();
@@ -276,13 +281,14 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
         fs::read_dir(disk.path().join("segments")).unwrap().count(),
         0
     );
-    assert_eq!(count_old_messages(disk.path()).unwrap(), COUNT);
+    assert_eq!(count_old_messages(disk.path()).unwrap(), MESSAGE_COUNT);
 
     file.set_len(0).unwrap();
     let gateway = start_and_assert_migrated(&release).await;
     let fixtures = release.join("drained");
-    let added = usize::try_from(COUNT).unwrap() - read(&fixtures.join("events.json")).len();
-    assert_intact(&gateway, &fixtures, added).await;
+    let added_count =
+        usize::try_from(MESSAGE_COUNT).unwrap() - read(&fixtures.join("events.json")).len();
+    assert_intact(&gateway, &fixtures, added_count).await;
     gateway.kill().await.unwrap();
 }
 
@@ -291,23 +297,26 @@ async fn a_damaged_old_file_is_rejected_and_kept() {
     let (_directory, release) = first_release();
     let data = release.join("data");
     copy(&release.join("drained/data"), &data);
-    let mut damaged = fs::read(data.join(DATABASE)).unwrap();
+    let mut damaged_bytes = fs::read(data.join(DATABASE_FILE)).unwrap();
     let body = br#"{"action":"opened","number":1}"#;
     // Freed pages may contain older copies of the message, so damage every copy.
-    for at in 0..damaged.len() {
-        if damaged[at..].starts_with(body) {
-            damaged[at + 2] ^= 1;
+    for at in 0..damaged_bytes.len() {
+        if damaged_bytes[at..].starts_with(body) {
+            damaged_bytes[at + 2] ^= 1;
         }
     }
-    fs::write(data.join(DATABASE), &damaged).unwrap();
+    fs::write(data.join(DATABASE_FILE), &damaged_bytes).unwrap();
     let Err(StartError::Exited { stderr, .. }) = Gateway::start(&release, &[]).await else {
         panic!("the gateway did not exit");
     };
     assert_contains(&stderr, "data/hookgate.redb is damaged");
     assert_format(&data, 1);
     // Any attempt to open the file changes the flags in byte 9.
-    let bytes_after = fs::read(data.join(DATABASE)).unwrap();
-    assert!(bytes_after[10..].eq(&damaged[10..]), "the file has changed");
+    let bytes_after = fs::read(data.join(DATABASE_FILE)).unwrap();
+    assert!(
+        bytes_after[10..].eq(&damaged_bytes[10..]),
+        "the file has changed"
+    );
 }
 
 #[tokio::test]
@@ -316,11 +325,13 @@ async fn a_backup_of_format_1_is_migrated_only_after_it_is_restored() {
     let data = release.join("data");
     let fixtures = release.join("killed");
     copy(&fixtures.join("data"), &data);
-    let bytes_before = fs::read(data.join(DATABASE)).unwrap();
+    let bytes_before = fs::read(data.join(DATABASE_FILE)).unwrap();
     let output = run(&release, &["backup", "copy"]).await;
     assert!(output.status.success(), "{}", output_text(&output));
     assert!(
-        fs::read(data.join(DATABASE)).unwrap().eq(&bytes_before),
+        fs::read(data.join(DATABASE_FILE))
+            .unwrap()
+            .eq(&bytes_before),
         "the file has changed"
     );
     assert_format(&data, 1);

@@ -87,18 +87,18 @@ pub fn breaking_changes(released: &Value, current: &Value) -> Vec<String> {
         .guarantees
         .difference(&current.guarantees)
         .map(|guarantee| format!("removed:{guarantee}"));
-    let required = current
+    let newly_required = current
         .requirements
         .difference(&released.requirements)
         .filter(|(parent, _)| released.guarantees.contains(parent))
         .map(|(parent, input)| format!("now required:{parent} {input}"));
-    removed.chain(required).collect()
+    removed.chain(newly_required).collect()
 }
 
 #[test]
 fn removals_and_new_requirements_are_breaking_but_additions_are_not() {
-    let mut released = load("75e5b73");
-    let paths = released["paths"].as_object_mut().unwrap();
+    let mut released_document = load("75e5b73");
+    let paths = released_document["paths"].as_object_mut().unwrap();
     paths.retain(|path, _| {
         ["/api/v1/backlogs", "/api/v1/tenants/{tenant}/parked"].contains(&path.as_str())
     });
@@ -115,11 +115,11 @@ fn removals_and_new_requirements_are_breaking_but_additions_are_not() {
         ("ParkedChange", "required", json!(["reason"]), true),
         ("ParkedChange", "required", json!([]), false),
     ] {
-        let mut current = released.clone();
-        current
+        let mut current_document = released_document.clone();
+        current_document
             .pointer_mut(&format!("/components/schemas/{schema}"))
             .unwrap()[key] = value;
-        let changes = breaking_changes(&released, &current);
+        let changes = breaking_changes(&released_document, &current_document);
         assert_eq!(!changes.is_empty(), is_breaking, "{schema} {key}");
     }
 }

@@ -7,7 +7,7 @@ use super::deployment::{Deployment, ParkingStore, event, release_directory, writ
 use super::{single, surface};
 
 /// The application's function in PostgreSQL. It has no unique key, so a repeated call would show as a second row.
-const APPLICATION: &str = "
+const APPLICATION_SQL: &str = "
     CREATE TABLE shipments (id text);
     CREATE FUNCTION ship(event hookgate.webhook_events) RETURNS void LANGUAGE sql AS $$
         INSERT INTO public.shipments VALUES (event.id);
@@ -25,7 +25,7 @@ async fn record(release: &str, store: ParkingStore) {
     let deployment = Deployment::start(release, store).await;
     if store == ParkingStore::Postgres {
         deployment.run("migrate", 0).await;
-        deployment.remote.database().query(APPLICATION).await;
+        deployment.remote.database().query(APPLICATION_SQL).await;
     }
     let mut responses = Map::new();
     let mut send = async |ids: &[&str]| {
@@ -57,14 +57,14 @@ async fn record(release: &str, store: ParkingStore) {
     deployment.save_parking().await;
 
     send(&["queued-1", "parked-3", "queued-2"]).await;
-    let recorded = json!({
+    let recorded_state = json!({
         "answers": responses,
         "queued": deployment.queued().await,
         "parked": deployment.json("parked show").await,
         "audit": deployment.json("parked audit").await,
         "request": deployment.latest_request(),
     });
-    write_json(&state, &recorded);
+    write_json(&state, &recorded_state);
     deployment.kill_and_save_data().await;
 }
 

@@ -28,7 +28,7 @@ const KILLED_ARCHIVE: &str = "killed.tar.gz";
 const BACKUP_ARCHIVE: &str = "backup.tar.gz";
 
 /// The events that arrive without an operator's action, by path and ordering key.
-const AFTER_START: [(&str, &str); 5] = [
+const EVENTS_AFTER_START: [(&str, &str); 5] = [
     ("/ledger queued", "queued-1 queued-2"),
     ("/mailer queued", "queued-1 queued-2"),
     ("/ledger parked", "parked-3"),
@@ -37,7 +37,7 @@ const AFTER_START: [(&str, &str); 5] = [
 ];
 
 /// The further events that arrive once an operator has retried and resumed everything, and started a replay job.
-const AFTER_RESUME: [(&str, &str); 6] = [
+const EVENTS_AFTER_RESUME: [(&str, &str); 6] = [
     ("/mailer parked", "parked-1 parked-2 parked-3"),
     ("/lines split", "line-2 line-3"),
     ("/crm paused", "paused-1 paused-2 paused-3"),
@@ -81,22 +81,22 @@ async fn assert_delivered(site: &Installation, events: &[(&str, &str)], waiting:
         .map(|&(group, ids)| (group.into(), ids.split(' ').map(String::from).collect()))
         .collect();
     let count = expected.values().flatten().count();
-    let missing = || async { count.saturating_sub(deliveries(site).len()) };
-    until_zero("missing requests", missing).await;
+    let missing_count = || async { count.saturating_sub(deliveries(site).len()) };
+    until_zero("missing requests", missing_count).await;
     site.until_settled(waiting, parked).await;
-    let mut arrived = BTreeMap::<String, Vec<String>>::new();
+    let mut arrived_by_group = BTreeMap::<String, Vec<String>>::new();
     for request in deliveries(site) {
         let group = format!(
             "{} {}",
             request.head.uri.path(),
             request.header("ce-subject")
         );
-        arrived
+        arrived_by_group
             .entry(group)
             .or_default()
             .push(request.header("ce-id"));
     }
-    assert_eq!(arrived, expected);
+    assert_eq!(arrived_by_group, expected);
 }
 
 /// Starts the whole program and finishes the release's work. Returns the requests by path and event id.
@@ -105,7 +105,7 @@ async fn deliver_everything(site: &mut Installation) -> Map<String, Value> {
     fs::remove_dir_all(site.path().join("payloads/large/acme/returns")).unwrap();
     site.set_rate("60000/m");
     site.start("serve").await;
-    assert_delivered(site, &AFTER_START, 4, 4).await;
+    assert_delivered(site, &EVENTS_AFTER_START, 4, 4).await;
 
     site.run("parked retry --all").await;
     site.api("POST tenants/hosted/destinations/crm/resume", json!({}))
@@ -114,7 +114,13 @@ async fn deliver_everything(site: &mut Installation) -> Map<String, Value> {
         .await;
     let job = json!({"filter": {"key": "delivered"}, "to": "ledger"});
     site.api("POST tenants/acme/replays", job).await;
-    assert_delivered(site, &[&AFTER_START[..], &AFTER_RESUME].concat(), 0, 0).await;
+    assert_delivered(
+        site,
+        &[&EVENTS_AFTER_START[..], &EVENTS_AFTER_RESUME].concat(),
+        0,
+        0,
+    )
+    .await;
 
     let mut requests = Map::new();
     for request in deliveries(site) {
@@ -160,8 +166,8 @@ async fn assert_tokens_keep_their_roles(site: &Installation, state: &RecordedSta
         let token = state.tokens[name].as_str().unwrap();
         for (index, line) in requests.into_iter().enumerate() {
             let status = site.api_as(token, line, json!({})).await.status;
-            let class = if index < allowed { 2 } else { 4 };
-            assert_eq!(status / 100, class, "{name}: {line}: {status}");
+            let status_class = if index < allowed { 2 } else { 4 };
+            assert_eq!(status / 100, status_class, "{name}: {line}: {status}");
         }
     }
 }
@@ -239,8 +245,8 @@ async fn the_management_api_has_no_breaking_change() {
     for release in RELEASES {
         let mut site = Installation::new(release, ParkingStore::File, |_| 200).await;
         site.start("serve --role gateway").await;
-        let current = site.api("GET openapi.json", json!({})).await;
-        let changes = openapi::breaking_changes(&openapi::load(release), &current);
+        let current_document = site.api("GET openapi.json", json!({})).await;
+        let changes = openapi::breaking_changes(&openapi::load(release), &current_document);
         assert!(changes.is_empty(), "since {release}: {changes:#?}");
     }
 }
@@ -257,13 +263,18 @@ async fn configurations_with_every_key_are_accepted() {
         fs::write(path.join("key.pem"), tls.signing_key.serialize_pem()).unwrap();
         fs::create_dir(path.join("plugins")).unwrap();
         for file in configurations {
-            let mut check = if file.ends_with("worker.toml") {
+            let mut check_command = if file.ends_with("worker.toml") {
                 worker::command(path)
             } else {
                 gateway::command(path)
             };
-            check.args(["check", "--offline", "--config", &file]);
-            run_expecting_success(check.envs(SECRETS).envs(RemoteStore::None.environment())).await;
+            check_command.args(["check", "--offline", "--config", &file]);
+            run_expecting_success(
+                check_command
+                    .envs(SECRETS)
+                    .envs(RemoteStore::None.environment()),
+            )
+            .await;
         }
     }
 }

@@ -139,8 +139,9 @@ async fn a_queue_and_a_postgres_database_are_taken_over_intact_and_each_event_ha
 #[tokio::test]
 async fn every_released_command_flag_metric_and_provider_still_exists() {
     for release in RELEASES {
-        let released = read_json(&release_directory(release).join("surface.json"));
-        let released: BTreeSet<String> = serde_json::from_value(released).expect("names");
+        let released_surface = read_json(&release_directory(release).join("surface.json"));
+        let released_surface: BTreeSet<String> =
+            serde_json::from_value(released_surface).expect("names");
         let deployment = Deployment::start(release, ParkingStore::File).await;
         let worker = deployment.worker().await;
         // Some metrics appear with the first delivery or failure.
@@ -148,13 +149,13 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
         assert_eq!(deployment.send("failing-1").await.status, 202);
         assert_eq!(deployment.send("new-1").await.status, 202);
         let metrics = || surface::metrics(&deployment.gateway, &worker);
-        for name in released.difference(&metrics().await) {
+        for name in released_surface.difference(&metrics().await) {
             if name.starts_with("metric ") {
                 until(name, || async { metrics().await.contains(name) }).await;
             }
         }
         let now = surface::current_surface(&deployment.gateway, &worker).await;
-        let removed_items: Vec<_> = released.difference(&now).collect();
+        let removed_items: Vec<_> = released_surface.difference(&now).collect();
         assert!(removed_items.is_empty(), "{release} had {removed_items:#?}");
     }
 }

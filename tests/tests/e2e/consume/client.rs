@@ -107,8 +107,8 @@ impl Consumer {
             if received.is_empty() {
                 return all_messages;
             }
-            let failed = self.delete_all(&received).await.expect("a response");
-            assert!(failed.is_empty(), "{failed:?}");
+            let failed_entries = self.delete_all(&received).await.expect("a response");
+            assert!(failed_entries.is_empty(), "{failed_entries:?}");
             all_messages.extend(ids(&received).into_iter().map(str::to_owned));
         }
     }
@@ -116,11 +116,11 @@ impl Consumer {
     /// Reads queue attributes in a single call, so that they are consistent with each other.
     async fn attributes<const N: usize>(&self, names: [&str; N]) -> [String; N] {
         let request = self.sqs.get_queue_attributes().queue_url(&self.url);
-        let reported = request
+        let response = request
             .set_attribute_names(Some(names.map(Into::into).into()))
             .send()
             .await;
-        let mut attributes = reported.expect("a response").attributes.unwrap_or_default();
+        let mut attributes = response.expect("a response").attributes.unwrap_or_default();
         names.map(|name| attributes.remove(&name.into()).expect(name))
     }
 

@@ -115,22 +115,22 @@ async fn a_group_waits_for_its_message_in_flight_and_others_continue(
     queue: &Consumer,
 ) {
     gateway.accept(&["a1"]).await;
-    let first = queue.receive(1).await;
+    let first_batch = queue.receive(1).await;
     gateway.accept(&["a2", "b1"]).await;
     assert_eq!(queue.drain().await, ["b1"]);
-    assert_eq!(error_code(queue.delete(&first[0]).await), "ok");
+    assert_eq!(error_code(queue.delete(&first_batch[0]).await), "ok");
     assert_eq!(queue.drain().await, ["a2"]);
 }
 
 async fn eight_consumers_get_each_message_once_and_in_order(gateway: &QueueSite, queue: &Consumer) {
-    let sent: Vec<_> = (0..12)
+    let sent_ids: Vec<_> = (0..12)
         .flat_map(|n| ('a'..='e').map(move |group| format!("{group}{n}")))
         .collect();
-    for id in &sent {
+    for id in &sent_ids {
         gateway.accept(&[id]).await;
     }
     let consumed_ids = Arc::new(Mutex::new(Vec::new()));
-    let sent_count = sent.len();
+    let sent_count = sent_ids.len();
     let mut consumers = JoinSet::new();
     for max in 1..=8 {
         let queue = queue.clone();
@@ -159,7 +159,7 @@ async fn eight_consumers_get_each_message_once_and_in_order(gateway: &QueueSite,
     };
     assert_eq!(
         by_group(&consumed_ids.lock().expect("no panic")),
-        by_group(&sent)
+        by_group(&sent_ids)
     );
 }
 
@@ -209,12 +209,12 @@ async fn an_expired_receipt_is_rejected(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
     let received = messages(queue.receive_request(1).visibility_timeout(1)).await;
     until("it is visible", || async { queue.depth().await == (1, 0) }).await;
-    let rejected = queue.delete(&received[0]).await;
+    let delete_result = queue.delete(&received[0]).await;
     assert!(
-        format!("{rejected:?}").contains("The receipt handle has expired."),
-        "{rejected:?}"
+        format!("{delete_result:?}").contains("The receipt handle has expired."),
+        "{delete_result:?}"
     );
-    assert_eq!(error_code(rejected), "InvalidParameterValue");
+    assert_eq!(error_code(delete_result), "InvalidParameterValue");
     assert_eq!(
         error_code(queue.change_visibility(&received[0], 60).await),
         "InvalidParameterValue"
@@ -292,8 +292,8 @@ async fn entries_of_a_batch_fail_one_by_one(gateway: &QueueSite, queue: &Consume
     gateway.accept(&["a1", "a2", "a3"]).await;
     let received = queue.receive(3).await;
     let batch = [received[0].clone(), forged_message(), received[1].clone()];
-    let failed = queue.delete_all(&batch).await.expect("a response");
-    assert_eq!(failed, ["1 ReceiptHandleIsInvalid"]);
+    let failed_entries = queue.delete_all(&batch).await.expect("a response");
+    assert_eq!(failed_entries, ["1 ReceiptHandleIsInvalid"]);
 
     let mut returned = queue
         .sqs
@@ -370,14 +370,17 @@ async fn unknown_queues_and_receipts_have_typed_errors(_: &QueueSite, queue: &Co
 
 /// Receives the next message three times and releases it each time. Returns the message from the last receive.
 async fn fail_thrice(queue: &Consumer) -> Message {
-    let mut last = forged_message();
+    let mut last_message = forged_message();
     for _ in 0..3 {
-        last = messages(queue.receive_request(1).wait_time_seconds(20))
+        last_message = messages(queue.receive_request(1).wait_time_seconds(20))
             .await
             .remove(0);
-        assert_eq!(error_code(queue.change_visibility(&last, 0).await), "ok");
+        assert_eq!(
+            error_code(queue.change_visibility(&last_message, 0).await),
+            "ok"
+        );
     }
-    last
+    last_message
 }
 
 async fn a_message_received_too_often_is_dead_lettered_and_its_group_continues(

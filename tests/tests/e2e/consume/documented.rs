@@ -13,15 +13,15 @@ use tokio::process::Command;
 use super::python::{command, python, require_installed, run};
 use super::{QueueSite, SECRET};
 
-const PYTHON: &str = concat!(
+const PYTHON_CONSUMER: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../docs/guides/consumers/consume.py"
 );
-const TYPESCRIPT: &str = concat!(
+const TYPESCRIPT_CONSUMER: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../docs/guides/consumers/consume.mts"
 );
-const RUST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../consumer/examples/sdk.rs");
+const RUST_CONSUMER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../consumer/examples/sdk.rs");
 
 /// The configuration of a source that accepts arbitrary bytes as the body.
 const BINARY_SOURCE_CONFIG: &str = "[tenants.acme.sources.bytes]\nplugin = \"hmac\"\nsecrets.secret = [\"env:SECRET\"]\n\
@@ -80,12 +80,12 @@ async fn assert_documented_behavior(source: &str, program: &Path, arguments: &[&
 
 #[tokio::test]
 async fn the_consumer_in_python_works_as_documented() {
-    assert_documented_behavior(PYTHON, &python(), &["-X", "utf8", PYTHON]).await;
+    assert_documented_behavior(PYTHON_CONSUMER, &python(), &["-X", "utf8", PYTHON_CONSUMER]).await;
 }
 
 #[tokio::test]
 async fn the_consumer_in_rust_works_as_documented() {
-    assert_documented_behavior(RUST, &built_path("examples/sdk"), &[]).await;
+    assert_documented_behavior(RUST_CONSUMER, &built_path("examples/sdk"), &[]).await;
 }
 
 #[tokio::test]
@@ -103,7 +103,7 @@ async fn the_consumer_on_the_library_handles_each_order_once() {
 pub fn typescript(name: &str) -> (PathBuf, String) {
     let packages = require_installed("node/node_modules");
     let sibling_path = packages.with_file_name(name);
-    std::fs::copy(TYPESCRIPT, &sibling_path).expect("a copy");
+    std::fs::copy(TYPESCRIPT_CONSUMER, &sibling_path).expect("a copy");
     (packages, sibling_path.display().to_string())
 }
 
@@ -124,7 +124,7 @@ async fn the_consumer_in_typescript_type_checks_and_works_as_documented() {
     let loader = packages.join("tsx/dist/loader.mjs");
     let loader = format!("file://{}", loader.display());
     assert_documented_behavior(
-        TYPESCRIPT,
+        TYPESCRIPT_CONSUMER,
         Path::new("node"),
         &["--import", &loader, &consumer],
     )

@@ -6,7 +6,7 @@ use hookgate_tests::poll::until;
 use serde_json::{Value, json};
 
 use super::client::error_code;
-use super::{LISTEN, QueueSite, configured_directory, hookgate};
+use super::{LISTENER_CONFIG, QueueSite, configured_directory, hookgate};
 use crate::compatibility::migration::create_old_directory;
 
 const WATER_MARKS_CONFIG: &str =
@@ -15,7 +15,7 @@ const VISIBLE_DEPTH_METRIC: &str = "hookgate_queue_depth{state=\"visible\"}";
 const IN_FLIGHT_DEPTH_METRIC: &str = "hookgate_queue_depth{state=\"in-flight\"}";
 
 /// Delivers new events until one gets 429.
-async fn fill(gateway: &QueueSite) {
+async fn fill_until_rejected(gateway: &QueueSite) {
     let mut number = 0;
     until("a new event is refused at the high mark", || {
         number += 1;
@@ -50,7 +50,7 @@ async fn water_marks_apply_once_the_first_consumer_has_connected() {
     gateway.accept(&["b1"]).await;
 
     let gateway = gateway.restart().await;
-    fill(&gateway).await;
+    fill_until_rejected(&gateway).await;
     assert_eq!(gateway.deliver("a1", "a").await, 200);
     gateway.consumer().drain().await;
     until("events are taken again", async || {
@@ -61,7 +61,7 @@ async fn water_marks_apply_once_the_first_consumer_has_connected() {
 
 #[tokio::test]
 async fn water_marks_apply_without_a_consumer_where_that_is_configured() {
-    fill(
+    fill_until_rejected(
         &QueueSite::start(&format!(
             "{WATER_MARKS_CONFIG}[queue.embedded]\nlimits_from = \"start\"\n"
         ))
@@ -126,7 +126,7 @@ async fn check_reports_how_messages_are_retained() {
             "note: queue: without a destination or `[queue.listen]`, nothing consumes the queue: all messages are kept (up to sequence number 50 in data)",
         ),
         (
-            LISTEN,
+            LISTENER_CONFIG,
             0,
             "note: queue: once a consumer first receives, messages are deleted after 14days",
         ),
@@ -136,7 +136,7 @@ async fn check_reports_how_messages_are_retained() {
             "warning: queue: once the gateway starts, messages are deleted after 2days",
         ),
         (
-            &format!("{LISTEN}[store]\nclaim_ttl = \"20days\"\n"),
+            &format!("{LISTENER_CONFIG}[store]\nclaim_ttl = \"20days\"\n"),
             78,
             "20days is too short",
         ),
@@ -160,7 +160,7 @@ async fn a_directory_of_the_first_release_keeps_old_messages_beyond_the_high_wat
 
 async fn assert_old_messages_are_kept(count: u32) {
     let directory = configured_directory(&format!(
-        "{LISTEN}{WATER_MARKS_CONFIG}[queue.embedded]\nretention = \"1h\"\n"
+        "{LISTENER_CONFIG}{WATER_MARKS_CONFIG}[queue.embedded]\nretention = \"1h\"\n"
     ));
     create_old_directory(&directory.path().join("data"), count.into())
         .expect("a directory of 0.1.0");

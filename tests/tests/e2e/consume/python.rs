@@ -84,13 +84,13 @@ pub fn python() -> PathBuf {
 }
 
 /// Returns a command that runs a consumer program with the queue's endpoint and access key.
-pub fn command(consumed: &QueueSite, program: &Path, arguments: &[&str]) -> Command {
-    let endpoint = format!("http://{}", consumed.queue());
+pub fn command(queue_site: &QueueSite, program: &Path, arguments: &[&str]) -> Command {
+    let endpoint = format!("http://{}", queue_site.queue());
     let mut command = Command::new(program);
     command
         .args(arguments)
-        .current_dir(consumed.directory.path())
-        .env("QUEUE_URL", consumed.consumer().url)
+        .current_dir(queue_site.directory.path())
+        .env("QUEUE_URL", queue_site.consumer().url)
         .env("AWS_ENDPOINT_URL_SQS", endpoint)
         .env("AWS_ACCESS_KEY_ID", "worker")
         .env("AWS_SECRET_ACCESS_KEY", ACCESS_SECRET)
@@ -102,8 +102,8 @@ pub fn command(consumed: &QueueSite, program: &Path, arguments: &[&str]) -> Comm
 }
 
 /// Runs a consumer program to completion and returns its output.
-pub async fn run(consumed: &QueueSite, program: &Path, arguments: &[&str]) -> String {
-    let mut command = command(consumed, program, arguments);
+pub async fn run(queue_site: &QueueSite, program: &Path, arguments: &[&str]) -> String {
+    let mut command = command(queue_site, program, arguments);
     cli::expect(&mut command, 0).await.stdout
 }
 

@@ -18,7 +18,7 @@ const CONFIG: &str = "[queue.pressure]\npoll = \"50ms\"\n[queue.embedded]\nmax_r
 const RETAINED_IDS: [&str; 4] = ["d1", "f1", "w1", "w2"];
 
 /// Ten bodies of this size are worth freeing, and their segment takes two steps to relocate.
-const LARGE_BODY: usize = 160_000;
+const LARGE_BODY_BYTES: usize = 160_000;
 
 /// The contents of a gateway whose first segment is in use until `large` is deleted in one commit.
 struct SegmentContents {
@@ -43,7 +43,7 @@ impl SegmentContents {
         let mut received = queue.receive(10).await;
         assert_eq!(ids(&received), ["f1"]);
         let note: String = repeat_with(fastrand::alphanumeric)
-            .take(LARGE_BODY)
+            .take(LARGE_BODY_BYTES)
             .collect();
         for number in 0..10 {
             assert_eq!(
@@ -136,12 +136,12 @@ async fn a_kill_before_a_segment_is_deleted_changes_no_message_or_claim() {
 #[tokio::test]
 async fn a_backup_of_a_running_gateway_has_its_relocated_messages_and_record_files() {
     let (gateway, contents) = SegmentContents::create().await;
-    let failed = gateway
+    let failed_entries = gateway
         .consumer()
         .delete_all(&contents.large)
         .await
         .unwrap();
-    assert!(failed.is_empty(), "{failed:?}");
+    assert!(failed_entries.is_empty(), "{failed_entries:?}");
     until_reclaimed(&gateway).await;
     let QueueSite {
         directory, gateway, ..

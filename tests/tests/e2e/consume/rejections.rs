@@ -26,8 +26,10 @@ async fn an_unknown_key_and_a_wrong_secret_receive_nothing() {
             expected
         );
     }
-    let unsigned = Signed::post("", &[("x-amz-target", "AmazonSQS.ReceiveMessage")], "{}");
-    let response = Connection::to(gateway.queue()).send(&unsigned).await;
+    let unsigned_request = Signed::post("", &[("x-amz-target", "AmazonSQS.ReceiveMessage")], "{}");
+    let response = Connection::to(gateway.queue())
+        .send(&unsigned_request)
+        .await;
     assert_eq!(response.status, 403);
     assert!(String::from_utf8_lossy(&response.body).contains("#MissingAuthenticationToken"));
     assert_eq!(gateway.consumer().depth().await, (1, 0));
@@ -82,11 +84,11 @@ async fn a_signed_request_for_an_unsupported_operation_is_rejected() {
             headers.insert("content-length", body.len().to_string());
             *request.body_mut() = body.as_str().into();
         });
-        let rejected = call.send().await.expect_err("a refusal");
-        assert_eq!(rejected.code(), Some(expected), "{operation}");
+        let sdk_error = call.send().await.expect_err("a refusal");
+        assert_eq!(sdk_error.code(), Some(expected), "{operation}");
         assert!(
-            rejected.message().expect("a message").contains(message),
-            "{rejected:?}"
+            sdk_error.message().expect("a message").contains(message),
+            "{sdk_error:?}"
         );
     }
 }

@@ -55,8 +55,11 @@ impl QueueSite {
 
     /// Waits until the gateway has been killed, and restarts it.
     pub(super) async fn restart_after_crash(mut self) -> Self {
-        let exit = tokio::time::timeout(DEADLINE, self.gateway.wait()).await;
-        assert_eq!(exit.expect("a kill").expect("a status").signal(), Some(9));
+        let exit_status = tokio::time::timeout(DEADLINE, self.gateway.wait()).await;
+        assert_eq!(
+            exit_status.expect("a kill").expect("a status").signal(),
+            Some(9)
+        );
         self.restart().await
     }
 }

@@ -135,11 +135,11 @@ fn check_groups(events: &[Event], positions: &[Option<usize>], queue: &[Message]
         keys_by_group.entry(queued).or_default().insert(group);
         groups_by_key.entry(group).or_default().insert(queued);
     }
-    let mixed = keys_by_group.iter().filter(|(_, groups)| groups.len() > 1);
-    let split = groups_by_key.iter().filter(|(_, groups)| groups.len() > 1);
-    mixed
-        .map(|mixed| format!("groups meet: {mixed:?}"))
-        .chain(split.map(|split| format!("a group is split: {split:?}")))
+    let mixed_groups = keys_by_group.iter().filter(|(_, groups)| groups.len() > 1);
+    let split_keys = groups_by_key.iter().filter(|(_, groups)| groups.len() > 1);
+    mixed_groups
+        .map(|group| format!("groups meet: {group:?}"))
+        .chain(split_keys.map(|key| format!("a group is split: {key:?}")))
         .collect()
 }
 
@@ -150,12 +150,12 @@ fn check_order(events: &[Event], seen: &[EventLog], positions: &[Option<usize>])
     for (a, first) in events.iter().enumerate() {
         for (b, second) in events.iter().enumerate() {
             let same_group = first.source == second.source && first.group == second.group;
-            let accepted = matches!(
+            let was_acknowledged_first = matches!(
                 (seen[a].acknowledged, seen[b].first_sent),
                 (Some(acknowledged), Some(sent)) if acknowledged < sent
             );
             let is_in_order = !matches!((positions[a], positions[b]), (Some(a), Some(b)) if a >= b);
-            if same_group && accepted && !is_in_order {
+            if same_group && was_acknowledged_first && !is_in_order {
                 let first = name(first);
                 let second = name(second);
                 errors.push(format!(

@@ -92,12 +92,12 @@ impl Plan {
             plan.providers.push(steps);
         }
         // The first kill cycles through all kinds as the seed increases, so that every fail point is covered.
-        let kinds = FAIL_POINTS.len() as u64 + 1;
-        let first = usize::try_from(seed % kinds).unwrap_or_default();
-        plan.crashes.push(crash(first, &mut rng));
+        let kind_count = FAIL_POINTS.len() as u64 + 1;
+        let first_kind = usize::try_from(seed % kind_count).unwrap_or_default();
+        plan.crashes.push(random_crash(first_kind, &mut rng));
         for _ in 0..rng.usize(0..=2) {
             let kind = rng.usize(0..=FAIL_POINTS.len());
-            plan.crashes.push(crash(kind, &mut rng));
+            plan.crashes.push(random_crash(kind, &mut rng));
         }
         plan
     }
@@ -192,7 +192,7 @@ impl Plan {
     }
 }
 
-fn crash(kind: usize, rng: &mut Rng) -> Crash {
+fn random_crash(kind: usize, rng: &mut Rng) -> Crash {
     // One commit may include the events of all providers, so a run has fewer commits than responses.
     match FAIL_POINTS.get(kind) {
         Some(point) if point.ends_with("commit") => Crash::At(point, rng.usize(0..6)),

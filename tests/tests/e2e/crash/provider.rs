@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use super::plan::{Plan, Step};
 
 /// The maximum number of attempts for one event. A gateway restarts within a few hundred attempts.
-const ATTEMPTS: usize = 10_000;
+const MAX_ATTEMPTS: usize = 10_000;
 
 /// The journal entry for one event.
 #[derive(Debug, Clone, Default)]
@@ -149,7 +149,7 @@ impl Sender {
 
     /// Retries an event until a complete 2xx response is read.
     async fn retry_until_accepted(&mut self, event: usize) {
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             if self
                 .attempt(event)
                 .await
@@ -161,15 +161,15 @@ impl Sender {
             tokio::time::sleep(Duration::from_millis(self.rng.u64(1..10))).await;
         }
         self.providers
-            .record_error(format!("event {event} was refused {ATTEMPTS} times"));
+            .record_error(format!("event {event} was refused {MAX_ATTEMPTS} times"));
     }
 
     /// Delivers an event once. Returns `None` if no complete response arrived.
     pub async fn attempt(&mut self, event: usize) -> Option<Response> {
         let providers = Arc::clone(&self.providers);
-        let sent = providers.now();
+        let sent_at = providers.now();
         providers.update_event_log(event, |seen| {
-            seen.first_sent = Some(seen.first_sent.unwrap_or(sent));
+            seen.first_sent = Some(seen.first_sent.unwrap_or(sent_at));
         });
         let response = self.send(&providers.plan.events[event].signed).await?;
         let response_time = providers.now();

@@ -88,8 +88,8 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
     let gateway = site.serve().await;
     pebble.until_certificate_issued(&gateway, HOST).await;
     site.until_logged("the certificate was issued").await;
-    let first = presented_certificate(&pebble.root, gateway.ingress, HOST).await;
-    let stored = fs::read_dir(site.path().join("data/acme"))
+    let first_certificate = presented_certificate(&pebble.root, gateway.ingress, HOST).await;
+    let storage_directory = fs::read_dir(site.path().join("data/acme"))
         .unwrap()
         .next()
         .unwrap()
@@ -97,7 +97,7 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
         .path();
     for file in ["account.json", "certificate.pem"] {
         assert_eq!(
-            fs::metadata(stored.join(file))
+            fs::metadata(storage_directory.join(file))
                 .unwrap()
                 .permissions()
                 .mode()
@@ -110,7 +110,7 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
     let gateway = site.serve().await;
     assert_eq!(
         presented_certificate(&pebble.root, gateway.ingress, HOST).await,
-        first
+        first_certificate
     );
     let client = TlsClient::new(&pebble.root, None, &rustls::version::TLS12);
     assert_eq!(client.deliver(&gateway).await, Some(202));
@@ -144,14 +144,15 @@ async fn a_certificate_of_an_external_account_is_renewed_without_a_restart() {
     edit(&site, "email =", &format!("{binding}, email ="));
     let gateway = site.serve().await;
     pebble.until_certificate_issued(&gateway, HOST).await;
-    let current = async || presented_certificate(&pebble.root, gateway.ingress, HOST).await;
-    let first = current().await.unwrap();
+    let current_certificate =
+        async || presented_certificate(&pebble.root, gateway.ingress, HOST).await;
+    let first = current_certificate().await.unwrap();
     until("the certificate is renewed", async || {
-        current().await.is_some_and(|new| new != first)
+        current_certificate().await.is_some_and(|new| new != first)
     })
     .await;
     gateway
-        .until_metric(&gauge("renewal_failing", "server.acme"), 0)
+        .until_metric(&certificate_gauge("renewal_failing", "server.acme"), 0)
         .await;
 }
 
@@ -164,7 +165,7 @@ async fn an_unreachable_authority_is_reported_and_the_gateway_keeps_running() {
     site.until_logged("the certificate could not be ordered")
         .await;
     gateway
-        .until_metric(&gauge("renewal_failing", "server.acme"), 1)
+        .until_metric(&certificate_gauge("renewal_failing", "server.acme"), 1)
         .await;
     assert_ne!(status(1, &gateway, &delivery(&[])).await, Some(202));
     gateway.stop().await;

@@ -14,12 +14,14 @@ use crate::from_aws::account::Account;
 async fn sighup_replaces_the_certificate_of_every_listener() {
     let queue = "queue.listen.address = '@QUEUE@'\nqueue.listen.access_keys.worker = 'env:ACCESS'";
     let names = ["server", "api", "queue.listen"];
-    let keys = names.map(|name| TLS.replace("server", name)).join("\n");
-    let (site, authority) = tls_site(&[API, queue, &keys]).await;
+    let keys = names
+        .map(|name| TLS_CONFIG.replace("server", name))
+        .join("\n");
+    let (site, authority) = tls_site(&[API_CONFIG, queue, &keys]).await;
     edit(&site, "watch = '100ms'", "watch = '0s'");
     let gateway = site.serve().await;
-    let next = authority.issue_for(HOST, [-1, 200]);
-    next.install(&site, "hooks");
+    let next_identity = authority.issue_for(HOST, [-1, 200]);
+    next_identity.install(&site, "hooks");
     gateway.signal(Signal::HUP).unwrap();
     let addresses = [
         gateway.ingress,
@@ -27,9 +29,14 @@ async fn sighup_replaces_the_certificate_of_every_listener() {
         gateway.queue.unwrap(),
     ];
     for (name, address) in names.into_iter().zip(addresses) {
-        authority.until_presented(address, HOST, &next).await;
+        authority
+            .until_presented(address, HOST, &next_identity)
+            .await;
         gateway
-            .until_metric(&gauge("expiry_timestamp_seconds", name), next.expiry)
+            .until_metric(
+                &certificate_gauge("expiry_timestamp_seconds", name),
+                next_identity.expiry,
+            )
             .await;
     }
     site.until_logged("the certificate was replaced").await;
@@ -37,8 +44,8 @@ async fn sighup_replaces_the_certificate_of_every_listener() {
 
 #[tokio::test]
 async fn symlink_swaps_under_load_fail_no_request() {
-    let (site, authority) = tls_site(&[&TLS.replace("hooks", "live/hooks")]).await;
-    let swap = |version: &str| {
+    let (site, authority) = tls_site(&[&TLS_CONFIG.replace("hooks", "live/hooks")]).await;
+    let swap_certificate = |version: &str| {
         let next = authority.issue(HOST);
         fs::create_dir(site.path().join(version)).unwrap();
         next.install(&site, &format!("{version}/hooks"));
@@ -46,38 +53,47 @@ async fn symlink_swaps_under_load_fail_no_request() {
         fs::rename(site.path().join("link"), site.path().join("live")).unwrap();
         next
     };
-    swap("0");
+    swap_certificate("0");
     let gateway = site.serve().await;
     let client = authority.client(None);
     let is_done = Cell::new(false);
-    let sent = Cell::new(0_u32);
-    let open = client
+    let sent_count = Cell::new(0_u32);
+    let open_connection = client
         .handshake(connect(1, gateway.ingress).await, HOST)
         .await
         .unwrap();
     let load = join_all((0..4).map(|_| async {
         while !is_done.get() {
             assert_eq!(authority.client(None).deliver(&gateway).await, Some(202));
-            sent.set(sent.get() + 1);
+            sent_count.set(sent_count.get() + 1);
         }
     }));
-    let swaps = async {
+    let swap_repeatedly = async {
         for version in ["1", "2", "3"] {
-            let sent_before = sent.get();
-            until("requests are served", async || sent.get() > sent_before + 8).await;
+            let sent_before = sent_count.get();
+            until("requests are served", async || {
+                sent_count.get() > sent_before + 8
+            })
+            .await;
             authority
-                .until_presented(gateway.ingress, HOST, &swap(version))
+                .until_presented(gateway.ingress, HOST, &swap_certificate(version))
                 .await;
         }
         is_done.set(true);
     };
-    tokio::join!(load, swaps);
-    assert_eq!(exchange(open, &delivery(&[])).await.unwrap().status, 202);
+    tokio::join!(load, swap_repeatedly);
+    assert_eq!(
+        exchange(open_connection, &delivery(&[]))
+            .await
+            .unwrap()
+            .status,
+        202
+    );
 }
 
 #[tokio::test]
 async fn a_certificate_is_replaced_while_the_configuration_is_broken() {
-    let (site, authority) = tls_site(&[TLS]).await;
+    let (site, authority) = tls_site(&[TLS_CONFIG]).await;
     let gateway = site.serve().await;
     write(&site, "hookgate.toml", "[server");
     gateway.until_metric("hookgate_reload_refused", 1).await;
@@ -91,7 +107,7 @@ async fn a_certificate_is_replaced_while_the_configuration_is_broken() {
 #[tokio::test]
 async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
     // With the key and the certificate in one file, the gateway sees no state between two cases.
-    let (site, authority) = tls_site(&[&TLS.replace("hooks.key", "hooks.pem")]).await;
+    let (site, authority) = tls_site(&[&TLS_CONFIG.replace("hooks.key", "hooks.pem")]).await;
     let install = |new: &Identity| {
         write(
             &site,
@@ -108,7 +124,7 @@ async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
     let [expired, early] = [[-9, -1], [2, 90]].map(|days| authority.issue_for(HOST, days));
     install(&good);
     let gateway = site.serve().await;
-    let failing = gauge("renewal_failing", "server");
+    let failing = certificate_gauge("renewal_failing", "server");
     for bad in [half, half_chain, empty, mismatched, expired, early] {
         install(&bad);
         gateway.until_metric(&failing, 1).await;
@@ -125,7 +141,7 @@ async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
 
 #[tokio::test]
 async fn pem_files_may_have_a_byte_order_mark_and_crlf() {
-    let (site, authority) = tls_site(&[TLS]).await;
+    let (site, authority) = tls_site(&[TLS_CONFIG]).await;
     for file in ["hooks.pem", "hooks.key"] {
         write(
             &site,
@@ -144,7 +160,7 @@ async fn sni_prefers_an_exact_name_then_a_wildcard_then_the_default() {
             "server.certificates.{name} = {{ certificate = '{name}.pem', key = 'file:{name}.key' }}"
         )
     };
-    for first in [TLS.replace("hooks", "a"), entry("a")] {
+    for first in [TLS_CONFIG.replace("hooks", "a"), entry("a")] {
         let (site, authority) = tls_site(&[&first, &entry("b"), "# more"]).await;
         // A client sends no SNI for an IP address.
         let [default, wildcard, exact] =
@@ -168,7 +184,7 @@ async fn sni_prefers_an_exact_name_then_a_wildcard_then_the_default() {
         }
         gateway
             .until_metric(
-                &gauge("expiry_timestamp_seconds", "server.certificates.c"),
+                &certificate_gauge("expiry_timestamp_seconds", "server.certificates.c"),
                 exact.expiry,
             )
             .await;
@@ -178,14 +194,18 @@ async fn sni_prefers_an_exact_name_then_a_wildcard_then_the_default() {
 #[tokio::test]
 async fn expiry_is_a_warning_unless_most_of_a_short_lifetime_is_left() {
     for (days, warning) in [([-85, 5], "expires on"), ([-90, -1], "expired on")] {
-        let (site, authority) = tls_site(&[TLS]).await;
+        let (site, authority) = tls_site(&[TLS_CONFIG]).await;
         authority.issue_for(HOST, days).install(&site, "hooks");
         assert_contains(&site.run("check").await, warning);
         let gateway = site.serve().await;
         site.until_logged(warning).await;
-        gateway.until_metric(&gauge("expiring", "server"), 1).await;
+        gateway
+            .until_metric(&certificate_gauge("expiring", "server"), 1)
+            .await;
         authority.issue_for(HOST, [-1, 5]).install(&site, "hooks");
-        gateway.until_metric(&gauge("expiring", "server"), 0).await;
+        gateway
+            .until_metric(&certificate_gauge("expiring", "server"), 0)
+            .await;
         assert!(!site.run("check").await.contains("expires on"));
     }
 }
@@ -195,16 +215,16 @@ async fn a_certificate_in_secrets_manager_is_rotated() {
     let aws = Account::new().await;
     let authority = Authority::new();
     let store = async |operation: &str| {
-        let new = authority.issue(HOST);
-        let value = json!({ "pem": new.certificate, "key": new.key }).to_string();
+        let new_identity = authority.issue(HOST);
+        let value = json!({ "pem": new_identity.certificate, "key": new_identity.key }).to_string();
         aws.secrets_manager(
             operation,
             json!({ "Name": "tls", "SecretId": "tls", "SecretString": value }),
         )
         .await;
-        new
+        new_identity
     };
-    let first = store("CreateSecret").await;
+    let first_identity = store("CreateSecret").await;
     let keys =
         "[server]\ntls_certificate = 'secretsmanager:tls#pem'\ntls_key = 'secretsmanager:tls#key'";
     let head = setup::base_config().replace("[server]", keys);
@@ -213,24 +233,25 @@ async fn a_certificate_in_secrets_manager_is_rotated() {
         .await;
     let gateway = aws.serve().await;
     authority
-        .until_presented(gateway.ingress, HOST, &first)
+        .until_presented(gateway.ingress, HOST, &first_identity)
         .await;
-    let second = store("PutSecretValue").await;
+    let second_identity = store("PutSecretValue").await;
     authority
-        .until_presented(gateway.ingress, HOST, &second)
+        .until_presented(gateway.ingress, HOST, &second_identity)
         .await;
 }
 
 #[tokio::test]
 async fn a_reload_cannot_leave_a_listener_without_a_valid_certificate() {
-    let (site, authority) = tls_site(&[TLS]).await;
+    let (site, authority) = tls_site(&[TLS_CONFIG]).await;
     let gateway = site.serve().await;
     authority.issue_for(HOST, [-9, -1]).install(&site, "next");
-    let renamed = "server.certificates.next = { certificate = 'next.pem', key = 'next.key' }";
-    edit(&site, TLS, renamed);
+    let renamed_config =
+        "server.certificates.next = { certificate = 'next.pem', key = 'next.key' }";
+    edit(&site, TLS_CONFIG, renamed_config);
     site.until_logged("server.certificates.next: the certificate expired")
         .await;
-    edit(&site, renamed, "");
+    edit(&site, renamed_config, "");
     site.until_logged("changes in [server] take effect at the next start")
         .await;
     authority.issue(HOST).install(&site, "hooks");

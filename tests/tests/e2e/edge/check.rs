@@ -14,12 +14,15 @@ async fn invalid_network_settings_are_errors_that_name_their_key() {
     };
     let client = |tls: &str, file: &str, names: &str| {
         format!(
-            "{tls}\n{SOURCE}.client_certificate = {{ authority = '{file}', names = [{names}] }}"
+            "{tls}\n{SOURCE_KEY_PREFIX}.client_certificate = {{ authority = '{file}', names = [{names}] }}"
         )
     };
     for (settings, key) in [
-        (TLS.replace("hooks.key", "other.key"), "tls_"),
-        (TLS.replace("hooks.pem", "missing.pem"), "missing.pem"),
+        (TLS_CONFIG.replace("hooks.key", "other.key"), "tls_"),
+        (
+            TLS_CONFIG.replace("hooks.pem", "missing.pem"),
+            "missing.pem",
+        ),
         ("server.proxy_protocol = true".into(), "trusted_proxies"),
         (
             TRUSTED_PROXIES_CONFIG.replace("/8", "/33"),
@@ -29,14 +32,17 @@ async fn invalid_network_settings_are_errors_that_name_their_key() {
             format!("{TRUSTED_PROXIES_CONFIG}\nserver.forwarded_header = 'via'"),
             "x-forwarded-for",
         ),
-        (format!("{SOURCE}.allow_from = []"), "allow_from"),
-        (format!("{SOURCE}.allow_from = ['a.test']"), "allow_from"),
+        (format!("{SOURCE_KEY_PREFIX}.allow_from = []"), "allow_from"),
+        (
+            format!("{SOURCE_KEY_PREFIX}.allow_from = ['a.test']"),
+            "allow_from",
+        ),
         (acme(""), "domains"),
         (acme("'*.example.test'"), "domains"),
         (acme("'127.0.0.1'"), "domains"),
         (client("", "ca.pem", "'a.test'"), "TLS"),
-        (client(TLS, "ca.pem", ""), "names"),
-        (client(TLS, "hooks.key", "'a.test'"), "authority"),
+        (client(TLS_CONFIG, "ca.pem", ""), "names"),
+        (client(TLS_CONFIG, "hooks.key", "'a.test'"), "authority"),
     ] {
         site.configure(&[&settings]);
         let (passed, text) = site.try_run("check").await;

@@ -5,7 +5,7 @@ use super::*;
 const GUIDE: &str = include_str!("../../../../docs/guides/network.md");
 
 /// Runs nginx as one process that writes only to its own directory.
-const NGINX: &str = "daemon off; master_process off; pid nginx.pid; events {}
+const NGINX_CONFIG: &str = "daemon off; master_process off; pid nginx.pid; events {}
 http { access_log off; client_body_temp_path tmp; proxy_temp_path tmp;
 fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
 @SERVER@ }";
@@ -18,7 +18,7 @@ fn settings(heading: &str) -> String {
         .skip(1)
         .map(|line| format!("server.{line}\n"))
         .collect();
-    format!("{keys}{SOURCE}.allow_from = ['127.0.0.3']")
+    format!("{keys}{SOURCE_KEY_PREFIX}.allow_from = ['127.0.0.3']")
 }
 
 fn snippet(language: &str, gateway: &Gateway) -> String {
@@ -50,7 +50,11 @@ async fn nginx_reports_the_sender() {
     let server = snippet("nginx", &gateway).replace("/etc/nginx", directory);
     assert_contains(&server, "listen 443");
     let server = server.replace("listen 443", &format!("listen {address}"));
-    write(&site, "nginx.conf", &NGINX.replace("@SERVER@", &server));
+    write(
+        &site,
+        "nginx.conf",
+        &NGINX_CONFIG.replace("@SERVER@", &server),
+    );
     let _nginx = start_server(
         &format!("nginx -e stderr -p {directory} -c nginx.conf"),
         address,
@@ -61,7 +65,7 @@ async fn nginx_reports_the_sender() {
 
 #[tokio::test]
 async fn haproxy_reports_the_sender_in_both_versions() {
-    let (site, authority) = tls_site(&[TLS, &settings("### HAProxy")]).await;
+    let (site, authority) = tls_site(&[TLS_CONFIG, &settings("### HAProxy")]).await;
     let gateway = site.serve().await;
     for version in ["send-proxy-v2", "send-proxy"] {
         let address = free_address();

@@ -7,7 +7,7 @@ use hookgate_tests::poll::until;
 
 use super::*;
 
-const PROXY: &str = "server.proxy_protocol = true";
+const PROXY_PROTOCOL_CONFIG: &str = "server.proxy_protocol = true";
 const ALLOWLIST_CONFIG: &str =
     "tenants.acme.sources.events.allow_from = ['192.0.2.1', '2001:db8::1', '127.0.0.3']";
 
@@ -27,7 +27,12 @@ fn proxy_header_v2(host: u8, padding: u16) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_proxy_protocol_header_sets_the_sender_only_from_a_trusted_peer() {
-    let site = AppSite::new(&[TRUSTED_PROXIES_CONFIG, PROXY, ALLOWLIST_CONFIG]).await;
+    let site = AppSite::new(&[
+        TRUSTED_PROXIES_CONFIG,
+        PROXY_PROTOCOL_CONFIG,
+        ALLOWLIST_CONFIG,
+    ])
+    .await;
     edit(&site, "127.0.0.1:0", &free_address().to_string());
     let gateway = site.serve().await;
     for (peer, header, expected) in [
@@ -61,13 +66,19 @@ async fn a_proxy_protocol_header_sets_the_sender_only_from_a_trusted_peer() {
 
 #[tokio::test]
 async fn a_proxy_protocol_header_may_arrive_byte_by_byte_before_tls() {
-    let (site, authority) = tls_site(&[TLS, TRUSTED_PROXIES_CONFIG, PROXY, ALLOWLIST_CONFIG]).await;
+    let (site, authority) = tls_site(&[
+        TLS_CONFIG,
+        TRUSTED_PROXIES_CONFIG,
+        PROXY_PROTOCOL_CONFIG,
+        ALLOWLIST_CONFIG,
+    ])
+    .await;
     let gateway = site.serve().await;
     for header in [proxy_header_v1("192.0.2.1"), proxy_header_v2(1, 3)] {
         let mut stream = connect(1, gateway.ingress).await;
-        let mut pace = tokio::time::interval(Duration::from_millis(3));
+        let mut ticker = tokio::time::interval(Duration::from_millis(3));
         for byte in header {
-            pace.tick().await;
+            ticker.tick().await;
             stream.write_u8(byte).await.unwrap();
         }
         assert_eq!(
@@ -81,7 +92,7 @@ async fn a_proxy_protocol_header_may_arrive_byte_by_byte_before_tls() {
 async fn a_truncated_or_endless_header_closes_the_connection() {
     let site = AppSite::new(&[
         TRUSTED_PROXIES_CONFIG,
-        PROXY,
+        PROXY_PROTOCOL_CONFIG,
         "server.header_timeout = '1s'",
     ])
     .await;
@@ -92,8 +103,8 @@ async fn a_truncated_or_endless_header_closes_the_connection() {
         proxy_header_v2(1, 0)[..20].to_vec(),
         b"PROXY ".repeat(2000),
     ];
-    let stalled = join_all(headers.iter().map(|header| status(1, &gateway, header)));
-    let trickle = async {
+    let stalled_requests = join_all(headers.iter().map(|header| status(1, &gateway, header)));
+    let trickle_header = async {
         let mut stream = connect(1, gateway.ingress).await;
         stream
             .write_all(&proxy_header_v2(1, 4000)[..31])
@@ -106,7 +117,7 @@ async fn a_truncated_or_endless_header_closes_the_connection() {
     };
     // Shorter than the default timeouts, so only the configured one can have closed the connections.
     let results = timeout(Duration::from_secs(9), async {
-        tokio::join!(stalled, trickle)
+        tokio::join!(stalled_requests, trickle_header)
     });
     assert_eq!(results.await.unwrap().0, [None; 4]);
     site.until_logged("no valid PROXY header").await;
@@ -116,12 +127,12 @@ async fn a_truncated_or_endless_header_closes_the_connection() {
 async fn the_connection_limit_counts_senders_and_exempts_proxies() {
     let site = AppSite::new(&[
         TRUSTED_PROXIES_CONFIG,
-        PROXY,
+        PROXY_PROTOCOL_CONFIG,
         "server.max_connections_per_address = 1",
     ])
     .await;
     let gateway = site.serve().await;
-    let mut open = Vec::new();
+    let mut open_streams = Vec::new();
     for sender in ["192.0.2.1", "192.0.2.2", "10.0.0.1", "10.0.0.1"] {
         let request = String::from_utf8([proxy_header_v1(sender), delivery(&[])].concat()).unwrap();
         let mut stream = connect(1, gateway.ingress).await;
@@ -133,7 +144,7 @@ async fn the_connection_limit_counts_senders_and_exempts_proxies() {
             .await
             .unwrap()
             .expect(sender);
-        open.push(stream);
+        open_streams.push(stream);
     }
     let next_status = async || {
         status(
@@ -146,7 +157,7 @@ async fn the_connection_limit_counts_senders_and_exempts_proxies() {
     assert_eq!(next_status().await, None);
     site.until_logged("too many connections from one address")
         .await;
-    drop(open);
+    drop(open_streams);
     until("the sender may connect again", async || {
         next_status().await == Some(202)
     })

@@ -13,7 +13,7 @@ const XFF: &str = "X-Forwarded-For";
 async fn forwarding_headers_count_only_from_a_trusted_peer() {
     let site = AppSite::new(&[TRUSTED_PROXIES_CONFIG, ALLOWLIST_CONFIG]).await;
     let gateway = site.serve().await;
-    let conflicting = [(XFF, "198.51.100.1"), ("Forwarded", "for=192.0.2.1")];
+    let conflicting_headers = [(XFF, "198.51.100.1"), ("Forwarded", "for=192.0.2.1")];
     for (headers, expected) in [
         (vec![], 403),
         (vec![(XFF, "198.51.100.1, 192.0.2.1, 10.0.0.1")], 202),
@@ -29,7 +29,7 @@ async fn forwarding_headers_count_only_from_a_trusted_peer() {
             vec![(XFF, "192.0.2.1"), ("Forwarded", "for=192.0.2.2")],
             403,
         ),
-        (conflicting.to_vec(), 403),
+        (conflicting_headers.to_vec(), 403),
     ] {
         for (peer, code) in [(1, expected), (2, 403), (3, 202)] {
             assert_eq!(
@@ -50,7 +50,7 @@ async fn forwarding_headers_count_only_from_a_trusted_peer() {
         )
         .await;
     assert_eq!(
-        status(1, &gateway, &delivery(&conflicting)).await,
+        status(1, &gateway, &delivery(&conflicting_headers)).await,
         Some(202)
     );
     assert_eq!(
@@ -133,11 +133,11 @@ pub async fn call(
 
 #[tokio::test]
 async fn a_tenant_sets_an_allowlist_through_the_api() {
-    let site = AppSite::new(&[API, "[history]"]).await;
+    let site = AppSite::new(&[API_CONFIG, "[history]"]).await;
     write(&site, "api.key", API_KEY);
     let gateway = site.serve().await;
     call(&gateway, API_KEY, "PUT tenants/shop", &json!({}), 201).await;
-    let created = call(
+    let created_token = call(
         &gateway,
         API_KEY,
         "POST tokens",
@@ -145,7 +145,7 @@ async fn a_tenant_sets_an_allowlist_through_the_api() {
         201,
     )
     .await;
-    let token = created["secret"].as_str().unwrap();
+    let token = created_token["secret"].as_str().unwrap();
     for (list, expected) in [
         (json!(["127.0.0.3/33"]), 422),
         (json!([]), 422),

@@ -109,9 +109,9 @@ fn assert_trace(spans: &[Value], trace: &str, expected: &str) {
 
 #[tokio::test]
 async fn one_trace_reaches_the_application_and_is_flushed_at_shutdown() {
-    let first = AtomicBool::new(true);
+    let is_first_request = AtomicBool::new(true);
     let application = MockServer::start(move |_| {
-        let code = if first.swap(false, Ordering::SeqCst) {
+        let code = if is_first_request.swap(false, Ordering::SeqCst) {
             500
         } else {
             200

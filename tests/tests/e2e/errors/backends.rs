@@ -217,8 +217,8 @@ async fn a_redis_that_may_evict_claims_is_rejected_unless_that_is_allowed() {
     let directory = setup::configured_directory(&config(""));
     let mut text = transcript(directory.path(), &["check"]).await;
     text += &transcript(directory.path(), &["serve"]).await;
-    let allowed = setup::configured_directory(&config("redis.allow_eviction = true\n"));
-    text += &transcript(allowed.path(), &["check"]).await;
+    let eviction_directory = setup::configured_directory(&config("redis.allow_eviction = true\n"));
+    text += &transcript(eviction_directory.path(), &["check"]).await;
     assert_snapshot!(text.replace(&redis_address, "AT"));
 }
 

@@ -37,30 +37,32 @@ async fn a_missing_file_is_rejected() {
 async fn a_configuration_in_an_environment_variable_is_checked_like_a_file() {
     let directory = setup::configured_directory("");
     let config = setup::base_config() + &setup::orders_source("acme", "good", "SECRET");
-    let check = async |text: Option<&str>| {
+    let run_check = async |text: Option<&str>| {
         let mut command = gateway::command(directory.path());
         command.args(["check", "--config", "env:HOOKGATE_CONFIG"]);
         command.envs(text.map(|text| ("HOOKGATE_CONFIG", text)));
         output_of(command, directory.path()).await
     };
-    let valid_output = check(Some(&config)).await;
-    let invalid_output = check(Some(&config.replace("plugin =", "plugni ="))).await;
-    assert_snapshot!(valid_output + &invalid_output + &check(None).await);
+    let valid_output = run_check(Some(&config)).await;
+    let invalid_output = run_check(Some(&config.replace("plugin =", "plugni ="))).await;
+    assert_snapshot!(valid_output + &invalid_output + &run_check(None).await);
 }
 
 #[tokio::test]
 async fn a_certificate_and_its_key_may_be_in_environment_variables() {
-    let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let certified_key = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let tls = "tls_certificate = \"env:CERTIFICATE\"\ntls_key = \"env:CERTIFICATE_KEY\"\n";
     let config = setup::base_config().replace("[server]\n", &format!("[server]\n{tls}"));
     let directory = setup::configured_directory(&config);
     let check = async |key: Option<String>| {
         let mut command = gateway::command(directory.path());
-        command.arg("check").env("CERTIFICATE", created.cert.pem());
+        command
+            .arg("check")
+            .env("CERTIFICATE", certified_key.cert.pem());
         command.envs(key.map(|key| ("CERTIFICATE_KEY", key)));
         output_of(command, directory.path()).await
     };
-    let valid_output = check(Some(created.signing_key.serialize_pem())).await;
+    let valid_output = check(Some(certified_key.signing_key.serialize_pem())).await;
     assert_snapshot!(valid_output + &check(None).await);
 }
 
@@ -207,9 +209,9 @@ async fn check_reports_the_same_in_json_and_text() {
         .split_once("--- standard output\n")
         .expect("an output")
         .1;
-    let reported: serde_json::Value = serde_json::from_str(json).expect("JSON");
-    assert_eq!(reported["ok"], false);
-    let problems = reported["problems"].as_array().expect("a list");
+    let report: serde_json::Value = serde_json::from_str(json).expect("JSON");
+    assert_eq!(report["ok"], false);
+    let problems = report["problems"].as_array().expect("a list");
     let error = &problems[0];
     assert_eq!(error["severity"], "error");
     assert_eq!(error["path"], "tenants.acme.sources.bad.secrets.secret");
@@ -220,5 +222,5 @@ async fn check_reports_the_same_in_json_and_text() {
     let notes = problems
         .iter()
         .filter(|problem| problem["severity"] == "note");
-    assert_eq!(notes.count(), 1, "{reported}");
+    assert_eq!(notes.count(), 1, "{report}");
 }

@@ -11,7 +11,7 @@ use insta::assert_snapshot;
 use tempfile::TempDir;
 
 use super::{SECRET, start_gateway, transcript};
-use crate::compatibility::RELEASE;
+use crate::compatibility::RELEASE_DIRECTORY;
 use crate::setup;
 
 fn config() -> String {
@@ -30,8 +30,8 @@ async fn gateway_with_orders() -> (TempDir, Gateway) {
     (directory, gateway)
 }
 
-const SEGMENT: &str = "data/segments/0000000000.segment";
-const CHECKPOINT: &str = "data/segments/CHECKPOINT";
+const SEGMENT_FILE: &str = "data/segments/0000000000.segment";
+const CHECKPOINT_FILE: &str = "data/segments/CHECKPOINT";
 
 /// Applies `change` to a file of the database while no gateway has it open, and returns the resulting startup error.
 async fn failure_transcript(file: &str, change: impl FnOnce(&Path)) -> String {
@@ -105,25 +105,25 @@ async fn a_store_path_below_a_file_is_rejected() {
 
 #[tokio::test]
 async fn a_flipped_bit_in_a_message_is_found_at_the_start() {
-    assert_snapshot!(failure_transcript(SEGMENT, |file| flip_bit(file, "o-7")).await);
+    assert_snapshot!(failure_transcript(SEGMENT_FILE, |file| flip_bit(file, "o-7")).await);
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_message_is_found_after_a_clean_stop() {
-    assert_snapshot!(failure_transcript(SEGMENT, |file| flip_bit(file, "o-19")).await);
+    assert_snapshot!(failure_transcript(SEGMENT_FILE, |file| flip_bit(file, "o-19")).await);
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_message_is_found_after_a_kill() {
     let (directory, gateway) = gateway_with_orders().await;
     gateway.kill().await.unwrap();
-    flip_bit(&directory.path().join(SEGMENT), "o-19");
+    flip_bit(&directory.path().join(SEGMENT_FILE), "o-19");
     assert_snapshot!(transcript(directory.path(), &["serve"]).await);
 }
 
 #[tokio::test]
 async fn a_truncated_database_is_rejected() {
-    let rejection = failure_transcript(SEGMENT, |file| {
+    let rejection = failure_transcript(SEGMENT_FILE, |file| {
         let (bytes, offset) = find(file, "o-10");
         fs::write(file, &bytes[..offset]).unwrap();
     });
@@ -132,7 +132,7 @@ async fn a_truncated_database_is_rejected() {
 
 #[tokio::test]
 async fn a_file_that_is_not_a_database_is_rejected() {
-    let rejection = failure_transcript(CHECKPOINT, |file| {
+    let rejection = failure_transcript(CHECKPOINT_FILE, |file| {
         fs::write(file, "not a database\n").unwrap();
     });
     assert_snapshot!(rejection.await);
@@ -140,17 +140,19 @@ async fn a_file_that_is_not_a_database_is_rejected() {
 
 #[tokio::test]
 async fn an_emptied_database_is_rejected() {
-    assert_snapshot!(failure_transcript(CHECKPOINT, |file| fs::write(file, "").unwrap()).await);
+    assert_snapshot!(
+        failure_transcript(CHECKPOINT_FILE, |file| fs::write(file, "").unwrap()).await
+    );
 }
 
 #[tokio::test]
 async fn an_emptied_segment_is_rejected() {
-    assert_snapshot!(failure_transcript(SEGMENT, |file| fs::write(file, "").unwrap()).await);
+    assert_snapshot!(failure_transcript(SEGMENT_FILE, |file| fs::write(file, "").unwrap()).await);
 }
 
 #[tokio::test]
 async fn a_database_that_is_gone_is_rejected() {
-    let rejection = failure_transcript(CHECKPOINT, |file| {
+    let rejection = failure_transcript(CHECKPOINT_FILE, |file| {
         fs::remove_file(file).unwrap();
         fs::remove_file(file.with_file_name("0000000000.segment")).unwrap();
     });
@@ -159,14 +161,14 @@ async fn a_database_that_is_gone_is_rejected() {
 
 #[tokio::test]
 async fn a_segment_that_is_gone_is_rejected() {
-    assert_snapshot!(failure_transcript(SEGMENT, |file| fs::remove_file(file).unwrap()).await);
+    assert_snapshot!(failure_transcript(SEGMENT_FILE, |file| fs::remove_file(file).unwrap()).await);
 }
 
 #[tokio::test]
 async fn databases_of_both_formats_are_rejected() {
-    let old = Path::new(RELEASE).join("drained/data/hookgate.redb");
+    let old_database = Path::new(RELEASE_DIRECTORY).join("drained/data/hookgate.redb");
     let rejection = failure_transcript("data/hookgate.redb", |file| {
-        fs::copy(old, file).unwrap();
+        fs::copy(old_database, file).unwrap();
     });
     assert_snapshot!(rejection.await);
 }

@@ -25,7 +25,7 @@ use crate::tmpfs::Tmpfs;
 const DISK_KIB: usize = 4096;
 
 /// An upper bound on the number of orders that fit.
-const ORDERS: usize = 2000;
+const MAX_ORDERS: usize = 2000;
 
 /// The mechanism that limits the database's size.
 enum SmallDisk {
@@ -91,18 +91,18 @@ fn large_order(id: &str) -> Signed {
 }
 
 /// Delivers orders until one is rejected. Returns the ids of the accepted orders and the rejection.
-async fn fill(connection: &mut Connection) -> (Vec<String>, Response) {
-    let mut accepted = Vec::new();
-    for number in 0..ORDERS {
+async fn fill_disk(connection: &mut Connection) -> (Vec<String>, Response) {
+    let mut accepted_ids = Vec::new();
+    for number in 0..MAX_ORDERS {
         let id = format!("o-{number}");
         let order = large_order(&id);
         let response = connection.send(&order).await;
         if !response.is_success() {
-            return (accepted, response);
+            return (accepted_ids, response);
         }
-        accepted.push(id);
+        accepted_ids.push(id);
     }
-    panic!("{ORDERS} orders fitted: there was room");
+    panic!("{MAX_ORDERS} orders fitted: there was room");
 }
 
 async fn status(gateway: &Gateway, id: &str) -> u16 {
@@ -170,9 +170,12 @@ fn listen(directory: &Path) {
 async fn assert_drains(gateway: &Gateway, accepted: &[String]) {
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", SECRET);
     gateway.assert_status(&large_order(&accepted[0]), 200).await;
-    let first = &queue.receive(1).await[0];
-    assert_eq!(error_code(queue.change_visibility(first, 60).await), "ok");
-    assert_eq!(error_code(queue.delete(first).await), "ok");
+    let first_message = &queue.receive(1).await[0];
+    assert_eq!(
+        error_code(queue.change_visibility(first_message, 60).await),
+        "ok"
+    );
+    assert_eq!(error_code(queue.delete(first_message).await), "ok");
     assert_eq!(queue.drain().await, accepted[1..]);
     until("there is room again", async || {
         status(gateway, "after").await == 202
@@ -187,7 +190,7 @@ async fn consumers_free_space_on_a_full_disk() {
         eprintln!("the disk is full by {}", disk.name());
         listen(directory.path());
         let mut gateway = disk.serve(directory.path()).await;
-        let (accepted, rejection) = fill(&mut Connection::to(gateway.ingress)).await;
+        let (accepted, rejection) = fill_disk(&mut Connection::to(gateway.ingress)).await;
         assert_eq!((rejection.status, rejection.retry_after), (503, Some(5)));
         gateway.until_metric("hookgate_disk_full", 1).await;
         let status_page = gateway.admin_page("/status").await;
@@ -222,7 +225,7 @@ async fn consumers_empty_a_file_that_may_not_grow() {
     let directory = setup::configured_directory(&config());
     listen(directory.path());
     let gateway = SmallDisk::Limit.serve(directory.path()).await;
-    let (accepted, rejection) = fill(&mut Connection::to(gateway.ingress)).await;
+    let (accepted, rejection) = fill_disk(&mut Connection::to(gateway.ingress)).await;
     assert_eq!(rejection.status, 503);
     assert_drains(&gateway, &accepted).await;
 }
@@ -241,7 +244,7 @@ async fn with_small_disk() -> (TempDir, SmallDisk) {
 /// event is in the queue exactly once.
 async fn assert_survives_full_disk(directory: &Path, disk: &SmallDisk, adds_space: bool) {
     let gateway = disk.serve(directory).await;
-    let (mut accepted, rejection) = fill(&mut Connection::to(gateway.ingress)).await;
+    let (mut accepted, rejection) = fill_disk(&mut Connection::to(gateway.ingress)).await;
     assert!(accepted.len() > 10, "{accepted:?}");
     assert_eq!(
         (rejection.status, rejection.retry_after),

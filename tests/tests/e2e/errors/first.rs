@@ -131,9 +131,9 @@ async fn an_unwritable_parking_store_is_not_reported_as_a_disk_problem() {
         fs::set_permissions(work_dir.join(path), fs::Permissions::from_mode(mode)).unwrap();
     }
     let text = run_unprivileged(work_dir, "hookgate-worker", &["parked", "drop", "--all"]).await;
-    let words = "cannot use parking/parking.redb: Permission denied (os error 13)\n\
+    let expected_error = "cannot use parking/parking.redb: Permission denied (os error 13)\n\
         hint: check `parking.path`, and that this user may write there";
-    assert_contains(&text, words);
+    assert_contains(&text, expected_error);
 }
 
 #[tokio::test]
@@ -186,8 +186,8 @@ async fn the_only_source_need_not_be_named_and_a_directory_of_plugins_may_come_l
     }
     fs::write(work_dir.join("hookgate.toml"), &config).unwrap();
     let gateway = Gateway::serve(work_dir, &[]).await;
-    let sent = transcript(work_dir, &["send"]).await;
-    assert_contains(&sent, "\n202 Accepted\n");
+    let send_output = transcript(work_dir, &["send"]).await;
+    assert_contains(&send_output, "\n202 Accepted\n");
 
     fs::create_dir(work_dir.join("plugins")).unwrap();
     let preset = r#"{"v":1,"name":"forge","version":"1","of":"github","options":{}}"#;

@@ -121,8 +121,8 @@ async fn events_are_listed_and_shown_and_an_unknown_one_is_rejected() {
     };
     let list = run_health(&["events", "list"]).await;
     let next_page = run_health(&["events", "list", "--after", "1", "--limit", "1"]).await;
-    let unknown = run_health(&["events", "show", "99"]).await;
-    assert_snapshot!(list + &next_page + &unknown);
+    let unknown_event_output = run_health(&["events", "show", "99"]).await;
+    assert_snapshot!(list + &next_page + &unknown_event_output);
     let show_output = run_health(&["events", "show", "2"]).await;
     let json = show_output.split_once("--- standard output\n").unwrap().1;
     let show_output: Value = serde_json::from_str(json).unwrap();

@@ -15,12 +15,12 @@ async fn a_source_accepts_a_variable_with_and_without_its_trailing_newline() {
         .await;
     let lf = format!("{OLD_SECRET}\n");
     let crlf = format!("{OLD_SECRET}\r\n");
-    let short = "fifteen-bytes-x\n";
+    let short_secret = "fifteen-bytes-x\n";
     let mut command = aws.command("serve");
     command
         .env("LF", &lf)
         .env("CRLF", &crlf)
-        .env("SHORT", short);
+        .env("SHORT", short_secret);
     let gateway = Gateway::launch(command, aws.directory.path()).await;
     for (tenant, secret, expected) in [
         (0, OLD_SECRET, 202),
@@ -28,8 +28,8 @@ async fn a_source_accepts_a_variable_with_and_without_its_trailing_newline() {
         (1, OLD_SECRET, 202),
         (1, crlf.as_str(), 202),
         // Without its newline, this value is too short to be a key.
-        (2, short, 202),
-        (2, short.trim_end(), 401),
+        (2, short_secret, 202),
+        (2, short_secret.trim_end(), 401),
         (3, lf.as_str(), 401),
     ] {
         let status = status(&gateway, tenant, secret).await;

@@ -51,9 +51,9 @@ async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_re
 
     let offline = output(&account, "check --offline", 0).await;
     assert_contains(&offline, "ssm:/worker/queue is not read with `--offline`");
-    let missing = output(&account, "run", 78).await;
+    let missing_secret_output = output(&account, "run", 78).await;
     for key in ["queue.secret", "admin.token", "destinations.app.secrets"] {
-        assert_contains(&missing, key);
+        assert_contains(&missing_secret_output, key);
     }
 
     let value = json!({ "token": OLD_SECRET, "signing": NEW_SECRET }).to_string();
@@ -81,11 +81,11 @@ async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_re
 
     account.proxy.set_plan(Plan::always(Fault::CutBefore));
     output(&account, "health", 0).await;
-    let outage = output(&account, "run", 78).await;
+    let outage_output = output(&account, "run", 78).await;
     assert_eq!(
-        outage.matches("for an earlier secret").count(),
+        outage_output.matches("for an earlier secret").count(),
         2,
-        "{outage}"
+        "{outage_output}"
     );
 }
 
@@ -100,8 +100,8 @@ async fn a_database_url_and_the_gateways_access_key_can_be_in_aws_too() {
     );
     let url = "postgres://worker:hush@127.0.0.1:1/shop";
     account.put_parameter("/worker/database", url).await;
-    let unreachable = output(&account, "migrate", 1).await;
-    assert_contains(&unreachable, "127.0.0.1:1");
+    let unreachable_output = output(&account, "migrate", 1).await;
+    assert_contains(&unreachable_output, "127.0.0.1:1");
 
     let listen = "[queue.listen]\naddress = '127.0.0.1:1'\naccess_keys = { a = 'ssm:/missing', worker = 'ssm:/worker/queue' }\n";
     write("hookgate.toml", listen);

@@ -28,10 +28,11 @@ pub fn s3_config(endpoint: &str, prefix: &str) -> String {
 
 /// Starts a mock S3 server that lists no objects and fails every other request. Also returns its endpoint.
 pub async fn failing_s3() -> (MockServer, String) {
-    const EMPTY: &str = "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>";
+    const EMPTY_LISTING: &str =
+        "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>";
     let server = MockServer::start(|request| {
         Some(if request.request_line().contains("list-type") {
-            (200, EMPTY.to_owned())
+            (200, EMPTY_LISTING.to_owned())
         } else {
             (500, "<Error><Code>InternalError</Code></Error>".to_owned())
         })

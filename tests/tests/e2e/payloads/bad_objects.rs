@@ -7,7 +7,7 @@ use super::*;
 
 #[tokio::test]
 async fn a_missing_or_altered_object_parks_its_event_with_the_reason() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     site.expire_large_objects();
@@ -17,7 +17,7 @@ async fn a_missing_or_altered_object_parks_its_event_with_the_reason() {
     accept(&gateway, &large_event("c1")).await;
 
     let _gateway = site
-        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG])
+        .restart(gateway, &[DIRECTORY_CONFIG, DESTINATION_CONFIG])
         .await;
     site.until_prints("parked show --id a1", "is missing from the payload store")
         .await;
@@ -29,7 +29,7 @@ async fn a_missing_or_altered_object_parks_its_event_with_the_reason() {
 
 #[tokio::test]
 async fn a_body_that_looks_like_a_pointer_is_delivered_as_it_is() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let queue = backends::embedded_queue(&gateway);
@@ -42,7 +42,7 @@ async fn a_body_that_looks_like_a_pointer_is_delivered_as_it_is() {
     );
 
     let gateway = site
-        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG])
+        .restart(gateway, &[DIRECTORY_CONFIG, DESTINATION_CONFIG])
         .await;
     let request = event("b1", pointer.as_bytes());
     accept(&gateway, &request).await;
@@ -51,7 +51,7 @@ async fn a_body_that_looks_like_a_pointer_is_delivered_as_it_is() {
 
 #[tokio::test]
 async fn a_pointer_outside_the_prefix_is_never_fetched() {
-    let site = AppSite::new(&[&s3_config(&shared_s3(), "outside"), SMALL_QUEUE]).await;
+    let site = AppSite::new(&[&s3_config(&shared_s3(), "outside"), SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
 
@@ -71,7 +71,7 @@ async fn a_pointer_outside_the_prefix_is_never_fetched() {
 
 #[tokio::test]
 async fn a_worker_without_a_payload_store_parks_the_event_until_it_has_one() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let gateway = site.restart(gateway, &[DESTINATION_CONFIG]).await;
@@ -80,7 +80,7 @@ async fn a_worker_without_a_payload_store_parks_the_event_until_it_has_one() {
     assert!(site.application.requests().is_empty());
 
     let _gateway = site
-        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG])
+        .restart(gateway, &[DIRECTORY_CONFIG, DESTINATION_CONFIG])
         .await;
     site.run("parked replay --all").await;
     site.until_received(&large_event("a1"), 1).await;

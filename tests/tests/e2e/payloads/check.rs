@@ -10,17 +10,17 @@ use super::*;
 async fn a_provider_that_never_retries_gets_a_warning_unless_it_spills() {
     let site = AppSite::new(&[]).await;
     assert_contains(&site.run("check --offline").await, "never retries");
-    site.configure(&[DIRECTORY]);
+    site.configure(&[DIRECTORY_CONFIG]);
     let report = site.run("check --offline").await;
     assert!(!report.contains("never retries"), "{report}");
 }
 
 #[tokio::test]
 async fn a_payload_directory_on_tmpfs_gets_a_warning() {
-    let memory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let tmpfs_directory = tempfile::tempdir_in("/dev/shm").unwrap();
     let site = AppSite::new(&[&format!(
         "payloads.directory = '{}'",
-        memory.path().display()
+        tmpfs_directory.path().display()
     )])
     .await;
     assert_contains(&site.run("check").await, "does not outlive");
@@ -32,7 +32,7 @@ async fn invalid_settings_and_an_unusable_store_are_errors() {
     for (settings, key) in [
         (SPILL_CONFIG.to_owned(), "overload"),
         (
-            format!("{DIRECTORY}\ntenants.acme.sources.events.max_body = '33MiB'"),
+            format!("{DIRECTORY_CONFIG}\ntenants.acme.sources.events.max_body = '33MiB'"),
             "max_body",
         ),
         (s3_config(&endpoint, "check"), "payload"),

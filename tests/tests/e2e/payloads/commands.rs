@@ -7,7 +7,13 @@ use super::*;
 
 #[tokio::test]
 async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG, "history = {}"]).await;
+    let site = AppSite::new(&[
+        DIRECTORY_CONFIG,
+        SMALL_QUEUE_CONFIG,
+        DESTINATION_CONFIG,
+        "history = {}",
+    ])
+    .await;
     let gateway = site.serve().await;
     let request = event("a1", &vec![0xff; 50_000]);
     accept(&gateway, &request).await;
@@ -24,7 +30,7 @@ async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
 
 #[tokio::test]
 async fn listen_forwards_the_real_body() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let mut command = site.command(&format!("listen --after 0 --to {}", site.url()));
@@ -37,27 +43,40 @@ async fn a_backup_restores_parked_queued_and_spilled_events() {
     let (site, gateway) = with_parked_event().await;
     site.expire_large_objects();
     let gateway = site
-        .restart(gateway, &[DIRECTORY, SMALL_QUEUE, SPILL_CONFIG, RATE_LIMIT])
+        .restart(
+            gateway,
+            &[
+                DIRECTORY_CONFIG,
+                SMALL_QUEUE_CONFIG,
+                SPILL_CONFIG,
+                RATE_LIMIT,
+            ],
+        )
         .await;
     accept(&gateway, &large_event("b1")).await;
     accept(&gateway, &large_event("b2")).await;
     gateway.terminate().await.unwrap();
     assert_eq!(site.objects("spill").len(), 1);
-    let settings = [DIRECTORY, SMALL_QUEUE, SPILL_CONFIG, DESTINATION_CONFIG];
+    let settings = [
+        DIRECTORY_CONFIG,
+        SMALL_QUEUE_CONFIG,
+        SPILL_CONFIG,
+        DESTINATION_CONFIG,
+    ];
     site.configure(&settings);
     site.run("backup copy").await;
 
-    let restored = AppSite::new(&settings).await;
+    let restored_site = AppSite::new(&settings).await;
     for store in ["data", "parking", "payloads"] {
         fs::rename(
             site.path().join("copy").join(store),
-            restored.path().join(store),
+            restored_site.path().join(store),
         )
         .unwrap();
     }
-    let _gateway = restored.serve().await;
-    restored.run("parked replay --all").await;
+    let _gateway = restored_site.serve().await;
+    restored_site.run("parked replay --all").await;
     for id in ["a1", "b1", "b2"] {
-        restored.until_received(&large_event(id), 1).await;
+        restored_site.until_received(&large_event(id), 1).await;
     }
 }

@@ -12,7 +12,7 @@ const EXAMPLE: &str = concat!(
 );
 
 /// Prints the object of the first message, and checks the requests that must fail. The argument is a spilled object.
-const GET_OBJECT: &str = r#"
+const GET_OBJECT_SCRIPT: &str = r#"
 import json, os, sys
 import boto3, botocore.config
 
@@ -43,8 +43,8 @@ sys.stdout.buffer.write(body)
 #[tokio::test]
 async fn get_object_serves_only_large_objects_and_only_with_the_access_key() {
     let site = AppSite::new(&[
-        DIRECTORY,
-        SMALL_QUEUE,
+        DIRECTORY_CONFIG,
+        SMALL_QUEUE_CONFIG,
         QUEUE_LISTENER_CONFIG,
         SPILL_CONFIG,
         RATE_LIMIT,
@@ -56,16 +56,16 @@ async fn get_object_serves_only_large_objects_and_only_with_the_access_key() {
     let spilled = site.objects("spill").remove(0);
     let key = spilled.strip_prefix(site.path().join("payloads")).unwrap();
     let mut client = python(&embedded_queue(&gateway));
-    let body = output_of(client.args(["-c", GET_OBJECT]).arg(key)).await;
+    let body = output_of(client.args(["-c", GET_OBJECT_SCRIPT]).arg(key)).await;
     assert_eq!(large_event("a1").body, body);
 }
 
 #[tokio::test]
 async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
-    let sent = [large_event("a1"), event("a2", &b"a\xffz".repeat(20_000))];
-    for request in &sent {
+    let requests = [large_event("a1"), event("a2", &b"a\xffz".repeat(20_000))];
+    for request in &requests {
         accept(&gateway, request).await;
     }
     let output = site.path().join("output");
@@ -76,8 +76,8 @@ async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
     let _consumer = command.spawn().unwrap();
     gateway.until_dequeued().await;
     let printed = fs::read_to_string(output).unwrap();
-    assert_eq!(printed.lines().count(), sent.len());
-    for (line, request) in printed.lines().zip(sent) {
+    assert_eq!(printed.lines().count(), requests.len());
+    for (line, request) in printed.lines().zip(requests) {
         let end = format!(
             " {} {}",
             request.body.len(),
@@ -89,7 +89,7 @@ async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
 
 #[tokio::test]
 async fn the_example_consumer_in_typescript_leaves_a_large_event_in_the_queue() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let (packages, consumer) = typescript("large.mts");

@@ -25,7 +25,7 @@ pub fn small_event(id: &str) -> Signed {
     event(id, id.as_bytes())
 }
 
-/// Returns an event that is too large for [`super::SMALL_QUEUE`].
+/// Returns an event that is too large for [`super::SMALL_QUEUE_CONFIG`].
 pub fn large_event(id: &str) -> Signed {
     event(id, format!("{id}{}", "x".repeat(50_000)).as_bytes())
 }
@@ -69,16 +69,16 @@ pub async fn send_until_killed(
     key: char,
     build: fn(&str) -> Signed,
 ) -> (Vec<String>, String) {
-    let mut accepted = Vec::new();
+    let mut accepted_ids = Vec::new();
     for n in 0..20 {
         let id = format!("{key}{n}");
         let Some(code) = status(&gateway, &build(&id)).await else {
-            let exit = timeout(STEP_TIMEOUT, gateway.wait()).await.unwrap();
-            assert_eq!(exit.unwrap().signal(), Some(9));
-            return (accepted, id);
+            let exit_status = timeout(STEP_TIMEOUT, gateway.wait()).await.unwrap();
+            assert_eq!(exit_status.unwrap().signal(), Some(9));
+            return (accepted_ids, id);
         };
         assert_eq!(code, 202, "{id}");
-        accepted.push(id);
+        accepted_ids.push(id);
     }
     panic!("the fail point was not reached");
 }

@@ -14,7 +14,7 @@ fn closed_endpoint() -> String {
 
 #[tokio::test]
 async fn an_unreachable_store_gives_503_and_the_retry_is_not_a_duplicate() {
-    let site = AppSite::new(&[&s3_config(&closed_endpoint(), "retry"), SMALL_QUEUE]).await;
+    let site = AppSite::new(&[&s3_config(&closed_endpoint(), "retry"), SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(503));
     assert!(
@@ -26,7 +26,9 @@ async fn an_unreachable_store_gives_503_and_the_retry_is_not_a_duplicate() {
     );
     accept(&gateway, &small_event("b1")).await;
 
-    let gateway = site.restart(gateway, &[DIRECTORY, SMALL_QUEUE]).await;
+    let gateway = site
+        .restart(gateway, &[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG])
+        .await;
     accept(&gateway, &large_event("a1")).await;
     assert_eq!(queued_ids(&gateway).await, ["b1", "a1"]);
 }
@@ -45,7 +47,13 @@ async fn an_event_that_cannot_be_spilled_gets_503() {
 
 #[tokio::test]
 async fn a_full_directory_gives_503_until_it_has_space() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, SPILL_CONFIG, DESTINATION_CONFIG]).await;
+    let site = AppSite::new(&[
+        DIRECTORY_CONFIG,
+        SMALL_QUEUE_CONFIG,
+        SPILL_CONFIG,
+        DESTINATION_CONFIG,
+    ])
+    .await;
     let Some(disk) = Tmpfs::mount(site.path().join("payloads"), 32).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");
     };
@@ -61,8 +69,8 @@ async fn a_full_directory_gives_503_until_it_has_space() {
 
 #[tokio::test]
 async fn the_worker_waits_for_an_unreachable_store_instead_of_parking() {
-    let reachable = s3_config(&shared_s3(), "waiting");
-    let site = AppSite::new(&[&reachable, SMALL_QUEUE]).await;
+    let reachable_config = s3_config(&shared_s3(), "waiting");
+    let site = AppSite::new(&[&reachable_config, SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
 
@@ -77,7 +85,7 @@ async fn the_worker_waits_for_an_unreachable_store_instead_of_parking() {
     .await;
     assert_contains(&site.run("parked list").await, "0 keys");
     let _gateway = site
-        .restart(gateway, &[&reachable, DESTINATION_CONFIG])
+        .restart(gateway, &[&reachable_config, DESTINATION_CONFIG])
         .await;
     site.until_received(&large_event("a1"), 1).await;
 }

@@ -10,7 +10,7 @@ const OTHER_DESTINATION_CONFIG: &str =
 
 /// Starts a gateway and parks the large event `a1`. The application accepts events afterwards.
 pub(super) async fn with_parked_event() -> (AppSite, Gateway) {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, DESTINATION_CONFIG]).await;
     site.respond_with(422);
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
@@ -23,7 +23,7 @@ pub(super) async fn with_parked_event() -> (AppSite, Gateway) {
 
 #[tokio::test]
 async fn a_backlog_entry_outlives_the_large_object() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, DESTINATION_CONFIG]).await;
     let gateway = site.serve().await;
     site.run("destinations pause acme/app").await;
     accept(&gateway, &large_event("a1")).await;
@@ -61,8 +61,8 @@ async fn dropping_or_skipping_a_parked_event_deletes_its_copy() {
 
 #[tokio::test]
 async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
-    let unrouted = DESTINATION_CONFIG.replace("{ to =", "{ source = 'github', to =");
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, &unrouted]).await;
+    let github_only_config = DESTINATION_CONFIG.replace("{ to =", "{ source = 'github', to =");
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, &github_only_config]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     gateway.until_dequeued().await;
@@ -73,7 +73,9 @@ async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
     site.try_run("parked replay --all").await;
     site.until_prints("parked show", "no payload store is configured")
         .await;
-    let _gateway = site.restart(gateway, &[DIRECTORY, &two_destinations]).await;
+    let _gateway = site
+        .restart(gateway, &[DIRECTORY_CONFIG, &two_destinations])
+        .await;
     site.run("destinations pause acme/other").await;
     let _replay = site.command("parked replay --all").spawn().unwrap();
     site.until_received(&large_event("a1"), 1).await;
@@ -91,7 +93,7 @@ async fn the_api_reports_the_size_of_a_parked_large_body() {
     site.write("encryption.key", "fedcba9876543210".repeat(4));
     let api = "api = { listen = '127.0.0.1:0', admin_token = 'file:admin.key', encryption_keys = ['file:encryption.key'] }";
     let gateway = site
-        .restart(gateway, &[DIRECTORY, DESTINATION_CONFIG, api])
+        .restart(gateway, &[DIRECTORY_CONFIG, DESTINATION_CONFIG, api])
         .await;
     let request = raw::request(
         "GET",

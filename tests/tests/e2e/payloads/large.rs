@@ -7,10 +7,10 @@ use super::site::ENVIRONMENT;
 use super::*;
 use crate::remote::site::emulator;
 
-const GITHUB_MAXIMUM: usize = 25_000_000;
+const GITHUB_MAX_BODY_BYTES: usize = 25_000_000;
 
 /// Prints the body of the first message, and leaves the message in the queue.
-const EXTENDED_CLIENT: &str = r#"
+const EXTENDED_CLIENT_SCRIPT: &str = r#"
 import os, sys
 import boto3, sqs_extended_client
 
@@ -21,9 +21,9 @@ sys.stdout.buffer.write(message["Body"].encode())
 
 #[tokio::test]
 async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
-    let site = AppSite::new(&[DIRECTORY, DESTINATION_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, DESTINATION_CONFIG]).await;
     let gateway = site.serve().await;
-    let request = github("a1", GITHUB_MAXIMUM);
+    let request = github("a1", GITHUB_MAX_BODY_BYTES);
     let _retained = site.retain_large_objects();
     accept(&gateway, &request).await;
     site.until_received(&request, 1).await;
@@ -33,7 +33,7 @@ async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
 
 #[tokio::test]
 async fn a_25_mb_delivery_on_sqs_and_s3_reaches_the_extended_client_and_the_application() {
-    deliver_through_sqs_and_s3("maximum", GITHUB_MAXIMUM).await;
+    deliver_through_sqs_and_s3("maximum", GITHUB_MAX_BODY_BYTES).await;
 }
 
 #[tokio::test]
@@ -51,7 +51,7 @@ async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
 
     let mut client = python(&queue);
     client.env("AWS_ENDPOINT_URL_S3", shared_s3());
-    let body = output_of(client.args(["-c", EXTENDED_CLIENT])).await;
+    let body = output_of(client.args(["-c", EXTENDED_CLIENT_SCRIPT])).await;
     let is_unchanged = request.body == body;
     assert!(is_unchanged, "the client read {} bytes", body.len());
 
@@ -63,7 +63,7 @@ async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
 
 #[tokio::test]
 async fn binary_bodies_arrive_unchanged() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DESTINATION_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, DESTINATION_CONFIG]).await;
     let gateway = site.serve().await;
     // The first body exceeds the queue's limit only because it is encoded in base64.
     for (id, length) in [("a1", 26_000), ("a2", 100_001)] {
@@ -77,22 +77,22 @@ async fn binary_bodies_arrive_unchanged() {
 
 #[tokio::test]
 async fn a_separate_worker_delivers_large_and_small_events_once_and_in_order() {
-    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, QUEUE_LISTENER_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, QUEUE_LISTENER_CONFIG]).await;
     let gateway = site.serve().await;
-    let sent = [large_event("a1"), small_event("a2"), large_event("a3")];
-    for request in &sent {
+    let requests = [large_event("a1"), small_event("a2"), large_event("a3")];
+    for request in &requests {
         accept(&gateway, request).await;
     }
-    assert_eq!(status(&gateway, &sent[0]).await, Some(200));
+    assert_eq!(status(&gateway, &requests[0]).await, Some(200));
     let _worker = Worker::start_with(site.path(), &["--to", &site.url()], &ENVIRONMENT)
         .await
         .unwrap();
-    site.until_received(&sent[2], 1).await;
+    site.until_received(&requests[2], 1).await;
     gateway.until_dequeued().await;
     let received = site.application.requests().into_iter();
     assert!(
         received
             .map(|request| request.body)
-            .eq(sent.map(|request| request.body))
+            .eq(requests.map(|request| request.body))
     );
 }

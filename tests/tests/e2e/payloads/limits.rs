@@ -17,7 +17,11 @@ const MIB: usize = 1 << 20;
 
 #[tokio::test]
 async fn each_source_has_its_own_max_body() {
-    let site = AppSite::new(&[DIRECTORY, "tenants.acme.sources.events.max_body = '2MiB'"]).await;
+    let site = AppSite::new(&[
+        DIRECTORY_CONFIG,
+        "tenants.acme.sources.events.max_body = '2MiB'",
+    ])
+    .await;
     let gateway = site.serve().await;
     accept(&gateway, &event("a1", &vec![b'x'; 2 * MIB])).await;
     accept(&gateway, &github("a2", 2 * MIB + 1)).await;
@@ -33,14 +37,14 @@ async fn each_source_has_its_own_max_body() {
 
 #[tokio::test]
 async fn without_a_payload_store_an_event_too_large_for_the_queue_gets_413() {
-    let site = AppSite::new(&[SMALL_QUEUE]).await;
+    let site = AppSite::new(&[SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(413));
 }
 
 #[tokio::test]
 async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
-    let site = AppSite::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, "server.memory_budget = '32MiB'"]).await;
     let gateway = site.serve().await;
     accept(&gateway, &github("warm-up", 2 * MIB)).await;
     let mut requests: Vec<_> = (0..32).map(|n| github(&format!("a{n}"), 2 * MIB)).collect();
@@ -66,7 +70,7 @@ async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
 
 #[tokio::test]
 async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
-    let site = AppSite::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, "server.memory_budget = '32MiB'"]).await;
     let gateway = site.serve().await;
     let stream = tokio::net::TcpStream::connect(gateway.ingress)
         .await
@@ -93,17 +97,17 @@ async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
 
 #[tokio::test]
 async fn a_hanging_destination_uses_only_half_of_the_workers_memory() {
-    let hanging = MockServer::start(|_| None).await.unwrap();
+    let hanging_server = MockServer::start(|_| None).await.unwrap();
     let settings = DESTINATION_CONFIG.replace(
         "{ to =",
         "{ source = 'events', to = ['slow'] }, { source = 'github', to =",
     );
     let slow_destination = format!(
         "tenants.acme.destinations.slow = {{ url = 'http://{}/', allow_private = true, timeout = '10m' }}",
-        hanging.address
+        hanging_server.address
     );
     let site = AppSite::new(&[
-        DIRECTORY,
+        DIRECTORY_CONFIG,
         &settings,
         &slow_destination,
         "worker.max_bytes = '8MiB'\ntenants.acme.sources.events.max_body = '2MiB'",
@@ -113,9 +117,12 @@ async fn a_hanging_destination_uses_only_half_of_the_workers_memory() {
     for id in ["a1", "b1", "c1", "d1", "e1"] {
         accept(&gateway, &event(id, id.repeat(MIB).as_bytes())).await;
     }
-    until("two attempts hang", async || hanging.requests().len() >= 2).await;
+    until("two attempts hang", async || {
+        hanging_server.requests().len() >= 2
+    })
+    .await;
     let other_event = github("f1", 2 * MIB);
     accept(&gateway, &other_event).await;
     site.until_received(&other_event, 1).await;
-    assert_eq!(hanging.requests().len(), 2);
+    assert_eq!(hanging_server.requests().len(), 2);
 }

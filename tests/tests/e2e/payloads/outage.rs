@@ -65,9 +65,9 @@ impl OutageFixture {
 async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<String> {
     let started = Instant::now();
     let mut ids = Vec::new();
-    let mut pace = tokio::time::interval(Duration::from_millis(200));
+    let mut ticker = tokio::time::interval(Duration::from_millis(200));
     while ids.len() < 5 || started.elapsed() < duration {
-        pace.tick().await;
+        ticker.tick().await;
         let id = format!("{key}{}", ids.len());
         accept(gateway, &small_event(&id)).await;
         ids.push(id);
@@ -79,26 +79,31 @@ async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<Strin
 async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
     let seconds = std::env::var("OUTAGE_SECONDS").map_or(4, |seconds| seconds.parse().unwrap());
     let deployment = OutageFixture::start().await;
-    let first = deployment.serve("").await;
-    let second = deployment.serve("").await;
+    let first_gateway = deployment.serve("").await;
+    let second_gateway = deployment.serve("").await;
     deployment.signal(Signal::STOP);
-    let senders = [(&first, 'a'), (&first, 'b'), (&second, 'c'), (&second, 'd')];
+    let senders = [
+        (&first_gateway, 'a'),
+        (&first_gateway, 'b'),
+        (&second_gateway, 'c'),
+        (&second_gateway, 'd'),
+    ];
     let load = senders.map(|(gateway, key)| send_for(gateway, key, Duration::from_secs(seconds)));
-    let mut sent = join_all(load).await.concat();
-    accept(&second, &small_event("a1")).await;
+    let mut sent_ids = join_all(load).await.concat();
+    accept(&second_gateway, &small_event("a1")).await;
     // Both gateways know every spilled event, including the duplicate, before either can drain one.
-    for gateway in [&first, &second] {
+    for gateway in [&first_gateway, &second_gateway] {
         gateway
             .until_metric(
                 "hookgate_spill_events",
-                i64::try_from(sent.len() + 1).unwrap(),
+                i64::try_from(sent_ids.len() + 1).unwrap(),
             )
             .await;
     }
     deployment.signal(Signal::CONT);
-    accept(&second, &small_event("d-last")).await;
-    sent.push("d-last".to_owned());
-    deployment.assert_spill_drains(&sent).await;
+    accept(&second_gateway, &small_event("d-last")).await;
+    sent_ids.push("d-last".to_owned());
+    deployment.assert_spill_drains(&sent_ids).await;
 }
 
 #[tokio::test]

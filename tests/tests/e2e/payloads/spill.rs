@@ -7,7 +7,7 @@ use super::backends::{embedded_queue, s3_config, shared_s3};
 use super::*;
 
 /// Starts a gateway, uses up its rate limit with the event `a0`, and spills these events.
-pub(super) async fn with_spilled(store: &str, ids: &[&str]) -> (AppSite, Gateway) {
+pub(super) async fn start_with_spilled(store: &str, ids: &[&str]) -> (AppSite, Gateway) {
     let site = AppSite::new(&[store, SPILL_CONFIG, RATE_LIMIT]).await;
     let gateway = site.serve().await;
     accept(&gateway, &small_event("a0")).await;
@@ -20,8 +20,12 @@ pub(super) async fn with_spilled(store: &str, ids: &[&str]) -> (AppSite, Gateway
 
 #[tokio::test]
 async fn spilled_events_are_drained_once_and_in_order_after_a_restart() {
-    for store in [DIRECTORY.to_owned(), s3_config(&shared_s3(), "order")] {
-        let (site, gateway) = with_spilled(&store, &["a1", "b1", "a2", "a1", "b2", "a3"]).await;
+    for store in [
+        DIRECTORY_CONFIG.to_owned(),
+        s3_config(&shared_s3(), "order"),
+    ] {
+        let (site, gateway) =
+            start_with_spilled(&store, &["a1", "b1", "a2", "a1", "b2", "a3"]).await;
         let gateway = site.restart(gateway, &[&store, SPILL_CONFIG]).await;
         accept(&gateway, &small_event("a4")).await;
         until("all events are queued", async || {
@@ -42,12 +46,12 @@ async fn spilled_events_are_drained_once_and_in_order_after_a_restart() {
 
 #[tokio::test]
 async fn a_deep_queue_spills_github_by_default_and_rejects_other_sources() {
-    let marks = "queue.pressure.high_water = 3\nqueue.pressure.low_water = 2\nqueue.embedded.limits_from = 'start'";
-    let site = AppSite::new(&[DIRECTORY, QUEUE_LISTENER_CONFIG, marks]).await;
+    let watermark_config = "queue.pressure.high_water = 3\nqueue.pressure.low_water = 2\nqueue.embedded.limits_from = 'start'";
+    let site = AppSite::new(&[DIRECTORY_CONFIG, QUEUE_LISTENER_CONFIG, watermark_config]).await;
     let gateway = site.serve().await;
-    let next = std::cell::Cell::new(0);
+    let next_number = std::cell::Cell::new(0);
     until("the queue is too deep", async || {
-        let request = small_event(&format!("a{}", next.replace(next.get() + 1)));
+        let request = small_event(&format!("a{}", next_number.replace(next_number.get() + 1)));
         status(&gateway, &request).await == Some(429)
             && gateway.metric("hookgate_pressure").await.unwrap() == 2
     })
@@ -64,7 +68,7 @@ async fn a_deep_queue_spills_github_by_default_and_rejects_other_sources() {
 
 #[tokio::test]
 async fn status_and_metrics_report_the_spill() {
-    let (site, gateway) = with_spilled(DIRECTORY, &["a1", "a2"]).await;
+    let (site, gateway) = start_with_spilled(DIRECTORY_CONFIG, &["a1", "a2"]).await;
     gateway.until_metric("hookgate_spilled_total", 2).await;
     gateway.until_metric("hookgate_spill_events", 2).await;
     site.until_prints("status", "Spill:   2 events").await;
@@ -72,7 +76,9 @@ async fn status_and_metrics_report_the_spill() {
     assert_eq!(page["spill"]["events"], 2);
     assert!(page["spill"]["bytes"].as_u64().unwrap() > 0);
 
-    let gateway = site.restart(gateway, &[DIRECTORY, SPILL_CONFIG]).await;
+    let gateway = site
+        .restart(gateway, &[DIRECTORY_CONFIG, SPILL_CONFIG])
+        .await;
     gateway
         .until_metric("hookgate_spill_drained_total", 2)
         .await;
@@ -82,11 +88,11 @@ async fn status_and_metrics_report_the_spill() {
 #[tokio::test]
 async fn forged_events_and_events_beyond_max_spill_are_not_spilled() {
     // Each event counts as 4 KiB.
-    let store = format!("{DIRECTORY}\ntenants.acme.limits.max_spill = '8KiB'");
-    let (site, gateway) = with_spilled(&store, &["a1"]).await;
-    let mut forged = small_event("f1");
-    forged.body = "another body".into();
-    assert_eq!(status(&gateway, &forged).await, Some(401));
+    let store = format!("{DIRECTORY_CONFIG}\ntenants.acme.limits.max_spill = '8KiB'");
+    let (site, gateway) = start_with_spilled(&store, &["a1"]).await;
+    let mut forged_event = small_event("f1");
+    forged_event.body = "another body".into();
+    assert_eq!(status(&gateway, &forged_event).await, Some(401));
     accept(&gateway, &small_event("a2")).await;
     assert_eq!(status(&gateway, &small_event("a3")).await, Some(429));
     gateway
@@ -97,7 +103,7 @@ async fn forged_events_and_events_beyond_max_spill_are_not_spilled() {
 
 #[tokio::test]
 async fn a_damaged_object_is_set_aside_and_does_not_block_its_key() {
-    let (site, gateway) = with_spilled(DIRECTORY, &["a1"]).await;
+    let (site, gateway) = start_with_spilled(DIRECTORY_CONFIG, &["a1"]).await;
     let object = site.objects("spill").remove(0);
     accept(&gateway, &small_event("a2")).await;
     gateway.kill().await.unwrap();
@@ -105,7 +111,7 @@ async fn a_damaged_object_is_set_aside_and_does_not_block_its_key() {
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&object, &bytes).unwrap();
 
-    site.configure(&[DIRECTORY, SPILL_CONFIG]);
+    site.configure(&[DIRECTORY_CONFIG, SPILL_CONFIG]);
     let gateway = site.serve().await;
     gateway.until_metric("hookgate_spill_damaged", 1).await;
     gateway.until_metric("hookgate_spill_events", 0).await;
@@ -118,9 +124,9 @@ async fn a_damaged_object_is_set_aside_and_does_not_block_its_key() {
 
 #[tokio::test]
 async fn the_events_of_a_removed_source_are_still_drained() {
-    let (site, gateway) = with_spilled(DIRECTORY, &["a1", "a2"]).await;
+    let (site, gateway) = start_with_spilled(DIRECTORY_CONFIG, &["a1", "a2"]).await;
     gateway.kill().await.unwrap();
-    site.configure(&[DIRECTORY]);
+    site.configure(&[DIRECTORY_CONFIG]);
     let file = site.path().join("hookgate.toml");
     let config = fs::read_to_string(&file).unwrap();
     fs::write(file, config.replace("sources.events", "sources.other")).unwrap();
@@ -131,7 +137,7 @@ async fn the_events_of_a_removed_source_are_still_drained() {
 
 #[tokio::test]
 async fn a_stored_record_of_version_1_is_drained() {
-    let site = AppSite::new(&[DIRECTORY, DESTINATION_CONFIG]).await;
+    let site = AppSite::new(&[DIRECTORY_CONFIG, DESTINATION_CONFIG]).await;
     let directory = site.path().join("payloads/spill/acme/events");
     fs::create_dir_all(&directory).unwrap();
     for file in fs::read_dir(concat!(

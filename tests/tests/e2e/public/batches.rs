@@ -29,7 +29,7 @@ fn line_batch(ids: &[&str]) -> Signed {
     post("line", &[("X-Line-Signature", &signature)], &body)
 }
 
-fn gocardless(ids: &[&str]) -> Signed {
+fn gocardless_batch(ids: &[&str]) -> Signed {
     let event =
         |id: &&str| format!(r#"{{"id":"{id}","action":"paid_out","resource_type":"payments"}}"#);
     let events: Vec<_> = ids.iter().map(event).collect();
@@ -50,7 +50,7 @@ async fn a_new_event_in_a_batch_after_a_known_one_is_in_the_queue() {
         assert!(gateway.send(&line_batch(ids)).await.is_success(), "{ids:?}");
     }
     for ids in [&["EV1"][..], &["EV1", "EV2"]] {
-        let response = gateway.send(&gocardless(ids)).await;
+        let response = gateway.send(&gocardless_batch(ids)).await;
         assert!(response.is_success(), "{ids:?}");
     }
     for (source, event) in [
@@ -98,7 +98,7 @@ fn hubspot_contact_event(id: usize, attempt: u8, property: &str) -> String {
     )
 }
 
-fn hubspot(public_url: &str, events: &[String]) -> Signed {
+fn hubspot_batch(public_url: &str, events: &[String]) -> Signed {
     let body = format!("[{}]", events.join(","));
     let timestamp = sign::timestamp() + "000";
     let pieces = [
@@ -132,7 +132,7 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
         &[hubspot_contact_event(100, 1, "a")],
         &large_batch,
     ] {
-        let response = gateway.send(&hubspot(URL, events)).await;
+        let response = gateway.send(&hubspot_batch(URL, events)).await;
         assert!(response.is_success(), "{response:?}");
     }
     let queued_bodies: Vec<_> = messages(&gateway, "hubspot")
@@ -219,7 +219,7 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_all_queue
         .source("sendgrid", "sendgrid", &secrets, "")
         .serve()
         .await;
-    let signed = |body: &str| {
+    let sendgrid_request = |body: &str| {
         let timestamp = sign::timestamp();
         let signature = key.sign(&random, &[timestamp.as_bytes(), body.as_bytes()].concat());
         let signature = BASE64.encode(signature.unwrap().as_ref());
@@ -234,7 +234,7 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_all_queue
         let body = format!(
             "[{{\"email\":\"{person}@example.test\",\"event\":\"group_unsubscribe\",\"asm_group_id\":1,\"timestamp\":1700000000}}]\r\n"
         );
-        gateway.assert_status(&signed(&body), 202).await;
+        gateway.assert_status(&sendgrid_request(&body), 202).await;
     }
     let mut batch = String::from("[");
     for n in 0..100 {
@@ -245,11 +245,11 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_all_queue
         );
     }
     batch += "]\r\n";
-    let first = gateway.send(&signed(&batch)).await;
-    let retry_response = gateway.send(&signed(&batch)).await;
+    let first_response = gateway.send(&sendgrid_request(&batch)).await;
+    let retry_response = gateway.send(&sendgrid_request(&batch)).await;
     assert!(
-        !first.duplicate && retry_response.duplicate,
-        "{first:?} {retry_response:?}"
+        !first_response.duplicate && retry_response.duplicate,
+        "{first_response:?} {retry_response:?}"
     );
     assert_eq!(messages(&gateway, "sendgrid").await.len(), 3);
     gateway.terminate().await.unwrap();

@@ -114,7 +114,7 @@ async fn the_ssl_check_of_slack_is_handled_and_lets_no_command_through() {
     let timestamp = sign::timestamp();
     let command = "ssl_check=1&command=%2Fpay&channel_id=C1";
     let mac = hmac_sha256_hex(KEY, &[format!("v0:{timestamp}:{command}").as_bytes()]);
-    let signed = [
+    let signed_headers = [
         FORM,
         ("X-Slack-Request-Timestamp", &timestamp),
         ("X-Slack-Signature", &format!("v0={mac}")),
@@ -122,7 +122,7 @@ async fn the_ssl_check_of_slack_is_handled_and_lets_no_command_through() {
     for (headers, body, expected) in [
         (&[FORM][..], "ssl_check=1&token=t", (200, 0)),
         (&[FORM], command, (401, 0)),
-        (&signed, command, (200, 1)),
+        (&signed_headers, command, (200, 1)),
     ] {
         let response = gateway
             .send(&Signed::post("acme/slack", headers, body))
@@ -221,8 +221,8 @@ async fn a_challenge_is_logged_only_where_it_is_entered_by_hand() {
     let site = site_of(&checks.map(|(name, _)| (name, "")));
     let gateway = site.serve().await;
     for (name, body) in checks {
-        let check = post(name, &[], &body.replace("NAME", name));
-        assert_eq!(gateway.status_of(&check).await, 200, "{name}");
+        let handshake_request = post(name, &[], &body.replace("NAME", name));
+        assert_eq!(gateway.status_of(&handshake_request).await, 200, "{name}");
     }
     for (name, _) in &checks[1..] {
         let line = format!("with the challenge of-{name}");

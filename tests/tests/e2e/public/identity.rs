@@ -28,7 +28,7 @@ fn adyen_platform() -> Row {
 
 fn gitlab() -> Row {
     const KEY: &str = "gitlab-token-0123456789";
-    let hook = |(kind, object)| {
+    let hook_request = |(kind, object)| {
         let headers = [
             ("X-Gitlab-Token", KEY),
             ("X-Gitlab-Event", kind),
@@ -42,7 +42,7 @@ fn gitlab() -> Row {
     };
     let hooks = [("Push Hook", "push"), ("Pipeline Hook", "pipeline")];
     let citation = "gitlab-org/gitlab!75821 and #388692: a hook that a hook's own call sets off has the first one's UUID";
-    Row::new(citation, "gitlab", KEY, hooks.map(hook).into())
+    Row::new(citation, "gitlab", KEY, hooks.map(hook_request).into())
 }
 
 fn instagram() -> Row {
@@ -127,16 +127,16 @@ fn knock() -> Row {
 
 fn netlify() -> Row {
     const KEY: &str = "netlify-jws-secret-0123456789";
-    let deploy = |state| {
+    let deploy_event = |state| {
         let body = format!(
             r#"{{"id":"5b78192ac9659217dbf7c9aa","site_id":"s1","state":"{state}","name":"site"}}"#
         );
         let digest = HEXLOWER.encode(digest(&SHA256, body.as_bytes()).as_ref());
         let claims = format!(r#"{{"iss":"netlify","sha256":"{digest}"}}"#);
         let parts = [r#"{"alg":"HS256"}"#, &claims].map(|p| BASE64URL_NOPAD.encode(p.as_bytes()));
-        let signed = parts.join(".");
-        let signature = hmac_sha256(KEY.as_bytes(), &[signed.as_bytes()]);
-        let token = format!("{signed}.{}", BASE64URL_NOPAD.encode(&signature));
+        let signing_input = parts.join(".");
+        let signature = hmac_sha256(KEY.as_bytes(), &[signing_input.as_bytes()]);
+        let token = format!("{signing_input}.{}", BASE64URL_NOPAD.encode(&signature));
         post("netlify", &[("X-Webhook-Signature", &token)], &body)
     };
     let citation = "zulip/zulip#10364: the body is the deploy, whose id stays from state to state";
@@ -144,7 +144,7 @@ fn netlify() -> Row {
         citation,
         "netlify",
         KEY,
-        ["building", "ready"].map(deploy).into(),
+        ["building", "ready"].map(deploy_event).into(),
     )
 }
 
@@ -164,7 +164,7 @@ fn pipedrive() -> Row {
 
 fn stripe() -> Row {
     const KEY: &str = "whsec_test_0123456789abcdef";
-    let test = |kind: &str| {
+    let test_event = |kind: &str| {
         let timestamp = sign::timestamp();
         let body = format!(
             r#"{{"id":"evt_00000000000000","object":"event","type":"{kind}","livemode":false,"data":{{"object":{{"id":"x_00000000000000"}}}}}}"#
@@ -176,7 +176,7 @@ fn stripe() -> Row {
     let kinds = ["invoice.paid", "customer.created"];
     let citation =
         "cloudcreativity/laravel-stripe#2: every test webhook has the id evt_00000000000000";
-    Row::new(citation, "stripe", KEY, kinds.map(test).into())
+    Row::new(citation, "stripe", KEY, kinds.map(test_event).into())
 }
 
 /// Stripe's upgrade guide uses two endpoints with the same URL, so each event arrives once per API version.

@@ -55,21 +55,21 @@ fn easypost() -> Row {
 fn twilio() -> Row {
     let base = "https://hooks.example.test/in/acme/twilio";
     let token = "12345678901234567890123456789012";
-    let signed = format!("{base}?Caller=sip:1234@203.0.113.7&CallSid=CA1");
-    let signature = hmac_sha1_base64(token.as_bytes(), &[signed.as_bytes()]);
-    let mut get = Signed::post(
+    let signed_url = format!("{base}?Caller=sip:1234@203.0.113.7&CallSid=CA1");
+    let signature = hmac_sha1_base64(token.as_bytes(), &[signed_url.as_bytes()]);
+    let mut get_request = Signed::post(
         "acme/twilio?Caller=sip%3A1234%40203.0.113.7&CallSid=CA1",
         &[("X-Twilio-Signature", &signature)],
         "",
     );
-    get.method = "GET".into();
+    get_request.method = "GET".into();
     Row {
         from: "twilio/twilio-node#621: @ and : are signed as they are",
         source: "twilio",
         plugin: "twilio",
         secrets: vec![("secret", token.into())],
         lines: "public_url = \"https://hooks.example.test/in/acme/twilio\"",
-        deliveries: vec![get],
+        deliveries: vec![get_request],
     }
 }
 
@@ -117,7 +117,7 @@ fn recharge() -> Row {
 fn polar() -> Row {
     // The last base64 character has unused bits, which are not zero here.
     let secret = format!("whsec_{}", "B".repeat(43));
-    let decoded = BASE64
+    let decoded_secret = BASE64
         .decode(format!("{}A=", "B".repeat(42)).as_bytes())
         .unwrap();
     let signed_with = |(id, key): (&str, &[u8])| {
@@ -138,7 +138,7 @@ fn polar() -> Row {
         from: "polarsource/polar#14117: newer secrets are decoded, older ones are not",
         source: "polar",
         plugin: "polar",
-        deliveries: [("old", secret.as_bytes()), ("new", &decoded)]
+        deliveries: [("old", secret.as_bytes()), ("new", &decoded_secret)]
             .map(signed_with)
             .into(),
         secrets: vec![("secret", secret.into())],
@@ -293,7 +293,10 @@ async fn a_retry_that_is_compressed_again_is_the_same_event() {
     assert_eq!(message["attributes"]["ce-id"], "ny-1");
     let context = context(message);
     assert_eq!(context["encoding"], "base64");
-    let sent = message["body"].as_str().unwrap();
-    assert_eq!(BASE64.decode(sent.as_bytes()).unwrap(), gzip(json, 0));
+    let encoded_body = message["body"].as_str().unwrap();
+    assert_eq!(
+        BASE64.decode(encoded_body.as_bytes()).unwrap(),
+        gzip(json, 0)
+    );
     gateway.terminate().await.unwrap();
 }

@@ -104,7 +104,7 @@ async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
         &[("Authorization", &format!("Bearer {KEY}"))],
         body,
     );
-    let switch = Row {
+    let heartbeat_case = Row {
         from: "prometheus/alertmanager#3370",
         source: "switch",
         plugin: "token",
@@ -112,7 +112,7 @@ async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
         lines: "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"\nrepeat = \"deliver\"",
         deliveries: vec![heartbeat.clone(), heartbeat.clone(), heartbeat],
     };
-    assert_all_queued(&[switch]).await;
+    assert_all_queued(&[heartbeat_case]).await;
 }
 
 /// From prismatic.io's example Dropbox payload. A setting that has no effect for this provider must be harmless.

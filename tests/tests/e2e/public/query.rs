@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{KEY, context, github, messages, post, site};
 
-const TWILIO: &str = "12345678901234567890123456789012";
+const TWILIO_SECRET: &str = "12345678901234567890123456789012";
 
 fn message_mentions(message: &Value, description: &str) -> bool {
     context(message).to_string().contains(description)
@@ -21,7 +21,7 @@ async fn get_deliveries_are_identified_by_their_query_and_queued_with_it() {
     let token = "options.token = \"query:secret\"";
     let url = "https://hooks.example.test/in/acme/twilio";
     let site = site().source("token", "token", &[("secret", KEY.as_bytes())], token);
-    let twilio = [("secret", TWILIO.as_bytes())];
+    let twilio = [("secret", TWILIO_SECRET.as_bytes())];
     let lines = format!("public_url = \"{url}\"");
     let site = site.source("twilio", "twilio", &twilio, &lines);
     let gateway = site.serve().await;
@@ -34,7 +34,10 @@ async fn get_deliveries_are_identified_by_their_query_and_queued_with_it() {
     let calls = ["CA1", "CA2"];
     for call in calls {
         let query = format!("?CallSid={call}&CallStatus=completed");
-        let signature = hmac_sha1_base64(TWILIO.as_bytes(), &[url.as_bytes(), query.as_bytes()]);
+        let signature = hmac_sha1_base64(
+            TWILIO_SECRET.as_bytes(),
+            &[url.as_bytes(), query.as_bytes()],
+        );
         let headers = [("X-Twilio-Signature", &*signature)];
         let delivery = Signed::get(&format!("acme/twilio{query}"), &headers);
         // Twilio gets a 200 response with instructions even for a new event.
@@ -100,10 +103,10 @@ async fn notifications_whose_content_is_their_signed_query_are_all_queued() {
     let payments = ["111", "222"];
     for payment in payments {
         let timestamp = sign::timestamp();
-        let signed = format!("id:{payment};request-id:r{payment};ts:{timestamp};");
+        let signed_text = format!("id:{payment};request-id:r{payment};ts:{timestamp};");
         let signature = format!(
             "ts={timestamp},v1={}",
-            hmac_sha256_hex(KEY, &[signed.as_bytes()])
+            hmac_sha256_hex(KEY, &[signed_text.as_bytes()])
         );
         let request = format!("r{payment}");
         let headers = [("x-signature", &*signature), ("x-request-id", &request)];

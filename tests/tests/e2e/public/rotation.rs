@@ -33,8 +33,12 @@ async fn a_redelivery_is_reported_as_a_duplicate_or_sent_again_on_request() {
     let site = site.source("again", "github", &secret, lines);
     let gateway = site.serve().await;
     for source in ["plain", "again"] {
-        let first = send(&gateway, source, "d1", OLD_SECRET).await;
-        assert_eq!((first.status, first.duplicate), (202, false), "{source}");
+        let first_response = send(&gateway, source, "d1", OLD_SECRET).await;
+        assert_eq!(
+            (first_response.status, first_response.duplicate),
+            (202, false),
+            "{source}"
+        );
     }
     until("a redelivery is sent again after a second", || async {
         let response = send(&gateway, "again", "d1", OLD_SECRET).await;
@@ -75,8 +79,8 @@ async fn no_delivery_is_rejected_while_a_secret_is_rotated() {
     let secret = [("secret", OLD_SECRET.as_bytes())];
     let site = site_with_config_watch().source("rot", "github", &secret, "");
     let gateway = site.serve().await;
-    let new = site.path().join("rot.secret.1.key");
-    fs::write(&new, NEW_SECRET).unwrap();
+    let new_secret_file = site.path().join("rot.secret.1.key");
+    fs::write(&new_secret_file, NEW_SECRET).unwrap();
     let files = |files: &str| {
         let config = site.config().replace("[\"file:rot.secret.0.key\"]", files);
         assert_ne!(config, site.config());
@@ -96,7 +100,10 @@ async fn no_delivery_is_rejected_while_a_secret_is_rotated() {
     reload(&gateway, "taken", || files("[\"file:rot.secret.1.key\"]")).await;
     let old = send(&gateway, "rot", "r3", OLD_SECRET).await;
     assert_eq!(old.status, 401, "the old secret was taken away");
-    reload(&gateway, "refused", || fs::write(&new, "").unwrap()).await;
+    reload(&gateway, "refused", || {
+        fs::write(&new_secret_file, "").unwrap();
+    })
+    .await;
     let response = send(&gateway, "rot", "r4", NEW_SECRET).await;
     assert_eq!(
         response.status, 202,

@@ -40,9 +40,9 @@ async fn a_secret_file_with_extra_characters_verifies_or_is_reported_by_check() 
         let response = gateway
             .send(&github(name, SECRET, "d", r#"{"zen":"x"}"#))
             .await;
-        let reported = output.contains(&format!(".{name}.secrets.secret: "));
+        let is_reported = output.contains(&format!(".{name}.secrets.secret: "));
         assert!(
-            response.status == 202 || reported,
+            response.status == 202 || is_reported,
             "{name}: {response:?}\n{output}"
         );
         if response.status != 202 {
@@ -115,9 +115,9 @@ async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
     let gateway = site.serve().await;
     for (source, _, _, key) in rows {
         let status = send_svix_delivery(&gateway, source, key).await;
-        let documented = ["default", "noprefix", "raw"].contains(&source);
+        let is_documented = ["default", "noprefix", "raw"].contains(&source);
         let reported = output.contains(&format!(".{source}.secrets.secret: "));
-        let is_as_expected = status == 202 || (reported && !documented);
+        let is_as_expected = status == 202 || (reported && !is_documented);
         assert!(is_as_expected, "{source}: {status}\n{output}");
     }
     gateway.terminate().await.unwrap();
@@ -151,7 +151,7 @@ async fn xeros_intent_to_receive_gets_an_empty_response_and_a_forged_one_is_reje
     } else {
         "A"
     };
-    let forged = format!("{wrong_first_char}{}", &valid_signature[1..]);
+    let forged_signature = format!("{wrong_first_char}{}", &valid_signature[1..]);
     let send = async |signature: &str| {
         let headers = [JSON, ("x-xero-signature", signature)];
         let request = raw::request("POST", "/in/acme/xero", &headers, BODY);
@@ -164,7 +164,7 @@ async fn xeros_intent_to_receive_gets_an_empty_response_and_a_forged_one_is_reje
         "{response:?}"
     );
     assert_eq!(response.header("set-cookie"), None);
-    assert_eq!(send(&forged).await.status, 401);
+    assert_eq!(send(&forged_signature).await.status, 401);
     assert!(gateway.queued_events().await.is_empty());
     gateway.terminate().await.unwrap();
 }

@@ -28,7 +28,7 @@ use super::site::{Proxies, RemoteSite};
 use crate::setup;
 
 /// The default number of runs. Each fail point causes the first kill in one of them.
-const SEEDS: u64 = 10;
+const DEFAULT_SEED_COUNT: u64 = 10;
 
 /// The number of concurrent runs. A run spends most of its time waiting.
 const CONCURRENCY: usize = 6;
@@ -72,7 +72,7 @@ impl Totals {
 async fn every_acknowledged_event_is_queued_once_and_in_order_despite_random_faults() {
     let _exclusive = super::HEAVY_LOAD.lock().await;
     let first_seed = setup::env_number("CHAOS_REMOTE_FROM", 0);
-    let seeds = setup::env_number("CHAOS_REMOTE_SEEDS", SEEDS);
+    let seeds = setup::env_number("CHAOS_REMOTE_SEEDS", DEFAULT_SEED_COUNT);
     let started = Instant::now();
     let mut remaining_seeds = first_seed..first_seed + seeds;
     let mut runs = JoinSet::new();
@@ -108,9 +108,9 @@ async fn every_acknowledged_event_is_queued_once_and_in_order_despite_random_fau
         "too little was broken: {totals:?}"
     );
     for point in FAIL_POINTS {
-        let killed = totals.crashes.contains_key(point);
+        let was_killed = totals.crashes.contains_key(point);
         // A small number of runs may never reach a rare fail point.
-        assert!(killed || seeds < 30, "{point} never killed: {totals:?}");
+        assert!(was_killed || seeds < 30, "{point} never killed: {totals:?}");
     }
     assert!(!totals.crashes.is_empty(), "nobody died: {totals:?}");
 }
@@ -180,9 +180,9 @@ async fn verify_queue(
     providers: &Arc<Providers>,
     totals: &mut Totals,
 ) -> Vec<String> {
-    let last = site.node(&site.direct_endpoints(), "").await;
-    let mut errors = providers.deliver_again(last.gateway.ingress).await;
-    if let Err(error) = last.gateway.terminate().await {
+    let last_node = site.node(&site.direct_endpoints(), "").await;
+    let mut errors = providers.deliver_again(last_node.gateway.ingress).await;
+    if let Err(error) = last_node.gateway.terminate().await {
         errors.push(error.to_string());
     }
     let messages = site.drain_messages().await;
@@ -287,12 +287,12 @@ impl Slot {
     /// Ends a slot's last gateway, gracefully for even seeds and with SIGKILL for odd seeds.
     async fn stop_last_gateway(&self, gateway: Gateway) -> Result<(), String> {
         let is_reported = self.seed.is_multiple_of(2);
-        let exit = if is_reported {
+        let exit_result = if is_reported {
             gateway.terminate().await
         } else {
             gateway.kill().await
         };
-        let status = exit.map_err(|error| error.to_string())?;
+        let status = exit_result.map_err(|error| error.to_string())?;
         // The gateway may still be killed by a fail point that it had not reached before.
         if status.success() || status.signal() == Some(9) {
             Ok(())

@@ -12,9 +12,9 @@ const COPIES: usize = 32;
 
 async fn assert_one_copy_accepted(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let first = site.node(&site.direct_endpoints(), "").await;
-    let second = site.node(&site.direct_endpoints(), "").await;
-    let gateways = [first.gateway.ingress, second.gateway.ingress];
+    let first_node = site.node(&site.direct_endpoints(), "").await;
+    let second_node = site.node(&site.direct_endpoints(), "").await;
+    let gateways = [first_node.gateway.ingress, second_node.gateway.ingress];
     for signed in [site.order("o-1", "c-1"), site.letter("l-1", "c-1")] {
         let mut tasks = JoinSet::new();
         for copy in 0..COPIES {
@@ -22,9 +22,9 @@ async fn assert_one_copy_accepted(kind: StoreKind) {
             tasks.spawn(async move { deliver(gateways[copy % 2], &signed).await });
         }
         let responses = tasks.join_all().await;
-        let mut reported: BTreeMap<u16, usize> = BTreeMap::new();
+        let mut status_counts: BTreeMap<u16, usize> = BTreeMap::new();
         for response in &responses {
-            *reported.entry(response.status).or_default() += 1;
+            *status_counts.entry(response.status).or_default() += 1;
             let is_expected = match response.status {
                 202 => !response.duplicate,
                 200 => response.duplicate,
@@ -33,13 +33,17 @@ async fn assert_one_copy_accepted(kind: StoreKind) {
             };
             assert!(is_expected, "{kind:?}: {response:?}");
         }
-        assert_eq!(reported.get(&202), Some(&1), "{kind:?}: {reported:?}");
+        assert_eq!(
+            status_counts.get(&202),
+            Some(&1),
+            "{kind:?}: {status_counts:?}"
+        );
         assert!(
-            reported.get(&200).is_some_and(|known| *known > 0),
-            "{kind:?}: {reported:?}"
+            status_counts.get(&200).is_some_and(|known| *known > 0),
+            "{kind:?}: {status_counts:?}"
         );
     }
-    for node in [first, second] {
+    for node in [first_node, second_node] {
         node.gateway.stop().await;
     }
     let messages = site.drain_messages().await;

@@ -8,7 +8,7 @@ use super::site::{Node, Proxies, RemoteSite, StoreKind};
 
 /// Starts a gateway that reaches its backends through proxies, with the lines `letters` added to the source of that
 /// name.
-async fn behind_proxies(site: &RemoteSite, letters: &str) -> (Node, Proxies) {
+async fn start_behind_proxies(site: &RemoteSite, letters: &str) -> (Node, Proxies) {
     let proxies = site.proxies().await;
     let directory = site.directory(&proxies.endpoints(), "");
     let file = directory.path().join("hookgate.toml");
@@ -25,13 +25,13 @@ fn spawn_for_each_store<F: Future<Output = ()> + Send + 'static>(
 
 async fn assert_store_outage_rejects(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let (node, proxies) = behind_proxies(&site, "").await;
+    let (node, proxies) = start_behind_proxies(&site, "").await;
     proxies.break_store(Plan::always(Fault::CutBefore));
     let signed = site.letter("l-1", "c-1");
-    let rejected = node.deliver(&signed).await;
+    let rejection = node.deliver(&signed).await;
     assert!(
-        rejected.status == 503 && rejected.retry_after.is_some(),
-        "{kind:?}: {rejected:?}"
+        rejection.status == 503 && rejection.retry_after.is_some(),
+        "{kind:?}: {rejection:?}"
     );
     proxies.recover();
     node.deliver_until_accepted(&signed).await;
@@ -47,11 +47,15 @@ async fn without_the_claim_store_deliveries_get_a_retry_response() {
 
 async fn assert_forwards_without_store(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let (node, proxies) = behind_proxies(&site, "claim_outage = \"forward\"\n").await;
+    let (node, proxies) = start_behind_proxies(&site, "claim_outage = \"forward\"\n").await;
     let other_node = site.node(&site.direct_endpoints(), "").await;
     proxies.break_store(Plan::always(Fault::CutBefore));
-    let first = node.deliver(&site.letter("l-1", "c-1")).await;
-    assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
+    let first_response = node.deliver(&site.letter("l-1", "c-1")).await;
+    assert_eq!(
+        (first_response.status, first_response.duplicate),
+        (202, false),
+        "{kind:?}"
+    );
     let retry_response = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
         (retry_response.status, retry_response.duplicate),
@@ -69,7 +73,7 @@ async fn assert_forwards_without_store(kind: StoreKind) {
     let other_response = other_node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
         (other_response.status, &other_response.body),
-        (200, &first.body),
+        (200, &first_response.body),
         "{kind:?}"
     );
     let messages = site.drain_messages().await;
@@ -91,7 +95,7 @@ async fn if_configured_events_are_forwarded_without_the_claim_store_and_settled_
 /// has given up.
 async fn claim_state_after_queue_fault(kind: StoreKind, plan: Plan) -> Option<String> {
     let site = RemoteSite::new(kind).await.with_long_timeouts();
-    let (node, proxies) = behind_proxies(&site, "").await;
+    let (node, proxies) = start_behind_proxies(&site, "").await;
     proxies.break_queue(plan.clone());
     let signed = site.letter("l-1", "c-1");
     let rejected = node.deliver(&signed).await;
@@ -145,7 +149,7 @@ async fn without_the_queue_a_claim_is_released_only_where_nothing_can_have_been_
 
 async fn check_throttled_store(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let (node, proxies) = behind_proxies(&site, "").await;
+    let (node, proxies) = start_behind_proxies(&site, "").await;
     let busy_fault = match kind {
         StoreKind::DynamoDb => Fault::aws(400, "ProvisionedThroughputExceededException"),
         _ => Fault::redis("LOADING Redis is loading the dataset in memory"),
@@ -176,10 +180,10 @@ async fn a_throttled_claim_store_is_retried_and_then_deliveries_get_a_retry_resp
 
 /// Starts a gateway with a broken backend. The gateway must report the problem, and must stop reporting it once the
 /// backend is fixed.
-async fn assert_starts_during_outage(kind: StoreKind, breaks: fn(&Proxies)) {
+async fn assert_starts_during_outage(kind: StoreKind, start_outage: fn(&Proxies)) {
     let site = RemoteSite::new(kind).await;
     let proxies = site.proxies().await;
-    breaks(&proxies);
+    start_outage(&proxies);
     let directory = site.directory(&proxies.endpoints(), "");
     let node = site.node_in(directory, "").await;
     let problems = async || {
@@ -237,7 +241,7 @@ async fn a_disconnect_during_the_store_probe_does_not_prevent_startup() {
 /// delivery.
 async fn check_lost_claim_response(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let (node, proxies) = behind_proxies(&site, "").await;
+    let (node, proxies) = start_behind_proxies(&site, "").await;
     proxies.break_store(Plan::script([Fault::CutAfter]));
     let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");

@@ -35,7 +35,8 @@ const LOAD_DEADLINE: Duration = Duration::from_mins(5);
 static AWS: LazyLock<Aws> = LazyLock::new(|| Aws::start().expect("the emulator starts"));
 
 /// A depth reading is ignored after six polls, and an overloaded gateway on a busy machine takes seconds to get the next one.
-const PRESSURE: &str = "\n[queue.pressure]\nhigh_water = 300\nlow_water = 200\npoll = \"2s\"\n";
+const PRESSURE_CONFIG: &str =
+    "\n[queue.pressure]\nhigh_water = 300\nlow_water = 200\npoll = \"2s\"\n";
 
 /// The number of responses for each status code.
 type StatusCounts = BTreeMap<u16, usize>;
@@ -94,7 +95,7 @@ impl BurstResult {
 }
 
 fn with_small_budget(site: &RemoteSite, endpoints: &Endpoints) -> TempDir {
-    let directory = site.directory(endpoints, PRESSURE);
+    let directory = site.directory(endpoints, PRESSURE_CONFIG);
     let file = directory.path().join("hookgate.toml");
     let config = std::fs::read_to_string(&file).expect("the configuration");
     let config = config.replace("[server]\n", "[server]\nmemory_budget = \"8MiB\"\n");
@@ -109,7 +110,7 @@ async fn send_burst(
     number: usize,
     run: Arc<Run>,
 ) -> BurstResult {
-    let mut herd = BurstResult::default();
+    let mut burst_result = BurstResult::default();
     let mut connection = Connection::to(gateway);
     let mut rng = Rng::with_seed(number as u64);
     for event in 0.. {
@@ -117,7 +118,7 @@ async fn send_burst(
             break;
         }
         let duplicate_id = rng
-            .choice(&herd.accepted)
+            .choice(&burst_result.accepted)
             .filter(|_| rng.u8(0..4) == 0)
             .cloned();
         let id = duplicate_id
@@ -139,24 +140,27 @@ async fn send_burst(
             duplicate_id.is_some()
         );
         let statuses = if duplicate_id.is_some() {
-            &mut herd.known
+            &mut burst_result.known
         } else {
-            &mut herd.new
+            &mut burst_result.new
         };
         *statuses.entry(response.status).or_default() += 1;
         run.offered
             .fetch_add(usize::from(duplicate_id.is_none()), Ordering::Relaxed);
         if response.status == 202 {
             run.accepted.fetch_add(1, Ordering::Relaxed);
-            herd.accepted.push(id);
+            burst_result.accepted.push(id);
         }
     }
-    herd
+    burst_result
 }
 
 async fn pressure(gateway: &Gateway) -> String {
-    let ready = gateway.readiness().await;
-    ready["pressure"].as_str().unwrap_or_default().to_owned()
+    let readiness = gateway.readiness().await;
+    readiness["pressure"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -186,14 +190,14 @@ async fn overload_gets_retry_responses_and_loses_no_acknowledged_event() {
         tasks.spawn(send_burst(site, node.gateway.ingress, number, run));
     }
     let mut herd = BurstResult::default();
-    let mut max = memory_before;
+    let mut peak_memory = memory_before;
     while !tasks.is_empty() {
         if let Ok(Some(one)) = timeout(Duration::from_millis(50), tasks.join_next()).await {
             herd.add(one.unwrap_or_else(|panic| panic!("{panic}")));
         }
-        max = max.max(node.gateway.memory().expect("its memory"));
+        peak_memory = peak_memory.max(node.gateway.memory().expect("its memory"));
     }
-    let memory_growth = max - memory_before;
+    let memory_growth = peak_memory - memory_before;
     eprintln!(
         "{seconds} s: new {:?}, known {:?}, {memory_growth} bytes more",
         herd.new, herd.known
@@ -236,24 +240,27 @@ async fn overload_gets_retry_responses_and_loses_no_acknowledged_event() {
 }
 
 fn assert_queued_once<'a>(accepted: &[String], queued: impl Iterator<Item = &'a str>) {
-    let mut times: HashMap<&str, usize> = HashMap::new();
+    let mut occurrences: HashMap<&str, usize> = HashMap::new();
     for id in queued {
-        *times.entry(id).or_default() += 1;
+        *occurrences.entry(id).or_default() += 1;
     }
     let lost_ids: Vec<_> = accepted
         .iter()
-        .filter(|id| !times.contains_key(id.as_str()))
+        .filter(|id| !occurrences.contains_key(id.as_str()))
         .collect();
     assert!(lost_ids.is_empty(), "lost: {lost_ids:?}");
-    let duplicated: Vec<_> = times.iter().filter(|(_, times)| **times > 1).collect();
-    assert!(duplicated.is_empty(), "doubled: {duplicated:?}");
+    let duplicated_ids: Vec<_> = occurrences
+        .iter()
+        .filter(|(_, count)| **count > 1)
+        .collect();
+    assert!(duplicated_ids.is_empty(), "doubled: {duplicated_ids:?}");
 }
 
 /// The number of events of each kind.
 const EVENTS: usize = 60;
 
 /// The number of concurrent copies of each event after the queue has recovered.
-const COPIES: usize = 3;
+const COPIES_PER_EVENT: usize = 3;
 
 async fn until_accepted(site: &RemoteSite, to: SocketAddr, id: &str) -> bool {
     let mut connection = Connection::to(to);
@@ -306,8 +313,8 @@ async fn check_burst_after_outage(kind: StoreKind) {
     deliver_concurrently(&site, node.gateway.ingress, &settled).await;
 
     // Half of the sends now reach the queue, and the gateway cannot tell which.
-    let outage = [(0.5, Fault::CutBefore), (0.5, Fault::CutAfter)];
-    proxies.break_queue(Plan::random(7, outage));
+    let outage_faults = [(0.5, Fault::CutBefore), (0.5, Fault::CutAfter)];
+    proxies.break_queue(Plan::random(7, outage_faults));
     let mut tasks = JoinSet::new();
     for id in &lapsed_ids {
         let site = Arc::clone(&site);
@@ -326,12 +333,12 @@ async fn check_burst_after_outage(kind: StoreKind) {
     );
     node.gateway.kill().await.expect("it is killed");
 
-    let next = site.node(&site.direct_endpoints(), "").await;
-    let memory_before = next.gateway.memory().expect("its memory");
+    let next_node = site.node(&site.direct_endpoints(), "").await;
+    let memory_before = next_node.gateway.memory().expect("its memory");
     let all_ids = || settled.iter().chain(&lapsed_ids).cloned();
-    let all_copies: Vec<_> = (0..COPIES).flat_map(|_| all_ids()).collect();
-    let responses = deliver_concurrently(&site, next.gateway.ingress, &all_copies).await;
-    let memory_growth = next
+    let all_copies: Vec<_> = (0..COPIES_PER_EVENT).flat_map(|_| all_ids()).collect();
+    let responses = deliver_concurrently(&site, next_node.gateway.ingress, &all_copies).await;
+    let memory_growth = next_node
         .gateway
         .memory()
         .expect("its memory")

@@ -19,9 +19,9 @@ async fn senders_get_503_until_the_table_is_migrated() {
     assert_contains(&check, "Some(78)");
     assert_contains(&check, "run `hookgate migrate`");
 
-    let migrated = site.run(directory, &["migrate"]).await;
-    assert_contains(&migrated, "Some(0)");
-    assert_contains(&migrated, "was migrated from version 0");
+    let migrate_output = site.run(directory, &["migrate"]).await;
+    assert_contains(&migrate_output, "Some(0)");
+    assert_contains(&migrate_output, "was migrated from version 0");
     assert_eq!(node.deliver(&order).await.status, 202);
     assert_eq!(node.deliver(&order).await.status, 200);
     assert_eq!(site.drain_messages().await.len(), 1);

@@ -101,11 +101,11 @@ impl Proxies {
 
     /// Applies a fault plan to the calls to the claim store.
     pub fn break_store(&self, plan: Plan) {
-        const CALLS: [&str; 4] = ["PutItem", "UpdateItem", "GetItem", "DeleteItem"];
+        const ITEM_OPERATIONS: [&str; 4] = ["PutItem", "UpdateItem", "GetItem", "DeleteItem"];
         match self.kind {
             StoreKind::DynamoDb => self
                 .aws
-                .set_plan(CALLS.into_iter().fold(plan, Plan::for_operation)),
+                .set_plan(ITEM_OPERATIONS.into_iter().fold(plan, Plan::for_operation)),
             StoreKind::Redis | StoreKind::RedisCluster => self.redis.set_plan(plan),
             StoreKind::Postgres => panic!("PostgreSQL has no proxy"),
         }
@@ -174,8 +174,8 @@ impl RemoteSite {
             proxy: None,
         };
         let credentials = Credentials::new(&account, "secret", None, None, "test");
-        let shared = aws::configuration(&settings, DEADLINE).await;
-        let shared = shared
+        let sdk_config = aws::configuration(&settings, DEADLINE).await;
+        let sdk_config = sdk_config
             .into_builder()
             .credentials_provider(SharedCredentialsProvider::new(credentials))
             .build();
@@ -183,12 +183,12 @@ impl RemoteSite {
             kind,
             aws: SocketAddr::from(([127, 0, 0, 1], aws.port())),
             account,
-            client: aws_sdk_sqs::Client::new(&shared),
+            client: aws_sdk_sqs::Client::new(&sdk_config),
             timers: "",
         };
         let directory = site.directory(&site.direct_endpoints(), "");
-        let created = site.run(directory.path(), &["dev", "create-tables"]).await;
-        assert_contains(&created, "dead-letter queue exist");
+        let create_output = site.run(directory.path(), &["dev", "create-tables"]).await;
+        assert_contains(&create_output, "dead-letter queue exist");
         site
     }
 
@@ -369,8 +369,8 @@ impl RemoteSite {
             entry.receipt_handle(handle).build().expect("an entry")
         });
         let delete = self.client.delete_message_batch().queue_url(self.queue());
-        let deleted = delete.set_entries(Some(entries.collect())).send().await;
-        deleted.expect("messages are deleted");
+        let delete_result = delete.set_entries(Some(entries.collect())).send().await;
+        delete_result.expect("messages are deleted");
         received.iter().map(from_sqs_message).collect()
     }
 }
@@ -419,15 +419,18 @@ impl Node {
     /// Retries a delivery like a provider until it gets a 2xx. That response may mark a duplicate, because an attempt
     /// that was asked to retry may have completed in the background.
     pub async fn deliver_until_accepted(&self, signed: &Signed) -> Response {
-        let mut last = self.deliver(signed).await;
+        let mut last_response = self.deliver(signed).await;
         let started = tokio::time::Instant::now();
-        while !last.is_success() {
-            assert!(last.retry_after.is_some(), "{last:?}");
-            assert!(started.elapsed() < DEADLINE, "not accepted, but {last:?}");
+        while !last_response.is_success() {
+            assert!(last_response.retry_after.is_some(), "{last_response:?}");
+            assert!(
+                started.elapsed() < DEADLINE,
+                "not accepted, but {last_response:?}"
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
-            last = self.deliver(signed).await;
+            last_response = self.deliver(signed).await;
         }
-        last
+        last_response
     }
 }
 

@@ -58,15 +58,15 @@ async fn check_suspended_past_lease(kind: StoreKind, point: FailPoint) {
     let (stale, proxies) = node_suspending_at(&site, point).await;
     let other_node = site.node(&site.direct_endpoints(), "").await;
     let signed = site.letter("l-1", "c-1");
-    let first = tokio::spawn({
+    let first_attempt = tokio::spawn({
         let ingress = stale.gateway.ingress;
         let signed = signed.clone();
         async move { deliver(ingress, &signed).await }
     });
     stale.gateway.until_suspended().await;
-    let stopped = Moment::now();
+    let stopped_at = Moment::now();
     // The other gateway tells the provider to retry until the lease expires.
-    let takeover = other_node.deliver_until_accepted(&signed).await;
+    let takeover_response = other_node.deliver_until_accepted(&signed).await;
     until("the claim is settled", async || {
         site.claim_state(other_node.directory.path(), "letters/l-1")
             .await
@@ -84,31 +84,31 @@ async fn check_suspended_past_lease(kind: StoreKind, point: FailPoint) {
         .gateway
         .signal(Signal::CONT)
         .expect("the process is there");
-    let first = first.await.expect("a response");
+    let first_attempt = first_attempt.await.expect("a response");
     let expected = match point {
         FailPoint::BeforeSend | FailPoint::BeforeRelease => [503, 503],
         // A 202 is correct here, because the message is in the queue.
         FailPoint::AfterSend | FailPoint::BeforeSettle => [202, 503],
     };
     assert!(
-        expected.contains(&first.status),
-        "{kind:?} {point:?}: {first:?}"
+        expected.contains(&first_attempt.status),
+        "{kind:?} {point:?}: {first_attempt:?}"
     );
     // The resumed gateway returns its own response until it has settled, and from then on the response that was settled
     // first.
     until("the first settlement wins", async || {
-        stale.deliver_until_accepted(&signed).await.body == takeover.body
+        stale.deliver_until_accepted(&signed).await.body == takeover_response.body
     })
     .await;
     stale.gateway.stop().await;
     // The failure message shows all clocks, because a clock jump that changed the lease's length is not a gateway bug.
-    let sent = proxies.aws.injected_faults();
+    let injected_faults = proxies.aws.injected_faults();
     assert_eq!(
-        sent.len(),
+        injected_faults.len(),
         faults_before,
-        "{kind:?} {point:?}: it sent late: {:#?}\nfound stopped at {stopped:?}\ncontinued at {resumed_at:?}\n\
-         now {:?}\nits first answer: {first:?}",
-        &sent[faults_before..],
+        "{kind:?} {point:?}: it sent late: {:#?}\nfound stopped at {stopped_at:?}\ncontinued at {resumed_at:?}\n\
+         now {:?}\nits first answer: {first_attempt:?}",
+        &injected_faults[faults_before..],
         Moment::now()
     );
     let state = site
@@ -138,16 +138,16 @@ const PAST_DEDUP_WINDOW: Duration = Duration::from_secs(302);
 /// message as a possible duplicate.
 async fn killed_then_taken_over_after_the_window(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
-    let mut killed = site
+    let mut crashing_node = site
         .node(&site.direct_endpoints(), "after-send=return")
         .await;
     let signed = site.letter("l-1", "c-1");
-    let mut connection = Connection::to(killed.gateway.ingress);
+    let mut connection = Connection::to(crashing_node.gateway.ingress);
     assert!(
         connection.deliver(&signed).await.is_err(),
         "nobody is left to answer"
     );
-    killed.gateway.wait().await.expect("it was killed");
+    crashing_node.gateway.wait().await.expect("it was killed");
     tokio::time::sleep(PAST_DEDUP_WINDOW).await;
     let other_node = site.node(&site.direct_endpoints(), "").await;
     let takeover = other_node.deliver(&site.letter("l-1", "c-1")).await;

@@ -15,15 +15,19 @@ async fn check_event_lifecycle(kind: StoreKind) {
         "{kind:?}: {check}"
     );
 
-    let first = node.deliver(&site.letter("l-1", "c-1")).await;
-    assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
+    let first_response = node.deliver(&site.letter("l-1", "c-1")).await;
+    assert_eq!(
+        (first_response.status, first_response.duplicate),
+        (202, false),
+        "{kind:?}"
+    );
     let retry_response = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
         (retry_response.status, retry_response.duplicate),
         (200, true),
         "{kind:?}"
     );
-    assert_eq!(first.body, retry_response.body, "{kind:?}");
+    assert_eq!(first_response.body, retry_response.body, "{kind:?}");
     assert_eq!(
         node.deliver(&site.order("o-1", "c-1")).await.status,
         202,
@@ -35,24 +39,31 @@ async fn check_event_lifecycle(kind: StoreKind) {
     })
     .await;
     let event = format!("{}/letters/l-1", site.tenant());
-    let forgotten = site.run(directory, &["claims", "forget", &event]).await;
-    assert!(forgotten.starts_with("Some(0)"), "{kind:?}: {forgotten}");
+    let forget_output = site.run(directory, &["claims", "forget", &event]).await;
+    assert!(
+        forget_output.starts_with("Some(0)"),
+        "{kind:?}: {forget_output}"
+    );
     assert_eq!(
         site.claim_state(directory, "letters/l-1").await.as_deref(),
         Some("processing")
     );
-    let second = node.deliver(&site.letter("l-1", "c-1")).await;
-    assert_eq!((second.status, second.duplicate), (202, false), "{kind:?}");
+    let second_response = node.deliver(&site.letter("l-1", "c-1")).await;
+    assert_eq!(
+        (second_response.status, second_response.duplicate),
+        (202, false),
+        "{kind:?}"
+    );
     let retry_response = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
         (retry_response.status, &retry_response.body),
-        (200, &second.body),
+        (200, &second_response.body),
         "{kind:?}"
     );
     node.gateway.stop().await;
 
     let messages = site.drain_messages().await;
-    let reported: Vec<_> = messages
+    let message_summaries: Vec<_> = messages
         .iter()
         .map(|message| {
             (
@@ -63,7 +74,7 @@ async fn check_event_lifecycle(kind: StoreKind) {
         })
         .collect();
     assert_eq!(
-        reported,
+        message_summaries,
         [("l-1", 0, false), ("o-1", 0, false), ("l-1", 1, false)],
         "{kind:?}"
     );

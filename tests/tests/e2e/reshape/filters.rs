@@ -53,7 +53,7 @@ async fn the_guide_turns_a_push_to_main_into_a_slack_message() {
 async fn an_excluded_event_is_recorded_and_one_without_a_route_is_parked() {
     let loose_route = destination_with_route("some", "", "source = 'events'\nwhen = 'body.n > 0'");
     let strict_route = destination_with_route("few", "", "source = 'events'\nwhen = 'body.n > 1'");
-    let site = AppSite::new(&[HISTORY, &loose_route, &strict_route]).await;
+    let site = AppSite::new(&[HISTORY_CONFIG, &loose_route, &strict_route]).await;
     // On a busy machine, the second filter could otherwise be postponed, and the event would count as backlogged.
     let timers = [("FAILPOINT_TIMERS", "filter-time-limit=60000")];
     let gateway = Gateway::serve(site.path(), &[&ENVIRONMENT[..], &timers].concat()).await;
@@ -111,7 +111,7 @@ async fn a_retry_moves_a_waiting_event_to_a_destination_that_filtered_it() {
     let failing_server = MockServer::with_status(503).await.unwrap();
     let old = point_at_server(&failing_server, &destination_with_route("old", "", ""));
     let new = destination_with_route("new", "", "when = 'body.urgent'");
-    let site = AppSite::new(&[QUICK_RETRIES, HISTORY, &old, &new]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, HISTORY_CONFIG, &old, &new]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
     until_recorded(&site, "a1", "new", "filtered").await;
@@ -138,7 +138,7 @@ async fn a_replay_renders_the_original_and_is_filtered_unless_it_names_a_destina
         "template.body = '[{{ body.n }}]'",
         "when = 'body.n > 1'",
     );
-    let site = AppSite::new(&[HISTORY, &app]).await;
+    let site = AppSite::new(&[HISTORY_CONFIG, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
     send(&gateway, "a2", json!({ "n": 2 })).await;
@@ -157,7 +157,7 @@ async fn a_replay_renders_the_original_and_is_filtered_unless_it_names_a_destina
 #[tokio::test]
 async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_change() {
     let (server, status) = MockServer::with_switchable_status(200).await;
-    let old = point_at_server(
+    let old_destination = point_at_server(
         &server,
         &destination_with_route("old", "", "when = 'body.n == 1'"),
     );
@@ -165,8 +165,8 @@ async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_
     let site = AppSite::new(&[
         "payloads = {}\nqueue.max_message = '32KiB'",
         QUICK_RETRIES,
-        HISTORY,
-        &old,
+        HISTORY_CONFIG,
+        &old_destination,
         &new,
     ])
     .await;

@@ -77,11 +77,11 @@ async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() 
 }
 
 async fn has_failed(worker: &Worker) -> bool {
-    const FAILURES: &str =
+    const FAILURE_METRIC: &str =
         "hookgate_worker_attempts_total{destination=\"app\",result=\"transient\"} ";
     let page = worker.admin_page("/metrics").await;
     page.lines()
-        .filter_map(|line| line.strip_prefix(FAILURES))
+        .filter_map(|line| line.strip_prefix(FAILURE_METRIC))
         .any(|count| count != "0")
 }
 
@@ -170,14 +170,14 @@ fn sections_for_tenant(tenant: &str, sections: &str) -> String {
 
 #[tokio::test]
 async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
-    let rejecting = MockServer::with_status(422).await.unwrap();
+    let rejecting_server = MockServer::with_status(422).await.unwrap();
     let failing_server = MockServer::with_status(503).await.unwrap();
     let site = AppSite::new(&[
         QUICK_RETRIES,
         &setup::orders_source("beta", "orders", "SECRET"),
         &sections_for_tenant(
             "acme",
-            &point_at_server(&rejecting, &destination_with_route("app", "", "")),
+            &point_at_server(&rejecting_server, &destination_with_route("app", "", "")),
         ),
         &sections_for_tenant(
             "acme",
@@ -190,7 +190,7 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
         &replace_guide_url(code_blocks(GUIDE, "toml")[1], "env:SLACK_URL", "slack"),
         &destination_with_route("archive", "", "type = '*'"),
         &point_at_server(
-            &rejecting,
+            &rejecting_server,
             &destination_with_route("rejecting", "", NOTIFICATION_ROUTE),
         ),
         &point_at_server(
@@ -202,9 +202,9 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
     send(&gateway, "a2", json!({ "n": 2 })).await;
-    let forged = setup::order("beta/orders", "another secret", "b1", "b", "");
+    let forged_order = setup::order("beta/orders", "another secret", "b1", "b", "");
     for _ in 0..10 {
-        assert_eq!(status(&gateway, &forged).await, Some(401));
+        assert_eq!(status(&gateway, &forged_order).await, Some(401));
     }
     site.until_prints("parked show --destination rejecting", "422 Unprocessable")
         .await;

@@ -28,11 +28,11 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
         "https://app.example.com/stripe",
         "app",
     );
-    let local = format!("allow_private = true\nurl = \"http://{}", stripe.address);
+    let local_url_config = format!("allow_private = true\nurl = \"http://{}", stripe.address);
     let site = AppSite::new(&[&replace_text(
         &config,
         "url = \"https://api.stripe.com",
-        &local,
+        &local_url_config,
     )])
     .await;
     let mut command = site.command("serve");
@@ -47,14 +47,14 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
     )
     .await;
 
-    let delivered = until_received(&site, "app", 1).await.remove(0);
-    assert_eq!(delivered.body, FULL_EVENT);
-    assert_eq!(delivered.header("ce-id"), "evt_123");
+    let delivered_request = until_received(&site, "app", 1).await.remove(0);
+    assert_eq!(delivered_request.body, FULL_EVENT);
+    assert_eq!(delivered_request.header("ce-id"), "evt_123");
     assert_eq!(
-        delivered.header("ce-type"),
+        delivered_request.header("ce-type"),
         "stripe.v1.billing.meter.error_report_triggered"
     );
-    assert_eq!(delivered.header("authorization"), "");
+    assert_eq!(delivered_request.header("authorization"), "");
     let fetches = stripe.requests();
     assert_eq!(fetches.len(), 1);
     assert_eq!(fetches[0].request_line(), "GET /v2/core/events/evt_123");
@@ -68,9 +68,13 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
 #[tokio::test]
 async fn timeouts_open_the_breaker_of_the_refetch_and_events_wait() {
     const CIRCUIT_OPEN_METRIC: &str = "hookgate_worker_refetch_circuit_open{destination=\"app\"}";
-    let responds = Arc::new(AtomicBool::new(false));
-    let shared = Arc::clone(&responds);
-    let api = MockServer::start(move |_| shared.load(Ordering::SeqCst).then(|| (200, "[]".into())));
+    let should_respond = Arc::new(AtomicBool::new(false));
+    let shared_flag = Arc::clone(&should_respond);
+    let api = MockServer::start(move |_| {
+        shared_flag
+            .load(Ordering::SeqCst)
+            .then(|| (200, "[]".into()))
+    });
     let site = site_refetching_from(
         &api.await.unwrap(),
         "timeout = '500ms'\nbreaker_failures = 2",
@@ -82,7 +86,7 @@ async fn timeouts_open_the_breaker_of_the_refetch_and_events_wait() {
     gateway.until_metric(CIRCUIT_OPEN_METRIC, 1).await;
     assert!(requests(&site, "app").is_empty());
 
-    responds.store(true, Ordering::SeqCst);
+    should_respond.store(true, Ordering::SeqCst);
     assert_eq!(ids(&until_received(&site, "app", 2).await), ["a1", "a2"]);
     gateway.until_metric(CIRCUIT_OPEN_METRIC, 0).await;
 }

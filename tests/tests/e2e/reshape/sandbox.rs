@@ -5,7 +5,7 @@ use hookgate_tests::provider::Connection;
 use super::*;
 
 const ADMIN_TOKEN: &str = "the-admin-token-of-these-tests-0123456789";
-const API: &str = "api = { listen = '127.0.0.1:0', admin_token = 'file:admin.key', encryption_keys = ['file:encryption.key'] }";
+const API_CONFIG: &str = "api = { listen = '127.0.0.1:0', admin_token = 'file:admin.key', encryption_keys = ['file:encryption.key'] }";
 
 /// Templates that exceed a limit. Without limits, `doubling` would build 256 MiB and succeed.
 const HOSTILE_TEMPLATES: [(&str, &str); 4] = [
@@ -65,7 +65,7 @@ async fn onboard(site: &AppSite, gateway: &Gateway, tenant: &str, templates: &[(
 
 #[tokio::test]
 async fn a_tenants_hostile_templates_park_its_events_while_another_tenant_is_served() {
-    let site = AppSite::new(&[API, HISTORY]).await;
+    let site = AppSite::new(&[API_CONFIG, HISTORY_CONFIG]).await;
     site.write("encryption.key", "the first encryption key of the tests");
     site.write("admin.key", ADMIN_TOKEN);
     let gateway = site.serve().await;

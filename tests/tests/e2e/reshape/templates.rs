@@ -10,7 +10,7 @@ use super::*;
 
 #[tokio::test]
 async fn large_form_and_gzip_bodies_are_filtered_and_rendered() {
-    const NUMBER: &str = "123456789012345678901234567890";
+    const BIG_NUMBER: &str = "123456789012345678901234567890";
     let app = destination_with_route(
         "app",
         "template.body = '[{{ body.value }}]'",
@@ -35,18 +35,21 @@ async fn large_form_and_gzip_bodies_are_filtered_and_rendered() {
         .await;
 
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        write!(encoder, r#"{{"keep":"{keep}","value":{NUMBER}}}"#).unwrap();
+        write!(encoder, r#"{{"keep":"{keep}","value":{BIG_NUMBER}}}"#).unwrap();
         let gzip = event(&format!("a-gzip-{keep}"), &encoder.finish().unwrap());
         accept(&gateway, &with_header(gzip, "content-encoding", "gzip")).await;
     }
-    let rendered = until_received(&site, "app", 3).await;
-    assert_eq!(ids(&rendered), ["a-large-yes", "a-form-yes", "a-gzip-yes"]);
+    let rendered_requests = until_received(&site, "app", 3).await;
     assert_eq!(
-        bodies(&rendered[..2]),
+        ids(&rendered_requests),
+        ["a-large-yes", "a-form-yes", "a-gzip-yes"]
+    );
+    assert_eq!(
+        bodies(&rendered_requests[..2]),
         [json!(["large"]), json!(["café noir"])]
     );
-    assert_eq!(rendered[2].body, format!("[{NUMBER}]"));
-    for request in &rendered {
+    assert_eq!(rendered_requests[2].body, format!("[{BIG_NUMBER}]"));
+    for request in &rendered_requests {
         assert_contains(&request.header("content-type"), "application/json");
         assert_eq!(request.header("content-encoding"), "");
     }
@@ -96,12 +99,12 @@ template.headers.x-note = '{{ body.note }}'"#;
         send(&gateway, id, body).await;
         until_parked(&site, id, "the template failed:").await;
     }
-    let truncated = with_header(
+    let truncated_event = with_header(
         event("f1", b"{\"path\":"),
         "content-type",
         "application/json",
     );
-    accept(&gateway, &truncated).await;
+    accept(&gateway, &truncated_event).await;
     until_parked(&site, "f1", "not valid JSON").await;
     assert_eq!(site.application.requests().len(), 1);
 }

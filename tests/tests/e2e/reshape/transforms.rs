@@ -14,7 +14,7 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
         "https://analytics.example.com/events",
         "app",
     );
-    let site = AppSite::new(&[HISTORY, &config]).await;
+    let site = AppSite::new(&[HISTORY_CONFIG, &config]).await;
     let gateway = site.serve().await;
     let body = |text: &str| json!({ "user": { "Email": text }, "data": [{ "card": text }], "card": "kept" });
     send(&gateway, "a1", body("confidential")).await;
@@ -43,10 +43,10 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
 #[tokio::test]
 async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
     let stage = Arc::new(AtomicU16::new(0));
-    let shared = Arc::clone(&stage);
+    let shared_stage = Arc::clone(&stage);
     let server = MockServer::start(move |request| {
         let status = match (
-            shared.load(Ordering::SeqCst),
+            shared_stage.load(Ordering::SeqCst),
             request.header("ce-id").as_str(),
         ) {
             (0, "i1") => 503,
@@ -61,7 +61,12 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
         "https://app.example.com/events",
         "app",
     );
-    let site = AppSite::new(&[QUICK_RETRIES, HISTORY, &point_at_server(&server, &config)]).await;
+    let site = AppSite::new(&[
+        QUICK_RETRIES,
+        HISTORY_CONFIG,
+        &point_at_server(&server, &config),
+    ])
+    .await;
     let gateway = site.serve().await;
     let items = ["i0", "i1", "i2", "i3"].map(|id| json!({ "id": id, "kind": "opened" }));
     send(&gateway, "a1", json!({ "events": items })).await;
@@ -83,8 +88,8 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
     let mut attempts = server.requests();
     attempts.dedup_by_key(|request| request.header("idempotency-key"));
     assert_eq!(bodies(&attempts), items);
-    let first = attempts[0].header("idempotency-key");
-    let key = first.strip_suffix("_0").unwrap();
+    let first_key = attempts[0].header("idempotency-key");
+    let key = first_key.strip_suffix("_0").unwrap();
     for (index, request) in attempts.iter().enumerate() {
         assert_eq!(request.header("idempotency-key"), format!("{key}_{index}"));
         assert_eq!(request.header("ce-type"), "hmac.opened");
@@ -131,7 +136,12 @@ async fn each_item_of_a_split_event_has_its_own_attempt_count() {
         &server,
         &destination_with_route("app", "transform = 'split'", ""),
     );
-    let site = AppSite::new(&["retry = { attempts = 2, first = '10ms' }", HISTORY, &app]).await;
+    let site = AppSite::new(&[
+        "retry = { attempts = 2, first = '10ms' }",
+        HISTORY_CONFIG,
+        &app,
+    ])
+    .await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!([0, 1, 2])).await;
     until_recorded(&site, "a1", "app", "delivered").await;
@@ -148,7 +158,7 @@ async fn run_line(site: &AppSite, line: &str) {
 #[tokio::test]
 async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     // It splits an array, unless the event's id names a way to exceed a limit.
-    const HOSTILE: &str = include_str!("hostile.rs.txt");
+    const HOSTILE_TRANSFORM: &str = include_str!("hostile.rs.txt");
     let site = AppSite::new(&[&destination_with_route(
         "app",
         "transform = 'transforms/tidy.wasm'",
@@ -164,7 +174,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     send(&gateway, "a1", json!({ "n": 1 })).await;
     until_received(&site, "app", 1).await;
 
-    site.write("tidy/src/lib.rs", HOSTILE);
+    site.write("tidy/src/lib.rs", HOSTILE_TRANSFORM);
     run_line(&site, lines[1]).await;
     until_within(STEP_TIMEOUT, "the new build is loaded", async || {
         gateway
@@ -197,9 +207,9 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     })
     .await;
     send(&gateway, "a3", json!([{ "n": 4 }, { "n": 5 }])).await;
-    let delivered = until_received(&site, "app", 5).await;
+    let delivered_requests = until_received(&site, "app", 5).await;
     assert_eq!(
-        bodies(&delivered[1..]),
+        bodies(&delivered_requests[1..]),
         [2, 3, 4, 5].map(|n| json!({ "n": n }))
     );
 

@@ -37,11 +37,11 @@ use super::*;
 const ADMIN_TOKEN: &str = "the-admin-token-of-the-tests";
 
 /// The keys of `[api]`. More may be appended.
-const API: &str = "[api]\nlisten = '127.0.0.1:0'\nadmin_token = 'file:admin.key'\nencryption_keys = ['file:encryption.key']\n";
+const API_CONFIG: &str = "[api]\nlisten = '127.0.0.1:0'\nadmin_token = 'file:admin.key'\nencryption_keys = ['file:encryption.key']\n";
 
-/// Creates a site whose file starts with [`API`].
+/// Creates a site whose file starts with [`API_CONFIG`].
 fn site_with(sections: &str) -> SingleSite {
-    let site = SingleSite::new(&format!("{API}{sections}"));
+    let site = SingleSite::new(&format!("{API_CONFIG}{sections}"));
     site.write("admin.key", ADMIN_TOKEN);
     site.write("encryption.key", "the first encryption key of the tests");
     site
@@ -137,22 +137,22 @@ async fn status(gateway: &Gateway, source: &str, secret: &str, id: &str) -> u16 
 
 #[tokio::test]
 async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
-    let first = Application::start().await;
-    let second = Application::start().await;
+    let first_application = Application::start().await;
+    let second_application = Application::start().await;
     let site = site_with("[worker]\nvisibility = '3s'\n");
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a0").await, 404);
-    client.onboard("acme", &first).await;
+    client.onboard("acme", &first_application).await;
     let source = client.get("tenants/acme/sources/orders").await;
     assert_eq!(
         source["url"],
         format!("http://{}/in/acme/orders", gateway.ingress)
     );
     send(&gateway, "acme", "a1").await;
-    first.assert_receives(&["acme a1"]).await;
+    first_application.assert_receives(&["acme a1"]).await;
 
-    let mut changed_settings = destination(&second);
+    let mut changed_settings = destination(&second_application);
     changed_settings["secret_headers"] = json!({ "x-key": "the key of the application" });
     client
         .expect("PUT tenants/acme/destinations/app", changed_settings, 200)
@@ -176,9 +176,11 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
     ] {
         assert_eq!(status(&gateway, "acme/orders", secret, id).await, expected);
     }
-    second.assert_receives(&["acme a2", "acme a3"]).await;
+    second_application
+        .assert_receives(&["acme a2", "acme a3"])
+        .await;
     assert_eq!(
-        second.mock.latest_request().unwrap().0["x-key"],
+        second_application.mock.latest_request().unwrap().0["x-key"],
         "the key of the application"
     );
     site.expect("status", 0, "acme/orders").await;
@@ -267,7 +269,7 @@ async fn api_errors_have_the_same_text_as_check() {
         );
     }
     client.expect("PUT tenants/Acme", json!({}), 422).await;
-    let weak = client
+    let weak_secret_error = client
         .expect(
             "PUT tenants/acme/sources/x",
             json!({ "plugin": "github", "secrets": { "secret": ["hush"] } }),
@@ -275,15 +277,15 @@ async fn api_errors_have_the_same_text_as_check() {
         )
         .await;
     assert!(
-        weak["detail"]
+        weak_secret_error["detail"]
             .as_str()
             .unwrap()
             .starts_with("secrets.secret: the secret cannot be a key"),
-        "{weak}"
+        "{weak_secret_error}"
     );
-    let unrouted = client.create("acme/sources/orders", orders_source()).await;
+    let unrouted_source = client.create("acme/sources/orders", orders_source()).await;
     assert_contains(
-        &unrouted["warnings"].to_string(),
+        &unrouted_source["warnings"].to_string(),
         "no route matches this source",
     );
 }

@@ -47,29 +47,29 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
         json!({ "name": "acme/app", "state": "active", "delivered": 1, "error": null, "backlog": { "events": 0, "oldest_seconds": 0 } })
     );
 
-    let failing = destinations
+    let failing_destination = destinations
         .iter()
         .find(|to| to["name"] == "t19/app")
         .unwrap();
-    assert_eq!(failing["backlog"]["events"], 1);
+    assert_eq!(failing_destination["backlog"]["events"], 1);
 
-    let screen = site.run("status", 0).await;
-    assert!(screen.lines().count() <= 30, "{screen}");
-    let first = screen
+    let status_output = site.run("status", 0).await;
+    assert!(status_output.lines().count() <= 30, "{status_output}");
+    let first_row = status_output
         .lines()
         .skip_while(|line| !line.starts_with("DESTINATION"))
         .nth(1)
         .unwrap();
     assert!(
-        first.starts_with("t19/app") && first.contains("503"),
-        "{screen}"
+        first_row.starts_with("t19/app") && first_row.contains("503"),
+        "{status_output}"
     );
     for part in [
         "0 waiting, 0 in flight",
         "1 key with 2 events",
         "and 13 more",
     ] {
-        assert_contains(&screen, part);
+        assert_contains(&status_output, part);
     }
 
     let metrics = gateway.admin_page("/metrics").await;

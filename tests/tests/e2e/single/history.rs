@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::*;
 
-pub(super) const SQLITE: &str = "[history]\n";
+pub(super) const SQLITE_HISTORY_CONFIG: &str = "[history]\n";
 
 pub(super) fn postgres_history_config(url: &str) -> String {
     format!("[history]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
@@ -73,7 +73,8 @@ async fn assert_recovers_with_gap(site: &SingleSite, gateway: &Gateway) {
 #[tokio::test]
 async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
     let database = Postgres::shared().database().await.unwrap();
-    for history in [SQLITE.to_owned(), postgres_history_config(&database.url)] {
+    let postgres_config = postgres_history_config(&database.url);
+    for history in [SQLITE_HISTORY_CONFIG.to_owned(), postgres_config] {
         let application = Application::start().await;
         application.mock.reject_if(|body| {
             body.starts_with(br#"{"id":"a1""#)
@@ -85,7 +86,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
             .replace("options.id", "search = ['/customer']\noptions.id");
         let site = SingleSite::new(&(tenant + &history));
         assert!(!site.run("check", 0).await.contains("history"));
-        if history != SQLITE {
+        if history != SQLITE_HISTORY_CONFIG {
             assert_eq!(site.run("migrate", 0).await, "");
         }
         let gateway = site.serve().await;
@@ -165,7 +166,7 @@ pub(super) fn source(name: &str, extra_config: &str) -> String {
 #[tokio::test]
 async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
     const TOKEN: &str = "token-0123456789-abcdefghij";
-    let echo = MockServer::start(|request| {
+    let echo_server = MockServer::start(|request| {
         let text = format!(
             "{} {} {}",
             request.header("x-key"),
@@ -174,13 +175,13 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
         );
         Some((200, text))
     });
-    let echo = echo.await.unwrap();
+    let echo_server = echo_server.await.unwrap();
     let site = SingleSite::new(&format!(
-        "{SQLITE}{}{}[tenants.acme.sources.token]\nplugin = 'token'\nsecrets.secret = ['file:token.key']\noptions.token = 'query:t'\noptions.id = 'header:X-Id'\n\
+        "{SQLITE_HISTORY_CONFIG}{}{}[tenants.acme.sources.token]\nplugin = 'token'\nsecrets.secret = ['file:token.key']\noptions.token = 'query:t'\noptions.id = 'header:X-Id'\n\
          [destinations.app]\nurl = 'http://{}/'\nallow_private = true\nsecret_headers.x-key = 'env:SECRET'\n[[routes]]\nto = ['app']\n",
         source("kept", "keep_signature = true"),
         source("private", "store_bodies = false"),
-        echo.address
+        echo_server.address
     ));
     site.write("token.key", TOKEN);
     let gateway = site.serve().await;
@@ -207,7 +208,8 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
     site.until_found("--state delivered", &["binary", "text", "private", "token"])
         .await;
     assert!(
-        echo.requests()
+        echo_server
+            .requests()
             .iter()
             .any(|request| request.header("x-proof") == signature(bodies[0].1))
     );
@@ -240,7 +242,9 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
 
 #[tokio::test]
 async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
-    let site = SingleSite::new(&(setup::orders_source("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(
+        &(setup::orders_source("acme", "orders", "SECRET") + SQLITE_HISTORY_CONFIG),
+    );
     let gateway = site.serve().await;
     for n in 0..100 {
         let webhook = setup::order("acme/orders", "not the secret", &n.to_string(), "a", "");
@@ -251,8 +255,11 @@ async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
     gateway
         .assert_metric("hookgate_history_unsampled_total", 80)
         .await;
-    let newest = site.json("rejects show --status 401").await;
-    assert!(newest["in_history"].is_null(), "{newest}");
+    let newest_rejection = site.json("rejects show --status 401").await;
+    assert!(
+        newest_rejection["in_history"].is_null(),
+        "{newest_rejection}"
+    );
     gateway.stop().await;
 
     site.expect(
@@ -262,8 +269,8 @@ async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
     )
     .await;
     let _gateway = site.serve().await;
-    let unknown = site.json("rejects show").await;
-    let id = unknown["delivery"].as_str().unwrap();
+    let last_rejection = site.json("rejects show").await;
+    let id = last_rejection["delivery"].as_str().unwrap();
     site.expect(&format!("rejects show {id}"), 0, "/in/acme/unknown")
         .await;
     assert_eq!(site.timeline_outline(id).await, "rejected");
@@ -283,9 +290,12 @@ async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reporte
         ),
         (
             "[history]\npath = 'hookgate.toml/history'\n".to_owned(),
-            SQLITE.to_owned(),
+            SQLITE_HISTORY_CONFIG.to_owned(),
         ),
-        (postgres_history_config("env:UNSET"), SQLITE.to_owned()),
+        (
+            postgres_history_config("env:UNSET"),
+            SQLITE_HISTORY_CONFIG.to_owned(),
+        ),
     ];
     server.crash().unwrap();
     let mut expected = Vec::new();
@@ -338,7 +348,10 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
         .await;
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
-    assert!(site.reload(&gateway, &(gateway_only + SQLITE)).await);
+    assert!(
+        site.reload(&gateway, &(gateway_only + SQLITE_HISTORY_CONFIG))
+            .await
+    );
     send(&gateway, "acme", "a2").await;
     site.until_found("--state queued", &["a2"]).await;
 
@@ -346,7 +359,7 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
         "worker.toml",
         format!(
             "queue = {{ url = 'http://127.0.0.1:{port}/000000000000/events.fifo', access_key = 'worker', secret = 'env:SECRET' }}\n\
-             admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]\n{SQLITE}",
+             admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]\n{SQLITE_HISTORY_CONFIG}",
             application.url
         ),
     );
@@ -357,7 +370,9 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
 
 #[tokio::test]
 async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
-    let site = SingleSite::new(&(setup::orders_source("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(
+        &(setup::orders_source("acme", "orders", "SECRET") + SQLITE_HISTORY_CONFIG),
+    );
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -368,8 +383,8 @@ async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
         .args(["history", "search", "--follow", "--json", "--limit", "1"])
         .stdout(Stdio::piped())
         .kill_on_drop(true);
-    let mut follower = command.spawn().unwrap();
-    let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines();
+    let mut follow_process = command.spawn().unwrap();
+    let mut lines = BufReader::new(follow_process.stdout.take().unwrap()).lines();
     for (expected, next) in [("a2", "a3"), ("a3", "a4"), ("a4", "a5")] {
         let line = tokio::time::timeout(DEADLINE, lines.next_line())
             .await
@@ -418,38 +433,40 @@ async fn check_names_mistakes_in_the_settings() {
 
 #[tokio::test]
 async fn waiting_events_follow_changes_of_the_routes() {
-    let old = Application::start().await;
-    let new = Application::start().await;
+    let old_application = Application::start().await;
+    let new_application = Application::start().await;
     // A destination must be named in a route.
-    let unused = ["acme", "beta"]
+    let unused_routes = ["acme", "beta"]
         .map(|tenant| {
             format!("[[tenants.{tenant}.routes]]\ntype = 'hmac.other'\nto = ['app', 'new']\n")
         })
         .concat();
     let destinations = format!(
-        "{SQLITE}{}[destinations.new]\nurl = '{}'\nallow_private = true\n{unused}",
-        old.tenant("acme", "") + &old.tenant("beta", ""),
-        new.url
+        "{SQLITE_HISTORY_CONFIG}{}[destinations.new]\nurl = '{}'\nallow_private = true\n{unused_routes}",
+        old_application.tenant("acme", "") + &old_application.tenant("beta", ""),
+        new_application.url
     );
     let site = SingleSite::new(&destinations);
     let gateway = site.serve().await;
     for (tenant, id) in [("acme", "a1"), ("beta", "b1")] {
-        old.mock.reject(&format!("/{tenant}/orders {id}"), 503);
+        old_application
+            .mock
+            .reject(&format!("/{tenant}/orders {id}"), 503);
         send(&gateway, tenant, id).await;
     }
     gateway.until_dequeued().await;
     assert_eq!(site.search_ids("--state waiting").await, ["a1", "b1"]);
-    let changed = destinations
+    let changed_config = destinations
         .replacen("to = ['app']", "to = ['new']", 1)
         .replace("to = ['app']", "to = []");
-    assert!(site.reload(&gateway, &changed).await);
+    assert!(site.reload(&gateway, &changed_config).await);
     site.until_found("--state delivered --destination new", &["a1"])
         .await;
     site.until_found("--state rerouted --destination acme/app", &["a1"])
         .await;
     // No other destination has taken the place of `beta/app`, so only an operator's retry applies `to = []`.
     assert_eq!(site.search_ids("--state waiting").await, ["b1"]);
-    old.mock.reject("/beta/orders b1", 422);
+    old_application.mock.reject("/beta/orders b1", 422);
     site.until_found("--state parked", &["b1"]).await;
     site.run("parked retry --all", 0).await;
     site.until_found("--state dropped --destination beta/app", &["b1"])

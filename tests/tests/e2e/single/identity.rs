@@ -54,11 +54,11 @@ fn replace(site: &SingleSite, store: &str, from: &Path) {
 async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_accepted() {
     let application = Application::start().await;
     let site = SingleSite::new(&application.tenant("acme", ""));
-    let losses: [fn(&SingleSite); 2] = [
+    let ways_to_lose_store: [fn(&SingleSite); 2] = [
         |site| site.write("parking/parking.redb", ""),
         |site| remove(site, "parking"),
     ];
-    for (lose, (id, code)) in losses.into_iter().zip([("a1", 1), ("a2", 78)]) {
+    for (lose, (id, code)) in ways_to_lose_store.into_iter().zip([("a1", 1), ("a2", 78)]) {
         fill_backlog(&site, &[id]).await;
         lose(&site);
         site.run("stores accept-loss queue", 0).await;
@@ -235,24 +235,24 @@ mod in_postgres {
     async fn a_second_queue_that_starts_during_an_outage_stops_after_it() {
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
-        let first = SingleSite::new(&sections(&database.url, &application));
-        first.run("migrate", 0).await;
-        fill_backlog(&first, &[]).await;
+        let first_site = SingleSite::new(&sections(&database.url, &application));
+        first_site.run("migrate", 0).await;
+        fill_backlog(&first_site, &[]).await;
         let server = database.url.split(['@', '/']).nth(3).unwrap().to_owned();
-        let relay = format!("127.0.0.1:{}", setup::port());
-        let second = SingleSite::new(&sections(
-            &database.url.replace(&server, &relay),
+        let relay_address = format!("127.0.0.1:{}", setup::port());
+        let second_site = SingleSite::new(&sections(
+            &database.url.replace(&server, &relay_address),
             &application,
         ));
-        let mut gateway = second.serve().await;
-        let listener = TcpListener::bind(relay).await.unwrap();
+        let mut gateway = second_site.serve().await;
+        let listener = TcpListener::bind(relay_address).await.unwrap();
         tokio::spawn(async move {
             while let Ok((mut client, _)) = listener.accept().await {
                 let mut server = TcpStream::connect(&server).await.unwrap();
                 tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
             }
         });
-        second.until_logged("belongs to another queue").await;
+        second_site.until_logged("belongs to another queue").await;
         assert_eq!(gateway.wait().await.unwrap().code(), Some(1));
     }
 
@@ -279,8 +279,8 @@ mod in_postgres {
             .await;
         assert_delivers(&site, &application, &["acme a9"]).await;
 
-        let unreachable = format!("postgres://hookgate@127.0.0.1:{}/main", setup::port());
-        site.configure(&sections(&unreachable, &application));
+        let unreachable_url = format!("postgres://hookgate@127.0.0.1:{}/main", setup::port());
+        site.configure(&sections(&unreachable_url, &application));
         send(&site.serve().await, "acme", "b1").await;
     }
 }

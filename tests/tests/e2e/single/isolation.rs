@@ -23,17 +23,23 @@ pub(super) async fn send_distinct(
 #[tokio::test]
 async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
     for status in [Some(503), Some(410), None] {
-        let failing = Application::start().await;
-        let healthy = Application::start().await;
+        let failing_application = Application::start().await;
+        let healthy_application = Application::start().await;
         let ids = || (0..EVENTS).map(|n| format!("a{n}"));
         match status {
             Some(status) => {
-                ids().for_each(|id| failing.mock.reject(&format!("/acme/orders {id}"), status));
+                ids().for_each(|id| {
+                    failing_application
+                        .mock
+                        .reject(&format!("/acme/orders {id}"), status);
+                });
             }
-            None => failing.mock.hang_after(Some(0)),
+            None => failing_application.mock.hang_after(Some(0)),
         }
-        let tenants =
-            |extra_config| failing.tenant("acme", extra_config) + &healthy.tenant("beta", "");
+        let tenants = |extra_config| {
+            failing_application.tenant("acme", extra_config)
+                + &healthy_application.tenant("beta", "")
+        };
         let site = SingleSite::new(&format!(
             "[worker]\ndrain = '1s'\n{}",
             tenants("timeout = '1h'")
@@ -41,7 +47,7 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
         let gateway = site.serve().await;
         assert_eq!(send_distinct(&gateway, "acme", ids()).await, [202; EVENTS]);
         send(&gateway, "beta", "b1").await;
-        healthy.assert_receives(&["beta b1"]).await;
+        healthy_application.assert_receives(&["beta b1"]).await;
         gateway.until_dequeued().await;
         site.expect(
             "destinations list",
@@ -52,27 +58,31 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
 
         // A restart loses nothing, and counts as no failure.
         gateway.stop().await;
-        failing.mock.recover();
-        failing.mock.hang_after(None);
+        failing_application.mock.recover();
+        failing_application.mock.hang_after(None);
         let gateway = site.serve().await;
         if status == Some(410) {
             site.run("destinations resume acme/app", 0).await;
         }
         until_drained(&gateway).await;
-        assert_eq!(failing.mock.effects().len(), EVENTS, "{status:?}");
+        assert_eq!(
+            failing_application.mock.effects().len(),
+            EVENTS,
+            "{status:?}"
+        );
     }
 }
 
 #[tokio::test]
 async fn a_changed_route_moves_the_backlog_in_order() {
-    let old = Application::start().await;
-    let new = Application::start().await;
-    old.mock.reject("/acme/orders a1", 410);
+    let old_application = Application::start().await;
+    let new_application = Application::start().await;
+    old_application.mock.reject("/acme/orders a1", 410);
     let two_destinations = format!(
         "{}[tenants.acme.destinations.new]\nurl = '{}'\nallow_private = true\n\
          [[tenants.acme.routes]]\ntype = 'unused'\nto = ['app', 'new']\n",
-        old.tenant("acme", ""),
-        new.url
+        old_application.tenant("acme", ""),
+        new_application.url
     );
     let site = SingleSite::new(&two_destinations);
     let gateway = site.serve().await;
@@ -85,8 +95,9 @@ async fn a_changed_route_moves_the_backlog_in_order() {
             .await
     );
     send(&gateway, "acme", "a4").await;
-    new.assert_receives(&["acme a1", "acme a2", "acme a3", "acme a4"])
+    new_application
+        .assert_receives(&["acme a1", "acme a2", "acme a3", "acme a4"])
         .await;
     until_drained(&gateway).await;
-    assert_eq!(old.mock.calls(), 0);
+    assert_eq!(old_application.mock.calls(), 0);
 }

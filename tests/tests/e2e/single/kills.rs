@@ -34,11 +34,11 @@ async fn crash_repeatedly(seed: u64) {
     let mut points = FAIL_POINTS;
     random.shuffle(&mut points);
     for point in points {
-        let passes = random.usize(5..40);
+        let passes_before_kill = random.usize(5..40);
         let failpoints = if point.is_empty() {
             String::new()
         } else {
-            format!("{point}={passes}*off->return")
+            format!("{point}={passes_before_kill}*off->return")
         };
         // A fail point may be reached before the process is ready.
         let Ok(mut victim) =
@@ -48,26 +48,26 @@ async fn crash_repeatedly(seed: u64) {
         };
         load.follow(&victim);
         if point.is_empty() {
-            let calls = application.mock.calls() + passes;
+            let calls = application.mock.calls() + passes_before_kill;
             application.mock.until_calls(calls).await;
             victim.kill().await.unwrap();
         } else {
-            let exit = tokio::time::timeout(DEADLINE, victim.wait()).await;
-            assert!(!exit.expect(point).unwrap().success());
+            let exit_status = tokio::time::timeout(DEADLINE, victim.wait()).await;
+            assert!(!exit_status.expect(point).unwrap().success());
         }
     }
     gateway = site.serve().await;
     load.follow(&gateway);
-    let sent = load.finish().await;
+    let sent_ids_by_key = load.finish().await;
     until_drained(&gateway).await;
     let effects = application.mock.effects();
     let received_events = application.mock.accepted_events();
-    for sent in &sent {
-        assert_eq!(&filter_by_key(&effects, sent), sent, "seed {seed}");
+    for sent_ids in &sent_ids_by_key {
+        assert_eq!(&filter_by_key(&effects, sent_ids), sent_ids, "seed {seed}");
         // A repeated request must not follow a later event of its key.
-        let mut requests = filter_by_key(&received_events, sent);
+        let mut requests = filter_by_key(&received_events, sent_ids);
         requests.dedup();
-        assert_eq!(&requests, sent, "seed {seed}");
+        assert_eq!(&requests, sent_ids, "seed {seed}");
     }
     assert_eq!(site.json("status").await["worker"]["parked"]["keys"], 0);
     setup::report(&format!("effects {} 0 0 0", effects.len()));

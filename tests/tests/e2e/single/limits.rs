@@ -8,7 +8,7 @@ async fn statuses(gateway: &Gateway, tenant: &str, ids: &[&str]) -> Vec<u16> {
     send_distinct(gateway, tenant, ids.iter().map(|id| (*id).to_owned())).await
 }
 
-fn two_tenants() -> String {
+fn two_tenant_config() -> String {
     setup::orders_source("acme", "orders", "SECRET")
         + &setup::orders_source("beta", "orders", "SECRET")
 }
@@ -18,21 +18,21 @@ async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps
     let limits = |tenant_limits: &str| {
         format!(
             "[limits]\nrate = '1/h'\nburst = 2\n{}[tenants.beta.limits]\n{tenant_limits}\n",
-            two_tenants()
+            two_tenant_config()
         )
     };
     let site = SingleSite::new(&limits("rate = 0"));
     let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     for n in 0..5 {
-        let forged = setup::order(
+        let forged_order = setup::order(
             "acme/orders",
             "not the secret of the provider",
             &format!("f{n}"),
             "f",
             "",
         );
-        connection.assert_status(&forged, 401).await;
+        connection.assert_status(&forged_order, 401).await;
     }
     assert_eq!(
         statuses(&gateway, "acme", &["a", "a", "a", "b", "c", "a"]).await,
@@ -47,7 +47,7 @@ async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps
     assert!(site.reload(&gateway, &limits("burst = 1")).await);
     assert_eq!(statuses(&gateway, "acme", &["c"]).await, [429]);
     assert_eq!(statuses(&gateway, "beta", &["d", "e"]).await, [202, 429]);
-    assert!(site.reload(&gateway, &two_tenants()).await);
+    assert!(site.reload(&gateway, &two_tenant_config()).await);
     assert_eq!(statuses(&gateway, "acme", &["c"]).await, [202]);
 }
 
@@ -55,7 +55,7 @@ async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps
 async fn a_tenants_max_body_applies_to_it_alone() {
     let site = SingleSite::new(&format!(
         "{}[tenants.acme.limits]\nmax_body = '1KiB'\n",
-        two_tenants()
+        two_tenant_config()
     ));
     let gateway = site.serve().await;
     for (tenant, size, status) in [
@@ -101,12 +101,12 @@ async fn a_full_backlog_rejects_only_that_tenants_new_events_until_it_drains() {
 #[tokio::test]
 async fn a_deep_queue_rejects_the_tenant_that_filled_it_and_accepts_the_others() {
     let queue = "[queue.embedded]\nlimits_from = 'start'\n[queue.pressure]\nhigh_water = 20\npoll = '100ms'\n";
-    let site = SingleSite::new(&format!("{queue}{}", two_tenants()));
+    let site = SingleSite::new(&format!("{queue}{}", two_tenant_config()));
     let gateway = site.serve().await;
-    let next = std::cell::Cell::new(0);
+    let next_number = std::cell::Cell::new(0);
     // Before the queue is full, a 429 may only mean that the tenant has used its share of one interval.
     until("the queue is full", async || {
-        let ids = (0..10).map(|_| format!("a{}", next.replace(next.get() + 1)));
+        let ids = (0..10).map(|_| format!("a{}", next_number.replace(next_number.get() + 1)));
         send_distinct(&gateway, "acme", ids).await;
         site.log().contains("level=\"full\"")
     })

@@ -69,10 +69,10 @@ async fn send_in_order(
     addresses: &[Cell<SocketAddr>],
     is_sending: &Cell<bool>,
 ) -> Vec<String> {
-    let mut sent = Vec::new();
+    let mut sent_ids = Vec::new();
     let mut gateways = addresses.iter().cycle();
     while is_sending.get() {
-        let id = format!("{key}{}", sent.len());
+        let id = format!("{key}{}", sent_ids.len());
         let order = setup::order("acme/orders", SECRET, &id, &id[..1], "");
         let mut connection = Connection::to(gateways.next().unwrap().get());
         if connection
@@ -80,11 +80,11 @@ async fn send_in_order(
             .await
             .is_ok_and(|response| response.is_success())
         {
-            sent.push(format!("/acme/orders {id}"));
+            sent_ids.push(format!("/acme/orders {id}"));
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    sent
+    sent_ids
 }
 
 #[tokio::test]
@@ -103,20 +103,20 @@ async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
     let is_sending = Cell::new(true);
 
     let senders = KEYS.map(|key| send_in_order(key, &addresses, &is_sending));
-    let delivered = |key: char| {
+    let delivered_events = |key: char| {
         let mut events = application.mock.effects();
         events.retain(|event| event.contains(&format!(" {key}")));
         events
     };
-    let progress = async || {
-        let delivered_before = KEYS.map(|key| delivered(key).len());
+    let until_all_keys_progress = async || {
+        let delivered_before = KEYS.map(|key| delivered_events(key).len());
         until_within(
             Duration::from_mins(1),
             "every key makes progress",
             async || {
                 KEYS.iter()
                     .zip(delivered_before)
-                    .all(|(key, before)| delivered(*key).len() > before + 10)
+                    .all(|(key, before)| delivered_events(*key).len() > before + 10)
             },
         )
         .await;
@@ -128,40 +128,46 @@ async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
         application.mock.until_calls(calls + 2).await;
         application.mock.hang_after(None);
     };
-    let faults = async {
-        progress().await;
+    let inject_faults = async {
+        until_all_keys_progress().await;
         first_gateway.kill().await.unwrap();
         let gateway = start_gateway(&site).await;
         addresses[0].set(gateway.ingress);
         with_leases().await;
         killed_worker.kill().await.unwrap();
         let frozen_worker = start_worker(&site).await;
-        progress().await;
+        until_all_keys_progress().await;
         with_leases().await;
         frozen_worker.signal(Signal::STOP).unwrap();
         let worker = start_worker(&site).await;
-        progress().await;
+        until_all_keys_progress().await;
         frozen_worker.signal(Signal::CONT).unwrap();
-        progress().await;
+        until_all_keys_progress().await;
 
         primary.crash().unwrap();
-        let promoted = standby.connect(&sql.name).await.unwrap();
-        testing::until(&promoted, "SELECT count(*) FROM pg_stat_wal_receiver", "0").await;
-        assert_eq!(promoted.query("SELECT pg_promote()").await, "t");
-        progress().await;
+        let standby_connection = standby.connect(&sql.name).await.unwrap();
+        testing::until(
+            &standby_connection,
+            "SELECT count(*) FROM pg_stat_wal_receiver",
+            "0",
+        )
+        .await;
+        assert_eq!(standby_connection.query("SELECT pg_promote()").await, "t");
+        until_all_keys_progress().await;
         is_sending.set(false);
-        (gateway, [worker, frozen_worker], promoted)
+        (gateway, [worker, frozen_worker], standby_connection)
     };
-    let (sent, (_gateway, _workers, promoted)) = tokio::join!(join_all(senders), faults);
+    let (sent, (_gateway, _workers, standby_connection)) =
+        tokio::join!(join_all(senders), inject_faults);
 
     let remaining_query = "SELECT (SELECT count(*) FROM hookgate.queue_messages) + (SELECT count(*) FROM hookgate.backlog_events)";
-    testing::until(&promoted, remaining_query, "0").await;
+    testing::until(&standby_connection, remaining_query, "0").await;
     for (key, sent) in KEYS.into_iter().zip(sent) {
-        let delivered = delivered(key);
+        let delivered_events = delivered_events(key);
         // The sender's last event may have been accepted without a response.
         assert!(
-            delivered.starts_with(&sent) && delivered.len() <= sent.len() + 1,
-            "{delivered:?}"
+            delivered_events.starts_with(&sent) && delivered_events.len() <= sent.len() + 1,
+            "{delivered_events:?}"
         );
     }
 }
@@ -212,12 +218,12 @@ async fn only_the_tenant_that_fills_the_queue_gets_429() {
     let site = migrated_site(&sql.url, "pressure.high_water = 4", &tenants).await;
     let gateway = start_gateway(&site).await;
     let order = |id: &str| setup::order("acme/orders", SECRET, id, "a", "");
-    let accepted = Cell::new(0);
+    let accepted_count = Cell::new(0);
     until("the queue is full", async || {
         let status = gateway
-            .status_of(&order(&format!("a{}", accepted.get())))
+            .status_of(&order(&format!("a{}", accepted_count.get())))
             .await;
-        accepted.set(accepted.get() + usize::from(status == 202));
+        accepted_count.set(accepted_count.get() + usize::from(status == 202));
         status == 429
     })
     .await;
@@ -230,7 +236,7 @@ async fn only_the_tenant_that_fills_the_queue_gets_429() {
     assert_eq!(gateway.json("/status").await["queue"]["dead_letters"], 0);
 
     let _worker = start_worker(&site).await;
-    application.mock.until_calls(accepted.get() + 1).await;
+    application.mock.until_calls(accepted_count.get() + 1).await;
     until("the queue has room", async || {
         gateway.status_of(&order("last")).await == 202
     })
@@ -277,12 +283,12 @@ async fn a_damaged_message_and_a_dead_letter_are_parked_and_a_large_event_is_del
 async fn while_the_database_is_unreachable_senders_get_503_or_their_events_spill() {
     let sql = Postgres::shared().database().await.unwrap();
     let application = Application::start().await;
-    let spilling =
+    let spilling_tenant =
         application
             .tenant("beta", "")
             .replacen("\nplugin", "\noverload = 'spill'\nplugin", 1);
     let sections = format!(
-        "[payloads]\ndirectory = 'payloads'\n{}{spilling}",
+        "[payloads]\ndirectory = 'payloads'\n{}{spilling_tenant}",
         application.tenant("acme", "")
     );
     let site = migrated_site(&sql.url, "", &sections).await;
@@ -297,10 +303,10 @@ async fn while_the_database_is_unreachable_senders_get_503_or_their_events_spill
             .await;
     };
     allow(false).await;
-    let disconnect = format!(
+    let disconnect_sql = format!(
         "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = '{name}'"
     );
-    server.query(&disconnect).await;
+    server.query(&disconnect_sql).await;
     let order = setup::order("acme/orders", SECRET, "a1", "a", "");
     gateway.assert_status(&order, 503).await;
     send(&gateway, "beta", "b1").await;
@@ -330,9 +336,9 @@ async fn a_queue_whose_tables_were_created_again_is_reported() {
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     application.assert_receives(&["acme a1"]).await;
-    let recorded =
+    let identity_count_sql =
         "SELECT count(*) FROM hookgate.backlog_settings WHERE name LIKE 'identity:url:postgres:%'";
-    testing::until(&parking, recorded, "1").await;
+    testing::until(&parking, identity_count_sql, "1").await;
     gateway.stop().await;
 
     queue.query("DROP SCHEMA hookgate CASCADE").await;

@@ -9,18 +9,18 @@ use hookgate_tests::files;
 
 use super::*;
 
-const STORES: &str = "[parking]\npath = 'data/parking'\n[payloads]\ndirectory = 'data/payloads'\n\
+const STORES_CONFIG: &str = "[parking]\npath = 'data/parking'\n[payloads]\ndirectory = 'data/payloads'\n\
     [history]\npath = 'data/history'\n[api]\npath = 'data/control'\nadmin_token = 'file:admin.key'\n\
     encryption_keys = ['file:encryption.key']\n";
 const KEY: &str = "the key that encrypts the tenants of this test";
-const PARKING: &str = "data/parking/parking.redb";
-const SEGMENT: &str = "data/segments/0000000000.segment";
+const PARKING_FILE: &str = "data/parking/parking.redb";
+const SEGMENT_FILE: &str = "data/segments/0000000000.segment";
 
 /// Starts a gateway that has an API tenant, and `a1` to `a3` in the backlog of a paused destination.
-async fn with_backlog() -> (SingleSite, Application, Gateway) {
+async fn start_with_backlog() -> (SingleSite, Application, Gateway) {
     let application = Application::start().await;
     let site = SingleSite::new(&format!(
-        "{STORES}listen = '127.0.0.1:{}'\n{}",
+        "{STORES_CONFIG}listen = '127.0.0.1:{}'\n{}",
         setup::port(),
         application.tenant("acme", "")
     ));
@@ -108,7 +108,7 @@ async fn follow_manual(site: &SingleSite, heading: &str) -> String {
 
 #[tokio::test]
 async fn the_manuals_procedure_restores_a_lost_disk() {
-    let (site, application, gateway) = with_backlog().await;
+    let (site, application, gateway) = start_with_backlog().await;
     until("the history has the events", async || {
         site.run("history search", 0).await.contains("a3")
     })
@@ -142,14 +142,14 @@ async fn the_manuals_procedure_restores_a_lost_disk() {
 
 #[tokio::test]
 async fn a_rejected_restore_changes_nothing_and_one_store_can_be_restored_alone() {
-    let (site, application, gateway) = with_backlog().await;
+    let (site, application, gateway) = start_with_backlog().await;
     gateway.terminate().await.unwrap();
     site.run("backup copy", 0).await;
-    fs::remove_file(site.path().join(PARKING)).unwrap();
+    fs::remove_file(site.path().join(PARKING_FILE)).unwrap();
     let files_before = files::contents(&site.path().join("data"));
     site.expect("repair", 1, "--only parking").await;
     site.expect("restore copy", 1, "--only parking").await;
-    damage(&site, &format!("copy/{SEGMENT}"), "note-a1");
+    damage(&site, &format!("copy/{SEGMENT_FILE}"), "note-a1");
     site.expect("restore copy --force", 1, "its digest").await;
     // The backups of earlier releases have no digests.
     fs::remove_file(site.path().join("copy/SHA256SUMS")).unwrap();
@@ -162,7 +162,7 @@ async fn a_rejected_restore_changes_nothing_and_one_store_can_be_restored_alone(
 
 #[tokio::test]
 async fn a_restore_loses_only_the_damaged_object_of_a_backup() {
-    let (site, _application, gateway) = with_backlog().await;
+    let (site, _application, gateway) = start_with_backlog().await;
     gateway.terminate().await.unwrap();
     let kept_directory = site.path().join("data/payloads/kept");
     fs::create_dir_all(&kept_directory).unwrap();
@@ -181,7 +181,7 @@ async fn a_restore_loses_only_the_damaged_object_of_a_backup() {
 
 #[tokio::test]
 async fn a_replaced_queue_keeps_its_large_bodies() {
-    let (site, _application, gateway) = with_backlog().await;
+    let (site, _application, gateway) = start_with_backlog().await;
     gateway.terminate().await.unwrap();
     site.run("backup copy", 0).await;
     let payloads = site.path().join("data/payloads");
@@ -196,7 +196,7 @@ async fn a_replaced_queue_keeps_its_large_bodies() {
 
 #[tokio::test]
 async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
-    let (site, application, gateway) = with_backlog().await;
+    let (site, application, gateway) = start_with_backlog().await;
     site.run("backup copy", 0).await;
     send(&gateway, "acme", "a4").await;
     gateway.kill().await.unwrap();
@@ -217,7 +217,7 @@ async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
 
 #[tokio::test]
 async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
-    let (site, application, gateway) = with_backlog().await;
+    let (site, application, gateway) = start_with_backlog().await;
     gateway.terminate().await.unwrap();
     let mut command = gateway::command(site.path());
     command
@@ -225,12 +225,12 @@ async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
         .envs(ENVIRONMENT);
     let gateway = Gateway::launch(command, site.path()).await;
     send_marked(&gateway, ["a4", "a5", "a6"]).await;
-    damage(&site, SEGMENT, "note-a5");
+    damage(&site, SEGMENT_FILE, "note-a5");
     for (command, code) in [("events list", 1), ("backup copy", 1), ("check", 0)] {
         site.expect(command, code, "`hookgate repair`").await;
     }
     gateway.terminate().await.unwrap();
-    damage(&site, PARKING, "note-a1");
+    damage(&site, PARKING_FILE, "note-a1");
     let data = site.path().join("data");
     fs::remove_file(
         files::contents(&data.join("history"))
@@ -277,20 +277,22 @@ async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
 
 #[tokio::test]
 async fn a_parking_file_without_its_header_still_yields_its_events() {
-    let (site, application, gateway) = with_backlog().await;
+    let (site, application, gateway) = start_with_backlog().await;
     gateway.terminate().await.unwrap();
-    let mut bytes = fs::read(site.path().join(PARKING)).unwrap();
+    let mut bytes = fs::read(site.path().join(PARKING_FILE)).unwrap();
     bytes[..4096].fill(0);
-    fs::write(site.path().join(PARKING), bytes).unwrap();
+    fs::write(site.path().join(PARKING_FILE), bytes).unwrap();
     site.expect("serve", 1, "`hookgate repair`").await;
     // An earlier repair of another store may have run in the same second.
     for seconds in 0..60 {
-        let time = fs::metadata(site.path().join(PARKING)).unwrap().modified();
-        let time = humantime::format_rfc3339_seconds(
-            time.unwrap() + std::time::Duration::from_secs(seconds),
+        let modified_at = fs::metadata(site.path().join(PARKING_FILE))
+            .unwrap()
+            .modified();
+        let modified_at = humantime::format_rfc3339_seconds(
+            modified_at.unwrap() + std::time::Duration::from_secs(seconds),
         );
-        let time = time.to_string().replace(['-', ':'], "");
-        fs::create_dir(site.path().join(format!("data/damaged-{time}"))).unwrap();
+        let modified_at = modified_at.to_string().replace(['-', ':'], "");
+        fs::create_dir(site.path().join(format!("data/damaged-{modified_at}"))).unwrap();
     }
     let output = site.run("repair", 0).await;
     assert!(output.contains("`hookgate parked retry`"), "{output}");
@@ -304,7 +306,7 @@ async fn a_parking_file_without_its_header_still_yields_its_events() {
 
 #[tokio::test]
 async fn only_a_successful_restore_ends_an_interrupted_one() {
-    let (site, _application, gateway) = with_backlog().await;
+    let (site, _application, gateway) = start_with_backlog().await;
     gateway.terminate().await.unwrap();
     site.run("backup copy", 0).await;
     fs::remove_dir_all(site.path().join("data")).unwrap();
@@ -321,7 +323,7 @@ async fn only_a_successful_restore_ends_an_interrupted_one() {
 #[tokio::test]
 async fn a_store_can_be_on_another_file_system_but_cannot_span_two() {
     use std::os::unix::fs::{MetadataExt as _, symlink};
-    let (site, application, gateway) = with_backlog().await;
+    let (site, application, gateway) = start_with_backlog().await;
     gateway.terminate().await.unwrap();
     let payloads = site.path().join("data/payloads");
     let kept_directory = payloads.join("kept");

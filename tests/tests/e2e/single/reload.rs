@@ -12,25 +12,29 @@ use super::*;
 async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
     let application = Application::start().await;
     let other_app = Application::start().await;
-    let version = |n: usize| {
+    let config_version = |n: usize| {
         // Two of three reloads replace the destination, and every second one adds or removes another tenant.
         let header = format!("headers.x-version = '{}'", 2 * n / 3);
         application.tenant("acme", &header) + &other_app.tenant("other", "").repeat(n % 2)
     };
-    let site = SingleSite::new(&version(0));
+    let site = SingleSite::new(&config_version(0));
     let gateway = site.serve().await;
     let load = Load::start(&gateway);
     for n in 1..=200 {
         let calls = application.mock.calls();
-        assert!(site.reload(&gateway, &version(n)).await, "{}", site.log());
+        assert!(
+            site.reload(&gateway, &config_version(n)).await,
+            "{}",
+            site.log()
+        );
         application.mock.until_calls(calls + 1).await;
     }
-    let sent = load.finish().await;
+    let sent_ids_by_key = load.finish().await;
     until_drained(&gateway).await;
-    for sent in &sent {
+    for sent_ids in &sent_ids_by_key {
         assert_eq!(
-            &filter_by_key(&application.mock.accepted_events(), sent),
-            sent
+            &filter_by_key(&application.mock.accepted_events(), sent_ids),
+            sent_ids
         );
     }
     assert_eq!(other_app.mock.calls(), 0);
@@ -64,7 +68,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
     site.until_logged("changes in the queue's retention, water marks and `max_receives`")
         .await;
 
-    let global = format!(
+    let global_config = format!(
         "[destinations.audit]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['audit']\n",
         audit.url
     );
@@ -72,7 +76,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
     assert!(
         site.reload(
             &gateway,
-            &(first.tenant("acme", "") + &second.tenant("beta", "") + &global)
+            &(first.tenant("acme", "") + &second.tenant("beta", "") + &global_config)
         )
         .await
     );
@@ -161,7 +165,7 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
 #[tokio::test]
 async fn a_paused_destination_stays_paused_when_its_settings_change() {
     let gone_app = Application::start().await;
-    let successor = Application::start().await;
+    let successor_app = Application::start().await;
     gone_app.mock.reject("/acme/orders a1", 410);
     let site = SingleSite::new(&gone_app.tenant("acme", ""));
     let gateway = site.serve().await;
@@ -172,7 +176,7 @@ async fn a_paused_destination_stays_paused_when_its_settings_change() {
     assert!(
         site.reload(
             &gateway,
-            &(gone_app.tenant("acme", "") + &successor.tenant("beta", ""))
+            &(gone_app.tenant("acme", "") + &successor_app.tenant("beta", ""))
         )
         .await
     );
@@ -184,11 +188,14 @@ async fn a_paused_destination_stays_paused_when_its_settings_change() {
         "{listing}"
     );
 
-    assert!(site.reload(&gateway, &successor.tenant("acme", "")).await);
+    assert!(
+        site.reload(&gateway, &successor_app.tenant("acme", ""))
+            .await
+    );
     site.expect("destinations list", 0, "acme/app  paused")
         .await;
     site.run("destinations resume acme/app", 0).await;
-    successor.assert_receives(&["acme a1", "acme a2"]).await;
+    successor_app.assert_receives(&["acme a1", "acme a2"]).await;
 }
 
 #[tokio::test]
@@ -238,11 +245,11 @@ async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used
 
 #[tokio::test]
 async fn a_bad_change_is_rejected_entirely_and_the_old_configuration_keeps_running() {
-    let old = Application::start().await;
-    let new = Application::start().await;
-    let mut site = SingleSite::new(&old.tenant("acme", ""));
+    let old_application = Application::start().await;
+    let new_application = Application::start().await;
+    let mut site = SingleSite::new(&old_application.tenant("acme", ""));
     let gateway = site.serve().await;
-    let valid_config = new.tenant("acme", "") + &new.tenant("beta", "");
+    let valid_config = new_application.tenant("acme", "") + &new_application.tenant("beta", "");
     for (bad, key, message) in [
         (
             format!("{valid_config}[[tenants.beta.routes]]\nto = ['acme/app']\n"),
@@ -255,12 +262,13 @@ async fn a_bad_change_is_rejected_entirely_and_the_old_configuration_keeps_runni
             "there is no destination `acme/ap`",
         ),
         (
-            new.tenant("acme", "") + &new.tenant("beta", "secrets = ['file:none']"),
+            new_application.tenant("acme", "")
+                + &new_application.tenant("beta", "secrets = ['file:none']"),
             "secrets = ['file:none']",
             "cannot read the file",
         ),
         (
-            new.tenant("acme", "") + &new.tenant("beta", "timout = '1s'"),
+            new_application.tenant("acme", "") + &new_application.tenant("beta", "timout = '1s'"),
             "timout = '1s'",
             "did you mean `timeout`?",
         ),
@@ -281,8 +289,8 @@ async fn a_bad_change_is_rejected_entirely_and_the_old_configuration_keeps_runni
     site.until_logged("the configuration is empty").await;
     site.head = head;
     send(&gateway, "acme", "a1").await;
-    old.assert_receives(&["acme a1"]).await;
-    assert_eq!(new.mock.calls(), 0);
+    old_application.assert_receives(&["acme a1"]).await;
+    assert_eq!(new_application.mock.calls(), 0);
 
     assert!(
         site.reload(

@@ -10,7 +10,7 @@ use hookgate_tests::sign;
 use hookgate_tests::worker::Worker;
 use serde_json::json;
 
-use super::history::{SQLITE, postgres_history_config, source};
+use super::history::{SQLITE_HISTORY_CONFIG, postgres_history_config, source};
 use super::*;
 
 impl SingleSite {
@@ -51,7 +51,7 @@ const BODY: &[u8] = b"\0\xff\n\x1b[2J";
 async fn with_two_events() -> (SingleSite, Gateway, MockServer, String) {
     let application = MockServer::with_status(200).await.unwrap();
     let site = SingleSite::new(&format!(
-        "{SQLITE}{}{}[destinations.app]\nurl = 'http://{}/'\nallow_private = true\n[[routes]]\nto = ['app']\n",
+        "{SQLITE_HISTORY_CONFIG}{}{}[destinations.app]\nurl = 'http://{}/'\nallow_private = true\n[[routes]]\nto = ['app']\n",
         source("kept", "keep_signature = true"),
         source("private", "store_bodies = false"),
         application.address
@@ -173,7 +173,7 @@ async fn an_export_has_exact_bodies_and_no_signatures() {
 #[tokio::test]
 async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
     let application = Application::start().await;
-    let site = SingleSite::new(&(application.tenant("acme", "") + SQLITE));
+    let site = SingleSite::new(&(application.tenant("acme", "") + SQLITE_HISTORY_CONFIG));
     let gateway = site.serve().await;
     site.deliver(&gateway, &["a1", "a2", "a3", "b1", "b2", "c1", "c2"])
         .await;
@@ -208,7 +208,7 @@ async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
 async fn a_paused_or_unavailable_destination_blocks_only_its_own_events() {
     let application = Application::start().await;
     let site = SingleSite::new(
-        &(application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE),
+        &(application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE_HISTORY_CONFIG),
     );
     let gateway = site.serve().await;
     site.deliver(&gateway, &["a1", "a2"]).await;
@@ -282,7 +282,8 @@ async fn a_paused_or_unavailable_destination_blocks_only_its_own_events() {
 #[tokio::test]
 async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
     let application = Application::start().await;
-    let tenants = application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE;
+    let tenants =
+        application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE_HISTORY_CONFIG;
     let site = SingleSite::new(&tenants);
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
@@ -291,7 +292,7 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
     gateway.stop().await;
 
     // With this configuration, the command does not know the destination's tenant, so the job selects both events.
-    site.configure(&(setup::orders_source("acme", "orders", "SECRET") + SQLITE));
+    site.configure(&(setup::orders_source("acme", "orders", "SECRET") + SQLITE_HISTORY_CONFIG));
     site.run("history replay --all --to acme/app --detach", 0)
         .await;
     site.configure(&tenants);
@@ -304,7 +305,7 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
 #[tokio::test]
 async fn a_replay_job_does_not_exceed_its_rate() {
     let application = Application::start().await;
-    let site = SingleSite::new(&(application.tenant("acme", "") + SQLITE));
+    let site = SingleSite::new(&(application.tenant("acme", "") + SQLITE_HISTORY_CONFIG));
     let gateway = site.serve().await;
     let ids = ["a1", "b1", "c1", "d1", "e1", "f1"];
     site.deliver(&gateway, &ids).await;
@@ -364,7 +365,7 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
         &(setup::orders_source("acme", "orders", "SECRET")
             + &setup::orders_source("beta", "orders", "SECRET")
             + &listener
-            + SQLITE),
+            + SQLITE_HISTORY_CONFIG),
     );
     let gateway = site.serve().await;
     site.write(
@@ -372,7 +373,7 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
         format!(
             "queue = {{ url = 'http://127.0.0.1:{port}/000000000000/events.fifo', access_key = 'worker', secret = 'env:SECRET' }}\n\
              admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\n\
-             routes = [{{ tenant = 'acme', to = ['app'] }}, {{ tenant = 'beta', to = [] }}]\n{SQLITE}",
+             routes = [{{ tenant = 'acme', to = ['app'] }}, {{ tenant = 'beta', to = [] }}]\n{SQLITE_HISTORY_CONFIG}",
             application.url
         ),
     );

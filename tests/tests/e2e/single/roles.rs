@@ -15,8 +15,8 @@ fn role_command(directory: &Path, role: &str) -> tokio::process::Command {
 
 #[tokio::test]
 async fn the_gateway_and_worker_roles_each_run_without_the_others_secrets() {
-    let old = Application::start().await;
-    let new = Application::start().await;
+    let old_application = Application::start().await;
+    let new_application = Application::start().await;
     let listeners = format!(
         "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:worker.key'\n\
          [worker]\nadmin_listen = '127.0.0.1:{}'\n",
@@ -24,14 +24,14 @@ async fn the_gateway_and_worker_roles_each_run_without_the_others_secrets() {
         setup::port()
     );
     let secret = "secret_headers.x-key = 'env:APPLICATION'";
-    let site = SingleSite::new(&old.tenant("acme", secret));
+    let site = SingleSite::new(&old_application.tenant("acme", secret));
     site.expect(
         "serve --role worker",
         78,
         "needs this listener to reach the embedded queue",
     )
     .await;
-    site.configure(&(listeners.clone() + &old.tenant("acme", secret)));
+    site.configure(&(listeners.clone() + &old_application.tenant("acme", secret)));
     site.write("worker.key", "an access key of the tests");
     site.expect("check --offline --role gateway", 0, "no problems")
         .await;
@@ -52,7 +52,7 @@ async fn the_gateway_and_worker_roles_each_run_without_the_others_secrets() {
     let mut command = role_command(site.path(), "worker");
     command.env("APPLICATION", "a key");
     let worker = Worker::spawn(command, site.path()).await.unwrap();
-    old.assert_receives(&["acme a1"]).await;
+    old_application.assert_receives(&["acme a1"]).await;
     assert_eq!(
         site.run(&format!("health --admin {}", worker.admin), 0)
             .await,
@@ -71,7 +71,7 @@ async fn the_gateway_and_worker_roles_each_run_without_the_others_secrets() {
         assert!(site.path().join(file).exists(), "{file}");
     }
 
-    site.configure(&(listeners + &new.tenant("acme", secret)));
+    site.configure(&(listeners + &new_application.tenant("acme", secret)));
     worker.signal(Signal::HUP).unwrap();
     let log = || site.read("worker.log");
     until("the worker reloads", async || {
@@ -79,7 +79,7 @@ async fn the_gateway_and_worker_roles_each_run_without_the_others_secrets() {
     })
     .await;
     send(&gateway, "acme", "a2").await;
-    new.assert_receives(&["acme a2"]).await;
+    new_application.assert_receives(&["acme a2"]).await;
     for log in [log(), site.log()] {
         assert!(!log.contains("ERROR") && !log.contains("WARN"), "{log}");
     }

@@ -10,7 +10,7 @@ use super::*;
 const KEYS: usize = 6;
 
 /// The highest number of times that a worker passes a fail point before it is killed there.
-const MAX_PASSES: usize = 2;
+const MAX_FAIL_POINT_PASSES: usize = 2;
 
 /// The number of events that each key gets before each kill.
 const EVENTS_PER_ROUND: usize = 3;
@@ -80,8 +80,8 @@ impl FanOut {
 
     /// Returns the number of events in a destination's backlog, as the first worker reports it.
     async fn backlog_size(&self, name: &str) -> usize {
-        let list = self.site.destinations().await;
-        let line = list.lines().find(|line| line.starts_with(name));
+        let listing = self.site.destinations().await;
+        let line = listing.lines().find(|line| line.starts_with(name));
         line.map_or(0, backlog_size)
     }
 
@@ -127,7 +127,10 @@ async fn kill_at_every_fail_point(parking: Parking, seed: u64) {
             fan_out.route_to_successor();
         }
         fan_out.send_round().await;
-        let failpoint = format!("{point}={}*off->return", random.usize(..=MAX_PASSES));
+        let failpoint = format!(
+            "{point}={}*off->return",
+            random.usize(..=MAX_FAIL_POINT_PASSES)
+        );
         let victim = std::cell::RefCell::new(fan_out.site.worker(&failpoint).await);
         let second_worker = match parking {
             Parking::File => None,
@@ -143,8 +146,9 @@ async fn kill_at_every_fail_point(parking: Parking, seed: u64) {
         };
         if is_draining {
             // With fewer entries, both workers could drain them without being killed.
-            let is_ready =
-                || async { has_exited() || fan_out.backlog_size("effects").await > 2 * MAX_PASSES };
+            let is_ready = || async {
+                has_exited() || fan_out.backlog_size("effects").await > 2 * MAX_FAIL_POINT_PASSES
+            };
             until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
             fan_out.site.destination.recover();
         }
@@ -236,9 +240,9 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
         (&"p0".into(), &2.into())
     );
 
-    let rejected = fan_out.site.run("migrate --revert", 1).await;
-    assert_contains(&rejected, "the backlog was turned off");
-    assert_contains(&rejected, "the backlog still has");
+    let revert_output = fan_out.site.run("migrate --revert", 1).await;
+    assert_contains(&revert_output, "the backlog was turned off");
+    assert_contains(&revert_output, "the backlog still has");
     // New events of these keys still go behind their backlogs.
     fan_out.send_round().await;
     fan_out.site.until_dequeued().await;
@@ -258,7 +262,7 @@ async fn workers_with_different_routes_lose_no_event() {
     fan_out
         .site
         .edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
-    let old = fan_out.site.worker("").await;
+    let old_worker = fan_out.site.worker("").await;
     fan_out.send_round().await;
     fan_out.site.until_dequeued().await;
     fan_out
@@ -271,7 +275,7 @@ async fn workers_with_different_routes_lose_no_event() {
     .await;
     fan_out.send_round().await;
     fan_out.site.until_dequeued().await;
-    old.stop().await;
+    old_worker.stop().await;
 
     let _restarted = fan_out.site.worker("").await;
     fan_out.site.destination.recover();
@@ -287,11 +291,11 @@ async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
     fan_out
         .site
         .edit("breaker_rest = '100ms'", "breaker_rest = '1h'");
-    let first = fan_out.site.worker("").await;
+    let first_worker = fan_out.site.worker("").await;
     fan_out.send_round().await;
     let until_circuit_gauge = async |value: u8| {
         let line = format!("circuit_open{{destination=\"effects\"}} {value}");
-        first.until_page("/metrics", &line).await;
+        first_worker.until_page("/metrics", &line).await;
     };
     until_circuit_gauge(1).await;
     fan_out.site.destination.recover();

@@ -18,14 +18,14 @@ async fn a_worker_reports_configuration_errors_and_exits_with_78() {
     let check_output = worker::run(site.path(), &["check"]).await.expect("it runs");
     assert!(check_output.status.success(), "{check_output:?}");
     site.write("access.key", "another-secret-of-the-tests");
-    let rejected = worker::run(site.path(), &["check"]).await.expect("it runs");
-    let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
-    assert_eq!(rejected.status.code(), Some(78));
+    let failed_run = worker::run(site.path(), &["check"]).await.expect("it runs");
+    let output = String::from_utf8_lossy(&failed_run.stderr).into_owned();
+    assert_eq!(failed_run.status.code(), Some(78));
     assert_contains(&output, "SignatureDoesNotMatch");
     assert_contains(&output, "hint:");
     site.write("worker.toml", "[queue]\nurl = 1\n");
-    let rejected = worker::run(site.path(), &["run"]).await.expect("it runs");
-    assert_eq!(rejected.status.code(), Some(78));
+    let failed_run = worker::run(site.path(), &["run"]).await.expect("it runs");
+    assert_eq!(failed_run.status.code(), Some(78));
     let failed_output = worker::run(site.path(), &["parked", "drop"])
         .await
         .expect("it runs");
@@ -43,16 +43,16 @@ async fn health_queries_the_running_worker_and_needs_only_its_address() {
     assert_contains(&output, "hint:");
     let worker = site.worker("").await;
     until("it lives", || async {
-        let reported = request().await.expect("it runs");
-        reported.status.success() && reported.stdout == b"ok\n"
+        let command_output = request().await.expect("it runs");
+        command_output.status.success() && command_output.stdout == b"ok\n"
     })
     .await;
     std::fs::remove_file(site.path().join("access.key")).expect("a file");
     let config = site.read("worker.toml");
     let mut command = worker::command(site.path());
     command.args(["health", "--config", "env:WORKER_CONFIG"]);
-    let reported = command.env("WORKER_CONFIG", config).output().await;
-    assert_eq!(reported.expect("it runs").stdout, b"ok\n");
+    let command_output = command.env("WORKER_CONFIG", config).output().await;
+    assert_eq!(command_output.expect("it runs").stdout, b"ok\n");
     worker.stop().await;
 }
 
@@ -105,14 +105,14 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
 
 /// Starts a gateway and writes the actual port of its queue listener into its `hookgate.toml`.
 async fn site_with_fixed_port() -> QueueSite {
-    let embedded = QueueSite::start("").await;
-    let address = format!("address = \"{}", embedded.queue());
+    let embedded_queue = QueueSite::start("").await;
+    let address = format!("address = \"{}", embedded_queue.queue());
     files::edit(
-        &embedded.directory.path().join("hookgate.toml"),
+        &embedded_queue.directory.path().join("hookgate.toml"),
         "address = \"127.0.0.1:0",
         &address,
     );
-    embedded
+    embedded_queue
 }
 
 #[tokio::test]
@@ -179,10 +179,13 @@ async fn each_secret_argument_signs_and_an_inline_secret_is_rejected_without_bei
 
     let (headers, body) = site.destination.latest_request().unwrap();
     let [id, at] = ["webhook-id", "webhook-timestamp"].map(|name| headers[name].as_bytes());
-    let signed = [id, at, &body].join(&b'.');
+    let signed_content = [id, at, &body].join(&b'.');
     let expected = [new, old].map(|secret| {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
-        format!("v1,{}", BASE64.encode(hmac::sign(&key, &signed).as_ref()))
+        format!(
+            "v1,{}",
+            BASE64.encode(hmac::sign(&key, &signed_content).as_ref())
+        )
     });
     assert_eq!(headers["webhook-signature"], expected.join(" "));
     let log = std::fs::read_to_string(work_dir.join("worker.log")).unwrap();

@@ -54,11 +54,11 @@ async fn a_pause_needs_no_running_worker_and_applies_to_all_workers() {
             site.run("destinations pause effects", 0).await,
             "effects  paused\n"
         );
-        let first = site.worker("").await;
+        let first_worker = site.worker("").await;
         let second = site.second_worker("").await;
         site.consumed.accept(&["a0", "a1", "b0"]).await;
         site.until_dequeued().await;
-        for worker in [&first, &second] {
+        for worker in [&first_worker, &second] {
             assert!(
                 worker
                     .admin_page("/destinations")

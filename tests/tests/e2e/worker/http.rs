@@ -62,13 +62,13 @@ impl DestinationTest {
 
 #[tokio::test]
 async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
-    let trial = DestinationTest::new();
+    let destination_test = DestinationTest::new();
     let application = MockServer::with_status(204).await.unwrap();
-    trial
+    destination_test
         .site
         .write("app.key", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\r\n");
     let url = format!("http://{}/hooks?code=hidden", application.address);
-    let printed = trial
+    let printed = destination_test
         .expect(&url, "secrets = ['file:app.key']", 0, "ok: 204 No Content")
         .await;
     assert!(!printed.contains("hidden"), "{printed}");
@@ -85,7 +85,7 @@ async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
         (503, "would retry the event"),
     ] {
         let address = MockServer::with_status(status).await.unwrap().address;
-        trial
+        destination_test
             .expect(&format!("http://{address}/"), "", 1, expected)
             .await;
     }
@@ -111,16 +111,16 @@ async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
         } else {
             ""
         };
-        trial.expect(&url, timeout, 1, expected).await;
+        destination_test.expect(&url, timeout, 1, expected).await;
     }
-    let unknown = trial
+    let unknown_name_output = destination_test
         .run(
             "destinations test apq",
             &format!("url = '{url}'\nallow_private = true"),
             &[],
         )
         .await;
-    assert_contains(&unknown, "did you mean `app`?");
+    assert_contains(&unknown_name_output, "did you mean `app`?");
 }
 
 #[tokio::test]

@@ -35,8 +35,8 @@ fn count_repeats(site: &WorkerSite, key: &str, count: usize) -> usize {
     calls - count
 }
 
-async fn kill_at_every_fail_point(consumed: QueueSite) {
-    let site = Arc::new(WorkerSite::for_queue(consumed, Parking::File).await);
+async fn kill_at_every_fail_point(queue_site: QueueSite) {
+    let site = Arc::new(WorkerSite::for_queue(queue_site, Parking::File).await);
     site.edit("\"3s\"", "\"6s\"");
     for (point, passes) in FAIL_POINTS {
         let keys = (0..KEYS).map(|n| format!("{point}-{n}-"));
@@ -65,11 +65,11 @@ async fn kill_at_every_fail_point(consumed: QueueSite) {
         .await;
         site.until_drained().await;
         worker.terminate().await.expect("it ends");
-        let repeated: usize = keys
+        let repeat_count: usize = keys
             .map(|key| count_repeats(&site, &key, EVENTS_PER_KEY))
             .sum();
         let must_repeat = [failpoint::AFTER_EFFECT, failpoint::BEFORE_ACKNOWLEDGE].contains(&point);
-        assert!(repeated > 0 || !must_repeat, "{point}");
+        assert!(repeat_count > 0 || !must_repeat, "{point}");
     }
 }
 
@@ -90,17 +90,17 @@ async fn a_stalled_worker_does_not_continue_work_that_another_has_finished() {
     let site = WorkerSite::new("").await;
     site.edit("allow_private", "max_per_second = 1\nallow_private");
     site.consumed.accept(&["a0", "a1", "a2", "a3"]).await;
-    let stalled = site.worker("").await;
+    let stalled_worker = site.worker("").await;
     site.destination.until_calls(1).await;
-    stalled.signal(Signal::STOP).unwrap();
-    site.edit(&stalled.admin.to_string(), "127.0.0.1:0");
+    stalled_worker.signal(Signal::STOP).unwrap();
+    site.edit(&stalled_worker.admin.to_string(), "127.0.0.1:0");
     site.edit("[retry]", "[parking]\npath = 'second'\n[retry]");
     let _second = site.worker("").await;
     site.until_dequeued().await;
-    stalled.signal(Signal::CONT).unwrap();
+    stalled_worker.signal(Signal::CONT).unwrap();
     site.until_logged("it will be redelivered").await;
     // Leave enough time for one more attempt under the rate limit.
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
-    stalled.until_page("/metrics", "in_flight 0").await;
+    stalled_worker.until_page("/metrics", "in_flight 0").await;
     count_repeats(&site, "a", 4);
 }

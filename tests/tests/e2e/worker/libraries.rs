@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::WorkerSite;
 use crate::consume::ENVIRONMENT;
 
-const APPLICATIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/applications");
+const APPLICATIONS_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/applications");
 
 /// The value of the gateway's `SECRET` variable, with which the providers sign.
 const PROVIDER_SECRET: &str = ENVIRONMENT[0].1;
@@ -53,15 +53,15 @@ impl Language {
             Self::JavaScript => {
                 // Node searches for packages only in the directories that contain the script.
                 let script = directory.join("application.mjs");
-                let original = Path::new(APPLICATIONS).join("application.mjs");
-                std::fs::copy(original, &script).expect("a copy of the script");
+                let original_script = Path::new(APPLICATIONS_DIRECTORY).join("application.mjs");
+                std::fs::copy(original_script, &script).expect("a copy of the script");
                 let packages = installed.join("node_modules");
                 symlink(packages, directory.join("node_modules")).expect("a link to the packages");
                 ("node".into(), script)
             }
             Self::Python => (
                 installed.join("venv/bin/python"),
-                Path::new(APPLICATIONS).join("application.py"),
+                Path::new(APPLICATIONS_DIRECTORY).join("application.py"),
             ),
         };
         let mut command = Command::new(interpreter);

@@ -188,14 +188,14 @@ async fn a_damaged_page_is_reported_as_an_error() {
     worker.terminate().await.unwrap();
     let path = site.path().join("parking/parking.redb");
     let file_bytes = std::fs::read(&path).unwrap();
-    let mut reported = 0;
+    let mut reported_count = 0;
     for start in (4096..file_bytes.len())
         .step_by(4096)
         .filter(|start| file_bytes[*start] != 0)
     {
-        let mut damaged = file_bytes.clone();
-        damaged[start] = 0x77;
-        std::fs::write(&path, damaged).unwrap();
+        let mut damaged_bytes = file_bytes.clone();
+        damaged_bytes[start] = 0x77;
+        std::fs::write(&path, damaged_bytes).unwrap();
         let output = worker::run(site.path(), &["parked", "show", "--key", "acme.orders.a"])
             .await
             .unwrap();
@@ -206,8 +206,8 @@ async fn a_damaged_page_is_reported_as_an_error() {
                     .starts_with(b"error: the parking database is damaged"),
                 "{output:?}"
             );
-            reported += 1;
+            reported_count += 1;
         }
     }
-    assert!(reported > 0);
+    assert!(reported_count > 0);
 }

@@ -51,11 +51,11 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
         .current_dir(site.path());
     command.arg(hookgate_tests::gateway::built_path("hookgate-worker"));
     let worker = Worker::spawn(command, site.path()).await.unwrap();
-    let small = Rlimit {
+    let small_limit = Rlimit {
         current: Some(3 << 20),
         ..getrlimit(Resource::Fsize)
     };
-    let large = prlimit(worker.pid(), Resource::Fsize, small).unwrap();
+    let original_limit = prlimit(worker.pid(), Resource::Fsize, small_limit).unwrap();
     for id in numbered_ids("a", 30) {
         assert_eq!(
             site.consumed
@@ -94,7 +94,7 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
     })
     .await;
 
-    prlimit(worker.pid(), Resource::Fsize, large).unwrap();
+    prlimit(worker.pid(), Resource::Fsize, original_limit).unwrap();
     site.until_drained().await;
     site.destination.recover();
     site.json("parked retry --all --rate 5").await;
@@ -103,9 +103,17 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
     let failures = || site.log().matches("the parking store failed").count();
     let failures_before = failures();
     let current = Some(64 << 10);
-    prlimit(worker.pid(), Resource::Fsize, Rlimit { current, ..large }).unwrap();
+    prlimit(
+        worker.pid(),
+        Resource::Fsize,
+        Rlimit {
+            current,
+            ..original_limit
+        },
+    )
+    .unwrap();
     until("the retry fails", || async { failures() > failures_before }).await;
-    prlimit(worker.pid(), Resource::Fsize, large).unwrap();
+    prlimit(worker.pid(), Resource::Fsize, original_limit).unwrap();
     until("all have their effect", || site.is_consumed(30)).await;
     assert_eq!(
         site.destination.accepted_events(),

@@ -50,7 +50,7 @@ async fn deliver(site: &WorkerSite, numbers: Range<usize>) {
 }
 
 /// Adds a destination that the route names before the site's own, and returns it.
-async fn earlier_destination(site: &WorkerSite) -> Destination {
+async fn add_earlier_destination(site: &WorkerSite) -> Destination {
     let first_destination = Destination::default();
     let application_address = first_destination.listen().await.expect("a destination");
     site.edit(
@@ -63,20 +63,20 @@ async fn earlier_destination(site: &WorkerSite) -> Destination {
 async fn run_seed(parking: Parking, seed: u64) {
     let site = WorkerSite::with_parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
     site.edit("\"3s\"", "\"6s\"\nmax_in_flight = 20");
-    let first_destination = earlier_destination(&site).await;
+    let first_destination = add_earlier_destination(&site).await;
     let mut random = fastrand::Rng::with_seed(seed);
-    let poisons: Vec<_> = (0..KEYS)
+    let poison_events: Vec<_> = (0..KEYS)
         .step_by(2)
         .map(|n| (key(n), random.usize(..EVENTS_PER_ROUND)))
         .collect();
-    for (key, number) in &poisons {
+    for (key, number) in &poison_events {
         site.destination
             .reject(&format!("{SOURCE}{key}{number}"), 422);
     }
-    let mut sent = 0;
+    let mut sent_count = 0;
     for point in PARKING_FAIL_POINTS {
-        deliver(&site, sent..sent + EVENTS_PER_ROUND).await;
-        sent += EVENTS_PER_ROUND;
+        deliver(&site, sent_count..sent_count + EVENTS_PER_ROUND).await;
+        sent_count += EVENTS_PER_ROUND;
         site.until_killed_at(point, random.usize(..10)).await;
     }
     let worker = site.worker("").await;
@@ -88,30 +88,28 @@ async fn run_seed(parking: Parking, seed: u64) {
     .await;
     site.until_drained().await;
     worker.terminate().await.expect("it ends");
-    for (key, number) in &poisons {
+    for (key, number) in &poison_events {
         let row = &site
             .json(&format!("parked list --key acme.orders.{key}"))
             .await["keys"][0];
-        assert_eq!(
-            (&row["first"], &row["events"]),
-            (&format!("{key}{number}").into(), &(sent - number).into())
-        );
+        assert_eq!(row["first"], format!("{key}{number}"));
+        assert_eq!(row["events"], sent_count - number);
         assert_eq!(site.effects_of(key), numbered_ids(key, *number));
     }
     for key in (1..KEYS).step_by(2).map(key) {
         assert_eq!(
             site.effects_of(&key),
-            numbered_ids(&key, sent),
+            numbered_ids(&key, sent_count),
             "other keys go on"
         );
     }
 
     // Retry a different key for each kill, because with a parking table, a killed worker's key is locked until its
     // lease expires.
-    let mut retries = poisons
+    let mut retry_commands = poison_events
         .iter()
         .map(|(key, _)| format!("parked retry --key acme.orders.{key}"));
-    site.json(&retries.next().expect("a key")).await;
+    site.json(&retry_commands.next().expect("a key")).await;
     site.until_killed_at(at::BEFORE_FAIL_AGAIN, 0).await;
     site.destination.recover();
     // A backlog belongs to one destination, so its entries have no progress to record.
@@ -119,7 +117,7 @@ async fn run_seed(parking: Parking, seed: u64) {
         parking == Parking::TableWithoutBacklog
             || ![at::AFTER_EFFECT, at::AFTER_PROGRESS].contains(point)
     });
-    for (point, retry) in points.zip(retries) {
+    for (point, retry) in points.zip(retry_commands) {
         site.json(&retry).await;
         site.until_killed_at(point, random.usize(..20)).await;
     }
@@ -127,16 +125,16 @@ async fn run_seed(parking: Parking, seed: u64) {
     let replay_and_deliver = async {
         tokio::join!(
             site.json("replay --all"),
-            deliver(&site, sent..EVENTS_PER_KEY)
+            deliver(&site, sent_count..EVENTS_PER_KEY)
         )
     };
-    let overdue = async {
+    let until_overdue = async {
         site.until_processed(KEYS * EVENTS_PER_KEY).await;
         tokio::time::sleep(DEADLINE).await;
     };
     tokio::select! {
         _ = replay_and_deliver => site.until_processed(KEYS * EVENTS_PER_KEY).await,
-        () = overdue => panic!("the replay did not end after the last event"),
+        () = until_overdue => panic!("the replay did not end after the last event"),
     }
     site.until_drained().await;
     assert_eq!(site.json("parked list").await["keys"], Value::Array(vec![]));
@@ -153,7 +151,7 @@ fn count_effects(destinations: [&Destination; 2]) {
         mut max_repeats,
     ] = [0; 5];
     for key in (0..KEYS).map(|n| format!("{SOURCE}{}", key(n))) {
-        let numbers = |events: Vec<String>| -> Vec<usize> {
+        let event_numbers = |events: Vec<String>| -> Vec<usize> {
             events
                 .iter()
                 .filter_map(|event| event.strip_prefix(&key)?.parse().ok())
@@ -161,14 +159,16 @@ fn count_effects(destinations: [&Destination; 2]) {
         };
         let mut repeats = 0;
         for destination in destinations {
-            let applied = numbers(destination.effects());
-            let calls = numbers(destination.accepted_events());
-            let distinct_count = (0..EVENTS_PER_KEY).filter(|n| applied.contains(n)).count();
-            effects += applied.len();
+            let applied_numbers = event_numbers(destination.effects());
+            let calls = event_numbers(destination.accepted_events());
+            let distinct_count = (0..EVENTS_PER_KEY)
+                .filter(|n| applied_numbers.contains(n))
+                .count();
+            effects += applied_numbers.len();
             missing += EVENTS_PER_KEY - distinct_count;
-            duplicated += applied.len() - distinct_count;
+            duplicated += applied_numbers.len() - distinct_count;
             disordered += calls.windows(2).filter(|pair| pair[0] > pair[1]).count();
-            repeats += calls.len() - applied.len();
+            repeats += calls.len() - applied_numbers.len();
         }
         max_repeats = max_repeats.max(repeats);
     }
@@ -184,13 +184,13 @@ fn count_effects(destinations: [&Destination; 2]) {
 
 #[allow(clippy::print_stdout, reason = "the seed of a run that fails")]
 async fn run_all_seeds(parking: Parking) {
-    let used = [
+    let tested_points = [
         &PARKING_FAIL_POINTS[..],
         &RETRY_FAIL_POINTS,
         &[at::BEFORE_FAIL_AGAIN],
     ]
     .concat();
-    assert!(ALL.iter().all(|point| used.contains(point)));
+    assert!(ALL.iter().all(|point| tested_points.contains(point)));
     let seeds = setup::env_number("CHAOS_WORKER_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
@@ -217,7 +217,7 @@ async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_with_a_
 async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_replay() {
     for parking in [Parking::File, Parking::Table, Parking::Database] {
         let site = WorkerSite::with_parking(parking, "").await;
-        let first_destination = earlier_destination(&site).await;
+        let first_destination = add_earlier_destination(&site).await;
         site.consumed.accept(&["a0"]).await;
         site.destination.hang_after(Some(0));
         site.until_killed_at(at::AFTER_PROGRESS, 0).await;

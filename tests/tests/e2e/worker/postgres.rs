@@ -19,7 +19,7 @@ use crate::consume::ENVIRONMENT;
 const GUIDE: &str = include_str!("../../../../docs/guides/postgres.md");
 
 /// A query for the number of rows in `processed_events` and the sum of all wallet balances.
-const TOTALS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), coalesce(sum(balance), 0) FROM wallets";
+const TOTALS_SQL: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), coalesce(sum(balance), 0) FROM wallets";
 
 /// Returns the guide's SQL block that starts with `beginning`.
 fn guide_sql_block(beginning: &str) -> &'static str {
@@ -48,14 +48,14 @@ impl Shop {
         Self::at(Postgres::shared(), QueueSite::start("").await).await
     }
 
-    async fn at(server: &Postgres, consumed: QueueSite) -> Self {
-        let shop = Self::unmigrated(server, consumed).await;
+    async fn at(server: &Postgres, queue_site: QueueSite) -> Self {
+        let shop = Self::unmigrated(server, queue_site).await;
         shop.migrate().await;
         shop
     }
 
-    async fn unmigrated(server: &Postgres, consumed: QueueSite) -> Self {
-        let site = WorkerSite::for_queue(consumed, Parking::File).await;
+    async fn unmigrated(server: &Postgres, queue_site: QueueSite) -> Self {
+        let site = WorkerSite::for_queue(queue_site, Parking::File).await;
         let sql = server.database().await.expect("a database");
         let file = site.path().join("worker.toml");
         let old_config = std::fs::read_to_string(&file).expect("a file");
@@ -74,9 +74,9 @@ impl Shop {
     }
 
     async fn migrate(&self) {
-        let reported = run_cli(self.path(), "migrate", 0).await;
+        let migrate_output = run_cli(self.path(), "migrate", 0).await;
         assert_eq!(
-            reported,
+            migrate_output,
             "shop: the schema `hookgate` was migrated from version 0 to 7\n"
         );
         self.sql
@@ -112,10 +112,10 @@ impl Shop {
     }
 }
 
-async fn pay(consumed: &QueueSite, id: &str, customer: &str, amount: usize) {
+async fn pay(queue_site: &QueueSite, id: &str, customer: &str, amount: usize) {
     let fields = format!(r#"","amount":"{amount}"#);
     assert_eq!(
-        consumed.deliver_with_note(id, customer, &fields).await,
+        queue_site.deliver_with_note(id, customer, &fields).await,
         202,
         "{id}"
     );
@@ -155,21 +155,21 @@ async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
     }
     let inbox = "SELECT destination, id, key, subject, content_type FROM hookgate.webhook_events";
     assert_eq!(sql.query(inbox).await, "app|a0|acme.orders.a|a|");
-    assert_eq!(sql.query(TOTALS).await, "2|100");
+    assert_eq!(sql.query(TOTALS_SQL).await, "2|100");
     let second_output = run_cli(directory, &format!("migrate --to {}", sql.url), 0).await;
     assert!(
         second_output.ends_with("is already at version 7\n"),
         "{second_output}"
     );
-    let rejected = run_cli(
+    let migrate_output = run_cli(
         directory,
         &format!("migrate --to {}", url.replace('@', ":hunter3@")),
         1,
     )
     .await;
     assert!(
-        rejected.contains("28P01") && !rejected.contains("hunter"),
-        "{rejected}"
+        migrate_output.contains("28P01") && !migrate_output.contains("hunter"),
+        "{migrate_output}"
     );
 }
 
@@ -186,8 +186,13 @@ async fn health_needs_no_database_even_if_it_is_the_parking_store() {
 async fn the_example_of_the_library_credits_once_across_a_kill_after_its_commit() {
     let shop = Shop::new().await;
     for id in ["a0", "a1"] {
-        let numeric = r#"","amount":100,"rest":""#;
-        assert_eq!(shop.consumed.deliver_with_note(id, "a", numeric).await, 202);
+        let amount_fields = r#"","amount":100,"rest":""#;
+        assert_eq!(
+            shop.consumed
+                .deliver_with_note(id, "a", amount_fields)
+                .await,
+            202
+        );
     }
     // The worker simulates a killed run of the example, because it uses the same name and makes the same database
     // change.
@@ -203,7 +208,7 @@ async fn the_example_of_the_library_credits_once_across_a_kill_after_its_commit(
         .spawn()
         .unwrap();
     shop.until_drained().await;
-    assert_eq!(shop.sql.query(TOTALS).await, "2|200");
+    assert_eq!(shop.sql.query(TOTALS_SQL).await, "2|200");
     let repeats = "SELECT sum(repeats) FROM hookgate.processed_events";
     assert_eq!(shop.sql.query(repeats).await, "1");
 }
@@ -218,9 +223,9 @@ async fn old_rows_are_pruned_unless_their_events_could_be_redelivered() {
         dead_letter_retention = '1day'\nparking_age = '1day'\nretry_window = '1day'\n[destinations",
     );
     let reported = run_cli(shop.path(), "check", 78).await;
-    let numbers = "5days is not longer than the 30days during which an event can be redelivered: \
+    let expected_warning = "5days is not longer than the 30days during which an event can be redelivered: \
                    14days in the queue + 14days";
-    assert_contains(&reported, numbers);
+    assert_contains(&reported, expected_warning);
     shop.sql
         .query(
             "INSERT INTO hookgate.processed_events

@@ -37,10 +37,10 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     })
     .await;
 
-    let successor = Destination::default();
+    let new_destination = Destination::default();
     let url = format!(
         "http://{}/",
-        successor.listen().await.expect("a destination")
+        new_destination.listen().await.expect("a destination")
     );
     site.edit("efects", "effects");
     site.edit(&site.url, &url);
@@ -48,7 +48,7 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     worker.signal(Signal::HUP).expect("a signal");
     until_reload_count(&worker, "taken", 1).await;
     site.until_drained().await;
-    assert_eq!(successor.accepted_events(), ["/acme/orders a0"]);
+    assert_eq!(new_destination.accepted_events(), ["/acme/orders a0"]);
     site.until_logged("changes in [queue] take effect at the next start")
         .await;
     worker.stop().await;

@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 
 use super::*;
 
-const ANN: &str = "/customers/ann";
+const ANN_PAGE_PATH: &str = "/customers/ann";
 
 /// A running shop. Dropping it stops the shop and every process that it started.
 struct Shop {
@@ -72,7 +72,7 @@ impl Shop {
             address: address.expect("the shop starts"),
         };
         until("the replica takes reads", || async {
-            shop.displayed_total(ANN, "").await == Some((0, "replica".into()))
+            shop.displayed_total(ANN_PAGE_PATH, "").await == Some((0, "replica".into()))
         })
         .await;
         shop
@@ -93,10 +93,10 @@ impl Shop {
 
     /// Submits the payment form. Returns the cookie in the form in which a browser sends it back.
     async fn pay(&self) -> String {
-        let response = self.request("POST", ANN, &[], "").await;
+        let response = self.request("POST", ANN_PAGE_PATH, &[], "").await;
         assert_eq!(
             (response.status, response.header("location")),
-            (303, Some(ANN))
+            (303, Some(ANN_PAGE_PATH))
         );
         let cookie = response
             .header("set-cookie")
@@ -111,21 +111,21 @@ impl Shop {
             return None;
         }
         let page = String::from_utf8_lossy(&response.body);
-        let mut bold = page
+        let mut bold_texts = page
             .split("<b>")
             .skip(1)
             .filter_map(|rest| Some(rest.split_once("</b>")?.0));
-        let paid = bold
+        let paid_total = bold_texts
             .next()
-            .and_then(|paid| paid.parse().ok())
+            .and_then(|paid_total| paid_total.parse().ok())
             .expect("a sum");
-        Some((paid, bold.next().expect("a server").to_owned()))
+        Some((paid_total, bold_texts.next().expect("a server").to_owned()))
     }
 
     /// Asserts that Ann's page shows the total `paid`. Returns whether the replica still lacked the payment afterwards,
     /// which proves that the token was needed.
     async fn expect(&self, paid: u32, cookie: &str) -> bool {
-        let Some((shown, _)) = self.displayed_total(ANN, cookie).await else {
+        let Some((shown, _)) = self.displayed_total(ANN_PAGE_PATH, cookie).await else {
             // On a very busy machine, the poll of the primary may time out.
             return false;
         };
@@ -167,7 +167,7 @@ async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() 
     .await;
     assert_eq!(
         shop.request("GET", "/", &[], "").await.header("location"),
-        Some(ANN)
+        Some(ANN_PAGE_PATH)
     );
     // Simulate a second device, which has no cookie.
     let paid = pay_and_reload(&shop, async |_| {
@@ -176,7 +176,7 @@ async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() 
     })
     .await;
     until("the replica shows it", || async {
-        shop.displayed_total(ANN, "").await == Some((paid, "replica".into()))
+        shop.displayed_total(ANN_PAGE_PATH, "").await == Some((paid, "replica".into()))
     })
     .await;
 
@@ -211,7 +211,7 @@ async fn the_cookie_suffices_a_bad_one_is_ignored_and_an_outage_gives_503() {
         "hookgate-freshness=ü<\"%",
     ] {
         assert_eq!(
-            shop.displayed_total(ANN, bad).await,
+            shop.displayed_total(ANN_PAGE_PATH, bad).await,
             Some((paid + 10, "primary".into())),
             "{bad}"
         );
@@ -232,7 +232,7 @@ async fn the_cookie_suffices_a_bad_one_is_ignored_and_an_outage_gives_503() {
 
     drop(servers);
     until("the shop says to come again", || async {
-        let response = shop.request("GET", ANN, &[], "").await;
+        let response = shop.request("GET", ANN_PAGE_PATH, &[], "").await;
         (response.status, response.header("retry-after")) == (503, Some("1"))
     })
     .await;
@@ -259,13 +259,13 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
     })
     .await;
 
-    let signed = [
+    let forged_headers = [
         ("webhook-id", "x"),
         ("webhook-timestamp", "1"),
         ("webhook-signature", "v1,AAAA"),
     ];
-    for headers in [&signed[..], &[]] {
-        let forged = shop
+    for headers in [&forged_headers[..], &[]] {
+        let forged_response = shop
             .request(
                 "POST",
                 "/hooks",
@@ -273,10 +273,10 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
                 r#"{"customer":"ann","amount":1}"#,
             )
             .await;
-        assert_eq!(forged.status, 401);
+        assert_eq!(forged_response.status, 401);
     }
     until("the forgeries have paid nothing", || async {
-        shop.displayed_total(ANN, "").await == Some((paid, "replica".into()))
+        shop.displayed_total(ANN_PAGE_PATH, "").await == Some((paid, "replica".into()))
     })
     .await;
 }
@@ -295,10 +295,10 @@ async fn a_webhook_that_is_redelivered_after_a_kill_is_committed_again_and_paid_
     );
     site.until_killed_at("after-effect", 0).await;
     let sql = servers.primary.connect("postgres").await.unwrap();
-    let first = sql.query("SELECT xmin FROM payments").await;
+    let first_xmin = sql.query("SELECT xmin FROM payments").await;
     let _worker = site.worker("").await;
     site.until_drained().await;
-    let rows = format!("SELECT amount, xmin::text <> '{first}' FROM payments");
-    assert!(!first.is_empty());
+    let rows = format!("SELECT amount, xmin::text <> '{first_xmin}' FROM payments");
+    assert!(!first_xmin.is_empty());
     assert_eq!(sql.query(&rows).await, "10|t");
 }

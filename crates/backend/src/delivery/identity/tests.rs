@@ -48,8 +48,8 @@ fn distinct_ids_are_always_hashed_and_show_their_content() {
     for part in parts {
         hash_length_prefixed(&mut digest, part.as_bytes());
     }
-    let hashed = format!("~{}", BASE64URL_NOPAD.encode(&digest.finish()));
-    assert_eq!(key.deduplication_id(0), hashed);
+    let hashed_id = format!("~{}", BASE64URL_NOPAD.encode(&digest.finish()));
+    assert_eq!(key.deduplication_id(0), hashed_id);
     assert_eq!(
         Identity::parse(key.public_id()).as_ref(),
         Some(key.identity())
@@ -72,8 +72,8 @@ fn an_idempotency_key_is_unique_to_one_event() {
         idempotency_key("gh", "a", content(1), 0, Some(1)),
         idempotency_key("gh", "a", content(1), 0, Some(2)),
     ];
-    let distinct: std::collections::HashSet<_> = keys.iter().collect();
-    assert_eq!(distinct.len(), keys.len());
+    let distinct_keys: std::collections::HashSet<_> = keys.iter().collect();
+    assert_eq!(distinct_keys.len(), keys.len());
     // An event that was sent without a claim uses an id-and-content key, but must have the same `effect` as under its
     // id.
     let id = event_id("a").unwrap();

@@ -144,10 +144,10 @@ fn different_content_under_a_known_id_is_flagged_and_has_its_digest_in_the_id() 
         ..envelope(&delivery, &event, &key)
     }
     .message();
-    let hex = "07".repeat(32);
+    let content_hash_hex = "07".repeat(32);
     assert_eq!(
         message.attribute("ce-id"),
-        Some(format!("evt-1~{hex}").as_str())
+        Some(format!("evt-1~{content_hash_hex}").as_str())
     );
     let context = message.attribute("hookgate").unwrap();
     assert!(context.contains(r#""flags":["same-id"]"#), "{context}");
@@ -164,10 +164,10 @@ fn a_message_lists_its_unsigned_parts_and_non_default_request_details() {
     delivery
         .headers
         .insert("x-seal", HeaderValue::from_static("a s3cret-token"));
-    let unsigned = [EventPart::Id, EventPart::Type];
+    let unsigned_parts = [EventPart::Id, EventPart::Type];
     let tokens = [CarriedSecret(b"s3cret-token".to_vec().into())];
     let message = Envelope {
-        unsigned: &unsigned,
+        unsigned: &unsigned_parts,
         tokens: &tokens,
         ..envelope(&delivery, &event, &key)
     }
@@ -185,7 +185,7 @@ fn a_message_lists_its_unsigned_parts_and_non_default_request_details() {
     assert!(!context.contains("x-seal"), "{context}");
     delivery.body = "{}".into();
     let message = Envelope {
-        unsigned: &unsigned,
+        unsigned: &unsigned_parts,
         is_body_signed: false,
         ..envelope(&delivery, &event, &key)
     }
@@ -197,7 +197,7 @@ fn a_message_lists_its_unsigned_parts_and_non_default_request_details() {
     );
     let empty_event = Event::default();
     let message = Envelope {
-        unsigned: &unsigned,
+        unsigned: &unsigned_parts,
         ..envelope(&delivery, &empty_event, &key)
     }
     .message();
@@ -292,8 +292,8 @@ fn names_from_a_provider_cannot_break_a_message() {
     };
     let mut delivery = delivery(b"{}");
     let key = key(None);
-    let invalid = HeaderValue::from_bytes("\u{ffff}".as_bytes()).unwrap();
-    delivery.headers.append("x-odd", invalid);
+    let noncharacter_value = HeaderValue::from_bytes("\u{ffff}".as_bytes()).unwrap();
+    delivery.headers.append("x-odd", noncharacter_value);
     let group = key.group_id(Ordering::Key, event.ordering_key.as_deref());
     let message = Envelope {
         group_id: &group,
@@ -404,11 +404,12 @@ fn a_source_keeps_its_signatures_but_no_token() {
         token_headers: vec![HeaderName::from_static("x-jwt")],
         token_parameters: vec!["code".into()],
     };
-    let declared = ["x-acme-seal", "x-jwt", "authorization"].map(HeaderName::from_static);
+    let signature_header_names =
+        ["x-acme-seal", "x-jwt", "authorization"].map(HeaderName::from_static);
     for (is_body_signed, query) in [(false, "sig=1"), (true, "sig=1&code=2")] {
         let envelope = Envelope {
             kept_signatures: Some(&signature_config),
-            signature_headers: &declared,
+            signature_headers: &signature_header_names,
             hidden_parameters: &["sig".into(), "code".into()],
             is_body_signed,
             ..envelope(&delivery, &event, &key)

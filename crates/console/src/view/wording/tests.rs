@@ -7,7 +7,7 @@ use super::*;
 use crate::form::{Input, InputKind};
 
 /// The files and directories in `crates` whose messages can reach a form.
-const SOURCES: &str = "
+const MESSAGE_SOURCE_PATHS: &str = "
     control/src/operations control/src/problem.rs control/src/time.rs control/src/api/route_change.rs
     template/src/validation.rs destinations/src/http/error.rs plugin-host/src/crypto/key.rs plugin-host/src/sandbox.rs providers/src/uploads.rs
     service/src/api/host settings/src/limits.rs settings/src/loops.rs settings/src/policy.rs settings/src/senders.rs
@@ -16,7 +16,7 @@ const SOURCES: &str = "
     worker/src/config/kafka.rs worker/src/config/pattern_lint.rs worker/src/config/reshape.rs worker/src/config/routes.rs";
 
 /// The starts of the texts in those files that concern only the file, or are only the end of a message.
-const EXEMPT: [&str; 6] = [
+const EXEMPT_PREFIXES: [&str; 6] = [
     "move it to [limits]",
     "name the workers' table",
     "waiting and parked events count against no",
@@ -60,7 +60,7 @@ fn has_foreign_syntax(text: &str) -> bool {
         .split('[')
         .skip(1)
         .any(|rest| rest.starts_with(char::is_lowercase));
-    let marks = [
+    let syntax_markers = [
         " = ",
         "`--",
         " --",
@@ -71,22 +71,26 @@ fn has_foreign_syntax(text: &str) -> bool {
         "this key",
         "?force",
     ];
-    has_section || marks.iter().any(|mark| text.contains(mark))
+    has_section || syntax_markers.iter().any(|mark| text.contains(mark))
 }
 
 #[test]
 fn messages_shown_in_forms_contain_no_toml_syntax_or_command_line_flags() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let paths = SOURCES.split_whitespace().map(|path| crates.join(path));
+    let paths = MESSAGE_SOURCE_PATHS
+        .split_whitespace()
+        .map(|path| crates.join(path));
     let all_literals: Vec<_> = paths.flat_map(|path| literals(&path)).collect();
     let wording = Wording {
         sections: &[],
         field: "any",
     };
-    let remaining: Vec<_> = all_literals
+    let unreworded_messages: Vec<_> = all_literals
         .iter()
         .flat_map(|literal| literal.split("\\nhint: "))
-        .filter(|text| text.contains(' ') && !EXEMPT.iter().any(|start| text.starts_with(start)))
+        .filter(|text| {
+            text.contains(' ') && !EXEMPT_PREFIXES.iter().any(|start| text.starts_with(start))
+        })
         .map(|text| {
             wording
                 .show(text)
@@ -101,7 +105,10 @@ fn messages_shown_in_forms_contain_no_toml_syntax_or_command_line_flags() {
             .iter()
             .any(|text| text.contains("--allow-private"))
     );
-    assert!(remaining.is_empty(), "add these to PHRASES: {remaining:#?}");
+    assert!(
+        unreworded_messages.is_empty(),
+        "add these to PHRASES: {unreworded_messages:#?}"
+    );
 }
 
 #[test]
@@ -150,7 +157,7 @@ fn keys_become_labels_and_values_become_code() {
 
 #[test]
 fn a_field_without_an_input_is_named_in_words() {
-    let label = |field: &str| {
+    let label_for_field = |field: &str| {
         Wording {
             sections: &[],
             field,
@@ -158,7 +165,7 @@ fn a_field_without_an_input_is_named_in_words() {
         .field_label()
     };
     assert_eq!(
-        ["to[1]", "options.ordering_key", "Event type", "If-Match"].map(label),
+        ["to[1]", "options.ordering_key", "Event type", "If-Match"].map(label_for_field),
         ["Destinations", "Ordering key", "Event type", ""]
     );
 }

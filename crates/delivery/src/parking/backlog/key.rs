@@ -291,8 +291,8 @@ impl KeyBacklog {
             && new.entry.moved_from.is_none()
             && position.starts_with(guard::POSITION_PREFIX)
         {
-            let queued = record.last.split(guard::POSITION_PREFIX).next();
-            position.insert_str(0, queued.unwrap_or_default());
+            let last_queue_position = record.last.split(guard::POSITION_PREFIX).next();
+            position.insert_str(0, last_queue_position.unwrap_or_default());
         }
         while self
             .record
@@ -407,13 +407,13 @@ impl KeyBacklog {
         record.usage.add(&new.entry.event, size);
         record.last = record.last.max(position.to_owned());
         record.largest = record.largest.max(size);
-        let previous = std::mem::replace(&mut record.route, new.entry.route.summary());
+        let previous_route = std::mem::replace(&mut record.route, new.entry.route.summary());
         if !is_new
-            && previous != record.route
+            && previous_route != record.route
             && record.lists_all_routes()
-            && !record.earlier_routes.contains(&previous)
+            && !record.earlier_routes.contains(&previous_route)
         {
-            record.earlier_routes.push(previous);
+            record.earlier_routes.push(previous_route);
         }
         match &new.reason {
             AddReason::Failed(failed) => {
@@ -468,11 +468,11 @@ impl KeyBacklog {
                 .is_some_and(|lease| lease.worker != self.worker);
             record.interrupted += u32::from(is_abandoned);
             let result = if is_abandoned && record.interrupted >= MAX_INTERRUPTIONS {
-                let failed = interruption_failure(&record, now);
+                let failure_record = interruption_failure(&record, now);
                 (record.lease, record.interrupted) = (None, 0);
-                record.failure = Some((position.to_owned(), failed.clone().into()));
+                record.failure = Some((position.to_owned(), failure_record.clone().into()));
                 set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
-                LeaseResult::Parked(failed)
+                LeaseResult::Parked(failure_record)
             } else {
                 // An attempt in progress keeps its lease even if its entry is no longer the next one.
                 self.grant_lease(&mut record, now);

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::record::{BEHIND_HANDOVER, BacklogEntry, Departure, KeyRecord, PlacedEntry};
+use super::record::{BEHIND_HANDOVER_ERROR, BacklogEntry, Departure, KeyRecord, PlacedEntry};
 use super::route_check::SourceRoutes;
 use crate::parking::FailureRecord;
 
@@ -64,7 +64,7 @@ impl BacklogEntry {
     /// releases ignore the mark.
     pub fn mark_behind_handover(&mut self) {
         self.failed.get_or_insert_with(|| FailureRecord {
-            error: BEHIND_HANDOVER.to_owned(),
+            error: BEHIND_HANDOVER_ERROR.to_owned(),
             first_at: self.added_at,
             last_at: self.added_at,
             ..FailureRecord::default()

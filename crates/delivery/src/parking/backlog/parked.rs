@@ -10,7 +10,7 @@ use super::store::{BacklogStore, after_position};
 use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::parking::change::{Change, CommandKind};
-use crate::parking::{KEYS_PAGE, Key, KeyState, ParkedEvent, ParkingError};
+use crate::parking::{KEYS_PAGE_SIZE, Key, KeyState, ParkedEvent, ParkingError};
 
 /// Selects among the events of a parked key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,13 +128,13 @@ impl<'a> ParkedKeys<'a> {
                 destinations: Some(destinations),
                 ..
             } if self.scope.may_include_for_all() && self.scope.includes_key(group) => {
-                let first = self
+                let first_event = self
                     .store
                     .events_for_all(group, None, 1)
                     .await?
                     .into_iter()
                     .next();
-                Ok(first.is_some_and(|first| first.concerns_only(destinations)))
+                Ok(first_event.is_some_and(|first_event| first_event.concerns_only(destinations)))
             }
             ParkedScope::Range {
                 destinations: Some(_),
@@ -174,10 +174,10 @@ impl<'a> ParkedKeys<'a> {
         let mut keys = BTreeMap::<String, ParkedParts>::new();
         let mut cursor = BacklogId::new(after.unwrap_or_default(), &char::MAX.to_string());
         // Read beyond `limit` keys, so that the last of them has all of its records.
-        let page_size = limit.saturating_add(1).min(KEYS_PAGE + 1);
+        let page_size = limit.saturating_add(1).min(KEYS_PAGE_SIZE + 1);
         while self.scope != ParkedScope::ForAll && keys.len() <= limit {
             let page = self.store.parked(&cursor, page_size).await?;
-            let next = page.get(page_size - 1).map(|last| last.id.clone());
+            let next_cursor = page.get(page_size - 1).map(|last| last.id.clone());
             for record in page {
                 if self.scope.includes(&record) {
                     keys.entry(record.id.key.clone())
@@ -188,10 +188,12 @@ impl<'a> ParkedKeys<'a> {
                     keys.entry(record.id.key).or_default();
                 }
             }
-            let Some(next) = next.filter(|next| self.scope.includes_key(&next.key)) else {
+            let Some(next_cursor) =
+                next_cursor.filter(|next_cursor| self.scope.includes_key(&next_cursor.key))
+            else {
                 break;
             };
-            cursor = next;
+            cursor = next_cursor;
         }
         for (group, key) in keys_for_all {
             let key = self.includes_for_all(&group).await?.then_some(key);
@@ -248,11 +250,11 @@ impl<'a> ParkedKeys<'a> {
             .collect();
         let records = self.records(group).await?;
         let start_position = after.map(after_position).unwrap_or_default();
-        let selected = records.iter().filter(|record| {
+        let selected_records = records.iter().filter(|record| {
             self.scope.includes(record)
                 || self.scope == ParkedScope::Destination(&record.id.destination)
         });
-        for record in selected {
+        for record in selected_records {
             let entries = self
                 .store
                 .entries(&record.id, &start_position, limit)
@@ -298,14 +300,14 @@ fn parked_event(
             .any(|other| other.id.destination == *name && other.first <= position)
     };
     entry.route.others.retain(|name| !is_pending_at(name));
-    let failed = record
+    let latest_failure = record
         .failure_at(&position)
         .map(|history| history.latest.clone());
     entry.event.sequence = position;
     ParkedEvent {
         event: entry.event,
         parked_at: entry.added_at.max(record.parked_at),
-        failed: failed.or(entry.failed),
+        failed: latest_failure.or(entry.failed),
         done: entry.route.others,
         acknowledged: true,
     }
@@ -320,13 +322,13 @@ pub async fn change(
     scope: ParkedScope<'_>,
     change: &Change,
 ) -> Result<RemovedEntries, ParkingError> {
-    let scoped = ParkedKeys {
+    let scoped_keys = ParkedKeys {
         store: &*store,
         scope,
     };
     let mut steps = Vec::new();
     for step in &change.steps {
-        if scoped.includes_for_all(&step.group).await? {
+        if scoped_keys.includes_for_all(&step.group).await? {
             steps.push(step.clone());
         }
     }
@@ -364,7 +366,7 @@ pub async fn change(
         matches!(change.audit.what, CommandKind::Retry | CommandKind::Replay).then(wall_ms);
     let keys = steps_by_key.into_iter().map(|(group, steps)| async move {
         let records = backlog.store.records(group).await?;
-        let mut removed = RemovedEntries::new();
+        let mut removed_entries = RemovedEntries::new();
         for record in records.into_iter().filter(|record| scope.includes(record)) {
             let destination = record.id.destination.clone();
             let mut key = backlog.key(record.id.clone(), Some(record));
@@ -378,11 +380,12 @@ pub async fn change(
                 let events = key
                     .change_parked(&positions, state, rate, retried_at)
                     .await?;
-                removed.extend(events.into_iter().map(|event| (destination.clone(), event)));
+                removed_entries
+                    .extend(events.into_iter().map(|event| (destination.clone(), event)));
             }
         }
-        Ok::<_, ParkingError>(removed)
+        Ok::<_, ParkingError>(removed_entries)
     });
-    let removed = futures_util::future::try_join_all(keys).await?;
-    Ok(removed.into_iter().flatten().collect())
+    let removed_entries = futures_util::future::try_join_all(keys).await?;
+    Ok(removed_entries.into_iter().flatten().collect())
 }

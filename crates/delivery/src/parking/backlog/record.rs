@@ -17,18 +17,20 @@ const MAX_EARLIER_ROUTES: usize = 15;
 pub const MAX_CLOCK_SKEW: u64 = 5000;
 
 /// The start of the error of a key whose destination has no route.
-pub(crate) const WITHOUT_ROUTE: &str = "no route sends this source's events to";
+pub(crate) const WITHOUT_ROUTE_PREFIX: &str = "no route sends this source's events to";
 
 /// The start of the error of a key that waits for entries which are parked at another destination.
-pub const BEHIND_PARKED: &str = "this event has to wait for the key's parked events at";
+pub const BEHIND_PARKED_PREFIX: &str = "this event has to wait for the key's parked events at";
 
 /// The error of a key that release 0.3.0 has suspended; see [`BacklogEntry::mark_behind_handover`].
-pub const BEHIND_HANDOVER: &str = "this event arrived while earlier ones were moving here: \
+pub const BEHIND_HANDOVER_ERROR: &str = "this event arrived while earlier ones were moving here: \
     a worker of a later release continues the key, and so does `parked retry`";
 
 /// Returns whether an error is that of a suspended key. The text marks it, because earlier releases would erase a field.
 pub(crate) fn is_suspension(error: &str) -> bool {
-    error.starts_with(WITHOUT_ROUTE) || error.starts_with(BEHIND_PARKED) || error == BEHIND_HANDOVER
+    error.starts_with(WITHOUT_ROUTE_PREFIX)
+        || error.starts_with(BEHIND_PARKED_PREFIX)
+        || error == BEHIND_HANDOVER_ERROR
 }
 
 /// Returns whether `destination` names the backlog in which a tenant's events wait without being routed.
@@ -355,9 +357,9 @@ impl BacklogEntry {
     /// Serializes the entry as JSON without the event's body, followed by a newline and the body.
     pub fn encode(&mut self) -> Result<Vec<u8>, ParkingError> {
         let body = std::mem::take(&mut self.event.body);
-        let encoded = checksum::encode(self, Some(&body));
+        let json = checksum::encode(self, Some(&body));
         self.event.body = body;
-        encoded.map(String::into_bytes)
+        json.map(String::into_bytes)
     }
 
     /// Verifies and parses a stored entry.
@@ -367,22 +369,22 @@ impl BacklogEntry {
         body.clone_into(&mut entry.event.body);
         entry
             .failed
-            .take_if(|failed| failed.error == BEHIND_HANDOVER);
+            .take_if(|failed| failed.error == BEHIND_HANDOVER_ERROR);
         Ok(entry)
     }
 
     /// Returns the placeholder of an entry that cannot be decoded.
     pub(super) fn damaged_placeholder(key: &str, position: &str, bytes: &[u8]) -> Self {
-        let salvaged = damaged::salvage::<Self>(bytes);
+        let salvaged_entry = damaged::salvage::<Self>(bytes);
         Self {
-            added_at: salvaged
+            added_at: salvaged_entry
                 .as_ref()
                 .map_or_else(wall_ms, |entry| entry.added_at),
-            route: salvaged
+            route: salvaged_entry
                 .as_ref()
                 .map(|entry| entry.route.clone())
                 .unwrap_or_default(),
-            event: damaged::placeholder(salvaged.map(|entry| entry.event), key, position),
+            event: damaged::placeholder(salvaged_entry.map(|entry| entry.event), key, position),
             moved_from: None,
             failed: Some(damaged::failure()),
         }

@@ -14,7 +14,7 @@ use crate::clock::wall_ms;
 const NEWER_ROUTES_GRACE: u64 = 60_000;
 
 /// Returns the 64-bit FNV-1a hash of some lines. Unlike the standard library's hash, it is the same in every release.
-fn digest<'a>(lines: impl IntoIterator<Item = &'a str>) -> u64 {
+fn fnv1a_hash<'a>(lines: impl IntoIterator<Item = &'a str>) -> u64 {
     let bytes = lines
         .into_iter()
         .flat_map(|line| line.bytes().chain(*b"\n"));
@@ -37,7 +37,7 @@ impl<'a> SourceRoutes<'a> {
     pub fn new(types: BTreeMap<&'a str, BTreeSet<&'a str>>, loaded_at: u64) -> Self {
         let destinations: BTreeMap<_, _> = types
             .into_iter()
-            .map(|(name, types)| (name, digest([name].into_iter().chain(types))))
+            .map(|(name, types)| (name, fnv1a_hash([name].into_iter().chain(types))))
             .collect();
         Self {
             digest: destinations.values().copied().fold(0, u64::wrapping_add),
@@ -53,7 +53,7 @@ impl<'a> SourceRoutes<'a> {
 
     fn digest_of(&self, destination: &str) -> u64 {
         let known_digest = self.destinations.get(destination).copied();
-        known_digest.unwrap_or_else(|| digest([destination]))
+        known_digest.unwrap_or_else(|| fnv1a_hash([destination]))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::parking::ParkingError;
 pub const ENABLED_BY_DEFAULT: &str = "enabled-by-default";
 
 /// The setting that `migrate` writes: `true` or `false`.
-pub const ENABLED: &str = "enabled";
+pub const ENABLED_SETTING: &str = "enabled";
 
 /// The setting with the store's random id.
 pub const STORE_ID: &str = "identity:id";
@@ -66,7 +66,9 @@ impl BacklogSettings {
                 pauses.insert(destination.to_owned(), serde_json::from_str(value)?);
             }
         }
-        let enabled = stored.get(ENABLED).or(stored.get(ENABLED_BY_DEFAULT));
+        let enabled = stored
+            .get(ENABLED_SETTING)
+            .or(stored.get(ENABLED_BY_DEFAULT));
         Ok(Self {
             is_supported: true,
             is_enabled: enabled.is_some_and(|value| value == "true"),
@@ -85,11 +87,11 @@ impl BacklogSettings {
             name.split_once('/')
                 .is_some_and(|(owner, _)| owner == tenant)
         };
-        let paused = self
+        let paused_destinations = self
             .pauses
             .iter()
             .filter(|(name, pause)| pause.since.is_some() && is_owned(name));
-        paused.map(|(name, _)| name.clone()).collect()
+        paused_destinations.map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns the names that are paused or have been.

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
 use crate::parking::backlog::usage::UsageByTenant;
 use crate::parking::store::ParkedStore;
-use crate::parking::{KEYS_PAGE, ParkingError};
+use crate::parking::{KEYS_PAGE_SIZE, ParkingError};
 
 /// The backlog of a built-in parking store. It has no public methods.
 #[derive(Clone)]
@@ -114,8 +114,8 @@ pub trait BacklogStore: ParkedStore {
 
     /// Returns the time of the newest audit record, if that is later than `after`.
     async fn latest_change(&self, after: u64) -> Result<Option<u64>, ParkingError> {
-        let newest = self.audit_records(1).await?.pop();
-        Ok(newest.map(|audit| audit.at).filter(|at| *at > after))
+        let newest_audit = self.audit_records(1).await?.pop();
+        Ok(newest_audit.map(|audit| audit.at).filter(|at| *at > after))
     }
 
     /// Returns unused space to the file system until it is dropped. A database server does that by itself.
@@ -224,7 +224,7 @@ pub async fn waiting_keys(
     let mut keys = Vec::new();
     for (destination, _) in totals.keys().filter(|(_, owner)| owner == tenant) {
         // A key has at least one event. The margin is for the keys that are new since the totals were read.
-        let limit = sizes[destination.as_str()] + KEYS_PAGE;
+        let limit = sizes[destination.as_str()] + KEYS_PAGE_SIZE;
         for (_, key) in store.due(destination, limit).await? {
             if key.starts_with(&prefix) || key.starts_with('~') {
                 keys.push(BacklogId::new(&key, destination));

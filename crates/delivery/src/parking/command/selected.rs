@@ -11,7 +11,7 @@ use crate::parking::backlog::record::KeyRecord;
 use crate::parking::backlog::store::{BacklogHandle, after_position, waiting_keys};
 use crate::parking::items::forget_items;
 use crate::parking::view::ParkedView;
-use crate::parking::{EVENTS_PAGE, KeyState, Parking, ParkingError};
+use crate::parking::{EVENTS_PAGE_SIZE, KeyState, Parking, ParkingError};
 
 /// The removal of selected events. The other events of their keys keep their order.
 struct Selection<'a, P, F> {
@@ -28,7 +28,7 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
         loop {
             let page = key
                 .store()
-                .entries(key.id(), &start_position, EVENTS_PAGE)
+                .entries(key.id(), &start_position, EVENTS_PAGE_SIZE)
                 .await?;
             let Some(last) = page.last() else {
                 return Ok(());
@@ -67,7 +67,7 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
         let mut cursor = None;
         loop {
             let mut page = view
-                .events_with_destination(group, cursor.as_deref(), EVENTS_PAGE)
+                .events_with_destination(group, cursor.as_deref(), EVENTS_PAGE_SIZE)
                 .await?;
             let Some((_, last)) = page.last() else { break };
             is_retrying |= cursor.is_none() && (self.is_selected)(&page[0].1.event);
@@ -80,13 +80,13 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
                 .iter()
                 .map(|(_, parked)| (parked.event.sequence.clone(), parked.event.id().to_owned()));
             // Until the last removal, a retry could deliver the events that are about to be removed.
-            let mut removal = change.clone();
-            removal.add(group, events.collect(), KeyState::Parked);
-            let removed = view.change(&removal).await?;
+            let mut removal_change = change.clone();
+            removal_change.add(group, events.collect(), KeyState::Parked);
+            let removed_entries = view.change(&removal_change).await?;
             has_changed = true;
             let mut removals = Removals::new(self.command, self.related);
             removals.add(page);
-            removals.record(self.parking, removed).await;
+            removals.record(self.parking, removed_entries).await;
         }
         if has_changed && is_retrying && view.key(group).await?.is_some() {
             change.audit.what = CommandKind::Retry;

@@ -40,19 +40,19 @@ impl FailedItem {
         position: ItemPosition,
     ) -> Result<Self, ParkingError> {
         let idempotency_key = event.idempotency_key();
-        let progress = parking
+        let sent_items = parking
             .done(&ReservedKey::SentItems(None, &destination, idempotency_key).encode())
             .await?;
         let mut marks = parking
             .done(&ReservedKey::SkippedItems(&destination, idempotency_key).encode())
             .await?;
-        let exact_mark = position.mark_in(&progress);
+        let exact_mark = position.mark_in(&sent_items);
         let is_already_skipped = match exact_mark {
             Some(mark) => marks.contains(mark),
             None => position.mark_in(&marks).is_some(),
         };
         let mark = exact_mark.cloned().unwrap_or_else(|| {
-            let previous_digest = finished_digest(&progress).filter(|_| position.number > 1);
+            let previous_digest = finished_digest(&sent_items).filter(|_| position.number > 1);
             position.mark(previous_digest.map_or("", String::as_str))
         });
         if !marks.contains(&mark) {
@@ -170,23 +170,26 @@ pub(super) async fn apply(
     related: &RelatedStores,
     now: u64,
 ) -> Result<(), ParkingError> {
-    let mut skip = Change::new(command, now);
+    let mut skip_change = Change::new(command, now);
     // DynamoDB sorts audit records by their time.
-    let mut retry = Change::new(command, now + 1);
+    let mut retry_change = Change::new(command, now + 1);
     for plan in plans {
-        skip.audit.keys.push(plan.key.clone());
-        skip.audit.removed.extend(plan.items.iter().map(|item| {
-            format!(
-                "{} ({} at {})",
-                item.event.id(),
-                item.position,
-                item.destination
-            )
-        }));
-        retry.add(&plan.key, Vec::new(), KeyState::Retry);
+        skip_change.audit.keys.push(plan.key.clone());
+        skip_change
+            .audit
+            .removed
+            .extend(plan.items.iter().map(|item| {
+                format!(
+                    "{} ({} at {})",
+                    item.event.id(),
+                    item.position,
+                    item.destination
+                )
+            }));
+        retry_change.add(&plan.key, Vec::new(), KeyState::Retry);
     }
-    if !skip.audit.removed.is_empty() {
-        view.change(&skip).await?;
+    if !skip_change.audit.removed.is_empty() {
+        view.change(&skip_change).await?;
     }
     let reason = removal_reason(command);
     let mut removals = Removals::new(command, related);
@@ -213,5 +216,5 @@ pub(super) async fn apply(
         }
     }
     related.history.flush().await;
-    view.change(&retry).await.map(drop)
+    view.change(&retry_change).await.map(drop)
 }

@@ -30,12 +30,12 @@ impl Contents {
 
     fn write(&mut self, write: BacklogWrite, link: &dyn StoreLink) -> bool {
         if let Some(change) = &write.change {
-            let stored = self.records.get(&change.id);
-            if stored.map(|record| record.version) != change.expected_version() {
+            let stored_record = self.records.get(&change.id);
+            if stored_record.map(|record| record.version) != change.expected_version() {
                 return false;
             }
             // The real stores find the rows of their indexes through `before`.
-            let is_exact = stored == change.before.as_ref();
+            let is_exact = stored_record == change.before.as_ref();
             self.apply(change, link);
             if !is_exact || !self.is_consistent(&change.id) {
                 let problem = format!("{:?} disagrees with the store", change.after);
@@ -135,8 +135,8 @@ impl BacklogStore for MemoryParking {
     async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
         let count = writes.len();
         let applied_flags = self.call(|contents| {
-            let apply = |write| contents.write(write, &*self.link);
-            writes.into_iter().map(apply).collect()
+            let apply_write = |write| contents.write(write, &*self.link);
+            writes.into_iter().map(apply_write).collect()
         });
         result_per_write(applied_flags.await, count)
     }
@@ -175,8 +175,9 @@ impl BacklogStore for MemoryParking {
     ) -> Result<Vec<KeyRecord>, ParkingError> {
         self.call(|contents| {
             let records = contents.records.values();
-            let parked = records.filter(|record| !record.is_waiting() && record.id > *after);
-            parked.take(limit).cloned().collect()
+            let parked_records =
+                records.filter(|record| !record.is_waiting() && record.id > *after);
+            parked_records.take(limit).cloned().collect()
         })
         .await
     }

@@ -40,12 +40,12 @@ async fn a_waiting_receive_shares_the_commit_of_the_send_and_is_durable() {
     let directory = tempfile::tempdir().unwrap();
     let embedded = open_embedded(directory.path()).await;
     let request = long_poll();
-    let receiving = start_waiting_receive(&embedded, &request).await;
+    let receive_task = start_waiting_receive(&embedded, &request).await;
     let commits_before = commit_count(&embedded);
     send(&embedded, "a", "g").await;
-    let mut received = receiving.await.unwrap();
+    let mut received_messages = receive_task.await.unwrap();
     assert_eq!(commit_count(&embedded), commits_before + 1);
-    let ReceivedMessage { handle, stored, .. } = received.pop().unwrap();
+    let ReceivedMessage { handle, stored, .. } = received_messages.pop().unwrap();
     drop(embedded);
 
     let embedded = open_embedded(directory.path()).await;
@@ -60,14 +60,17 @@ async fn the_next_message_of_a_group_is_received_in_the_commit_that_deletes_its_
     let directory = tempfile::tempdir().unwrap();
     let embedded = open_embedded(directory.path()).await;
     send(&embedded, "a", "g").await;
-    let first = receive(&embedded, QueueId::Events).await;
+    let first_messages = receive(&embedded, QueueId::Events).await;
     let request = long_poll();
     let receiving = start_waiting_receive(&embedded, &request).await;
     send(&embedded, "b", "g").await;
     assert_eq!(embedded.state(QueueId::Events).depth.in_flight, 1);
     let commits_before = commit_count(&embedded);
-    embedded.delete_once(first[0].handle).await.unwrap();
-    assert_eq!(keys(&receiving.await.unwrap()), ["b"]);
+    embedded
+        .delete_once(first_messages[0].handle)
+        .await
+        .unwrap();
+    assert_eq!(deduplication_ids(&receiving.await.unwrap()), ["b"]);
     assert_eq!(commit_count(&embedded), commits_before + 1);
 }
 
@@ -75,20 +78,23 @@ async fn the_next_message_of_a_group_is_received_in_the_commit_that_deletes_its_
 async fn a_dropped_receive_takes_no_messages_and_a_stopped_one_returns_its_messages() {
     let directory = tempfile::tempdir().unwrap();
     let embedded = open_embedded(directory.path()).await;
-    let [dropped, stopped] = [long_poll(), long_poll()];
+    let [dropped, stopped_request] = [long_poll(), long_poll()];
     let first = start_waiting_receive(&embedded, &dropped).await;
-    let second = start_waiting_receive(&embedded, &stopped).await;
+    let second_receive = start_waiting_receive(&embedded, &stopped_request).await;
     drop(first);
     send(&embedded, "a", "g").await;
-    stopped.stop.cancel();
-    assert_eq!(keys(&second.await.unwrap()), ["a"]);
+    stopped_request.stop.cancel();
+    assert_eq!(deduplication_ids(&second_receive.await.unwrap()), ["a"]);
 
-    let stopped = long_poll();
-    let third = start_waiting_receive(&embedded, &stopped).await;
-    stopped.stop.cancel();
-    assert!(third.await.unwrap().is_empty());
+    let stopped_request = long_poll();
+    let third_receive = start_waiting_receive(&embedded, &stopped_request).await;
+    stopped_request.stop.cancel();
+    assert!(third_receive.await.unwrap().is_empty());
     send(&embedded, "b", "h").await;
-    assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["b"]);
+    assert_eq!(
+        deduplication_ids(&receive(&embedded, QueueId::Events).await),
+        ["b"]
+    );
 }
 
 #[tokio::test]
@@ -105,7 +111,7 @@ async fn a_waiting_receive_gets_a_message_whose_timeout_expires_at_another_consu
     let first = start_waiting_receive(&embedded, &short_visibility).await;
     let second = start_waiting_receive(&embedded, &long_poll_request).await;
     send(&embedded, "a", "g").await;
-    assert_eq!(keys(&first.await.unwrap()), ["a"]);
+    assert_eq!(deduplication_ids(&first.await.unwrap()), ["a"]);
     clock.advance(Duration::from_millis(1));
     assert_eq!(second.await.unwrap()[0].stored.receives, 2);
 }

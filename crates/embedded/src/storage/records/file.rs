@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 
 use super::record::{EncodedRecord, Record, RecordKey, RecordValue};
 use crate::storage::error::{FileError, damage_error};
-use crate::storage::frame::{HEADER, Seed, decode, encode};
+use crate::storage::frame::{HEADER_SIZE, Seed, decode, encode};
 use crate::storage::layout::{DataFile, Layout};
 
 /// The uncompressed size at which a block ends.
 const BLOCK_SIZE: usize = 16 << 10;
 
 /// The number of bytes after which a new file is synced. A larger sync would delay those of the log.
-const SYNC_AFTER: usize = 512 << 10;
+const SYNC_AFTER_BYTES: usize = 512 << 10;
 
 #[derive(Default, Serialize, Deserialize)]
 struct BlockHeader {
@@ -118,19 +118,19 @@ impl RecordFile {
         if self.kinds & kind_bit(key) == 0 {
             return Ok(None);
         }
-        let block = self.last_hashes.partition_point(|last| *last < key.hash);
-        let Some(&[(_, first), (_, end)]) = self.bounds.get(block..block + 2) else {
+        let block_index = self.last_hashes.partition_point(|last| *last < key.hash);
+        let Some(&[(_, first), (_, end)]) = self.bounds.get(block_index..block_index + 2) else {
             return Ok(None);
         };
-        let mut found = None;
+        let mut matching_value = None;
         if self.fingerprints[first..end].contains(&u16::from_le_bytes(fingerprint(key))) {
-            self.visit(block, |record| {
+            self.visit(block_index, |record| {
                 if record.has_key(key) {
-                    found = Some(record.value());
+                    matching_value = Some(record.value());
                 }
             })?;
         }
-        Ok(found)
+        Ok(matching_value)
     }
 
     /// Returns the records of the first `blocks` blocks, which the order by hash makes a random sample.
@@ -158,7 +158,7 @@ impl RecordFile {
         let read_and_visit = || {
             let length = u32::try_from(end - start).map_err(io::Error::other)?;
             let frame = self.seed.read(&self.file, start, length)?;
-            visit_block(&frame[HEADER..], visit)
+            visit_block(&frame[HEADER_SIZE..], visit)
         };
         read_and_visit().map_err(FileError::at(&self.path))
     }
@@ -207,7 +207,7 @@ impl RecordFileWriter {
     pub fn add(&mut self, key: &RecordKey, value: &RecordValue) -> Result<(), FileError> {
         if self.records.len() >= BLOCK_SIZE && key.hash != self.header.last_hash {
             self.end_block();
-            if self.unwritten.len() >= SYNC_AFTER {
+            if self.unwritten.len() >= SYNC_AFTER_BYTES {
                 self.sync()?;
             }
         }
@@ -224,13 +224,13 @@ impl RecordFileWriter {
     fn end_block(&mut self) {
         let mut header = std::mem::take(&mut self.header);
         self.expiries.sort_unstable();
-        let mut expired = 0;
+        let mut expired_bytes = 0;
         for (keep_until, size) in self.expiries.drain(..) {
-            if expired <= self.records.len() / 2 {
+            if expired_bytes <= self.records.len() / 2 {
                 header.half_expired_at = keep_until;
             }
             header.expired_at = keep_until;
-            expired += size;
+            expired_bytes += size;
         }
         let start = self.file.size() - self.unwritten.len() as u64;
         self.file
@@ -246,11 +246,11 @@ impl RecordFileWriter {
 
     fn sync(&mut self) -> Result<(), FileError> {
         let RecordFile { file, path, .. } = &mut self.file;
-        let synced = file
+        let sync_result = file
             .write_all(&self.unwritten)
             .and_then(|()| file.sync_data());
         self.unwritten.clear();
-        synced.map_err(FileError::at(path))
+        sync_result.map_err(FileError::at(path))
     }
 
     /// Syncs the file and returns it, unless it has no records.

@@ -8,14 +8,14 @@ use super::record::Record;
 use crate::storage::error::FileError;
 
 /// The minimum number of files that are merged to make lookups faster.
-const MIN_FILES: usize = 8;
+const MIN_FILES_TO_MERGE: usize = 8;
 
 /// The minimum ratio of a merge's output to its largest input. It makes the number of times that a record is rewritten
 /// logarithmic.
 const MIN_GROWTH_FACTOR: u64 = 4;
 
 /// The size beyond which files are not merged, in bytes.
-const MAX_SIZE: u64 = 4 << 30;
+const MAX_MERGED_BYTES: u64 = 4 << 30;
 
 /// Returns the adjacent files that should be rewritten as one, if any. `files` begins with the oldest, `now` is in
 /// seconds, and the new file may take `available` bytes.
@@ -29,13 +29,14 @@ pub fn choose_files_to_merge(
         return Some(single_file_range(at));
     }
     let mut total = 0;
-    let mut largest = 0;
+    let mut largest_file_size = 0;
     let mut chosen_range = None;
     for (at, file) in files.iter().enumerate().rev() {
         total += file.size();
-        largest = file.size().max(largest);
-        if files.len() - at >= MIN_FILES
-            && (MIN_GROWTH_FACTOR * largest..=available.min(MAX_SIZE)).contains(&total)
+        largest_file_size = file.size().max(largest_file_size);
+        if files.len() - at >= MIN_FILES_TO_MERGE
+            && (MIN_GROWTH_FACTOR * largest_file_size..=available.min(MAX_MERGED_BYTES))
+                .contains(&total)
         {
             chosen_range = Some(at..files.len());
         }

@@ -38,8 +38,8 @@ async fn fill_and_consume_most(embedded: &Embedded) -> Vec<ReceivedMessage> {
             .await
             .unwrap();
     }
-    let received = receive_all(embedded).await;
-    let (kept, deleted): (Vec<_>, Vec<_>) = received
+    let received_messages = receive_all(embedded).await;
+    let (kept, deleted): (Vec<_>, Vec<_>) = received_messages
         .into_iter()
         .partition(|message| message.stored.sequence % 20 == 0);
     let handles = deleted.iter().map(|message| message.handle).collect();
@@ -54,8 +54,12 @@ async fn fill_and_consume_most(embedded: &Embedded) -> Vec<ReceivedMessage> {
 async fn clean_up(embedded: &Embedded, kept: &[ReceivedMessage], is_done: impl Fn() -> bool) {
     let started_at = Instant::now();
     loop {
-        let stored = embedded.list(0, 100).unwrap();
-        assert!(stored.iter().eq(kept.iter().map(|message| &message.stored)));
+        let stored_messages = embedded.list(0, 100).unwrap();
+        assert!(
+            stored_messages
+                .iter()
+                .eq(kept.iter().map(|message| &message.stored))
+        );
         if is_done() {
             return;
         }
@@ -74,26 +78,32 @@ async fn files_shrink_after_most_messages_are_consumed_and_keep_the_remaining_on
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
-    let remaining = fill_and_consume_most(&embedded).await;
+    let remaining_messages = fill_and_consume_most(&embedded).await;
     let is_measured = || (1_000_000..3_500_000).contains(&embedded.storage_statistics().0);
-    clean_up(&embedded, &remaining, || {
+    clean_up(&embedded, &remaining_messages, || {
         is_small(directory.path()) && is_measured()
     })
     .await;
     drop(embedded);
 
     let embedded = open(directory.path(), &clock).unwrap();
-    clean_up(&embedded, &remaining, || true).await;
-    let handles = remaining.iter().map(|message| message.handle).collect();
+    clean_up(&embedded, &remaining_messages, || true).await;
+    let handles = remaining_messages
+        .iter()
+        .map(|message| message.handle)
+        .collect();
     assert_eq!(
         embedded.delete(QueueId::Events, handles).await.unwrap(),
         [Ok(()); 5]
     );
     for n in 0..100 {
-        let repeated = embedded
+        let duplicate_result = embedded
             .accept(accept_request(&n.to_string(), "", NOON))
             .await;
-        assert!(matches!(repeated, Ok(AcceptResult::Duplicate(_))), "{n}");
+        assert!(
+            matches!(duplicate_result, Ok(AcceptResult::Duplicate(_))),
+            "{n}"
+        );
     }
 }
 

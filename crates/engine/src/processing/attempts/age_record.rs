@@ -57,12 +57,13 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
 
     /// Returns the time of the event's first attempt and its current age.
     pub async fn load(&mut self) -> Option<(u64, Duration)> {
-        let stored = self.parking.done(&self.key()).await;
-        let stored: StoredAge = serde_json::from_str(self.ok_or_log(stored)?.first()?).ok()?;
-        self.exists = stored.destination == self.destination;
-        let elapsed_ms = stored.at.map_or(0, |at| wall_ms().saturating_sub(at));
-        let age = Duration::from_millis(stored.age_ms.saturating_add(elapsed_ms));
-        self.exists.then_some((stored.first_at, age))
+        let stored_age = self.parking.done(&self.key()).await;
+        let stored_age: StoredAge =
+            serde_json::from_str(self.ok_or_log(stored_age)?.first()?).ok()?;
+        self.exists = stored_age.destination == self.destination;
+        let elapsed_ms = stored_age.at.map_or(0, |at| wall_ms().saturating_sub(at));
+        let age = Duration::from_millis(stored_age.age_ms.saturating_add(elapsed_ms));
+        self.exists.then_some((stored_age.first_at, age))
     }
 
     pub async fn save(&mut self, first_at: u64, age: Duration, is_paused: bool) {
@@ -73,12 +74,12 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
             at: (!is_paused).then(wall_ms),
         };
         let key = self.key();
-        let saved = async {
+        let write_progress = async {
             self.parking
                 .progress(&key, &[serde_json::to_string(&stored)?])
                 .await
         };
-        self.ok_or_log(saved.await);
+        self.ok_or_log(write_progress.await);
         self.exists = true;
     }
 

@@ -21,7 +21,7 @@ use crate::processing::{Processor, Waiting, WorkLease};
 use crate::reshape::Items;
 use crate::reshape::input::InputCache;
 use crate::reshape::script::any_passes;
-use crate::routing::route::SYSTEM;
+use crate::routing::route::SYSTEM_NAME;
 use crate::telemetry::notifications::error_excerpt;
 
 pub(super) enum TurnResult {
@@ -129,11 +129,11 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let Self { name, active, .. } = *self;
         let breaker = &self.destination.breaker;
         let ((permit, _slot), fetched) = self.next_turn(delay, has_failed, error, lease).await?;
-        let resolved = fetched.as_ref().map(FetchedMessage::read);
-        let resolved = resolved
+        let fetched_event = fetched.as_ref().map(FetchedMessage::read);
+        let fetched_event = fetched_event
             .transpose()
             .map_err(|error| self.end_with_failure(error.to_string()))?;
-        let (event, cache) = resolved.unwrap_or((self.event, self.cache));
+        let (event, cache) = fetched_event.unwrap_or((self.event, self.cache));
         let mut items = Ok(Items::Original);
         if active.declaration.reshaper.is_some() || !self.filters.is_empty() {
             let waiting = Waiting {
@@ -141,14 +141,16 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 has_failed,
                 breaker,
             };
-            let render = Box::pin(self.prepare_items(event, cache));
-            let rendered = self.wait_for(render, waiting, false, error, lease).await?;
-            items = rendered
+            let item_preparation = Box::pin(self.prepare_items(event, cache));
+            let prepared_items = self
+                .wait_for(item_preparation, waiting, false, error, lease)
+                .await?;
+            items = prepared_items
                 .transpose()
                 .ok_or(SeriesEnd::Undelivered(Undelivered::Filtered))?;
         }
         // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
-        if !lease.lasts().await {
+        if !lease.is_valid().await {
             return Err(CANCELLED);
         }
         if let Some(end) = self.end_after_reloads(error) {
@@ -165,10 +167,10 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         failpoint::here(failpoint::BEFORE_EFFECT);
         let mut response = telemetry.history.capture(self.event);
         let started_at = Instant::now();
-        let outage = breaker.time_open();
+        let outage_duration = breaker.time_open();
         let span = (telemetry.start_span)(event, name);
-        let traced = span.as_ref().map(|span| span.propagate(event));
-        let event = traced.as_deref().unwrap_or(event);
+        let traced_event = span.as_ref().map(|span| span.propagate(event));
+        let event = traced_event.as_deref().unwrap_or(event);
         let outcome = match items {
             Err(failed) => Err(failed),
             Ok(ref items) if active.declaration.reshaper.is_some() => {
@@ -200,7 +202,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         if let Some(span) = span {
             span.end(&outcome);
         }
-        Ok(self.record_attempt(outcome, response, started_at.elapsed(), outage))
+        Ok(self.record_attempt(outcome, response, started_at.elapsed(), outage_duration))
     }
 
     fn record_attempt(
@@ -240,7 +242,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         );
         if failed.has_advanced && !is_gone {
             active.health.delivered(wall_ms());
-        } else if (is_outage || is_gone) && self.event.source != SYSTEM {
+        } else if (is_outage || is_gone) && self.event.source != SYSTEM_NAME {
             active
                 .health
                 .failed(wall_ms(), error_excerpt(&error, self.event), is_gone);

@@ -8,7 +8,7 @@ use hookgate_delivery::event::Event;
 use hookgate_delivery::guard;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release};
 use hookgate_delivery::parking::backlog::record::{
-    BEHIND_PARKED, BacklogState, KeyRecord, RetryRate,
+    BEHIND_PARKED_PREFIX, BacklogState, KeyRecord, RetryRate,
 };
 use hookgate_delivery::parking::command::Change;
 use hookgate_delivery::parking::{Parking, ParkingError};
@@ -19,7 +19,7 @@ use crate::processing::report::unattempted_failure_at;
 use crate::routing::tenant::TenantMode;
 
 /// The longest delay before a handover is tried again. The delay is random, because two handovers can block each other.
-const MAX_DELAY: Duration = Duration::from_secs(1);
+const MAX_HANDOVER_DELAY: Duration = Duration::from_secs(1);
 
 /// The delay while the backlog of a removed destination has yet to be parked, which can take minutes.
 const PARKING_DELAY: Duration = Duration::from_secs(10);
@@ -98,7 +98,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         for record in &records {
             if self.is_outdated(&rules, record) {
                 // Postponing the key would keep it from the other worker too.
-                self.work.sleep(MAX_DELAY).await;
+                self.work.sleep(MAX_HANDOVER_DELAY).await;
                 return Ok(Way::Blocked(Release::Unchanged));
             }
             let mut source = self
@@ -140,7 +140,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 record.first.starts_with(guard::POSITION_PREFIX) && own_record.first < record.first;
             if !fills_gap {
                 let error = format!(
-                    "{BEHIND_PARKED} `{}`, which the routes now send here: it continues when they are retried or dropped",
+                    "{BEHIND_PARKED_PREFIX} `{}`, which the routes now send here: it continues when they are retried or dropped",
                     record.id.destination
                 );
                 return Ok(Some(Release::Suspended(unattempted_failure_at(
@@ -156,7 +156,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .await?;
         }
         let is_done = self.hand_over(source, rules).await?;
-        Ok((!is_done).then(|| Release::Later(MAX_DELAY.mul_f64(fastrand::f64()), None)))
+        Ok((!is_done).then(|| Release::Later(MAX_HANDOVER_DELAY.mul_f64(fastrand::f64()), None)))
     }
 
     /// Ends a key's suspension if it has a route, or entries to hand over.
@@ -172,14 +172,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             return Ok(());
         };
         let name = &*record.id.destination;
-        let mode = self
+        let tenant_mode = self
             .work
             .routing
             .tenant_mode(&first.entry.event, Some(name))
             .await;
         let routing = self.work.routing.load_full();
         let rules = RouteRules::new(&routing, &record);
-        if mode != Some(TenantMode::Deliver)
+        if tenant_mode != Some(TenantMode::Deliver)
             || rules.routes.names(name)
             || self.is_involved(key, &rules, name).await?
         {

@@ -17,7 +17,7 @@ use hookgate_delivery::parking::backlog::record::{
 };
 use hookgate_delivery::parking::backlog::store::KeyLookup;
 use hookgate_delivery::parking::command::Change;
-use hookgate_delivery::parking::unrouted::NO_ROUTE;
+use hookgate_delivery::parking::unrouted::NO_ROUTE_ERROR;
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
 use hookgate_message::Received;
 use tokio::sync::Mutex;
@@ -107,10 +107,10 @@ fn targets<'a, D: Deliver>(
     let rules = records
         .first()
         .map(|record| RouteRules::new(routing, record));
-    let pending = selected
+    let pending_destinations = selected
         .iter()
         .filter(|name| !lookup.done.iter().any(|done| done == *name));
-    let targets = pending.map(|&destination| {
+    let targets = pending_destinations.map(|&destination| {
         let record = records
             .iter()
             .find(|record| record.id.destination == destination);
@@ -171,7 +171,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             _ => routing.filter(received, (!event.is_large()).then_some(&message.cache)),
         };
         let Some(routed) = result else {
-            return Ok(Err(unattempted_failure(NO_ROUTE.into())));
+            return Ok(Err(unattempted_failure(NO_ROUTE_ERROR.into())));
         };
         let mut targets = targets(&routing, &routed.selected, lookup);
         if matches!(mode, DispatchMode::ExistingOnly) {
@@ -219,13 +219,18 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
 impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, Arc<H>> {
     async fn run(&self, target: &Target<'_>, mode: &DispatchMode) -> Result<(), WorkError> {
-        let active = self
+        let active_destination = self
             .routing
             .get(target.destination)
             .filter(|_| !target.must_wait);
-        let reason = match (mode, active) {
-            (DispatchMode::Attempt(origin, pending), Some(active)) if self.may_attempt(active) => {
-                match self.attempt(target, active, *origin, *pending).await? {
+        let reason = match (mode, active_destination) {
+            (DispatchMode::Attempt(origin, pending), Some(active_destination))
+                if self.may_attempt(active_destination) =>
+            {
+                match self
+                    .attempt(target, active_destination, *origin, *pending)
+                    .await?
+                {
                     Some(reason) => reason,
                     None => return Ok(()),
                 }
@@ -265,7 +270,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             }
             if self.routing.has_several_destinations()
                 && patience.has_ended()
-                && self.lease.lasts().await
+                && self.lease.is_valid().await
             {
                 return None;
             }
@@ -312,7 +317,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             let is_due = breaker.is_open()
                 || breaker.throttle.has_limited(tenant)
                 || wait_policy.has_ended();
-            if !(may_move && is_due && self.lease.lasts().await) {
+            if !(may_move && is_due && self.lease.is_valid().await) {
                 continue;
             }
             if is_slow {
@@ -419,8 +424,12 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         if progress.remaining > 0 {
             let work = &self.worker.work;
             let backlog = &self.worker.runtime.backlog;
-            let write = || backlog.progress(self.event.idempotency_key(), &progress.done);
-            Box::pin(work.store().retry(self.event.group(), &**self.lease, write)).await?;
+            let write_progress = || backlog.progress(self.event.idempotency_key(), &progress.done);
+            Box::pin(
+                work.store()
+                    .retry(self.event.group(), &**self.lease, write_progress),
+            )
+            .await?;
             progress.is_recorded = true;
             failpoint::here(failpoint::AFTER_PROGRESS);
             work.items().finish(self.event, name).await;
@@ -528,13 +537,13 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         done: &[String],
     ) -> Result<(), ParkingError> {
         key.refresh().await?;
-        let stored = self
+        let stored_progress = self
             .worker
             .work
             .parking
             .done(self.event.idempotency_key())
             .await?;
-        if done.iter().all(|name| stored.contains(name)) {
+        if done.iter().all(|name| stored_progress.contains(name)) {
             Ok(())
         } else {
             key.add(new, Some(done)).await

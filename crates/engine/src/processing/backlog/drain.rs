@@ -27,10 +27,10 @@ use crate::processing::rate::RateSchedule;
 const TIME_SLICE: Duration = Duration::from_secs(1);
 
 /// How long a key that another task has leased keeps its place.
-const LEASED_DELAY: Duration = Duration::from_millis(100);
+const LEASED_KEY_DELAY: Duration = Duration::from_millis(100);
 
 /// The number of interruptions after which an entry is not attempted together with other such entries.
-const SUSPECT_THRESHOLD: u32 = 2;
+const SUSPECT_INTERRUPTIONS: u32 = 2;
 
 /// By how many bytes an entry that is added during a key's turn may exceed the key's reserved memory.
 const MAX_GROWTH_BYTES: usize = 16 << 10;
@@ -65,25 +65,25 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         };
         if key.is_leased_elsewhere(now) {
             // The next search may find the key again.
-            self.work.sleep(LEASED_DELAY).await;
+            self.work.sleep(LEASED_KEY_DELAY).await;
             return Ok(());
         }
         let _resources = match reason {
             DrainReason::Due(drain) => {
                 let is_suspect =
-                    record.interrupted + u32::from(record.lease.is_some()) >= SUSPECT_THRESHOLD;
+                    record.interrupted + u32::from(record.lease.is_some()) >= SUSPECT_INTERRUPTIONS;
                 let unshared = (self.work.routing.load().get(&record.id.destination))
                     .map_or(0, |active| active.unshared_bytes(record.largest));
-                let reserved = self.work.stop.run_until_cancelled(drain.reserve(
+                let reservation = self.work.stop.run_until_cancelled(drain.reserve(
                     &self.runtime,
                     record,
                     record.largest + unshared,
                     is_suspect,
                 ));
-                let Some(reserved) = reserved.await else {
+                let Some(reservation) = reservation.await else {
                     return Ok(());
                 };
-                Some(reserved)
+                Some(reservation)
             }
             DrainReason::Retry(_) => None,
         };
@@ -101,8 +101,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let started = Instant::now();
         let own_rate = RateSchedule::default();
         let max_size = key.record().map_or(0, |record| record.largest) + MAX_GROWTH_BYTES;
-        let mut next = key.first().await?;
-        while let Some(mut entry) = next {
+        let mut next_entry = key.first().await?;
+        while let Some(mut entry) = next_entry {
             let shared_message = self.runtime.messages.share(&entry.entry.event);
             entry.entry.event.body = String::new();
             if !(clearance.as_ref())
@@ -134,7 +134,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let turn = lease.renew_during(Box::pin(turn.run()));
             let result = self.runtime.grace_expired.run_until_cancelled(turn).await;
             // A lease that could not be written ends the turn in the same way as one that was denied.
-            let is_unleased = !lease.over().is_cancelled() && !key.is_leased();
+            let is_unleased = !lease.cancellation().is_cancelled() && !key.is_leased();
             let result = match result.unwrap_or(Ok(EntryResult::Kept(Release::Unchanged))) {
                 Ok(result) => result,
                 Err(error) => {
@@ -157,7 +157,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 work.sleep(RETRY_DELAY).await;
             }
             let is_blocked = matches!(result, EntryResult::Blocked);
-            next = self
+            next_entry = self
                 .store_result(key, &entry, result, should_continue.then_some(state))
                 .await?;
             if is_blocked && !work.stop.is_cancelled() {
@@ -168,7 +168,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     }
                 }
                 key.refresh().await?;
-                next = key.first().await?;
+                next_entry = key.first().await?;
             }
         }
         Ok(())
@@ -194,12 +194,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Returns how long to postpone a key whose tenant is rate-limited, so that the keys of other tenants are reached.
     fn postponement(&self, record: &KeyRecord, reason: DrainReason<'_>) -> Option<Duration> {
         let routing = self.work.routing.load();
-        let active = routing
+        let active_destination = routing
             .get(&record.id.destination)
-            .filter(|active| !active.declaration.is_owned)?;
-        let reshaper = active.declaration.reshaper.as_ref();
+            .filter(|active_destination| !active_destination.declaration.is_owned)?;
+        let reshaper = active_destination.declaration.reshaper.as_ref();
         let refetch = reshaper.and_then(|reshaper| reshaper.refetch.as_ref());
-        std::iter::once(&active.destination.breaker)
+        std::iter::once(&active_destination.destination.breaker)
             .chain(refetch.map(|refetch| &refetch.api.breaker))
             .find_map(|breaker| {
                 breaker

@@ -9,7 +9,7 @@ use hookgate_delivery::parking::backlog::mixed_fleet::CopiedRange;
 use hookgate_delivery::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::route_check::ReviewResult;
 use hookgate_delivery::parking::backlog::store::after_position;
-use hookgate_delivery::parking::{EVENTS_PAGE, Parking, ParkingError};
+use hookgate_delivery::parking::{EVENTS_PAGE_SIZE, Parking, ParkingError};
 use hookgate_delivery::{failpoint, guard};
 use hookgate_message::Received;
 
@@ -44,7 +44,7 @@ impl<'a> EntryCursor<'a> {
 
     async fn next(&mut self, key: &KeyBacklog) -> Result<Option<PlacedEntry>, ParkingError> {
         if self.page.len() == 0 && self.from <= self.record.last {
-            let limit = (PAGE_BYTES / self.record.largest.max(1)).clamp(1, EVENTS_PAGE);
+            let limit = (PAGE_BYTES / self.record.largest.max(1)).clamp(1, EVENTS_PAGE_SIZE);
             let page = key.store().entries(key.id(), &self.from, limit).await?;
             self.page = page.into_iter();
         }
@@ -199,19 +199,19 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             successors, routed, ..
         }: &Handover<'_>,
     ) -> Result<bool, ParkingError> {
-        let stored = &entry.entry;
+        let stored_entry = &entry.entry;
         let telemetry = &self.work.telemetry;
-        let message = stored.event.whole();
+        let message = stored_entry.event.whole();
         let received = &Received::read_unresolved(&message).map_err(ParkingError::damaged)?;
         let event = RoutedEvent {
             routing,
             received,
             routed,
         };
-        let reached_names = [record.served(&stored.route), successors.clone()].concat();
-        telemetry.history.event(&stored.event);
+        let reached_names = [record.served(&stored_entry.route), successors.clone()].concat();
+        telemetry.history.event(&stored_entry.event);
         for name in without(successors, &routed.excluded) {
-            let Ok(kept_event) = self.work.large.keep(&stored.event).await else {
+            let Ok(kept_event) = self.work.large.keep(&stored_entry.event).await else {
                 return Ok(false);
             };
             let mut new_entry = event.entry(&kept_event, name, inherited_reason(record));
@@ -229,7 +229,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if !key.accept_handover(&mut new_entry).await? {
                 return Ok(false);
             }
-            telemetry.history.waiting(&stored.event, name, false);
+            telemetry.history.waiting(&stored_entry.event, name, false);
             self.notify_of(&key);
         }
         telemetry.record_filtered(received, &without(successors, &routed.selected));

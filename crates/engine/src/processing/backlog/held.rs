@@ -5,7 +5,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, KeyRecord};
-use hookgate_delivery::parking::unrouted::NO_ROUTE;
+use hookgate_delivery::parking::unrouted::NO_ROUTE_ERROR;
 use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
@@ -37,14 +37,15 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if self.work.routing.should_skip(event, &done) {
                 return Ok(EntryResult::Removed(RemovalReason::Unmatched));
             }
-            let failed = unattempted_failure_at(&record.id.destination, NO_ROUTE.into());
-            return Ok(EntryResult::Kept(Release::Parked(failed)));
+            let no_route_failure =
+                unattempted_failure_at(&record.id.destination, NO_ROUTE_ERROR.into());
+            return Ok(EntryResult::Kept(Release::Parked(no_route_failure)));
         };
-        let pending = without(&routed.selected, &done);
-        let Some(_space) = self.runtime.reserve_copies(event, &pending) else {
+        let pending_destinations = without(&routed.selected, &done);
+        let Some(_space) = self.runtime.reserve_copies(event, &pending_destinations) else {
             return Ok(EntryResult::Kept(Release::Later(RETRY_DELAY, None)));
         };
-        for name in pending {
+        for name in pending_destinations {
             let Ok(kept_event) = self.work.large.keep(event).await else {
                 return Ok(EntryResult::Kept(Release::Later(RETRY_DELAY, None)));
             };

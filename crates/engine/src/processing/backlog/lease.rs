@@ -17,10 +17,10 @@ use crate::processing::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::telemetry::Telemetry;
 
 /// How long after a write an operator's retry may continue without checking that it has not been stopped.
-const FRESH_RETRY: Duration = Duration::from_millis(100);
+const RETRY_RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a waiting entry checks whether the circuit has opened or a hold has begun.
-const CIRCUIT_CHECK: Duration = Duration::from_secs(1);
+const CIRCUIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The lease for one entry. It is acquired at the latest when the destination is ready for the attempt.
 pub(super) struct EntryLease<'a> {
@@ -95,7 +95,7 @@ impl<'a> EntryLease<'a> {
 
     /// Returns whether the lease is held, after acquiring it if necessary.
     pub async fn is_acquired(&self) -> bool {
-        self.is_held.load(Relaxed) || self.lasts().await
+        self.is_held.load(Relaxed) || self.is_valid().await
     }
 
     /// Runs `work` and renews the lease meanwhile, so that no other worker takes over the key during a long attempt.
@@ -118,14 +118,14 @@ impl<'a> EntryLease<'a> {
 }
 
 impl WorkLease for EntryLease<'_> {
-    fn over(&self) -> &CancellationToken {
+    fn cancellation(&self) -> &CancellationToken {
         &self.cancellation
     }
 
-    async fn lasts(&self) -> bool {
+    async fn is_valid(&self) -> bool {
         let is_retry = self.state == BacklogState::Retry;
         self.renew(if is_retry {
-            FRESH_RETRY
+            RETRY_RECHECK_INTERVAL
         } else {
             lease_duration() / 2
         })
@@ -141,7 +141,7 @@ impl WorkLease for EntryLease<'_> {
         let tenant = &self.entry.entry.route.tenant;
         let must_release = || is_held && (waiting.has_failed || waiting.breaker.blocks(tenant));
         while !must_release() && !(self.must_yield)() {
-            sleep(CIRCUIT_CHECK).await;
+            sleep(CIRCUIT_CHECK_INTERVAL).await;
         }
     }
 }

@@ -19,7 +19,7 @@ use super::{BacklogRuntime, BacklogWorker};
 use crate::processing::LOG_TARGET;
 
 /// How often the age of each backlog is read, and its due keys are searched without a local reason.
-const SLOW_POLL: Duration = Duration::from_secs(5);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The number of destinations whose ages are read concurrently.
 const CONCURRENT_READS: usize = 16;
@@ -56,7 +56,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         });
         let cleanup_loop = async {
             loop {
-                sleep(SLOW_POLL).await;
+                sleep(SLOW_POLL_INTERVAL).await;
                 // The polls log a failure of the store.
                 let _ = Box::pin(self.remove_deleted_pauses()).await;
             }
@@ -67,7 +67,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     async fn poll_forever(&self) {
         let mut last_full = Instant::now();
         loop {
-            let is_full = last_full.elapsed() >= SLOW_POLL;
+            let is_full = last_full.elapsed() >= SLOW_POLL_INTERVAL;
             if is_full {
                 last_full = Instant::now();
             }
@@ -178,7 +178,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if breaker.is_open()
                 && !breaker.is_paused()
                 && !snapshot.sizes.contains_key(name)
-                && breaker.time_open().is_some_and(|open| open >= SLOW_POLL)
+                && breaker
+                    .time_open()
+                    .is_some_and(|open| open >= SLOW_POLL_INTERVAL)
             {
                 breaker.close_circuit();
             }

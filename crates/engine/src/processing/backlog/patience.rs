@@ -38,8 +38,8 @@ const HEALTHY_LATENCY: Duration = Duration::from_millis(125);
 
 impl DestinationLoad {
     /// Records how long the delivery of an entry took. `is_saturated` says whether other due entries are waiting.
-    pub(super) fn record_drain_latency(&self, took: Duration, is_saturated: bool) {
-        if took < HEALTHY_LATENCY || (took < MAX_WAIT && !is_saturated) {
+    pub(super) fn record_drain_latency(&self, elapsed: Duration, is_saturated: bool) {
+        if elapsed < HEALTHY_LATENCY || (elapsed < MAX_WAIT && !is_saturated) {
             self.set_slow(false);
         }
     }
@@ -130,11 +130,11 @@ impl<'a, D> Patience<'a, D> {
     /// Returns whether the event has waited too long.
     pub fn has_ended(&mut self) -> bool {
         let deliveries = self.active.destination.breaker.deliveries();
-        let waited = self.started.elapsed();
+        let time_waited = self.started.elapsed();
         let is_stalled = self.deliveries == deliveries;
         let is_blocking = is_stalled
             && self.active.load.held.load(Relaxed) > (self.worker.capacity / 4).max(BATCH_SIZE);
-        if waited < CHECK_INTERVAL {
+        if time_waited < CHECK_INTERVAL {
             // So short a stall matters only while other destinations have traffic for which there will soon be no room.
             let are_others_busy = self.worker.deliveries.load(Relaxed) != self.worker_deliveries;
             return self.active.load.is_slow()
@@ -143,9 +143,11 @@ impl<'a, D> Patience<'a, D> {
         let is_late = Duration::from_millis(wall_ms().saturating_sub(self.received_at)) >= MAX_WAIT;
         (self.deliveries, self.has_progressed) = (deliveries, self.has_progressed || !is_stalled);
         self.active.load.is_slow()
-            || waited >= MAX_WAIT
-            || (is_late && self.pending.waited + waited >= MAX_WAIT_WHEN_LATE)
-            || (!self.has_progressed && waited >= MAX_WAIT_WHEN_CROWDED && self.worker.is_crowded())
+            || time_waited >= MAX_WAIT
+            || (is_late && self.pending.waited + time_waited >= MAX_WAIT_WHEN_LATE)
+            || (!self.has_progressed
+                && time_waited >= MAX_WAIT_WHEN_CROWDED
+                && self.worker.is_crowded())
             || is_blocking
     }
 }
@@ -185,12 +187,12 @@ impl<H> MovableLease<H> {
 }
 
 impl<H: WorkLease + Send> WorkLease for MovableLease<H> {
-    fn over(&self) -> &CancellationToken {
-        self.message.over()
+    fn cancellation(&self) -> &CancellationToken {
+        self.message.cancellation()
     }
 
-    async fn lasts(&self) -> bool {
-        self.message.lasts().await
+    async fn is_valid(&self) -> bool {
+        self.message.is_valid().await
     }
 
     async fn deferred(&self, waiting: Waiting<'_>) {

@@ -15,7 +15,7 @@ use crate::routing::changes::{Replacement, without};
 use crate::routing::filter::FilterResult;
 
 /// How long before an entry was stored its event may have been routed, in milliseconds.
-const ROUTING_MARGIN: u64 = 60_000;
+const ROUTING_MARGIN_MS: u64 = 60_000;
 
 /// The writes that an entry needs.
 pub(super) struct Handover<'a> {
@@ -86,7 +86,10 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
 
     /// Returns whether another destination is settled, and its routes have not changed and changed back since.
     fn is_settled(&self, record: &KeyRecord, destination: &str) -> bool {
-        let routed_at = record.oldest.min(wall_ms()).saturating_sub(ROUTING_MARGIN);
+        let routed_at = record
+            .oldest
+            .min(wall_ms())
+            .saturating_sub(ROUTING_MARGIN_MS);
         record.check.is_settled(&self.routes, destination)
             && (record.check.is_complete(&self.routes)
                 || !self

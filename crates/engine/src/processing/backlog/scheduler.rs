@@ -38,7 +38,7 @@ const PAGE_LIFETIME: Duration = Duration::from_secs(1);
 
 /// How long a worker that shares its store waits before it parks the backlog of a destination that it has never known.
 /// Another worker may have a newer configuration.
-const UNKNOWN_GRACE: Duration = Duration::from_mins(10);
+const UNKNOWN_DESTINATION_GRACE: Duration = Duration::from_mins(10);
 
 /// Who asked for a key's entries to be delivered.
 #[derive(Clone, Copy)]
@@ -125,13 +125,13 @@ impl DestinationDrain {
         } else {
             None
         };
-        let memory = runtime.draining.acquire(
+        let memory_grant = runtime.draining.acquire(
             &record.route.tenant,
             &record.id.destination,
             Demand::unshared(bytes),
         );
         Reservation {
-            _memory: memory.await,
+            _memory: memory_grant.await,
             _suspect: suspect,
         }
     }
@@ -212,7 +212,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let started = Instant::now();
         while self.runtime.backlog.store.is_shared()
             && !self.work.routing.load().is_known_destination(name)
-            && started.elapsed() < UNKNOWN_GRACE
+            && started.elapsed() < UNKNOWN_DESTINATION_GRACE
         {
             sleep(RETRY_DELAY).await;
         }
@@ -255,13 +255,16 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if !is_full && due_keys.next.is_none() && self.end_if_idle(name, drain) {
                 return;
             }
-            let wait = due_keys
+            let time_until_due = due_keys
                 .next
                 .filter(|_| !is_full)
                 .map(|next| Duration::from_millis(next.saturating_sub(wall_ms())));
-            if timeout(wait.unwrap_or(Duration::MAX), drain.changed.notified())
-                .await
-                .is_err()
+            if timeout(
+                time_until_due.unwrap_or(Duration::MAX),
+                drain.changed.notified(),
+            )
+            .await
+            .is_err()
             {
                 drain.is_stale.store(true, SeqCst);
             }
@@ -272,7 +275,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     fn take_key(&self, name: &str, keys: &mut VecDeque<String>) -> Option<String> {
         let routing = self.work.routing.load();
         let throttle = routing.get(name).map(|to| &to.destination.breaker.throttle);
-        let probe = throttle
+        let probe_key_index = throttle
             .filter(|current| current.is_held())
             .and_then(|throttle| {
                 // A key starts with its tenant, unless it was replaced by a digest.
@@ -281,7 +284,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                         .is_some_and(|(tenant, _)| throttle.awaits_probe_of(tenant))
                 })
             });
-        keys.remove(probe.unwrap_or(0))
+        keys.remove(probe_key_index.unwrap_or(0))
     }
 
     fn spawn_key(&self, id: BacklogId, drain: &Arc<DestinationDrain>) {

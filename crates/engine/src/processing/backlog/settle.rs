@@ -179,9 +179,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         self.record_removal(event, &key.id().destination, reason);
         work.telemetry.history.flush_event(event).await;
         failpoint::here(by_state(failpoint::AFTER_DRAIN, failpoint::AFTER_RETRY));
-        let next = loop {
+        let next_entry = loop {
             match key.remove(entry, reason, continues_in).await {
-                Ok(next) => break next,
+                Ok(next_entry) => break next_entry,
                 Err(error) => self.back_off(key.id(), error).await?,
             }
         };
@@ -212,6 +212,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             | RemovalReason::Routed
             | RemovalReason::DroppedByOperator => {}
         }
-        Ok(next)
+        Ok(next_entry)
     }
 }

@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, stream};
 use hookgate_delivery::clock::{milliseconds, wall_ms};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::record::{BacklogId, MAX_CLOCK_SKEW};
-use hookgate_delivery::parking::{KEYS_PAGE, Parking, ParkingError};
+use hookgate_delivery::parking::{KEYS_PAGE_SIZE, Parking, ParkingError};
 use tokio::time::Instant;
 
 use super::BacklogWorker;
@@ -18,7 +18,7 @@ use crate::processing::LOG_TARGET;
 use crate::routing::tenant::{TenantMode, held_backlog, is_held};
 
 /// The delay between two rounds.
-const INTERVAL: Duration = Duration::from_secs(2);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The number of keys that are visited concurrently.
 const CONCURRENT_KEYS: usize = 32;
@@ -40,7 +40,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Sweeps the backlogs that need it, until the worker stops.
     pub(super) async fn sweep_until_stopped(&self) {
         let mut plan = SweepPlan::default();
-        let mut noticed = None;
+        let mut noticed_future_time = None;
         while !self.work.stop.is_cancelled() {
             let started = Instant::now();
             let started_at = wall_ms();
@@ -54,13 +54,15 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 );
             }
             plan.unfinished = self.visit_all(plan.unfinished).await;
-            self.work.sleep(INTERVAL).await;
+            self.work.sleep(SWEEP_INTERVAL).await;
             // An entry from the future reveals a step of another machine's clock.
             let snapshot = self.runtime.backlog.snapshot.load();
             let oldest = snapshot.sizes.values().filter_map(|size| size.oldest);
             let expected = started_at + milliseconds(started.elapsed());
-            let latest = oldest.fold(expected, u64::max);
-            if latest > wall_ms() + MAX_CLOCK_SKEW && noticed.replace(latest) != Some(latest) {
+            let latest_timestamp = oldest.fold(expected, u64::max);
+            if latest_timestamp > wall_ms() + MAX_CLOCK_SKEW
+                && noticed_future_time.replace(latest_timestamp) != Some(latest_timestamp)
+            {
                 plan.version = None;
             }
         }
@@ -79,7 +81,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let mut sizes = BTreeMap::<&str, u64>::new();
         for (backlog @ (destination, tenant), events) in &totals {
             *sizes.entry(destination).or_default() += events;
-            let sweeps = match plan.version {
+            let remaining_sweeps = match plan.version {
                 None => 1,
                 Some(_) if *destination == held_backlog(tenant) => continue,
                 Some(version) if routing.has_changed(version, tenant, destination) => {
@@ -87,7 +89,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 }
                 Some(_) => continue,
             };
-            plan.pending.insert(backlog.clone(), sweeps);
+            plan.pending.insert(backlog.clone(), remaining_sweeps);
         }
         plan.version = Some(routing.version);
         let active = plan.pending.keys().filter(|(_, tenant)| is_active(tenant));
@@ -96,14 +98,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let events = sizes.get(&**name).copied().unwrap_or_default();
             let limit = usize::try_from(events)
                 .unwrap_or(usize::MAX)
-                .saturating_add(KEYS_PAGE);
+                .saturating_add(KEYS_PAGE_SIZE);
             let keys = self.runtime.backlog.store.due(name, limit).await?;
             plan.unfinished
                 .extend(keys.iter().map(|(_, key)| BacklogId::new(key, name)));
         }
-        plan.pending.retain(|(_, tenant), sweeps| {
-            *sweeps -= u8::from(is_active(tenant));
-            *sweeps > 0
+        plan.pending.retain(|(_, tenant), remaining_sweeps| {
+            *remaining_sweeps -= u8::from(is_active(tenant));
+            *remaining_sweeps > 0
         });
         Ok(())
     }
@@ -111,7 +113,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Returns the keys that have to be visited again.
     async fn visit_all(&self, keys: BTreeSet<BacklogId>) -> BTreeSet<BacklogId> {
         let visit = |id: BacklogId| async move {
-            let result = Box::pin(self.visit(id.clone())).await;
+            let result = Box::pin(self.sweep_key(id.clone())).await;
             let result = result.inspect_err(|error| self.log_failure(&id, error));
             (!result.unwrap_or(false)).then_some(id)
         };
@@ -125,7 +127,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     /// Returns false if the key has to be visited again.
-    async fn visit(&self, id: BacklogId) -> Result<bool, ParkingError> {
+    async fn sweep_key(&self, id: BacklogId) -> Result<bool, ParkingError> {
         let mut key = self.runtime.backlog.key(id, None);
         key.refresh().await?;
         key.correct_times().await?;

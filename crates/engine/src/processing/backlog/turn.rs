@@ -6,8 +6,8 @@ use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{KeyRecord, PlacedEntry};
-use hookgate_delivery::parking::damaged::DAMAGED;
-use hookgate_delivery::parking::unrouted::{NO_ROUTE, unrouted_message};
+use hookgate_delivery::parking::damaged::DAMAGED_ERROR;
+use hookgate_delivery::parking::unrouted::{NO_ROUTE_ERROR, unrouted_message};
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
 use hookgate_message::Received;
 
@@ -26,10 +26,10 @@ use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 
 /// How long an entry waits before its tenant is checked again.
-const TENANT_DELAY: Duration = Duration::from_secs(10);
+const TENANT_RECHECK_DELAY: Duration = Duration::from_secs(10);
 
 /// The error of an undecided entry that can be neither removed nor moved safely.
-const FILTERS_CHANGED: &str = "the filters of several destinations changed while this event was waiting, and now send it elsewhere: \
+const FILTERS_CHANGED_ERROR: &str = "the filters of several destinations changed while this event was waiting, and now send it elsewhere: \
     `parked retry` moves it there, possibly after later events or for a second time, and `parked skip` drops it";
 
 const UNCHANGED: EntryResult = EntryResult::Kept(Release::Unchanged);
@@ -63,7 +63,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             let result = if work.routing.discards_damaged(&record.route.tenant) {
                 EntryResult::Removed(RemovalReason::TenantDeleted)
             } else {
-                self.parked_result(unattempted_failure(DAMAGED.into()))
+                self.parked_result(unattempted_failure(DAMAGED_ERROR.into()))
             };
             return self.acquire_lease_for(result).await;
         }
@@ -85,7 +85,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             (Ok(received), _) => received,
         };
         // The tenant must not change between its check and the routing, so nothing is awaited there.
-        if record.is_held() && !lease.lasts().await {
+        if record.is_held() && !lease.is_valid().await {
             return Ok(UNCHANGED);
         }
         match work.routing.event_mode(event, Some(name)).await {
@@ -97,7 +97,10 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             }
             Some(TenantMode::Hold) | None => {
                 return self
-                    .acquire_lease_for(EntryResult::Kept(Release::Later(TENANT_DELAY, None)))
+                    .acquire_lease_for(EntryResult::Kept(Release::Later(
+                        TENANT_RECHECK_DELAY,
+                        None,
+                    )))
                     .await;
             }
         }
@@ -109,9 +112,9 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
     }
 
     fn entry_with_body(&self) -> PlacedEntry {
-        let mut whole = self.entry.clone();
-        whole.entry.event.body = self.shared.message().body_text().into_owned();
-        whole
+        let mut full_entry = self.entry.clone();
+        full_entry.entry.event.body = self.shared.message().body_text().into_owned();
+        full_entry
     }
 
     async fn attempt(&self, received: &Received<'_>) -> Result<EntryResult, ParkingError> {
@@ -146,7 +149,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         // Holding the old routing during a long wait would keep all of its destinations alive after a reload.
         drop(routing);
         let origin = match self.reason {
-            DrainReason::Due(_) if is_eager && !lease.lasts().await => return Ok(UNCHANGED),
+            DrainReason::Due(_) if is_eager && !lease.is_valid().await => return Ok(UNCHANGED),
             DrainReason::Due(_) => Origin::Backlog,
             DrainReason::Retry(shared) => {
                 let schedule = if record.rate.is_shared {
@@ -155,7 +158,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
                     self.own_rate
                 };
                 lease
-                    .over()
+                    .cancellation()
                     .run_until_cancelled(schedule.wait_for_turn(record.rate.per_second))
                     .await;
                 Origin::Replay
@@ -196,15 +199,15 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             return Some(EntryResult::Blocked);
         }
         if rules.is_removed(record) {
-            let history = record
+            let failure_history = record
                 .failure_at(&entry.position)
                 .filter(|_| record.is_waiting());
-            let mut failed = history.map_or_else(
+            let mut failure_record = failure_history.map_or_else(
                 || unattempted_failure(String::new()),
-                |history| history.latest.clone(),
+                |failure_history| failure_history.latest.clone(),
             );
-            failed.error = removal_message(name, &failed.error);
-            return Some(self.parked_result(failed));
+            failure_record.error = removal_message(name, &failure_record.error);
+            return Some(self.parked_result(failure_record));
         }
         if !self
             .clearance
@@ -220,7 +223,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             && rules.routes.names(name)
             && !rules.is_matched(route, name)
         {
-            return Some(self.parked_result(unattempted_failure(NO_ROUTE.into())));
+            return Some(self.parked_result(unattempted_failure(NO_ROUTE_ERROR.into())));
         }
         (!rules.routes.names(name)).then(|| {
             let error = unrouted_message(name)
@@ -247,7 +250,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let route = &entry.entry.route;
         let routing = worker.work.routing.load_full();
         // The verdict may be that of filters which have been replaced since.
-        if !self.lease.lasts().await || filters != Some(routing.filters_digest(received, name)) {
+        if !self.lease.is_valid().await || filters != Some(routing.filters_digest(received, name)) {
             return Ok(UNCHANGED);
         }
         if route.pending_filters.is_none() || routing.is_consistent(route, received, name) {
@@ -259,9 +262,9 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         successors
             .retain(|other| *other != name && !routing.is_unchanged_for(route, received, other));
         let is_approved = (record.failure_at(&entry.position))
-            .is_some_and(|history| history.latest.error == FILTERS_CHANGED);
+            .is_some_and(|history| history.latest.error == FILTERS_CHANGED_ERROR);
         if !successors.is_empty() && !is_approved {
-            return Ok(self.parked_result(unattempted_failure(FILTERS_CHANGED.into())));
+            return Ok(self.parked_result(unattempted_failure(FILTERS_CHANGED_ERROR.into())));
         }
         let handover = Handover {
             successors,

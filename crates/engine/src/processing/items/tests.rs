@@ -62,11 +62,11 @@ fn batch_declaration(bodies: &[&'static str]) -> Declaration {
 struct CheckedLease<F>(CancellationToken, F);
 
 impl<F: Fn() -> bool + Sync> WorkLease for CheckedLease<F> {
-    fn over(&self) -> &CancellationToken {
+    fn cancellation(&self) -> &CancellationToken {
         &self.0
     }
 
-    async fn lasts(&self) -> bool {
+    async fn is_valid(&self) -> bool {
         (self.1)()
     }
 }
@@ -88,24 +88,24 @@ async fn send(
     is_valid: impl Fn(usize) -> bool + Sync,
 ) -> (Vec<String>, Option<Result<(), FailedAttempt>>) {
     let message = event().whole();
-    let current = work.routing.load_full();
+    let current_routing = work.routing.load_full();
     let received = Received::read(&message).unwrap();
-    let active = current.get("app").unwrap();
-    let reshaper = active.declaration.reshaper.as_ref().unwrap();
+    let active_destination = current_routing.get("app").unwrap();
+    let reshaper = active_destination.declaration.reshaper.as_ref().unwrap();
     let items = reshaper.transformed(&received, None).await.unwrap();
     let cache = InputCache::default();
     let mut response = ResponseCapture::default();
-    let throttle = &active.destination.breaker.throttle;
+    let throttle = &active_destination.destination.breaker.throttle;
     let permit = throttle.admit(KeyDigest::new("acme", "a"), false).await;
     let batch = ItemBatch {
         name: "app",
-        active: active.as_ref(),
+        active: active_destination.as_ref(),
         items: &items,
         cache: &cache,
         permit: &permit,
         replay: None,
     };
-    let recorded_ids = &active.destination.call.0;
+    let recorded_ids = &active_destination.destination.call.0;
     let lease = CheckedLease(CancellationToken::new(), || {
         is_valid(recorded_ids.lock().unwrap().len())
     });

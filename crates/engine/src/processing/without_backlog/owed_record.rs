@@ -76,19 +76,23 @@ pub(super) async fn with_owed_record<D: Deliver, P: Parking, T>(
     let mut routing = work.routing.load_full();
     let mut may_exist = event.receives > 1;
     let record = async {
-        let mut recorded = Vec::new();
+        let mut recorded_destinations = Vec::new();
         loop {
             sleep(RECORD_AFTER).await;
-            let owed_destinations = RouteComparison::new(&routing, event, &recorded).into_owed();
+            let owed_destinations =
+                RouteComparison::new(&routing, event, &recorded_destinations).into_owed();
             let version = routing.version;
             // Holding the routing during a long wait would keep its destinations alive after a reload.
             drop(routing);
-            if owed_destinations != recorded {
+            if owed_destinations != recorded_destinations {
                 may_exist = true;
                 let key = owed_record_key(event);
-                let write = || work.parking.progress(&key, &owed_destinations);
-                let _ = work.store().retry(event.group(), lease, write).await;
-                recorded = owed_destinations;
+                let write_progress = || work.parking.progress(&key, &owed_destinations);
+                let _ = work
+                    .store()
+                    .retry(event.group(), lease, write_progress)
+                    .await;
+                recorded_destinations = owed_destinations;
             }
             let reloaded = work.routing.reloaded.notified();
             if work.routing.load().version == version {
@@ -115,10 +119,10 @@ pub(crate) async fn lost_route_failure<D: Deliver, P: Parking>(
     event: &Event,
     done: &[String],
 ) -> Result<Option<FailureRecord>, ParkingError> {
-    let mode = work
+    let tenant_mode = work
         .routing
         .known_mode(source_of(event).0, tenant_version(&event.message));
-    if is_finished(done) || has_been_held(event, done) || mode == Some(TenantMode::Discard) {
+    if is_finished(done) || has_been_held(event, done) || tenant_mode == Some(TenantMode::Discard) {
         return Ok(None);
     }
     let mut owed_destinations = work.parking.done(&owed_record_key(event)).await?;

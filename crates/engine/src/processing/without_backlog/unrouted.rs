@@ -22,7 +22,7 @@ const READS_PER_ROUND: usize = 100;
 
 /// The rate of a retry that a worker starts, which is too high to limit anything. It tells a worker with other routes that no
 /// operator has asked to apply them, and a key's record has no other field for that.
-const AUTOMATIC_RATE: u32 = 999_999_999;
+const AUTOMATIC_RETRY_RATE: u32 = 999_999_999;
 
 /// The routes for which a parked key waits.
 struct AwaitedRoutes {
@@ -98,7 +98,7 @@ pub(crate) fn required_destinations<D: Deliver, P: Parking>(
     }
     let routing = work.routing.load();
     let message = parked.event.whole();
-    if rate.per_second != AUTOMATIC_RATE
+    if rate.per_second != AUTOMATIC_RETRY_RATE
         && let Ok(received) = Received::read_unresolved(&message)
         && let Some(routed) = routing.filter_once(&received, &parked.event)
     {
@@ -144,7 +144,7 @@ pub(crate) async fn resume_unrouted<D: Deliver, P: Parking>(
         let cause = ParkingCause::new(&first, &work.routing.load());
         if has_returned(&cause) {
             let mut change = Change::retry_for(&first.event, wall_ms());
-            change.audit.rate = AUTOMATIC_RATE;
+            change.audit.rate = AUTOMATIC_RETRY_RATE;
             change.audit.reason = "a route has returned".into();
             view.change(&change).await?;
         } else {

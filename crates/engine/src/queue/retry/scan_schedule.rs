@@ -120,7 +120,7 @@ mod tests {
     async fn scans_slow_down_only_while_they_find_nothing_new() {
         let store = MemoryParking::default();
         let mut schedule = ScanSchedule::new(0);
-        let retrying = ScanResult {
+        let scan_with_work = ScanResult {
             has_work: true,
             ..idle_scan(400)
         };
@@ -129,7 +129,7 @@ mod tests {
             (Some(idle_scan(40)), Duration::from_secs(40)),
             (Some(idle_scan(400)), POLL_INTERVAL),
             (Some(idle_scan(400)), Duration::from_secs(400)),
-            (Some(retrying), POLL_INTERVAL),
+            (Some(scan_with_work), POLL_INTERVAL),
             (None, POLL_INTERVAL),
         ] {
             assert_eq!(measure_wait(&mut schedule, &store, scan, 0).await, expected);

@@ -7,9 +7,9 @@ mod shares;
 mod unmatched;
 
 use hookgate_delivery::clock::wall_ms;
-use hookgate_delivery::parking::backlog::settings::ENABLED;
+use hookgate_delivery::parking::backlog::settings::ENABLED_SETTING;
 
-use super::troubles::seconds;
+use super::queue_failures::seconds;
 use super::*;
 use crate::reshape::script::Script;
 use crate::routing::route::RouteIndex;
@@ -99,8 +99,8 @@ impl Fleet {
         let named_destination =
             |(name, call): (&String, &Effects)| (name.clone(), destination(call.clone()));
         let destinations = self.destinations.iter().map(named_destination).collect();
-        let filtered = routes.into_iter().map(|route| (route, self.filter.clone()));
-        let mut index = RouteIndex::with_filters(filtered);
+        let filtered_routes = routes.into_iter().map(|route| (route, self.filter.clone()));
+        let mut index = RouteIndex::with_filters(filtered_routes);
         index.unmatched.default = self.unmatched;
         Routing::new(destinations, BTreeMap::new(), index, Backoff::default())
     }
@@ -292,7 +292,7 @@ async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_att
     fleet
         .run_scenario(async |_| {
             sleep(ms(100)).await;
-            store.put_setting(ENABLED, "false").await.unwrap();
+            store.put_setting(ENABLED_SETTING, "false").await.unwrap();
             sleep(seconds(5)).await;
             assert!(
                 store.overview().await.unwrap().totals.is_empty() && !fleet.rig.queue.is_empty()
@@ -376,6 +376,6 @@ async fn moving_to_the_backlog_does_not_renew_the_quick_retries_of_a_conflict() 
     let attempts = 1000 - fleet.destinations["a"].failures.lock().unwrap()["e0"].1;
     assert_eq!(
         attempts,
-        hookgate_delivery::backoff::CONFLICTS.attempts + Backoff::default().attempts
+        hookgate_delivery::backoff::CONFLICT_BACKOFF.attempts + Backoff::default().attempts
     );
 }

@@ -2,7 +2,7 @@
 
 use std::io::{Read as _, Seek as _};
 
-use super::troubles::seconds;
+use super::queue_failures::seconds;
 use super::*;
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use hookgate_delivery::outcome::FailedAttempt;
 use hookgate_destinations::http::status::StatusRules;
 use hookgate_destinations::http::{Http, HttpOptions, HttpSettings};
 
-use super::troubles::seconds;
+use super::queue_failures::seconds;
 use super::*;
 
 /// The status that stands for a refused connection.
@@ -173,13 +173,16 @@ async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
             scenario.send(id);
         }
         scenario.pass_half_days(2).await;
-        let probes = scenario.attempts(script("")).len();
-        assert!((2_000..3_000).contains(&probes), "one each 30 s: {probes}");
+        let probe_count = scenario.attempts(script("")).len();
+        assert!(
+            (2_000..3_000).contains(&probe_count),
+            "one each 30 s: {probe_count}"
+        );
         scenario.respond(|_| 200);
         sleep(seconds(61)).await;
-        let mut delivered = scenario.attempts(200);
-        delivered.sort_by_key(|id| id.starts_with('b'));
-        assert_eq!(delivered, ["a1", "a3", "a5", "b2", "b4"]);
+        let mut delivered_ids = scenario.attempts(200);
+        delivered_ids.sort_by_key(|id| id.starts_with('b'));
+        assert_eq!(delivered_ids, ["a1", "a3", "a5", "b2", "b4"]);
         let parking = &*scenario.engine.work.parking;
         assert_eq!(amount(parking).await.events, 0);
         assert!(
@@ -231,8 +234,8 @@ async fn park_a_poison_event(has_backlog: bool) {
         most: max_delay,
         ..
     } = scenario.engine.work.routing.load().backoff;
-    let longest = (seconds(1) + max_delay) * attempts;
-    for n in 1..=usize::try_from(longest.as_secs()).unwrap() {
+    let max_time_to_park = (seconds(1) + max_delay) * attempts;
+    for n in 1..=usize::try_from(max_time_to_park.as_secs()).unwrap() {
         scenario.send(&format!("a{n}"));
         sleep(seconds(1)).await;
         assert_eq!(
@@ -272,9 +275,9 @@ async fn rotate_probes(has_backlog: bool) {
     }
     sleep(Duration::from_hours(1)).await;
     let attempts = scenario.attempts(500);
-    let mut latest = attempts[attempts.len() - 4..].to_vec();
-    latest.sort();
-    assert_eq!(latest, ["a0", "p0", "q0", "r0"]);
+    let mut latest_attempts = attempts[attempts.len() - 4..].to_vec();
+    latest_attempts.sort();
+    assert_eq!(latest_attempts, ["a0", "p0", "q0", "r0"]);
     scenario.respond(|id| if id.starts_with(['a', 'n']) { 200 } else { 500 });
     sleep(seconds(4 * 30)).await;
     assert_eq!(scenario.attempts(200), ["a0"]);
@@ -311,14 +314,14 @@ async fn max_age_spans_receives_and_excludes_a_pause() {
     sleep(Duration::from_hours(1)).await;
     scenario.queue.expire();
     sleep(Duration::from_mins(5)).await;
-    let failed = scenario
+    let failure_record = scenario
         .first_parked_event("a")
         .await
         .unwrap()
         .failed
         .unwrap();
     assert_eq!(
-        failed.error,
+        failure_record.error,
         "still failing after 3days (`retry.max_age`): 503"
     );
     assert_metric(

@@ -6,7 +6,7 @@ use hookgate_delivery::testing::history::MemoryHistory;
 use hookgate_delivery::testing::{command, failed, fill, ids};
 use hookgate_interfaces::history::StepKind;
 
-use super::troubles::seconds;
+use super::queue_failures::seconds;
 use super::*;
 
 #[tokio::test(start_paused = true)]
@@ -173,10 +173,10 @@ async fn an_event_that_is_redelivered_after_an_interrupted_retry_is_unparked_in_
     };
     harness.parking.park(&parked, 1).await.unwrap();
     // The interrupted retry reached the only destination, but did not remove the parked event.
-    let done = ["orders".to_owned()];
+    let done_destinations = ["orders".to_owned()];
     harness
         .parking
-        .progress(event.idempotency_key(), &done)
+        .progress(event.idempotency_key(), &done_destinations)
         .await
         .unwrap();
 

@@ -5,7 +5,7 @@ use hookgate_delivery::breaker::throttle::KeyDigest;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::outcome::FailedAttempt;
 
-use super::troubles::seconds;
+use super::queue_failures::seconds;
 use super::*;
 use crate::routing::ActiveDestination;
 
@@ -26,13 +26,13 @@ impl Deliver for LimitedApplication {
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
         let (prefix, until) = *self.limit.lock().unwrap();
-        let remaining = until.duration_since(Instant::now());
-        let is_accepted = remaining.is_zero() || !event.id.starts_with(prefix);
+        let remaining_limit_time = until.duration_since(Instant::now());
+        let is_accepted = remaining_limit_time.is_zero() || !event.id.starts_with(prefix);
         self.requests.lock().unwrap().push(is_accepted);
         sleep(Duration::from_millis(10)).await;
         is_accepted
             .then_some(())
-            .ok_or(FailedAttempt::rate_limited(remaining))
+            .ok_or(FailedAttempt::rate_limited(remaining_limit_time))
     }
 
     fn max_age(&self) -> Option<Duration> {
@@ -211,10 +211,16 @@ async fn rate_limited_attempts_count_for_a_retried_key_so_that_the_retry_ends() 
         let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
         let store = &*worker.rig.parking;
         let event = sample("a", "a0", 0);
-        let failed = parking::FailureRecord::default();
-        crate::processing::parked::park(store, &worker.work.telemetry, &event, failed, Vec::new())
-            .await
-            .unwrap();
+        let failure_record = parking::FailureRecord::default();
+        crate::processing::parked::park(
+            store,
+            &worker.work.telemetry,
+            &event,
+            failure_record,
+            Vec::new(),
+        )
+        .await
+        .unwrap();
         worker.set_rate_limit("");
         run_command(store, CommandKind::Retry, None).await;
         sleep(seconds(22)).await;

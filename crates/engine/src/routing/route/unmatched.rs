@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 pub use hookgate_schema::Unmatched;
 
-use super::{RouteIndex, SYSTEM, can_match};
+use super::{RouteIndex, SYSTEM_NAME, can_match};
 
 /// A tenant's settings for events that no route matches.
 #[derive(Clone, Copy, Default)]
@@ -52,7 +52,7 @@ impl RouteIndex {
         source: &str,
         kind: &str,
     ) -> bool {
-        if source == SYSTEM || self.unmatched_for(tenant_index, tenant) == Unmatched::Park {
+        if source == SYSTEM_NAME || self.unmatched_for(tenant_index, tenant) == Unmatched::Park {
             return false;
         }
         let plugin = kind.split('.').next().unwrap_or_default();

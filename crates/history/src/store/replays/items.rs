@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use uuid::Uuid;
 
 use super::job::{Replay, ReplayProgress};
-use super::{COLUMNS, json, query};
+use super::{COLUMNS, query, to_json_bytes};
 use crate::database::{Access, Database, Row, Scope, Value, parameter_list, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
@@ -198,7 +198,7 @@ impl HistoryStore {
             let status = lease.set(
                 database,
                 "renewed_at = $3, progress = $4",
-                row![now, json(progress)],
+                row![now, to_json_bytes(progress)],
             )?;
             if status != LeaseStatus::Lost {
                 changes.write(database, lease.id)?;
@@ -292,13 +292,13 @@ impl HistoryStore {
                 parameter_list(keys.len())
             );
             let rows = database.query(Scope::Catalog, &sql, &keys)?;
-            let stopped = rows
+            let stop_keys = rows
                 .iter()
                 .map(|row| Ok(row.bytes(0)?))
                 .collect::<Result<HashSet<_>>>()?;
             Ok(items
                 .into_iter()
-                .map(|item| (item, stopped.contains(&*stop_key(id, destination, &item))))
+                .map(|item| (item, stop_keys.contains(&*stop_key(id, destination, &item))))
                 .collect())
         })
     }

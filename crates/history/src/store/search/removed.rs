@@ -20,7 +20,7 @@ pub struct RemovedPeriod {
 impl RemovedPeriod {
     /// Returns the warning for a search or a replay with this filter.
     pub fn describe(self, filter: &Filter) -> String {
-        let owner = if self.is_early && tenant_of(filter).is_none() {
+        let tenant_qualifier = if self.is_early && tenant_of(filter).is_none() {
             "some tenants' "
         } else {
             ""
@@ -34,7 +34,7 @@ impl RemovedPeriod {
         let cutoff = UNIX_EPOCH + Duration::from_millis(self.before.min(253_402_300_799_999));
         let cutoff = humantime::format_rfc3339_millis(cutoff);
         format!(
-            "{owner}events that arrived before {cutoff} have been removed from the history{cause}"
+            "{tenant_qualifier}events that arrived before {cutoff} have been removed from the history{cause}"
         )
     }
 }

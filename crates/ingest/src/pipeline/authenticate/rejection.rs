@@ -22,8 +22,8 @@ use crate::rejects::{RejectCause, RejectHints};
 use crate::tenants::{ReadySource, Source};
 
 /// The maximum number of header names in a log line, and the maximum length of each name in bytes.
-const MAX_NAMES: usize = 8;
-const MAX_NAME: usize = 64;
+const MAX_LOGGED_HEADERS: usize = 8;
+const MAX_HEADER_NAME_BYTES: usize = 64;
 
 impl RejectHints {
     /// Diagnoses why the plugin rejected a delivery. `fuel` is the WebAssembly fuel that the rejecting call consumed.
@@ -74,8 +74,8 @@ fn credential_headers(delivery: &Delivery) -> String {
         .filter(|name| may_carry_credential(name));
     let names = names
         .map(HeaderName::as_str)
-        .filter(|name| name.len() <= MAX_NAME);
-    let names: Vec<_> = names.take(MAX_NAMES).collect();
+        .filter(|name| name.len() <= MAX_HEADER_NAME_BYTES);
+    let names: Vec<_> = names.take(MAX_LOGGED_HEADERS).collect();
     if names.is_empty() {
         "none that looks like a signature header".into()
     } else {
@@ -106,12 +106,12 @@ impl DeliveryLog {
         hints: impl FnOnce() -> RejectHints,
     ) -> Outcome {
         // A plugin's reason may quote the request.
-        let masked = source
+        let masked_reason = source
             .state
             .as_ref()
             .ok()
             .map(|ready| ready.setup.keys.masker().mask(reason));
-        let reason = masked.as_deref().unwrap_or(reason);
+        let reason = masked_reason.as_deref().unwrap_or(reason);
         self.telemetry
             .count_rejected(&source.metrics, kind.as_str());
         let hints = source.metrics.record_rejection(kind.as_str()).map(|line| {

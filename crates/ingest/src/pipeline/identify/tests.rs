@@ -34,7 +34,7 @@ fn event_with_extra(pairs: &[(&str, &str)]) -> Event {
 #[test]
 fn a_plain_delivery_has_the_same_fingerprint_as_in_release_0_1_0() {
     let rules = IdentityRules::default();
-    let hex = |event: &Event| {
+    let hex_digests = |event: &Event| {
         let (fingerprint, content) =
             content_digests(&delivery("{}"), event, &Verification::default(), &rules);
         assert_eq!(content.digest, fingerprint.hex());
@@ -42,9 +42,9 @@ fn a_plain_delivery_has_the_same_fingerprint_as_in_release_0_1_0() {
     };
     // printf '{}' | sha256sum
     let body = "44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a";
-    assert_eq!(hex(&Event::default()), (body.into(), body.into()));
+    assert_eq!(hex_digests(&Event::default()), (body.into(), body.into()));
     // printf '\0\0\0\2{}\0\0\0\1a\0\0\0\0011' | sha256sum
-    let hex_with_extra = hex(&event_with_extra(&[("a", "1")]));
+    let hex_with_extra = hex_digests(&event_with_extra(&[("a", "1")]));
     assert_eq!(hex_with_extra.1, body);
     assert_eq!(
         hex_with_extra.0,
@@ -59,8 +59,8 @@ fn every_authenticated_part_of_a_request_affects_the_fingerprint() {
         ..IdentityRules::default()
     };
     let plain_delivery = delivery("{}");
-    let mut get = delivery("{}");
-    get.method = Method::GET;
+    let mut get_delivery = delivery("{}");
+    get_delivery.method = Method::GET;
     let mut query = delivery("{}");
     query.target = "/in/t/s?a=1".into();
     let mut path = delivery("{}");
@@ -77,22 +77,24 @@ fn every_authenticated_part_of_a_request_affects_the_fingerprint() {
     let with_named_header = with_header("x-number");
     let fingerprints = [
         &plain_delivery,
-        &get,
+        &get_delivery,
         &query,
         &path,
         &with_named_header,
         &delivery("{ }"),
     ]
     .map(|input| fingerprint_of(input, &rules));
-    let extended = content_digests(
+    let fingerprint_with_extra = content_digests(
         &plain_delivery,
         &event_with_extra(&[("a", "1")]),
         &Verification::default(),
         &rules,
     )
     .0;
-    let fingerprints: std::collections::HashSet<_> =
-        fingerprints.into_iter().chain([extended]).collect();
+    let fingerprints: std::collections::HashSet<_> = fingerprints
+        .into_iter()
+        .chain([fingerprint_with_extra])
+        .collect();
     assert_eq!(fingerprints.len(), 7);
 }
 
@@ -132,14 +134,14 @@ fn values_that_vary_between_attempts_do_not_count_as_content() {
         let fingerprints = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
         assert_eq!(fingerprints[0], fingerprints[1], "{one} {two}");
     }
-    let other = [
+    let distinct_pairs = [
         (r#"{"pending":1,"a":2}"#, r#"{"pending":1,"a":3}"#),
         (r#"{"pending":1}"#, r#"{"pending":1,"pending":2}"#),
         (r#"{"pending":1}"#, r#"{"pendin":1}"#),
         // JSON inside a string value is not parsed, so nothing is excluded from it.
         (r#"{"a":"{\"pending\":1}"}"#, r#"{"a":"{\"pending\":2}"}"#),
     ];
-    for (one, two) in other {
+    for (one, two) in distinct_pairs {
         let fingerprints = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
         assert_ne!(fingerprints[0], fingerprints[1], "{one} {two}");
     }
@@ -172,7 +174,7 @@ fn tokens_and_signatures_in_a_query_do_not_change_the_fingerprint() {
     let with_credentials = |token: &str, signature: &str| {
         let mut delivery = delivery("{}");
         delivery.target = format!("/in/t/s?secret={token}&signature={signature}");
-        let verified = Verification {
+        let verification = Verification {
             tokens: vec![CarriedSecret(token.as_bytes().to_vec().into())],
             ..Verification::default()
         };
@@ -180,7 +182,7 @@ fn tokens_and_signatures_in_a_query_do_not_change_the_fingerprint() {
             hidden_parameters: vec!["signature".into()],
             ..IdentityRules::default()
         };
-        content_digests(&delivery, &Event::default(), &verified, &rules).0
+        content_digests(&delivery, &Event::default(), &verification, &rules).0
     };
     let plain_fingerprint = fingerprint_of(&delivery("{}"), &IdentityRules::default());
     assert_eq!(
@@ -218,18 +220,28 @@ fn only_parts_that_can_distinguish_events_count_as_content() {
         get.rest = rest.into();
         get.headers
             .insert("x-number", HeaderValue::from_static(number));
-        let found = has_content(&get, &event, &verified, &rules);
-        assert_eq!(found, expected, "{rest}{query} {number}");
+        let content_found = has_distinguishing_content(&get, &event, &verified, &rules);
+        assert_eq!(content_found, expected, "{rest}{query} {number}");
     }
     let event_with_fields = event_with_extra(&[("a", "1")]);
-    assert!(has_content(
+    assert!(has_distinguishing_content(
         &delivery(""),
         &event_with_fields,
         &verified,
         &rules
     ));
     verified.decoded = Some(Bytes::new());
-    assert!(!has_content(&delivery("gzip"), &event, &verified, &rules));
+    assert!(!has_distinguishing_content(
+        &delivery("gzip"),
+        &event,
+        &verified,
+        &rules
+    ));
     verified.content = Some([0; 32]);
-    assert!(has_content(&delivery(""), &event, &verified, &rules));
+    assert!(has_distinguishing_content(
+        &delivery(""),
+        &event,
+        &verified,
+        &rules
+    ));
 }

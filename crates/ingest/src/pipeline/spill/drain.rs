@@ -13,7 +13,7 @@ use futures_util::future::OptionFuture;
 use futures_util::{StreamExt as _, stream};
 use hookgate_backend::store::{ClaimState, ClaimStore as _};
 use hookgate_backend::{Backend, failpoint};
-use hookgate_payloads::{PayloadError, PayloadStore, SPILL};
+use hookgate_payloads::{PayloadError, PayloadStore, SPILL_PREFIX};
 use hookgate_process::log::LogContext;
 use hookgate_telemetry::target;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -37,7 +37,7 @@ const EVENTS_PER_ROUND: usize = 256;
 const MAX_CONCURRENT_GROUPS: usize = 32;
 
 /// The maximum number of events that are being drained, from all sources.
-const MAX_EVENTS: u32 = 256;
+const MAX_DRAINING_EVENTS: u32 = 256;
 
 /// After a failure only the oldest event is tried, except in every nth round, so that one group cannot stop the others.
 const FULL_ROUND_EVERY: u32 = 8;
@@ -47,10 +47,10 @@ const FIRST_DELAY: Duration = Duration::from_millis(5);
 
 /// A listing may miss an object that is written meanwhile, yet have a later one. Objects are therefore ignored unless they
 /// were received this many milliseconds before the listing began.
-const LISTING_MARGIN: u64 = 2000;
+const LISTING_MARGIN_MS: u64 = 2000;
 
 /// The size above which an object cannot be a spilled event.
-const MAX_RECORD: u32 = 64 << 20;
+const MAX_RECORD_BYTES: u32 = 64 << 20;
 
 struct SpillDrain<B> {
     gateway: Arc<Gateway<B>>,
@@ -155,9 +155,9 @@ impl<B: Backend> SpillDrain<B> {
         let listing_cutoff = if is_first {
             u64::MAX
         } else {
-            gateway.clock.wall_ms().saturating_sub(LISTING_MARGIN)
+            gateway.clock.wall_ms().saturating_sub(LISTING_MARGIN_MS)
         };
-        let Ok(objects) = self.store.list(SPILL).await else {
+        let Ok(objects) = self.store.list(SPILL_PREFIX).await else {
             return false;
         };
         run_blocking(0, move || {
@@ -196,23 +196,26 @@ impl<B: Backend> SpillDrain<B> {
         let index = &self.gateway.spill.index;
         let mut failures = 1_u32;
         let mut backoff = Backoff::new(FIRST_DELAY);
-        let mut stuck = Vec::new();
+        let mut stuck_groups = Vec::new();
         loop {
             let is_full = failures.is_multiple_of(FULL_ROUND_EVERY);
-            let entries =
-                index.oldest_entries(&names, if is_full { EVENTS_PER_ROUND } else { 1 }, &stuck);
+            let entries = index.oldest_entries(
+                &names,
+                if is_full { EVENTS_PER_ROUND } else { 1 },
+                &stuck_groups,
+            );
             let Some(first) = entries.first() else {
                 return;
             };
             let groups = split_by_group(&entries);
-            let drained = self.drain_round(&names, &groups).await;
-            index.set_draining(&names, drained == entries.len());
-            if drained > 0 {
+            let drained_count = self.drain_round(&names, &groups).await;
+            index.set_draining(&names, drained_count == entries.len());
+            if drained_count > 0 {
                 (failures, backoff) = (0, Backoff::new(FIRST_DELAY));
                 continue;
             }
             if is_full && failures > 0 {
-                stuck = groups
+                stuck_groups = groups
                     .iter()
                     .take(MAX_CONCURRENT_GROUPS)
                     .map(|group| group[0])
@@ -221,7 +224,10 @@ impl<B: Backend> SpillDrain<B> {
             failures = failures.wrapping_add(1);
             backoff.wait().await;
             // This limits the reading for attempts that fail to 4 MB/s.
-            sleep(Duration::from_micros(first.size.min(MAX_RECORD.into()) / 4)).await;
+            sleep(Duration::from_micros(
+                first.size.min(MAX_RECORD_BYTES.into()) / 4,
+            ))
+            .await;
         }
     }
 
@@ -245,10 +251,10 @@ impl<B: Backend> SpillDrain<B> {
 
     /// Returns how many entries are gone. While one is being queued, the next is read and the previous one is deleted.
     async fn drain_group(&self, names: &SourceNames, group: &[SpillEntry]) -> usize {
-        let mut next = Some(self.read(names, group[0]).await);
-        let mut queued = None;
+        let mut next_object = Some(self.read(names, group[0]).await);
+        let mut queued_entry = None;
         let mut drained = 0;
-        while let Some(object) = next {
+        while let Some(object) = next_object {
             let entry = group[drained];
             let context = LogContext {
                 sender: None,
@@ -257,27 +263,27 @@ impl<B: Backend> SpillDrain<B> {
                 delivery: entry.delivery,
             };
             let step;
-            (step, next, ()) = tokio::join!(
+            (step, next_object, ()) = tokio::join!(
                 context.during(self.queue(names, entry, object)),
                 OptionFuture::from(group.get(drained + 1).map(|entry| self.read(names, *entry))),
-                self.delete(names, queued.take()),
+                self.delete(names, queued_entry.take()),
             );
             match step {
-                DrainStep::Queued => queued = Some(entry),
+                DrainStep::Queued => queued_entry = Some(entry),
                 DrainStep::Gone => self.gateway.spill.index.remove(names, entry.delivery),
                 DrainStep::Failed => return drained,
             }
             drained += 1;
         }
-        self.delete(names, queued).await;
+        self.delete(names, queued_entry).await;
         drained
     }
 
     async fn read(&self, names: &SourceNames, entry: SpillEntry) -> SpilledObject<'_> {
         let size = u32::try_from(entry.size)
             .unwrap_or(u32::MAX)
-            .min(MAX_RECORD);
-        let permits = size.clamp(self.max_bytes / MAX_EVENTS, self.max_bytes);
+            .min(MAX_RECORD_BYTES);
+        let permits = size.clamp(self.max_bytes / MAX_DRAINING_EVENTS, self.max_bytes);
         SpilledObject {
             _memory: self.memory.acquire_many(permits).await.ok(),
             bytes: self.store.get(&entry.key(names), size as usize).await,
@@ -319,8 +325,8 @@ impl<B: Backend> SpillDrain<B> {
             Err(_) => return DrainStep::Failed,
         };
         failpoint::here(failpoint::BEFORE_UNSPILL);
-        let attempt = Arc::clone(&self.gateway.acceptor).queue_spilled(pending);
-        if self.gateway.acceptor.run_detached(attempt).await != Some(true) {
+        let queue_attempt = Arc::clone(&self.gateway.acceptor).queue_spilled(pending);
+        if self.gateway.acceptor.run_detached(queue_attempt).await != Some(true) {
             return DrainStep::Failed;
         }
         failpoint::here(failpoint::AFTER_UNSPILL);
@@ -340,11 +346,13 @@ impl<B: Backend> SpillDrain<B> {
     }
 
     async fn quarantine(&self, key: &str) -> DrainStep {
-        let renamed = format!("{key}{DAMAGED_SUFFIX}");
-        if self.store.copy(key, &renamed).await.is_err() || self.store.delete(key).await.is_err() {
+        let quarantine_key = format!("{key}{DAMAGED_SUFFIX}");
+        if self.store.copy(key, &quarantine_key).await.is_err()
+            || self.store.delete(key).await.is_err()
+        {
             return DrainStep::Failed;
         }
-        tracing::error!(target: target::PIPELINE, key = renamed, "a spilled event is damaged and has been set aside");
+        tracing::error!(target: target::PIPELINE, key = quarantine_key, "a spilled event is damaged and has been set aside");
         DrainStep::Gone
     }
 }

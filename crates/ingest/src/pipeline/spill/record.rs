@@ -30,13 +30,13 @@ use crate::tenants::{
 };
 
 const MAGIC: &str = "hookgate-spill";
-const VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 
 /// The time limit for one attempt to queue a spilled event.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The minimum time by which a claim outlives its message and the provider's retries, in milliseconds.
-const CLAIM_MARGIN: u64 = 24 * 60 * 60 * 1000;
+const CLAIM_MARGIN_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The reason why an object cannot be drained.
 #[derive(Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ pub(super) fn encode(pending: &PendingEvent) -> Bytes {
         ttl_ms: millis(pending.ttl),
         redelivery_after_ms: policy.redelivery_after.map(millis),
     };
-    let first_line = |digest: &str| format!("{MAGIC} {VERSION} {digest:64}\n").into_bytes();
+    let first_line = |digest: &str| format!("{MAGIC} {FORMAT_VERSION} {digest:64}\n").into_bytes();
     let mut bytes = first_line("");
     let start = bytes.len();
     // Writing strings and numbers to a `Vec` cannot fail.
@@ -156,8 +156,10 @@ impl SpillRecord {
             words.next().and_then(|word| word.parse().ok()),
             words.next(),
         ) {
-            (Some(MAGIC), Some(VERSION), Some(digest)) if digest == sha256_hex(&bytes) => {}
-            (Some(MAGIC), Some(version), _) if version > VERSION => return Err(RecordFault::Newer),
+            (Some(MAGIC), Some(FORMAT_VERSION), Some(digest)) if digest == sha256_hex(&bytes) => {}
+            (Some(MAGIC), Some(version), _) if version > FORMAT_VERSION => {
+                return Err(RecordFault::Newer);
+            }
             _ => return Err(RecordFault::Damaged),
         }
         let mut record: Self =
@@ -258,7 +260,7 @@ impl SpillRecord {
                 // The claim of an earlier copy may have expired while the event was waiting.
                 possible_duplicate: self.possible_duplicate
                     || self.by_content
-                    || gateway.clock.wall_ms().saturating_sub(self.received_at) > CLAIM_MARGIN,
+                    || gateway.clock.wall_ms().saturating_sub(self.received_at) > CLAIM_MARGIN_MS,
                 ..Flags::default()
             },
             is_body_signed: false,

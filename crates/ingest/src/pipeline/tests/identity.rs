@@ -60,7 +60,7 @@ macro_rules! on_both {
     };
 }
 
-async fn another_content<B: Backend>(rig: TestGateway<B>) {
+async fn check_same_id_other_content<B: Backend>(rig: TestGateway<B>) {
     let deliveries = [
         ("e1", "a"),
         ("e1", "b"),
@@ -84,7 +84,7 @@ async fn another_content<B: Backend>(rig: TestGateway<B>) {
 }
 on_both!(
     another_content_under_a_known_id_is_another_event,
-    another_content
+    check_same_id_other_content
 );
 
 async fn assert_unique_idempotency_keys<B: Backend>(mut rig: TestGateway<B>) {
@@ -100,7 +100,7 @@ async fn assert_unique_idempotency_keys<B: Backend>(mut rig: TestGateway<B>) {
         rig.clock.advance(Duration::from_secs(401));
     }
     let messages = rig.messages();
-    let effects: std::collections::HashSet<_> = messages
+    let idempotency_keys: std::collections::HashSet<_> = messages
         .iter()
         .map(|stored| {
             hookgate_message::Received::read(&stored.message)
@@ -109,7 +109,7 @@ async fn assert_unique_idempotency_keys<B: Backend>(mut rig: TestGateway<B>) {
                 .into_owned()
         })
         .collect();
-    assert_eq!((messages.len(), effects.len()), (8, 8));
+    assert_eq!((messages.len(), idempotency_keys.len()), (8, 8));
 }
 on_both!(
     whatever_is_not_a_copy_has_an_effect_of_its_own,
@@ -133,7 +133,7 @@ on_both!(
     id_and_content
 );
 
-async fn unsigned_ids<B: Backend>(mut rig: TestGateway<B>) {
+async fn check_unsigned_ids<B: Backend>(mut rig: TestGateway<B>) {
     rig.identity.unsigned = vec![EventPart::Id];
     let deliveries = [("d1", "a"), ("d2", "a"), ("d1", "a"), ("d2", "b")];
     let mut new = Vec::new();
@@ -149,19 +149,19 @@ async fn unsigned_ids<B: Backend>(mut rig: TestGateway<B>) {
 }
 on_both!(
     a_content_that_comes_under_another_unsigned_id_is_sent_and_flagged,
-    unsigned_ids
+    check_unsigned_ids
 );
 
-async fn attempts_ids<B: Backend>(mut rig: TestGateway<B>) {
+async fn check_per_attempt_ids<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     rig.identity.id_per_attempt = true;
     assert!(is_new(&rig.deliver_with_id("attempt-1", "a").await));
     assert!(!is_new(&rig.deliver_with_id("attempt-2", "a").await));
     assert_eq!(rig.messages().len(), 1);
 }
-on_both!(an_id_of_each_attempt_is_no_events, attempts_ids);
+on_both!(an_id_of_each_attempt_is_no_events, check_per_attempt_ids);
 
-async fn thin_pings<B: Backend>(mut rig: TestGateway<B>) {
+async fn check_repeated_pings<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.repeat = RepeatPolicy::Deliver;
     rig.set_result(Ok(Verdict::Accept(Event::default())));
     let outcomes = tokio::join!(rig.deliver("changed"), rig.deliver("changed"));
@@ -170,14 +170,17 @@ async fn thin_pings<B: Backend>(mut rig: TestGateway<B>) {
         is_new(&rig.deliver_with_id("e1", "changed").await),
         "whatever its id"
     );
-    let flag = r#"["possible-duplicate"]"#;
-    assert_eq!(rig.all_flags(), [flag, flag, flag]);
+    let duplicate_flag = r#"["possible-duplicate"]"#;
+    assert_eq!(
+        rig.all_flags(),
+        [duplicate_flag, duplicate_flag, duplicate_flag]
+    );
     let ids: std::collections::HashSet<_> = rig.ce_ids().into_iter().collect();
     assert_eq!(ids.len(), 3, "each is known by its delivery");
 }
-on_both!(a_thin_ping_is_always_another_event, thin_pings);
+on_both!(a_thin_ping_is_always_another_event, check_repeated_pings);
 
-async fn blank_deliveries<B: Backend>(mut rig: TestGateway<B>) {
+async fn check_blank_deliveries<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     for body in ["", "", " \r\n", " \r\n"] {
         assert!(is_new(&rig.event_without_id(body).await));
@@ -200,7 +203,7 @@ async fn blank_deliveries<B: Backend>(mut rig: TestGateway<B>) {
 }
 on_both!(
     a_delivery_without_id_or_content_is_never_a_duplicate,
-    blank_deliveries
+    check_blank_deliveries
 );
 
 async fn contents_at_once<B: Backend>(rig: TestGateway<B>) {

@@ -180,7 +180,7 @@ impl TestGateway<Weak> {
         self.deliver("{}").await
     }
 
-    fn flags(&self, index: usize) -> bool {
+    fn is_possible_duplicate(&self, index: usize) -> bool {
         let messages = self.messages();
         let context = messages[index].message.attribute("hookgate").unwrap();
         context.contains("possible-duplicate")
@@ -262,18 +262,21 @@ async fn under_pressure_different_content_with_a_known_id_is_rejected_and_not_de
         Outcome::Accepted(_)
     ));
     rig.settled_claim("t.s.known").await;
-    let other = async || {
+    let deliver_other_content = async || {
         rig.set_result(Ok(Verdict::Accept(event("known"))));
         rig.deliver("another content").await
     };
     set_queue_depth(&rig, 100);
-    let rejected_outcome = other().await;
+    let rejected_outcome = deliver_other_content().await;
     assert!(
         matches!(rejected_outcome, Outcome::Overloaded { .. }),
         "{rejected_outcome:?}"
     );
     set_queue_depth(&rig, 0);
-    assert!(matches!(other().await, Outcome::Accepted(_)));
+    assert!(matches!(
+        deliver_other_content().await,
+        Outcome::Accepted(_)
+    ));
     assert_eq!(rig.messages().len(), 2);
 }
 
@@ -337,9 +340,15 @@ async fn while_the_store_is_unreachable_events_are_rejected_unless_the_source_fo
     assert_eq!(rig.deliver_event("e1").await, Outcome::Unavailable);
     assert!(rig.messages().is_empty());
     rig.policy.claim_outage = ClaimOutage::Forward;
-    let first = rig.deliver_event("e2").await;
-    assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
-    assert!(rig.flags(0), "nobody knows whether others sent it");
+    let first_outcome = rig.deliver_event("e2").await;
+    assert!(
+        matches!(first_outcome, Outcome::Accepted(_)),
+        "{first_outcome:?}"
+    );
+    assert!(
+        rig.is_possible_duplicate(0),
+        "nobody knows whether others sent it"
+    );
     assert!(rig.has_metric("hookgate_unclaimed_total{tenant=\"t\",source=\"s\"} 1"));
     // This process still recognizes the event. Once the store recovers, every instance does.
     assert!(matches!(
@@ -358,7 +367,7 @@ async fn while_the_store_is_unreachable_events_are_rejected_unless_the_source_fo
         rig.deliver_event("e3").await,
         Outcome::Accepted(_)
     ));
-    assert!(!rig.flags(1));
+    assert!(!rig.is_possible_duplicate(1));
 }
 
 #[tokio::test]
@@ -385,7 +394,7 @@ async fn while_the_store_is_unreachable_one_event_a_second_waits_for_it() {
     rig.set_store_down(false);
     for index in 15..17 {
         rig.deliver_event(&format!("back.{index}")).await;
-        assert!(!rig.flags(index), "it is claimed");
+        assert!(!rig.is_possible_duplicate(index), "it is claimed");
     }
 }
 
@@ -396,7 +405,7 @@ async fn a_source_that_bypasses_an_unreachable_claim_store_also_does_so_under_pr
     rig.set_store_down(true);
     let outcome = rig.deliver_event("e1").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
-    assert!(rig.flags(0));
+    assert!(rig.is_possible_duplicate(0));
 }
 
 #[tokio::test]
@@ -404,7 +413,7 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
     let mut rig = unreliable_gateway();
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.set_store_down(true);
-    let tracker = Arc::new(());
+    let resource_tracker = Arc::new(());
     let delivery = Arc::new(Delivery {
         id: uuid::Uuid::new_v4(),
         received_at: rig.clock.wall_ms(),
@@ -414,8 +423,8 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
         headers: HeaderMap::new(),
         body: Bytes::from_static(b"{}"),
     });
-    let weak = Arc::downgrade(&delivery);
-    let resource = Arc::clone(&tracker);
+    let weak_delivery = Arc::downgrade(&delivery);
+    let resource = Arc::clone(&resource_tracker);
     let gateway = &rig.gateway;
     let outcome = gateway
         .deliver(&rig.source(), delivery, Instant::now(), resource)
@@ -423,7 +432,7 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
     rig.plugin.forget();
     let is_free = async {
-        while weak.upgrade().is_some() || Arc::strong_count(&tracker) > 1 {
+        while weak_delivery.upgrade().is_some() || Arc::strong_count(&resource_tracker) > 1 {
             tokio::task::yield_now().await;
         }
     };
@@ -459,7 +468,7 @@ async fn a_throttled_send_is_retried_until_the_deadline_and_then_releases_its_cl
         .throttles
         .store(usize::MAX, Ordering::SeqCst);
     assert_eq!(rig.deliver_event("never").await, Outcome::Unavailable);
-    let released = || async {
+    let is_released = || async {
         rig.gateway
             .backend
             .pair
@@ -470,12 +479,15 @@ async fn a_throttled_send_is_retried_until_the_deadline_and_then_releases_its_cl
             .is_none()
     };
     for _ in 0..1000 {
-        if released().await {
+        if is_released().await {
             break;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(released().await, "nothing was sent: the claim is deleted");
+    assert!(
+        is_released().await,
+        "nothing was sent: the claim is deleted"
+    );
 }
 
 #[tokio::test]
@@ -510,7 +522,7 @@ async fn a_late_delivery_of_an_accepted_event_is_one_more_message_if_configured(
             .map(str::to_owned)
     };
     assert_eq!(id_of(0), id_of(1), "one event");
-    assert!(!rig.flags(1), "somebody asked for it");
+    assert!(!rig.is_possible_duplicate(1), "somebody asked for it");
     assert!(matches!(
         rig.deliver_event("e1").await,
         Outcome::Duplicate(_)
@@ -601,7 +613,7 @@ async fn a_second_clock_counts_towards_a_possible_duplicate() {
             rig.deliver_event("e1").await,
             Outcome::Accepted(_)
         ));
-        assert_eq!(rig.flags(0), flagged, "{skew}");
+        assert_eq!(rig.is_possible_duplicate(0), flagged, "{skew}");
     }
 }
 
@@ -652,7 +664,11 @@ async fn a_new_owner_uses_the_recorded_queue_only_within_the_deduplication_windo
             Outcome::Accepted(_)
         ));
         assert_eq!(rig.sent_to(), sent_to, "{later} s later, there: {exists}");
-        assert_eq!(rig.flags(0), flagged, "{later} s later, there: {exists}");
+        assert_eq!(
+            rig.is_possible_duplicate(0),
+            flagged,
+            "{later} s later, there: {exists}"
+        );
         let claim = rig.settled_claim("t.s.e1").await;
         assert_eq!(
             claim.queue,
@@ -809,9 +825,12 @@ async fn a_failed_settlement_stays_pending_adds_no_load_and_serves_duplicates() 
         .store(true, Ordering::SeqCst);
     let first = rig.deliver_event("e1").await;
     assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
-    let copy = rig.deliver_event("e1").await;
-    assert!(matches!(copy, Outcome::Duplicate(_)), "{copy:?}");
-    assert_eq!(body(&first), body(&copy));
+    let duplicate_outcome = rig.deliver_event("e1").await;
+    assert!(
+        matches!(duplicate_outcome, Outcome::Duplicate(_)),
+        "{duplicate_outcome:?}"
+    );
+    assert_eq!(body(&first), body(&duplicate_outcome));
     assert!(rig.has_metric("hookgate_running_deliveries 0"));
     let other = rig.deliver("another content").await;
     assert!(
@@ -862,11 +881,11 @@ async fn thin_pings_need_no_claim_store_and_are_rejected_under_pressure() {
 #[tokio::test]
 async fn a_stale_signature_is_not_rejected_permanently_while_this_clock_is_known_to_be_wrong() {
     let rig = unreliable_gateway();
-    let old = Event {
+    let stale_event = Event {
         signed_at: Some(NOON - 400_000),
         ..event("e1")
     };
-    rig.set_result(Ok(Verdict::Accept(old)));
+    rig.set_result(Ok(Verdict::Accept(stale_event)));
     assert_eq!(
         rig.deliver("{}").await,
         Outcome::Rejected(RejectKind::Stale)

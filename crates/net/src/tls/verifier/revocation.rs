@@ -20,10 +20,10 @@ impl RevocationLists {
     ) -> Result<(), webpki::Error> {
         OwnedCertRevocationList::from_der(&list)?;
         let issued_at = |der: &[u8]| parse(der).map(|list| list.last_update());
-        let time = issued_at(&list).ok_or(webpki::Error::BadDer)?;
+        let issue_time = issued_at(&list).ok_or(webpki::Error::BadDer)?;
         let position = self
             .0
-            .partition_point(|other| issued_at(other) >= Some(time));
+            .partition_point(|other| issued_at(other) >= Some(issue_time));
         self.0.insert(position, list);
         Ok(())
     }

@@ -40,10 +40,10 @@ pub(super) fn verify(
         signature: &certificate.signature_value,
     };
     // Name constraints are not evaluated here, so an authority that has them cannot be the issuer.
-    let unconstrained = trusted.iter().filter(|der| {
+    let unconstrained_roots = trusted.iter().filter(|der| {
         webpki::anchor_from_trusted_cert(der).is_ok_and(|anchor| anchor.name_constraints.is_none())
     });
-    let issuer = unconstrained
+    let issuer = unconstrained_roots
         .filter_map(|der| x509::parse(der))
         .find(|issuer| {
             issuer.subject.as_raw() == certificate.issuer.as_raw()

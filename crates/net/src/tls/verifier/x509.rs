@@ -45,8 +45,8 @@ impl SignedData<'_> {
     ) -> bool {
         self.signature.unused_bits == 0
             && algorithms.all.iter().any(|algorithm| {
-                let encoded = algorithm.signature_alg_id();
-                AlgorithmIdentifier::try_from(Any::from_tag_and_data(Tag::Sequence, &encoded))
+                let encoded_id = algorithm.signature_alg_id();
+                AlgorithmIdentifier::try_from(Any::from_tag_and_data(Tag::Sequence, &encoded_id))
                     .is_ok_and(|identifier| identifier == *self.algorithm)
                     && is_valid_signature(
                         issuer.subject_pki.raw,

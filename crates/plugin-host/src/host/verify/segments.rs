@@ -24,13 +24,13 @@ pub(crate) struct SegmentInputs {
 impl SegmentInputs {
     /// Collects the inputs for `message`. The external URL is built only if the message uses it.
     pub(in crate::host) fn new(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
-        let call = context.data();
+        let call_state = context.data();
         let is_url = |segment: &wit::Segment| matches!(segment, wit::Segment::ExternalUrl);
-        let url = message.iter().any(is_url).then(|| external_url(call));
+        let url = message.iter().any(is_url).then(|| external_url(call_state));
         Self {
-            delivery: Arc::clone(&call.delivery),
-            body: call.signed_body().clone(),
-            setup: Arc::clone(&call.setup),
+            delivery: Arc::clone(&call_state.delivery),
+            body: call_state.signed_body().clone(),
+            setup: Arc::clone(&call_state.setup),
             url: url.flatten(),
         }
     }
@@ -48,10 +48,10 @@ impl SegmentInputs {
             .count();
         let bytes = body_digest_count.saturating_mul(self.body.len());
         charge_fuel(context, bytes.saturating_add(message.len() * FUEL_PER_ITEM))?;
-        let parts = message
+        let resolved_segments = message
             .iter()
             .map(|segment| self.resolve_segment(segment, secret));
-        Ok(parts.collect::<Result<_, PluginFault>>()?)
+        Ok(resolved_segments.collect::<Result<_, PluginFault>>()?)
     }
 
     fn resolve_segment<'a>(

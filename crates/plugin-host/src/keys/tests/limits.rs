@@ -35,8 +35,8 @@ fn remote_keys(source: &str, keys: &Arc<KeyCache>) -> Arc<RemoteKeys> {
         names: vec!["sign.*.sender.example".into()],
         chain: false,
     };
-    let approved = vec![HostPattern::new("*.provider.example").unwrap()];
-    Arc::new(remote_keys_for_source(source, keys, approved, spec))
+    let approved_hosts = vec![HostPattern::new("*.provider.example").unwrap()];
+    Arc::new(remote_keys_for_source(source, keys, approved_hosts, spec))
 }
 
 #[tokio::test]
@@ -47,13 +47,14 @@ async fn a_flood_of_bogus_urls_does_not_evict_keys_in_use() {
     assert_eq!(certificate_at(&remote, "/good.pem").await, Ok(()));
     // Let the certificate expire from the cache before the flood starts.
     clock.advance(DEFAULT_TTL);
-    let lane = keys.source_cache("t");
+    let source_cache = keys.source_cache("t");
     for n in 0..2 * MAX_ENTRIES {
         rejection_reason(certificate_at(&remote, &format!("/{n}.pem")).await);
-        assert!(lane.slots.len() <= MAX_ENTRIES);
+        assert!(source_cache.slots.len() <= MAX_ENTRIES);
     }
     assert!(
-        lane.slots
+        source_cache
+            .slots
             .iter()
             .any(|slot| slot.key().url.ends_with("/good.pem"))
     );
@@ -88,22 +89,27 @@ async fn bogus_urls_are_mostly_not_fetched_and_do_not_delay_other_sources() {
     };
     let (keys, _) = cache_with_fetcher(hanging_fetcher);
     let flooded = remote_keys("/a/flooded", &keys);
-    let mut flood = tokio::task::JoinSet::new();
+    let mut flood_tasks = tokio::task::JoinSet::new();
     for n in 0..1100 {
         let flooded = Arc::clone(&flooded);
-        flood.spawn(async move { certificate_at(&flooded, &format!("/{n}.pem")).await });
+        flood_tasks.spawn(async move { certificate_at(&flooded, &format!("/{n}.pem")).await });
     }
     // All fetches are dropped, except those that are in flight or queued.
-    for _ in 0..1100 - MAX_CONCURRENT_FETCHES - MAX_WAITING {
-        let found = flood.join_next().await.unwrap().unwrap();
-        assert!(matches!(found, Err(KeyLookupError::Needed(_))), "{found:?}");
+    for _ in 0..1100 - MAX_CONCURRENT_FETCHES - MAX_QUEUED_FETCHES {
+        let lookup_result = flood_tasks.join_next().await.unwrap().unwrap();
+        assert!(
+            matches!(lookup_result, Err(KeyLookupError::Needed(_))),
+            "{lookup_result:?}"
+        );
     }
     assert_eq!(request_count.load(Ordering::SeqCst), MAX_CONCURRENT_FETCHES);
-    assert!(keys.source_cache("/a/flooded").slots.len() <= MAX_CONCURRENT_FETCHES + MAX_WAITING);
+    assert!(
+        keys.source_cache("/a/flooded").slots.len() <= MAX_CONCURRENT_FETCHES + MAX_QUEUED_FETCHES
+    );
     assert!(flooded.confirm(&url("/confirm")).await.is_err());
     let other = remote_keys("/b/other", &keys);
-    let found = tokio::time::timeout(Duration::from_secs(30), certificate_at(&other, "/good.pem"));
-    assert_eq!(found.await.expect("it waits for the flood"), Ok(()));
+    let lookup = tokio::time::timeout(Duration::from_secs(30), certificate_at(&other, "/good.pem"));
+    assert_eq!(lookup.await.expect("it waits for the flood"), Ok(()));
 }
 
 /// A fetcher that counts requests and always fails temporarily.
@@ -112,8 +118,8 @@ struct Failing(Arc<AtomicUsize>);
 impl DocumentFetcher for Failing {
     fn get<'a>(&'a self, _: &'a str) -> FetchFuture<'a> {
         self.0.fetch_add(1, Ordering::SeqCst);
-        let unreachable = FetchError::Unavailable("it is away".into());
-        Box::pin(std::future::ready(Err(unreachable)))
+        let unreachable_error = FetchError::Unavailable("it is away".into());
+        Box::pin(std::future::ready(Err(unreachable_error)))
     }
 }
 

@@ -11,7 +11,7 @@ use super::*;
 use crate::VerifyRequest;
 
 /// The address of the host call's result. The probe responds with its memory from this address on.
-const RESULT: usize = 0x7c00;
+const RESULT_ADDRESS: usize = 0x7c00;
 
 struct Memory(Vec<u8>);
 
@@ -34,7 +34,7 @@ impl Memory {
         let start = if length == 0 {
             0
         } else {
-            self.read_u32(at) - RESULT
+            self.read_u32(at) - RESULT_ADDRESS
         };
         &self.0[start..start + length]
     }
@@ -51,7 +51,7 @@ impl Memory {
     fn items(&self, size: usize) -> impl Iterator<Item = usize> {
         let start = self.read_u32(0);
         let length = self.read_u32(4);
-        (0..length).map(move |n| start - RESULT + n * size)
+        (0..length).map(move |n| start - RESULT_ADDRESS + n * size)
     }
 
     fn pairs(&self) -> Vec<(&[u8], &[u8])> {
@@ -107,10 +107,10 @@ impl Probe {
         let plugin = load(&sandbox(), guest.mark("CALL", call));
         let delivery = Arc::new(self.delivery);
         let setup = Arc::new(self.setup);
-        let handled = plugin.handle(&delivery, &setup);
+        let call_result = plugin.handle(&delivery, &setup);
         let delivery = Arc::into_inner(delivery).unwrap();
         let setup = Arc::into_inner(setup).unwrap();
-        (handled, Self { delivery, setup })
+        (call_result, Self { delivery, setup })
     }
 
     fn call_host(&mut self, arguments: &[u8], call: &str) -> Memory {
@@ -205,7 +205,7 @@ fn the_external_url_is_the_public_one_with_the_rest_and_the_raw_query() {
     );
 }
 
-const PAIRS: &str = "b=%41+%62&&a=1&flag&=empty+name&b=second&x=%ff%zz%4&eq=a=b&%C3%A9=%2B";
+const ENCODED_PAIRS: &str = "b=%41+%62&&a=1&flag&=empty+name&b=second&x=%ff%zz%4&eq=a=b&%C3%A9=%2B";
 
 fn decoded_pairs() -> Vec<(&'static [u8], &'static [u8])> {
     vec![
@@ -222,13 +222,13 @@ fn decoded_pairs() -> Vec<(&'static [u8], &'static [u8])> {
 
 #[test]
 fn query_and_form_are_decoded_to_bytes_in_their_order() {
-    let mut probe = Probe::body(PAIRS.as_bytes());
+    let mut probe = Probe::body(ENCODED_PAIRS.as_bytes());
     assert_eq!(
         probe.call_without_arguments("form").pairs(),
         decoded_pairs()
     );
     assert!(probe.call_without_arguments("query").pairs().is_empty());
-    probe.delivery.target = format!("/in/a/b?{PAIRS}");
+    probe.delivery.target = format!("/in/a/b?{ENCODED_PAIRS}");
     assert_eq!(
         probe.call_without_arguments("query").pairs(),
         decoded_pairs()
@@ -364,8 +364,8 @@ fn many_pointers_are_looked_up_at_once_in_the_body_and_in_other_documents() {
         format!("(call $json-all-in (i32.const {document}) (i32.const {length}) {list})"),
     ] {
         let memory = Probe::body(DOCUMENT.as_bytes()).call_host(&arguments, &call);
-        let found: Vec<_> = memory.items(20).map(|at| memory.json_at(at)).collect();
-        assert_eq!(found, LOOKUPS.map(|(_, expected)| expected));
+        let lookup_results: Vec<_> = memory.items(20).map(|at| memory.json_at(at)).collect();
+        assert_eq!(lookup_results, LOOKUPS.map(|(_, expected)| expected));
     }
 }
 
@@ -444,8 +444,8 @@ fn a_logged_line_stays_one_line() {
     );
     let lines = logged_by_call(line, &call);
     assert_eq!(lines.len(), 1, "{lines:?}");
-    let escaped = r"one\r\ntwo\u{1b}[31m\u{202e}red\0";
-    assert!(lines[0].contains(escaped), "{lines:?}");
+    let escaped_line = r"one\r\ntwo\u{1b}[31m\u{202e}red\0";
+    assert!(lines[0].contains(escaped_line), "{lines:?}");
 }
 
 #[test]
@@ -468,7 +468,7 @@ fn with_keys(values: &[&str]) -> Probe {
 
 /// Returns the memory for a `verify-mac` call: the secret's name, the literal `v0:`, two segments, and the signature.
 fn mac_arguments(first_segment: u8, signature: &[u8]) -> Vec<u8> {
-    let segment = |case: u8, at: u32, length: u32| {
+    let encode_segment = |case: u8, at: u32, length: u32| {
         [
             vec![case, 0, 0, 0],
             at.to_le_bytes().into(),
@@ -477,32 +477,33 @@ fn mac_arguments(first_segment: u8, signature: &[u8]) -> Vec<u8> {
         .concat()
     };
     let mut arguments = b"secretv0:.......".to_vec();
-    arguments.extend(segment(first_segment, 0x1006, 3));
-    arguments.extend(segment(1, 0, 0));
+    arguments.extend(encode_segment(first_segment, 0x1006, 3));
+    arguments.extend(encode_segment(1, 0, 0));
     arguments.extend(signature);
     arguments
 }
 
-const VERIFY_MAC: &str = "(i32.store (i32.const 0x7c00) (call $verify-mac (i32.const 1)
+const VERIFY_MAC_CALL: &str = "(i32.store (i32.const 0x7c00) (call $verify-mac (i32.const 1)
     (i32.const 0x1000) (i32.const 6) (i32.const 0x1010) (i32.const 2)
     (i32.const 0) (i32.const 0x1028) (i32.const 32)))";
 
-fn signed(value: &str) -> Vec<u8> {
+fn mac_with_key(value: &str) -> Vec<u8> {
     let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, value.as_bytes());
     ring::hmac::sign(&key, b"v0:the body").as_ref().to_vec()
 }
 
-const OLD: &str = "the old key of 26 bytes...";
-const NEW: &str = "the new key of 26 bytes...";
+const OLD_KEY: &str = "the old key of 26 bytes...";
+const NEW_KEY: &str = "the new key of 26 bytes...";
 
 #[test]
 fn a_mac_matches_under_any_active_value_and_the_value_is_named() {
-    for (value, index) in [(OLD, 0), (NEW, 1)] {
-        let arguments = mac_arguments(0, &signed(value));
-        let (handled, _) = with_keys(&[OLD, NEW]).run(&arguments, VERIFY_MAC);
+    for (value, index) in [(OLD_KEY, 0), (NEW_KEY, 1)] {
+        let arguments = mac_arguments(0, &mac_with_key(value));
+        let (handled, _) = with_keys(&[OLD_KEY, NEW_KEY]).run(&arguments, VERIFY_MAC_CALL);
         assert_eq!(handled.unwrap().key, Some(("secret".to_owned(), index)));
     }
-    let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(0, &signed(NEW)), VERIFY_MAC);
+    let (handled, _) =
+        with_keys(&[OLD_KEY]).run(&mac_arguments(0, &mac_with_key(NEW_KEY)), VERIFY_MAC_CALL);
     let handled = handled.unwrap();
     assert_eq!(handled.key, None);
     assert!(matches!(handled.verdict, Verdict::Respond(answer) if answer.body[0] == 0));
@@ -510,12 +511,12 @@ fn a_mac_matches_under_any_active_value_and_the_value_is_named() {
 
 #[test]
 fn a_secret_in_an_hmac_message_or_an_unknown_secret_name_fails_the_call() {
-    let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(6, &[0; 32]), VERIFY_MAC);
+    let (handled, _) = with_keys(&[OLD_KEY]).run(&mac_arguments(6, &[0; 32]), VERIFY_MAC_CALL);
     assert_eq!(
         handled.unwrap_err().to_string(),
         "the plugin violated its interface: the message must contain a secret for a plain digest, but not for an HMAC"
     );
-    let (handled, _) = Probe::new().run(&mac_arguments(0, &[0; 32]), VERIFY_MAC);
+    let (handled, _) = Probe::new().run(&mac_arguments(0, &[0; 32]), VERIFY_MAC_CALL);
     assert_eq!(
         handled.unwrap_err().to_string(),
         "the plugin violated its interface: the source has no secret named \"secret\""
@@ -523,11 +524,11 @@ fn a_secret_in_an_hmac_message_or_an_unknown_secret_name_fails_the_call() {
 }
 
 /// The public key and signature of RFC 8032, 7.1, test 2. The message is the single byte `r`.
-const PUBLIC: &[u8] = b"3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c";
+const PUBLIC_KEY_HEX: &[u8] = b"3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c";
 const SIGNATURE: &[u8] = b"92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00";
 
 fn with_public_key(name: &str) -> Probe {
-    let key = PublicKey::decode(KeyForm::Hex, PUBLIC, None).unwrap();
+    let key = PublicKey::decode(KeyForm::Hex, PUBLIC_KEY_HEX, None).unwrap();
     let mut probe = Probe::body(b"r");
     probe.setup.keys.add_public(name, key);
     probe
@@ -552,11 +553,12 @@ fn verify_signature(
 
 #[test]
 fn a_public_key_signature_matches_under_its_own_scheme_alone() {
-    let matched = verify_signature(with_public_key("secret"), 0, 0, 1).unwrap();
-    assert_eq!(matched.key, Some(("secret".to_owned(), 0)));
+    let matching_result = verify_signature(with_public_key("secret"), 0, 0, 1).unwrap();
+    assert_eq!(matching_result.key, Some(("secret".to_owned(), 0)));
     for scheme in 1..7 {
-        let other = verify_signature(with_public_key("secret"), scheme, 0, 1).unwrap();
-        assert_eq!(other.key, None, "{scheme}");
+        let other_scheme_result =
+            verify_signature(with_public_key("secret"), scheme, 0, 1).unwrap();
+        assert_eq!(other_scheme_result.key, None, "{scheme}");
     }
     let mut probe = with_public_key("secret");
     probe.delivery.body = Bytes::from_static(b"s");
@@ -578,7 +580,7 @@ fn secrets_as_public_keys_and_signed_secrets_end_the_delivery() {
         fault.to_string()
     };
     assert_eq!(
-        fault(with_keys(&[OLD]), 0, 1),
+        fault(with_keys(&[OLD_KEY]), 0, 1),
         "the plugin violated its interface: the source has no public key named \"secret\""
     );
     assert_eq!(
@@ -589,7 +591,7 @@ fn secrets_as_public_keys_and_signed_secrets_end_the_delivery() {
 
 #[test]
 fn a_public_key_cannot_be_used_as_a_mac_key() {
-    let (handled, _) = with_public_key("secret").run(&mac_arguments(0, &[0; 32]), VERIFY_MAC);
+    let (handled, _) = with_public_key("secret").run(&mac_arguments(0, &[0; 32]), VERIFY_MAC_CALL);
     let rejection = "the source has no secret named \"secret\"";
     assert!(handled.unwrap_err().to_string().ends_with(rejection));
 }
@@ -598,18 +600,18 @@ fn a_public_key_cannot_be_used_as_a_mac_key() {
 fn a_secret_that_is_known_and_has_no_value_matches_nothing() {
     let mut probe = Probe::body(b"the body");
     probe.setup.keys.declare("secret");
-    let (handled, _) = probe.run(&mac_arguments(0, &signed(OLD)), VERIFY_MAC);
+    let (handled, _) = probe.run(&mac_arguments(0, &mac_with_key(OLD_KEY)), VERIFY_MAC_CALL);
     assert_eq!(handled.unwrap().key, None);
 }
 
 #[test]
 fn a_rehearsal_records_the_expected_mac_and_a_delivery_does_not() {
     let guest = Guest::new(PROBE).mark("ARGUMENTS", &string(&mac_arguments(0, &[0; 32])));
-    let plugin = load(&sandbox(), guest.mark("CALL", VERIFY_MAC));
-    let probe = with_keys(&[OLD, NEW]);
+    let plugin = load(&sandbox(), guest.mark("CALL", VERIFY_MAC_CALL));
+    let probe = with_keys(&[OLD_KEY, NEW_KEY]);
     let delivery = Arc::new(probe.delivery);
     let setup = Arc::new(probe.setup);
-    let (handled, verify_requests) = plugin.rehearse(&delivery, &setup).unwrap();
+    let (handled, verify_requests) = plugin.dry_run(&delivery, &setup).unwrap();
     assert_eq!(handled.key, None);
     match verify_requests.as_slice() {
         [
@@ -619,7 +621,10 @@ fn a_rehearsal_records_the_expected_mac_and_a_delivery_does_not() {
                 ..
             },
         ] => {
-            assert_eq!((secret.as_str(), expected_mac), ("secret", &signed(OLD)));
+            assert_eq!(
+                (secret.as_str(), expected_mac),
+                ("secret", &mac_with_key(OLD_KEY))
+            );
         }
         other => panic!("{other:?}"),
     }
@@ -632,13 +637,13 @@ fn a_rehearsal_records_the_expected_mac_and_a_delivery_does_not() {
 
 #[test]
 fn a_token_matches_only_as_a_whole() {
-    for (value, matches) in [(NEW, 1), (&NEW[1..], 0), ("", 0)] {
+    for (value, matches) in [(NEW_KEY, 1), (&NEW_KEY[1..], 0), ("", 0)] {
         let arguments = format!("secret{value}");
         let call = format!(
             "(i32.store (i32.const 0x7c00) (call $verify-token (i32.const 0x1000) (i32.const 6) (i32.const 0x1006) (i32.const {})))",
             value.len()
         );
-        let mut probe = with_keys(&[OLD, NEW]);
+        let mut probe = with_keys(&[OLD_KEY, NEW_KEY]);
         assert_eq!(
             probe.call_host(arguments.as_bytes(), &call).read_u32(0),
             matches,
@@ -650,9 +655,9 @@ fn a_token_matches_only_as_a_whole() {
 #[test]
 fn a_digest_cannot_include_a_secret() {
     let call = "(call $digest (i32.const 1) (i32.const 0x1010) (i32.const 2) (i32.const 0x7c00))";
-    let memory = with_keys(&[OLD]).call_host(&mac_arguments(0, &[]), call);
+    let memory = with_keys(&[OLD_KEY]).call_host(&mac_arguments(0, &[]), call);
     assert_eq!(memory.bytes(0), crate::crypto::sha256(b"v0:the body"));
-    let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(6, &[]), call);
+    let (handled, _) = with_keys(&[OLD_KEY]).run(&mac_arguments(6, &[]), call);
     assert_eq!(
         handled.unwrap_err().to_string(),
         "the plugin violated its interface: the input of `digest` or `crc32` must not contain a secret"

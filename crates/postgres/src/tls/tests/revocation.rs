@@ -35,8 +35,8 @@ async fn a_certificate_needs_a_current_crl_from_its_issuer_that_does_not_revoke_
     let same_name_ca = identity("ca", &[], None);
     let leaf = identity("db", &[], Some(&authority));
     let other_identity = identity("other", &[], None);
-    let temporary = tempfile::tempdir().unwrap();
-    let directory = temporary.path();
+    let temp_dir = tempfile::tempdir().unwrap();
+    let directory = temp_dir.path();
     for name in ["clean", "updated"] {
         std::fs::create_dir(directory.join(name)).unwrap();
     }
@@ -62,9 +62,9 @@ async fn a_certificate_needs_a_current_crl_from_its_issuer_that_does_not_revoke_
     }
     for certificate in [leaf.pem(), to_version1_pem(&leaf, &authority)] {
         let server = server_with(&certificate, leaf.key(), "");
-        let base = server.url("postgres") + "?sslmode=verify-ca&sslrootcert=root.pem";
+        let base_url = server.url("postgres") + "?sslmode=verify-ca&sslrootcert=root.pem";
         for name in ["clean", "revoked", "root", "expired", "namesake", "other"] {
-            let url = format!("{base}&sslcrl={name}.crl");
+            let url = format!("{base_url}&sslcrl={name}.crl");
             let expected = name == "clean";
             let by_psql = psql_connects(&url, directory).await;
             assert_eq!(
@@ -73,7 +73,7 @@ async fn a_certificate_needs_a_current_crl_from_its_issuer_that_does_not_revoke_
                 "{url}"
             );
         }
-        assert!(can_connect(&format!("{base}&sslcrldir=clean"), directory).await);
-        assert!(!can_connect(&format!("{base}&sslcrldir=updated"), directory).await);
+        assert!(can_connect(&format!("{base_url}&sslcrldir=clean"), directory).await);
+        assert!(!can_connect(&format!("{base_url}&sslcrldir=updated"), directory).await);
     }
 }

@@ -13,7 +13,7 @@ use super::{Identity, can_connect, identity, psql_connects, server};
 use crate::DatabaseSettings;
 
 /// Returns the length of the header and of the content of the first DER element.
-fn lengths(der: &[u8]) -> (usize, usize) {
+fn header_and_content_lengths(der: &[u8]) -> (usize, usize) {
     match der[1] {
         0x81 => (3, der[2].into()),
         0x82 => (4, u16::from_be_bytes([der[2], der[3]]).into()),
@@ -23,15 +23,15 @@ fn lengths(der: &[u8]) -> (usize, usize) {
 
 /// Returns the elements of a DER sequence.
 pub(super) fn elements(der: &[u8]) -> Vec<&[u8]> {
-    let mut rest = &der[lengths(der).0..];
-    let mut all = Vec::new();
+    let mut rest = &der[header_and_content_lengths(der).0..];
+    let mut children = Vec::new();
     while !rest.is_empty() {
-        let (header, content) = lengths(rest);
+        let (header, content) = header_and_content_lengths(rest);
         let (element, next) = rest.split_at(header + content);
-        all.push(element);
+        children.push(element);
         rest = next;
     }
-    all
+    children
 }
 
 fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
@@ -46,14 +46,19 @@ fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
 
 /// Returns `certificate` without its version and extensions, signed by `signer`, in PEM format.
 pub(super) fn to_version1_pem(certificate: &Identity, signer: &Identity) -> String {
-    let outer = elements(certificate.der());
-    let data = encode(0x30, &elements(outer[0])[1..7].concat());
-    let mut signature = signer.key().sign(&data).unwrap();
+    let outer_elements = elements(certificate.der());
+    let signed_data = encode(0x30, &elements(outer_elements[0])[1..7].concat());
+    let mut signature = signer.key().sign(&signed_data).unwrap();
     signature.insert(0, 0);
     let signature = encode(0x03, &signature);
     let der = encode(
         0x30,
-        &[data.as_slice(), outer[1], signature.as_slice()].concat(),
+        &[
+            signed_data.as_slice(),
+            outer_elements[1],
+            signature.as_slice(),
+        ]
+        .concat(),
     );
     let lines: Vec<_> = der
         .chunks(48)
@@ -75,11 +80,11 @@ pub(super) fn server_with(certificate: &str, key: &KeyPair, settings: &str) -> P
 async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
     let authority = identity("ca", &[], None);
     let same_name_ca = identity("ca", &[], None);
-    let temporary = tempfile::tempdir().unwrap();
-    let directory = temporary.path();
+    let temp_dir = tempfile::tempdir().unwrap();
+    let directory = temp_dir.path();
     std::fs::write(directory.join("root.pem"), authority.pem()).unwrap();
     std::fs::write(directory.join("namesake.pem"), same_name_ca.pem()).unwrap();
-    let valid = |from, until| {
+    let identity_valid_between = |from, until| {
         let mut params = CertificateParams::default();
         params.not_before = date_time_ymd(from, 1, 1);
         params.not_after = date_time_ymd(until, 1, 1);
@@ -88,11 +93,11 @@ async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
     for (leaf, is_current, has_name) in [
         (identity("localhost", &[], Some(&authority)), true, true),
         (identity("db", &[], Some(&authority)), true, false),
-        (valid(2000, 2001), false, false),
-        (valid(3000, 3001), false, false),
+        (identity_valid_between(2000, 2001), false, false),
+        (identity_valid_between(3000, 3001), false, false),
     ] {
         let server = server_with(&to_version1_pem(&leaf, &authority), leaf.key(), "");
-        let base = server.url("postgres").replace("127.0.0.1", "localhost");
+        let base_url = server.url("postgres").replace("127.0.0.1", "localhost");
         for (query, expected) in [
             ("sslmode=require", true),
             ("sslmode=require&ssl_max_protocol_version=TLSv1.2", true),
@@ -101,7 +106,7 @@ async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
             ("sslmode=verify-full&sslrootcert=root.pem", has_name),
             ("sslmode=verify-full", false),
         ] {
-            let url = format!("{base}?{query}");
+            let url = format!("{base_url}?{query}");
             let by_psql = psql_connects(&url, directory).await;
             assert_eq!(
                 (by_psql, can_connect(&url, directory).await),
@@ -114,14 +119,14 @@ async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
 
 #[tokio::test]
 async fn a_server_without_the_key_of_its_version_1_certificate_is_rejected() {
-    let owner = identity("db", &[], None);
+    let key_owner = identity("db", &[], None);
     let other_identity = identity("db", &[], None);
-    let chain = pem::certificates(to_version1_pem(&owner, &owner).as_bytes()).unwrap();
+    let chain = pem::certificates(to_version1_pem(&key_owner, &key_owner).as_bytes()).unwrap();
     let settings = DatabaseSettings::from_url("postgres://localhost/a?sslmode=require").unwrap();
     for (version, signer, expected) in [
-        (&TLS12, &owner, true),
+        (&TLS12, &key_owner, true),
         (&TLS12, &other_identity, false),
-        (&TLS13, &owner, true),
+        (&TLS13, &key_owner, true),
         (&TLS13, &other_identity, false),
     ] {
         let key = pem::private_key(signer.key().serialize_pem().as_bytes()).unwrap();
@@ -168,12 +173,12 @@ async fn a_version_1_client_certificate_logs_in_only_with_its_own_key() {
     let url = server.url("postgres") + "?sslmode=require";
     assert!(!can_connect(&url, directory).await);
     assert!(can_connect(&format!("{url}&sslcert=a.crt&sslkey=a.key"), directory).await);
-    let mismatched = DatabaseSettings::from_url_relative_to(
+    let mismatched_result = DatabaseSettings::from_url_relative_to(
         &format!("{url}&sslcert=a.crt&sslkey=b.key"),
         directory,
     );
     assert!(
-        mismatched
+        mismatched_result
             .unwrap_err()
             .to_string()
             .contains("`sslkey` cannot be used")

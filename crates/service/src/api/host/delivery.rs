@@ -27,7 +27,7 @@ use crate::preview::describe;
 /// The number of bytes of each body in a preview.
 const MAX_PREVIEW_BODY: usize = 64 << 10;
 
-const NO_PARKING: &str = "this gateway cannot reach the workers' parking store\n\
+const NO_PARKING_MESSAGE: &str = "this gateway cannot reach the workers' parking store\n\
     hint: set `parking.table` or `parking.database` and restart it, or use the `hookgate` commands on a worker's machine";
 
 const UNTESTABLE_MESSAGE: &str = "this is not an HTTP destination, or it is in the file and this gateway runs no worker\n\
@@ -57,12 +57,12 @@ fn assumed_remains(error: ParkingError, has_worker: bool) -> Result<ParkingRemai
 
 impl TenantHost {
     pub(super) fn parking(&self) -> Result<ParkingHandle, DeliveryError> {
-        let local = self
+        let local_parking = self
             .worker
             .upgrade()
             .and_then(|slot| slot.get().map(ParkingHandle::from_worker));
-        (local.or_else(|| self.remote_parking.clone()))
-            .ok_or(DeliveryError::Unsupported(NO_PARKING))
+        (local_parking.or_else(|| self.remote_parking.clone()))
+            .ok_or(DeliveryError::Unsupported(NO_PARKING_MESSAGE))
     }
 }
 
@@ -94,9 +94,9 @@ fn test_result(result: SampleResult) -> TestResult {
 impl DeliveryHost for TenantHost {
     async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
         let parking = self.parking()?;
-        let stored = parking.destination(name).await.map_err(to_delivery_error)?;
-        let mut status = destination_status(&stored);
-        if stored.events > 0 && !status.paused {
+        let stored_destination = parking.destination(name).await.map_err(to_delivery_error)?;
+        let mut status = destination_status(&stored_destination);
+        if stored_destination.events > 0 && !status.paused {
             let store = parking.store();
             status.next_attempt = waiting::next_attempt(&*store, name, wall_ms()).await;
         }
@@ -210,14 +210,14 @@ impl DeliveryHost for TenantHost {
         if is_used && parking.may_have_file_backlog(tenant).await {
             return Ok(ParkingRemains::OfFileTenant);
         }
-        let first = Command {
+        let show_first = Command {
             what: CommandKind::Show,
             limit: Some(1),
             events: Some(1),
             ..Command::default()
         };
         let page = parking.run_for_tenant(
-            (first, SkipUnit::Item),
+            (show_first, SkipUnit::Item),
             tenant,
             None,
             self.recorder().unwrap_or_default(),
@@ -242,8 +242,8 @@ impl DeliveryHost for TenantHost {
         tenant: Option<TenantConfig>,
     ) -> Result<TestResult, DeliveryError> {
         let context = self.context.load_full();
-        let slot = self.worker.upgrade();
-        let result = match (tenant, slot.as_deref().and_then(OnceLock::get)) {
+        let worker_slot = self.worker.upgrade();
+        let result = match (tenant, worker_slot.as_deref().and_then(OnceLock::get)) {
             (Some(config), _) => {
                 // This reads the files that references name.
                 let plan = tokio::task::spawn_blocking(move || {
@@ -319,18 +319,18 @@ mod tests {
             table: "parked".into(),
             reason: reason.into(),
         };
-        let denials = || {
+        let denial_errors = || {
             let reason = "permission denied for schema hookgate (SQLSTATE 42501)";
             [
                 table("AccessDeniedException: not authorized"),
                 ParkingError::Postgres(Failure::Permanent(reason.into())),
             ]
         };
-        for denial in denials() {
+        for denial in denial_errors() {
             let assumed_result = assumed_remains(denial, false);
             assert!(matches!(assumed_result, Ok(ParkingRemains::OfAnyTenant)));
         }
-        for denial in denials() {
+        for denial in denial_errors() {
             assert!(assumed_remains(denial, true).is_err());
         }
         assert!(assumed_remains(table("request has timed out"), false).is_err());

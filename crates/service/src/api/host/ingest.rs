@@ -30,9 +30,10 @@ fn plugin_of(
     is_in_file: bool,
 ) -> Option<Arc<WasmPlugin>> {
     let name = &source.plugin.manifest().name;
-    let uploaded = (!is_in_file).then(|| plugins.uploads.provider(name, &*plugins.context));
-    match uploaded.flatten() {
-        Some(uploaded) => uploaded.ok(),
+    let uploaded_provider =
+        (!is_in_file).then(|| plugins.uploads.provider(name, &*plugins.context));
+    match uploaded_provider.flatten() {
+        Some(uploaded_provider) => uploaded_provider.ok(),
         None => plugins.context.installed_plugin(name),
     }
 }
@@ -40,9 +41,9 @@ fn plugin_of(
 fn signing_error(error: &SampleError) -> TestEventError {
     // The error's own hint is for the command line.
     let text = error.to_string();
-    let cause = text.lines().next().unwrap_or_default();
+    let first_line = text.lines().next().unwrap_or_default();
     TestEventError::Rejected(format!(
-        "no test event can be signed: {cause}\nhint: send one from the provider instead"
+        "no test event can be signed: {first_line}\nhint: send one from the provider instead"
     ))
 }
 
@@ -73,14 +74,15 @@ impl IngestHost for TenantHost {
         let is_in_file = tenants.is_in_file(&event.tenant);
         let plugins = self.plugins();
         let default_max_body = plugins.context.active.loaded.settings.http.max_body;
-        let signer = Arc::clone(source);
+        let signing_source = Arc::clone(source);
         let clock = Arc::clone(&gateway.clock);
-        let signed = tokio::task::spawn_blocking(move || {
-            let ready = signer
+        let signing_task = tokio::task::spawn_blocking(move || {
+            let ready_source = signing_source
                 .state
                 .as_ref()
                 .map_err(|_| TestEventError::NotServed)?;
-            let plugin = plugin_of(ready, &plugins, is_in_file).ok_or(TestEventError::NotServed)?;
+            let plugin =
+                plugin_of(ready_source, &plugins, is_in_file).ok_or(TestEventError::NotServed)?;
             let path = format!("/in/{}/{}", event.tenant, event.source);
             let now_ms = clock.wall_ms();
             let values = SampleValues {
@@ -90,7 +92,7 @@ impl IngestHost for TenantHost {
                 headers: event.headers,
                 body: event.body.map(Into::into),
             };
-            let (request, setup) = sign_test_event(&plugin, &ready.setup, values)
+            let (request, setup) = sign_test_event(&plugin, &ready_source.setup, values)
                 .map_err(|error| signing_error(&error))?;
             Ok((
                 request.shown_target(),
@@ -98,7 +100,9 @@ impl IngestHost for TenantHost {
                 setup,
             ))
         });
-        let (target, delivery, setup) = signed.await.unwrap_or(Err(TestEventError::NotServed))?;
+        let (target, delivery, setup) = signing_task
+            .await
+            .unwrap_or(Err(TestEventError::NotServed))?;
         let max_body = source.max_body(default_max_body);
         if delivery.body.len() > max_body {
             return Err(TestEventError::Rejected(format!(
@@ -113,14 +117,14 @@ impl IngestHost for TenantHost {
             sender: None,
         };
         let id = delivery.id.to_string();
-        let work = gateway.deliver_test_event(source, setup, Arc::new(delivery));
-        let outcome = context.during(Box::pin(work)).await;
+        let delivery_future = gateway.deliver_test_event(source, setup, Arc::new(delivery));
+        let outcome = context.during(Box::pin(delivery_future)).await;
         source.metrics.record_outcome(outcome.label());
         let manifest = source
             .state
             .as_ref()
             .ok()
-            .map(|ready| ready.plugin.manifest());
+            .map(|ready_source| ready_source.plugin.manifest());
         let response = outcome.into_response(manifest);
         let headers = response
             .headers
@@ -158,9 +162,9 @@ impl IngestHost for TenantHost {
         claims::parse_claim_key(event)
     }
 
-    async fn claim(&self, key: &str, forgets: bool) -> Result<EventClaim, String> {
+    async fn claim(&self, key: &str, should_forget: bool) -> Result<EventClaim, String> {
         let gateway = self.gateway.upgrade().ok_or("the gateway has stopped")?;
-        let inspect = Box::pin(claims::inspect(gateway.backend.store(), key, forgets));
+        let inspect = Box::pin(claims::inspect(gateway.backend.store(), key, should_forget));
         let report = timeout(CLAIM_STORE_TIMEOUT, inspect)
             .await
             .map_err(|_| "the claim store did not respond in time")?

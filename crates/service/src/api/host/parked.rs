@@ -136,10 +136,10 @@ pub(super) async fn run(
             .run_for_tenant((command, unit), &request.tenant, destinations, history)
             .await?
     };
-    let convert = |row| parked_key(row, &skipped, request.has_records);
+    let to_parked_key = |row| parked_key(row, &skipped, request.has_records);
     Ok(ParkedPage {
-        items: report.keys.into_iter().map(convert).collect(),
-        spared: report.spared.into_iter().map(convert).collect(),
+        items: report.keys.into_iter().map(to_parked_key).collect(),
+        spared: report.spared.into_iter().map(to_parked_key).collect(),
         next: report.next,
     })
 }

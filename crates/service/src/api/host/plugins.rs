@@ -50,7 +50,7 @@ impl TenantPlugins {
         telemetry: &Telemetry,
     ) -> Vec<Source> {
         let active = &self.context.active;
-        let shared = SourceContext {
+        let source_context = SourceContext {
             keys: active.keys.as_ref(),
             telemetry,
         };
@@ -61,7 +61,7 @@ impl TenantPlugins {
                 .filter(|source| !config.skips_source(source.name.as_str())),
             self,
             &TenantEnvironment(config),
-            &shared,
+            &source_context,
         );
         tenant.problems.extend_new(found);
         sources
@@ -148,7 +148,7 @@ impl PluginHost for TenantHost {
             .map(|content| self.read_upload(name, content))
             .transpose()?;
         (self.staged.lock().unwrap_or_else(PoisonError::into_inner)).clone_from(&upload);
-        let base = upload
+        let base_plugin = upload
             .as_ref()
             .and_then(|upload| upload.base())
             .map(str::to_owned);
@@ -160,7 +160,7 @@ impl PluginHost for TenantHost {
             version: plugin
                 .map(|plugin| plugin.manifest().version.clone())
                 .unwrap_or_default(),
-            base,
+            base: base_plugin,
             validate: Box::new(move |config| {
                 let mut tenant = plugins.context.active.loaded.api_tenant(config);
                 plugins.sources(config, &mut tenant, &Telemetry::default());

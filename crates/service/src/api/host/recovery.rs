@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use hookgate_control::{RecoveryHost, RecoveryHostError, RecoveryStatus};
 
 use super::TenantHost;
-use crate::recover::state::{RecoveryState, oldest_claim};
+use crate::recover::state::{RecoveryState, claims_complete_since};
 
 #[async_trait]
 impl RecoveryHost for TenantHost {
@@ -28,12 +28,13 @@ impl RecoveryHost for TenantHost {
         let now = gateway.clock.wall_ms();
         let name = format!("{tenant}/{name}");
         let add_request = |state: &mut RecoveryState| {
-            request
-                .is_none_or(|request| state.request(oldest_claim(&gateway, source), request, now))
+            request.is_none_or(|request| {
+                state.request(claims_complete_since(&gateway, source), request, now)
+            })
         };
-        let updated =
+        let update_result =
             RecoveryState::update(&store, (&name, &recovery.settings), now, add_request).await;
-        let (state, is_added) = updated.map_err(|_| Unavailable)?;
+        let (state, is_added) = update_result.map_err(|_| Unavailable)?;
         if !is_added {
             return Err(Conflict(
                 "a requested run has not finished yet\nhint: wait for it",

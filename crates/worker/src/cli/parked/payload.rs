@@ -7,7 +7,7 @@ use serde::de::IgnoredAny;
 const MAX_SHOWN_BYTES: usize = 256;
 
 /// Returns a description of the payload's format, and the formatted text. Control characters are not escaped.
-pub fn readable(body: &[u8]) -> (&'static str, String) {
+pub fn format_payload(body: &[u8]) -> (&'static str, String) {
     match str::from_utf8(body) {
         Ok(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => {
             ("JSON, indented here", indent_json(text))
@@ -33,7 +33,7 @@ mod tests {
 
     #[test]
     fn indenting_json_preserves_numbers_names_and_escapes() {
-        let (_, text) = readable(br#" {"z":1.10,"z" :[ ],"a":["\\","\",{ ",1e400]}"#);
+        let (_, text) = format_payload(br#" {"z":1.10,"z" :[ ],"a":["\\","\",{ ",1e400]}"#);
         let expected = r#"{
   "z": 1.10,
   "z": [],
@@ -49,14 +49,17 @@ mod tests {
     #[test]
     fn output_for_deeply_nested_json_grows_linearly() {
         let nested_json = "[".repeat(10_000) + &"]".repeat(10_000);
-        assert!(readable(nested_json.as_bytes()).1.len() < 40 * nested_json.len());
+        assert!(format_payload(nested_json.as_bytes()).1.len() < 40 * nested_json.len());
     }
 
     #[test]
     fn broken_json_is_text_and_other_bytes_are_hexadecimal() {
-        assert_eq!(readable(b"}{"), ("text", "}{".into()));
-        assert_eq!(readable(b"\xffa\x1b").1, format!("{:49}.a.\n", "ff 61 1b"));
-        let (form, text) = readable(&[0xff; 999]);
+        assert_eq!(format_payload(b"}{"), ("text", "}{".into()));
+        assert_eq!(
+            format_payload(b"\xffa\x1b").1,
+            format!("{:49}.a.\n", "ff 61 1b")
+        );
+        let (form, text) = format_payload(&[0xff; 999]);
         assert!(form.contains("--json prints all") && text.lines().count() == 16);
     }
 }

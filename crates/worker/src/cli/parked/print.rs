@@ -33,7 +33,7 @@ const MAX_COLUMN_WIDTH: usize = 48;
 const MAX_ERROR_CHARS: usize = 200;
 
 /// The latest Unix time that RFC 3339 can represent.
-const LAST_SECOND: u64 = 253_402_300_799;
+const MAX_RFC3339_SECONDS: u64 = 253_402_300_799;
 
 /// Prints through a buffer. A broken pipe, for example from `head`, is not an error.
 pub(super) fn print_buffered(
@@ -56,7 +56,7 @@ pub(super) fn count(number: u64, noun: &str) -> String {
 }
 
 fn format_time(ms: u64) -> String {
-    let system_time = UNIX_EPOCH + Duration::from_secs((ms / 1000).min(LAST_SECOND));
+    let system_time = UNIX_EPOCH + Duration::from_secs((ms / 1000).min(MAX_RFC3339_SECONDS));
     humantime::format_rfc3339_seconds(system_time).to_string()
 }
 
@@ -177,12 +177,12 @@ fn print_key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()
     for parked in &row.all {
         print_event(parked, out)?;
     }
-    let omitted = row.events.saturating_sub(row.all.len() as u64);
-    if omitted > 0 && command.id.is_none() {
+    let omitted_events = row.events.saturating_sub(row.all.len() as u64);
+    if omitted_events > 0 && command.id.is_none() {
         writeln!(
             out,
             "{}: see them with --events N or --id ID\n",
-            count(omitted, "more event")
+            count(omitted_events, "more event")
         )?;
     }
     Ok(())
@@ -228,7 +228,7 @@ fn print_event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
         print_field(out, "attempts", ["0, not attempted yet"])?;
     }
     let message = event.whole();
-    let pair = |name: &str, value: &str| format!("{name}: {value}");
+    let format_field = |name: &str, value: &str| format!("{name}: {value}");
     let body = if let Ok(received) = Received::read_unresolved(&message) {
         print_field(out, "flags", &received.context.flags)?;
         print_field(out, "content type", received.content_type)?;
@@ -239,7 +239,7 @@ fn print_event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
                 .context
                 .headers
                 .iter()
-                .map(|(name, value)| pair(name, value)),
+                .map(|(name, value)| format_field(name, value)),
         )?;
         received.body
     } else {
@@ -249,7 +249,7 @@ fn print_event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
             message
                 .attributes
                 .iter()
-                .map(|(name, value)| pair(name, value)),
+                .map(|(name, value)| format_field(name, value)),
         )?;
         event.body.as_bytes().into()
     };
@@ -269,7 +269,7 @@ fn print_event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
             )],
         );
     }
-    let (form, text) = payload::readable(&body);
+    let (form, text) = payload::format_payload(&body);
     print_field(
         out,
         "payload",

@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time without progress after which the command suggests possible causes.
 const STALL_THRESHOLD: Duration = Duration::from_secs(15);
 
-const NO_WORKER: &str = "no worker is running here\nhint: start the worker first, or use `parked retry` without `--wait`";
+const NO_WORKER_MESSAGE: &str = "no worker is running here\nhint: start the worker first, or use `parked retry` without `--wait`";
 
 const HELP: &str = "\
 All events of a selected key are replayed, including events that do not match the filters.
@@ -81,37 +81,47 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let replayed = runtime()?.block_on(async {
+    let replay_report = runtime()?.block_on(async {
         let store = ParkingAccess::open(&common.config, command.changes()).await?;
         if command.changes() && store.is_stopped_worker() {
-            return Err(command_failure(NO_WORKER));
+            return Err(command_failure(NO_WORKER_MESSAGE));
         }
         let destination = selection.resolve(&mut command, &store, err).await?;
-        let selected = (&command, destination.as_deref());
+        let command_and_destination = (&command, destination.as_deref());
         let report = store
-            .run(selected, SkipUnit::Item, &WorkerHistory::default(), err)
+            .run(
+                command_and_destination,
+                SkipUnit::Item,
+                &WorkerHistory::default(),
+                err,
+            )
             .await?
             .report;
-        let failed = if report.changed {
-            watch(&store, selected, &report, verb, err).await?
+        let failed_keys = if report.changed {
+            watch(&store, command_and_destination, &report, verb, err).await?
         } else {
             Vec::new()
         };
-        Ok(ReplayReport { report, failed })
+        Ok(ReplayReport {
+            report,
+            failed: failed_keys,
+        })
     })?;
-    let keys = replayed.report.keys.len() as u64;
-    let failed_count = replayed.failed.len() as u64;
-    print::print_buffered(out, |out| match (common.json, replayed.report.changed) {
-        (true, _) => print::print_json(&replayed, out),
-        (false, false) => print::report(&command, &replayed.report, &[], out),
-        (false, true) => {
-            print::print_table(&replayed.failed, out)?;
-            writeln!(
-                out,
-                "{} of {} unparked",
-                keys - failed_count,
-                count(keys, "key")
-            )
+    let keys = replay_report.report.keys.len() as u64;
+    let failed_count = replay_report.failed.len() as u64;
+    print::print_buffered(out, |out| {
+        match (common.json, replay_report.report.changed) {
+            (true, _) => print::print_json(&replay_report, out),
+            (false, false) => print::report(&command, &replay_report.report, &[], out),
+            (false, true) => {
+                print::print_table(&replay_report.failed, out)?;
+                writeln!(
+                    out,
+                    "{} of {} unparked",
+                    keys - failed_count,
+                    count(keys, "key")
+                )
+            }
         }
     })?;
     match failed_count {
@@ -132,29 +142,29 @@ async fn watch(
     verb: &str,
     err: &mut dyn Write,
 ) -> Result<Vec<Row>, CommandError> {
-    let mut remaining: BTreeMap<_, _> = report
+    let mut remaining_by_key: BTreeMap<_, _> = report
         .keys
         .iter()
         .map(|row| (row.key.clone(), row.events))
         .collect();
-    let format_amount = |remaining: &BTreeMap<String, u64>| {
+    let format_amount = |remaining_by_key: &BTreeMap<String, u64>| {
         format!(
             "{} of {}",
-            count(remaining.values().sum(), "event"),
-            count(remaining.len() as u64, "key")
+            count(remaining_by_key.values().sum(), "event"),
+            count(remaining_by_key.len() as u64, "key")
         )
     };
-    let mut reported = format_amount(&remaining);
+    let mut reported_amount = format_amount(&remaining_by_key);
     let mut reported_at = Instant::now();
     let mut moved_at = Instant::now();
-    let _ = writeln!(err, "{verb} {reported}");
-    let mut list = Command::default();
+    let _ = writeln!(err, "{verb} {reported_amount}");
+    let mut list_command = Command::default();
     let mut failed = Vec::new();
-    list.which.key.clone_from(&command.which.key);
-    while !remaining.is_empty() {
+    list_command.which.key.clone_from(&command.which.key);
+    while !remaining_by_key.is_empty() {
         let page = store
             .page(
-                &list,
+                &list_command,
                 destination,
                 SkipUnit::Item,
                 &WorkerHistory::default(),
@@ -171,14 +181,16 @@ async fn watch(
             })?;
         // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.report.next.clone();
-        if remove_finished_keys(&mut remaining, page.report, &mut failed) {
-            list.after = next;
+        if remove_finished_keys(&mut remaining_by_key, page.report, &mut failed) {
+            list_command.after = next;
         } else {
             sleep(POLL_INTERVAL).await;
         }
         if reported_at.elapsed() >= PROGRESS_INTERVAL {
             reported_at = Instant::now();
-            if std::mem::replace(&mut reported, format_amount(&remaining)) != reported {
+            if std::mem::replace(&mut reported_amount, format_amount(&remaining_by_key))
+                != reported_amount
+            {
                 moved_at = reported_at;
             }
             let hint = if moved_at.elapsed() >= STALL_THRESHOLD {
@@ -186,7 +198,7 @@ async fn watch(
             } else {
                 ""
             };
-            let _ = writeln!(err, "{reported} left{hint}");
+            let _ = writeln!(err, "{reported_amount} left{hint}");
         }
     }
     Ok(failed)

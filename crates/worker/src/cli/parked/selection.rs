@@ -96,10 +96,10 @@ async fn keys_with_ordering_key(
     source: Option<String>,
     err: &mut dyn Write,
 ) -> Result<Vec<String>, CommandError> {
-    let mut list = Command::default();
-    list.which.source = source;
+    let mut list_command = Command::default();
+    list_command.which.source = source;
     let mut keys = Vec::new();
-    for row in fetch_rows(store, &list, None, err).await? {
+    for row in fetch_rows(store, &list_command, None, err).await? {
         // An ordering key that is not valid in a message group is replaced by a digest.
         let is_match = if row.key.starts_with('~') {
             let mut show = Command {
@@ -195,11 +195,14 @@ impl Selection {
         else {
             return Ok(self.destination.clone());
         };
-        let first = Command {
+        let list_first = Command {
             limit: Some(1),
             ..Command::default()
         };
-        if fetch_rows(store, &first, Some(name), err).await?.is_empty() {
+        if fetch_rows(store, &list_first, Some(name), err)
+            .await?
+            .is_empty()
+        {
             let source = command.which.source.as_deref().unwrap_or_default();
             let tenant = source
                 .split_once('/')

@@ -167,13 +167,13 @@ pub(super) fn outside_runtime<T: Send>(call: impl FnOnce() -> T + Send) -> T {
 
 /// Suppresses redb's panic output, so that it does not precede the error message about a damaged file.
 fn hide_panics_of_redb() {
-    let print = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if panic
             .location()
             .is_none_or(|at| !at.file().contains("/redb"))
         {
-            print(panic);
+            previous_hook(panic);
         }
     }));
 }

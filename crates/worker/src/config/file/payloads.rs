@@ -65,6 +65,6 @@ impl Payloads {
             endpoint: endpoint.or(aws.endpoint),
             ..aws
         };
-        PayloadLocation::in_s3(url, aws).map_err(|message| error("url", message))
+        PayloadLocation::from_s3_url(url, aws).map_err(|message| error("url", message))
     }
 }

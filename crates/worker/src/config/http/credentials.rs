@@ -73,12 +73,13 @@ pub(super) fn read(
         );
         let value = value.as_ref().map_or(&b"***"[..], SecretValue::expose);
         options.masker.add_secret(value);
-        let quoted = |text: &str| Zeroizing::new(serde_json::to_string(text).unwrap_or_default());
+        let json_string =
+            |text: &str| Zeroizing::new(serde_json::to_string(text).unwrap_or_default());
         options.secret_fields.extend([
             ",",
-            &quoted(name),
+            &json_string(name),
             ":",
-            &quoted(&String::from_utf8_lossy(value)),
+            &json_string(&String::from_utf8_lossy(value)),
         ]);
     }
     for (name, secret_ref) in &raw.secret_headers {
@@ -106,7 +107,8 @@ fn add_header(
     if name == AUTHORIZATION && (section.basic_auth.is_some() || section.oauth2.is_some()) {
         return Err("`basic_auth` and `oauth2` set this header\nhint: remove one of the settings");
     }
-    let mut value = HeaderValue::from_bytes(value.trim_ascii()).map_err(|_| CONTROL_CHARACTER)?;
+    let mut value =
+        HeaderValue::from_bytes(value.trim_ascii()).map_err(|_| CONTROL_CHARACTER_MESSAGE)?;
     value.set_sensitive(is_secret);
     match options.headers.insert(name, value) {
         Some(_) => Err("this header is set twice\nhint: header names are not case-sensitive"),
@@ -114,7 +116,7 @@ fn add_header(
     }
 }
 
-const CONTROL_CHARACTER: &str = "the value contains a line break or another control character\n\
+const CONTROL_CHARACTER_MESSAGE: &str = "the value contains a line break or another control character\n\
     hint: save the value on one line, encoded as UTF-8";
 
 /// Reads a required secret that is sent as text.
@@ -127,7 +129,7 @@ fn read_text_secret(
     let value = loader.secret(at, secret_ref)?;
     let check_result = match value.expose() {
         [] => Err("the secret is empty"),
-        bytes if bytes.iter().any(u8::is_ascii_control) => Err(CONTROL_CHARACTER),
+        bytes if bytes.iter().any(u8::is_ascii_control) => Err(CONTROL_CHARACTER_MESSAGE),
         _ => Ok(value),
     };
     loader.ok_or_report(at, check_result)
@@ -141,7 +143,7 @@ fn read_basic_auth(
 ) {
     let user = match basic.user.as_deref() {
         Some(user) if user.contains(':') => Err("a user name must not contain a colon"),
-        Some(user) if user.contains(char::is_control) => Err(CONTROL_CHARACTER),
+        Some(user) if user.contains(char::is_control) => Err(CONTROL_CHARACTER_MESSAGE),
         user => user.ok_or(REQUIRED_MESSAGE),
     };
     let user = loader.ok_or_report(&at.then("user"), user);

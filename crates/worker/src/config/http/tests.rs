@@ -3,7 +3,7 @@ use hookgate_delivery::destination::Deliver as _;
 use crate::config::tests::load_text;
 
 /// Returns a configuration whose destination has these settings.
-fn configuration(settings: &str) -> String {
+fn config_with_settings(settings: &str) -> String {
     format!(
         "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'\n[[routes]]\nto = ['app']\n\
          [destinations.app]\nurl = 'http://app.test/'\n{settings}"
@@ -11,8 +11,8 @@ fn configuration(settings: &str) -> String {
 }
 
 /// Returns the problems of a destination with these settings.
-fn problems(settings: &str) -> String {
-    let text = configuration(settings);
+fn problems_with_settings(settings: &str) -> String {
+    let text = config_with_settings(settings);
     let files = [
         ("good", "hidden-value\r\n"),
         ("lines", "hidden\r\nX-B: c"),
@@ -30,7 +30,7 @@ fn each_mistake_in_headers_and_credentials_is_named() {
             "oauth2 = {{ token_url = '{url}', client_id = 'a', client_secret = 'file:good' }}\n"
         )
     };
-    let public = oauth2("https://id.test/");
+    let public_oauth2 = oauth2("https://id.test/");
     expect_problems(&[
         ("headers.X-A = \"hidden\\r\\nX-B: c\"", "line break"),
         ("secret_headers.X-A = 'file:lines'", "line break"),
@@ -67,11 +67,11 @@ fn each_mistake_in_headers_and_credentials_is_named() {
             "without encryption",
         ),
         (
-            &format!("{public}basic_auth = {{ user = 'a', password = 'file:good' }}"),
+            &format!("{public_oauth2}basic_auth = {{ user = 'a', password = 'file:good' }}"),
             "cannot be combined",
         ),
         (
-            &format!("{public}secret_headers.Authorization = 'file:good'"),
+            &format!("{public_oauth2}secret_headers.Authorization = 'file:good'"),
             "set this header",
         ),
         (&oauth2("https://10.0.0.1/?hidden"), "not a public address"),
@@ -116,7 +116,7 @@ fn each_mistake_in_tls_proxies_and_retries_is_named() {
 /// Checks that each setting has the expected problem, and that no problem quotes the text `hidden`.
 fn expect_problems(cases: &[(&str, &str)]) {
     for (settings, expected) in cases {
-        let problems = problems(settings);
+        let problems = problems_with_settings(settings);
         assert!(
             problems.contains(expected) && !problems.contains("hidden"),
             "{settings}: {problems}"
@@ -133,7 +133,9 @@ async fn a_rate_limit_sets_the_interval_between_requests() {
         ("max_per_second = '30/m'", 2_000),
         ("max_per_second = '1e-300'", 365 * 86_400_000),
     ] {
-        let worker = load_text(&configuration(settings), &[]).unwrap().settings;
+        let worker = load_text(&config_with_settings(settings), &[])
+            .unwrap()
+            .settings;
         let pace = worker.destinations["app"].call.pace().unwrap();
         let started_at = tokio::time::Instant::now();
         pace.next_request().await;

@@ -14,7 +14,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::config::loader::Loader;
 
-const NO_CERTIFICATE: &str = "no valid certificate was found\n\
+const NO_CERTIFICATE_MESSAGE: &str = "no valid certificate was found\n\
     hint: use PEM format (-----BEGIN CERTIFICATE-----), saved as ASCII or UTF-8";
 
 /// Reads the settings. A setting that has an error is left out, and the error is recorded.
@@ -38,7 +38,7 @@ pub(in crate::config) fn read(
             RootCertStore::empty(),
             NameCheck::AlternativeName,
         );
-        loader.ok_or_report(&key_path, verifier.map_err(|_| NO_CERTIFICATE));
+        loader.ok_or_report(&key_path, verifier.map_err(|_| NO_CERTIFICATE_MESSAGE));
         transport.trusted = Some(trusted);
     }
     transport
@@ -50,11 +50,11 @@ fn client_certificate(
     loader: &mut Loader<'_>,
 ) -> Option<CertifiedKey> {
     let Some(certificate) = &section.client_certificate else {
-        let missing = section
+        let missing_message = section
             .client_key
             .as_ref()
             .map(|_| "this key is required when `client_key` is set");
-        loader.reject(at("client_certificate"), missing);
+        loader.reject(at("client_certificate"), missing_message);
         return None;
     };
     let chain = read_certificates(&at("client_certificate"), certificate, loader)?;
@@ -72,8 +72,9 @@ fn client_certificate(
         pem::private_key(key.expose()).map_err(|_| no_key),
     )?;
     let pair = CertifiedKey::from_der(chain, key, &tls::provider());
-    let mismatch = |error| format!("the key cannot be used with `client_certificate`: {error}");
-    loader.ok_or_report(&key_path, pair.map_err(mismatch))
+    let mismatch_message =
+        |error| format!("the key cannot be used with `client_certificate`: {error}");
+    loader.ok_or_report(&key_path, pair.map_err(mismatch_message))
 }
 
 fn read_certificates(
@@ -84,7 +85,7 @@ fn read_certificates(
     let text = pem_text(at, location, loader)?;
     loader.ok_or_report(
         at,
-        pem::certificates(text.expose()).map_err(|_| NO_CERTIFICATE),
+        pem::certificates(text.expose()).map_err(|_| NO_CERTIFICATE_MESSAGE),
     )
 }
 

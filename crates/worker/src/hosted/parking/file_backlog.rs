@@ -5,7 +5,7 @@ use std::time::Duration;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
-use hookgate_engine::routing::route::SYSTEM;
+use hookgate_engine::routing::route::SYSTEM_NAME;
 use hookgate_message::tenant_version;
 use tokio::time::timeout;
 
@@ -41,7 +41,7 @@ async fn exists(store: &dyn BacklogStore, tenant: &str) -> Result<bool, ParkingE
                 continue;
             };
             // A notification can lack the version of a tenant of the API.
-            if first.entry.route.tenant != tenant || first.entry.route.source == SYSTEM {
+            if first.entry.route.tenant != tenant || first.entry.route.source == SYSTEM_NAME {
                 continue;
             }
             if tenant_version(&first.entry.event.message).is_none() {
@@ -77,7 +77,7 @@ mod tests {
             ),
             ("plain.orders.a", "plain", "orders", r#""v":1"#),
             ("~digest", "hashed", "orders", r#""v":1"#),
-            ("notified._hookgate.a", "notified", SYSTEM, r#""v":1"#),
+            ("notified._hookgate.a", "notified", SYSTEM_NAME, r#""v":1"#),
         ] {
             let event = sample(key, "e1", 1).with(r#""v":1"#, context);
             let route = EntryRoute {
@@ -87,8 +87,8 @@ mod tests {
             };
             let reason = AddReason::Waiting(Duration::ZERO, None);
             let mut entry = NewEntry::sample(event, 1, route, reason);
-            let mut waiting = backlog.key(BacklogId::new(key, "global"), None);
-            Box::pin(waiting.add(&mut entry, None)).await.unwrap();
+            let mut key_backlog = backlog.key(BacklogId::new(key, "global"), None);
+            Box::pin(key_backlog.add(&mut entry, None)).await.unwrap();
         }
         for (tenant, expected) in [
             ("api", false),

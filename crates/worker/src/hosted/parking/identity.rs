@@ -3,7 +3,7 @@
 use hookgate_delivery::parking::ParkingError;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
-use hookgate_parking::identity::CONTROL;
+use hookgate_parking::identity::CONTROL_SETTING;
 
 use super::ParkingHandle;
 
@@ -52,11 +52,14 @@ impl ParkingHandle {
     /// Returns the recorded id of the control store. Fails if the table or schema does not exist.
     pub async fn control_id(&self) -> Result<Option<String>, ParkingError> {
         let settings = self.0.backlog_store().overview().await?.settings;
-        Ok(settings.and_then(|mut settings| settings.remove(CONTROL)))
+        Ok(settings.and_then(|mut settings| settings.remove(CONTROL_SETTING)))
     }
 
     /// Replaces the recorded id of the control store.
     pub async fn set_control_id(&self, id: &str) -> Result<(), ParkingError> {
-        self.0.backlog_store().put_setting(CONTROL, id).await
+        self.0
+            .backlog_store()
+            .put_setting(CONTROL_SETTING, id)
+            .await
     }
 }

@@ -6,7 +6,7 @@ use super::*;
 const HOUR: Duration = Duration::from_hours(1);
 
 /// Inserts a row for each of the comma-separated idempotency keys. The first letter becomes the row's ordering key.
-async fn write(sql: &Sql, idempotency_keys: &str) {
+async fn insert_rows(sql: &Sql, idempotency_keys: &str) {
     sql.query(&format!(
         "INSERT INTO hookgate.outbox (destination, key, effect, type, body)
          SELECT 'mail', left(effect, 1), effect, 'sent', '' FROM unnest('{{{idempotency_keys}}}'::text[]) effect"
@@ -33,7 +33,7 @@ async fn take(
 async fn only_first_rows_are_leased_and_an_old_lease_changes_nothing() {
     let (sql, settings) = migrated().await;
     let outbox = Outbox::new(settings);
-    write(&sql, "b1,a1,a2,c1,b2").await;
+    insert_rows(&sql, "b1,a1,a2,c1,b2").await;
     assert!(
         outbox
             .take("other", "", 9, HOUR, HOUR)
@@ -71,8 +71,8 @@ async fn a_row_that_commits_after_a_later_one_has_left_is_still_found() {
         .unwrap();
     let outbox = Outbox::new(settings);
     slow.query("BEGIN").await;
-    write(&slow, "a1").await;
-    write(&fast_connection, "a2").await;
+    insert_rows(&slow, "a1").await;
+    insert_rows(&fast_connection, "a2").await;
     let (idempotency_keys, rows) = take(&outbox, "", 9, HOUR).await;
     assert_eq!(idempotency_keys, "a2");
     outbox.delete(&rows[0]).await.unwrap();
@@ -84,14 +84,14 @@ async fn a_row_that_commits_after_a_later_one_has_left_is_still_found() {
 async fn each_row_of_an_event_has_its_own_idempotency_key_for_a_role_that_may_only_insert() {
     let (sql, _) = migrated().await;
     let role = &sql.name;
-    write(&sql, "a1").await;
+    insert_rows(&sql, "a1").await;
     sql.query(&format!(
         "DELETE FROM hookgate.outbox; CREATE ROLE {role}; GRANT USAGE ON SCHEMA hookgate TO {role};
          GRANT INSERT ON hookgate.outbox TO {role}; SET ROLE {role};
          INSERT INTO hookgate.outbox (destination, key, type, body) VALUES ('mail', 'a', 'sent', '')"
     ))
     .await;
-    write(&sql, "a1,a2,a1").await;
+    insert_rows(&sql, "a1,a2,a1").await;
     let idempotency_keys = "RESET ROLE; SELECT regexp_replace(effect, '^[0-9a-f-]{36}$', 'random') FROM hookgate.outbox ORDER BY position";
     assert_eq!(sql.query(idempotency_keys).await, "random\na1#2\na2\na1#3");
 }
@@ -99,7 +99,7 @@ async fn each_row_of_an_event_has_its_own_idempotency_key_for_a_role_that_may_on
 #[tokio::test]
 async fn a_row_that_exceeds_a_limit_is_rejected_and_the_error_names_the_limit() {
     let (sql, _) = migrated().await;
-    write(&sql, "a1").await;
+    insert_rows(&sql, "a1").await;
     for (change, limit) in [
         ("key = ''", "key_of_1_to_1024_bytes"),
         ("key = repeat('k', 1025)", "key_of_1_to_1024_bytes"),
@@ -135,7 +135,7 @@ async fn rows_after_the_first_of_a_key_are_not_read() {
          SELECT 'mail', 'k' || n % 3, 'sent', '' FROM generate_series(1, 30000) n; ANALYZE hookgate.outbox",
     )
     .await;
-    let lease_query = Outbox::new(settings).0.sql(LEASE_ROWS);
+    let lease_query = Outbox::new(settings).0.sql(LEASE_ROWS_SQL);
     let plan = sql
         .query(&format!(
             "PREPARE take (text, text, bigint, float8, float8) AS {lease_query}; EXPLAIN (ANALYZE, BUFFERS) EXECUTE take('mail', '', 32, 1, 660)"
@@ -154,13 +154,13 @@ async fn rows_after_the_first_of_a_key_are_not_read() {
 async fn rows_from_before_the_clock_was_set_back_are_leased_once() {
     let (sql, settings) = migrated().await;
     let outbox = Outbox::new(settings);
-    write(&sql, "a1,b1").await;
+    insert_rows(&sql, "a1,b1").await;
     let (_, rows) = take(&outbox, "", 9, HOUR).await;
     outbox
         .record_failure(&rows[1], 1, "parked", None)
         .await
         .unwrap();
-    write(&sql, "a2,c1").await;
+    insert_rows(&sql, "a2,c1").await;
     sql.query("UPDATE hookgate.outbox SET created_at = created_at + interval '1 day', due_at = due_at + interval '1 day'").await;
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a1 c1");
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "");

@@ -64,8 +64,8 @@ impl ApplyArgs {
         let mut progress = StepCounter::new("reading tenants", entries(tenants).count());
         let (mut changes, mut unlisted) = (Vec::new(), Vec::new());
         for (name, wanted) in entries(tenants) {
-            let current = read_tenant(client, name)?;
-            let plan = TenantPlan::new(name, [wanted, &current], self.prune, directory)
+            let current_tenant = read_tenant(client, name)?;
+            let plan = TenantPlan::new(name, [wanted, &current_tenant], self.prune, directory)
                 .map_err(|message| self.invalid_file_error(&message))?;
             for note in &plan.notes {
                 writeln!(err, "note: {}", escape::line(note))?;
@@ -184,8 +184,8 @@ impl Rollout<'_> {
                 }
             }
         }
-        let unchecked = self.changes.iter().filter(|change| !change.is_checkable);
-        let count = unchecked.count() as u64;
+        let unchecked_changes = self.changes.iter().filter(|change| !change.is_checkable);
+        let count = unchecked_changes.count() as u64;
         if is_dry_run && count > 0 {
             let count = count_with_noun(count, "change");
             writeln!(

@@ -5,7 +5,7 @@ use std::io::Write;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::file::{self, ACCOUNTS, COLLECTIONS, TABLES, TENANT_FIELDS};
+use super::file::{self, ACCOUNTS_TABLE, COLLECTIONS, SETTINGS_TABLES, TENANT_FIELDS};
 use super::progress::StepCounter;
 use super::secrets;
 use crate::cli::admin_client::AdminClientError;
@@ -49,7 +49,7 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
         .iter()
         .filter_map(|field| Some((field.clone(), current_tenant.get(field)?.clone())))
         .collect();
-    for table in TABLES {
+    for table in SETTINGS_TABLES {
         // Release 0.3.0 has no routing settings.
         let body = find(client, &format!("{path}/{table}"))?;
         if file::entries(&body["settings"]).next().is_some() {
@@ -59,17 +59,17 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
     for collection in COLLECTIONS {
         let body = client.get(&format!("{path}/{collection}"))?;
         for item in body["items"].as_array().into_iter().flatten() {
-            let object = item["name"].as_str().unwrap_or_default();
-            tenant[collection][object] = item["settings"].clone();
+            let object_name = item["name"].as_str().unwrap_or_default();
+            tenant[collection][object_name] = item["settings"].clone();
         }
     }
-    let accounts_page = match client.list(&format!("{path}/{ACCOUNTS}"), None) {
+    let accounts_page = match client.list(&format!("{path}/{ACCOUNTS_TABLE}"), None) {
         // Release 0.3.0 has no accounts.
         Err(AdminClientError::Api(status, _)) if status == StatusCode::NOT_FOUND => Value::Null,
         other => other?,
     };
     for item in accounts_page["items"].as_array().into_iter().flatten() {
-        match &mut tenant[ACCOUNTS][item["source"].as_str().unwrap_or_default()] {
+        match &mut tenant[ACCOUNTS_TABLE][item["source"].as_str().unwrap_or_default()] {
             Value::Array(accounts) => accounts.push(item["account"].clone()),
             unset => *unset = json!([item["account"]]),
         }

@@ -1,14 +1,14 @@
 //! Reads and writes the file of `tenants export` and `tenants apply`.
 //!
-//! In memory, a tenant is a JSON object with its own fields, the [`TABLES`], the [`COLLECTIONS`] of named objects, and
-//! its [`ACCOUNTS`].
+//! In memory, a tenant is a JSON object with its own fields, the [`SETTINGS_TABLES`], the [`COLLECTIONS`] of named objects, and
+//! its [`ACCOUNTS_TABLE`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
-use hookgate_config::document::described;
-use hookgate_config::problem::{KeyPath, nearest};
+use hookgate_config::document::describe_serde_error;
+use hookgate_config::problem::{KeyPath, nearest_name_hint};
 use hookgate_control::RoutingSettings;
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
@@ -18,13 +18,13 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 /// The settings that every tenant has exactly once.
-pub(super) const TABLES: [&str; 2] = ["limits", "routing"];
+pub(super) const SETTINGS_TABLES: [&str; 2] = ["limits", "routing"];
 
 /// The kinds of named objects.
 pub(super) const COLLECTIONS: [&str; 3] = ["sources", "destinations", "routes"];
 
 /// The table with a sorted list of accounts for each shared source.
-pub(super) const ACCOUNTS: &str = "accounts";
+pub(super) const ACCOUNTS_TABLE: &str = "accounts";
 
 /// The fields of the tenant itself, such as `state`. `inherit` is an instruction, not a setting.
 pub(super) static TENANT_FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
@@ -34,7 +34,7 @@ pub(super) static TENANT_FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
     names.filter(|name| name != "inherit").collect()
 });
 
-const HEADER: &str = "\
+const FILE_HEADER: &str = "\
 # Tenants of the management API, for `hookgate tenants apply`.
 # \"stored\" keeps a secret. Give a new one as \"env:NAME\" or \"file:PATH\".
 ";
@@ -96,7 +96,7 @@ pub(super) fn format_inline_toml(value: &Value) -> String {
 
 /// Returns the file for these tenants, whose secrets must be masked.
 pub(super) fn to_toml(tenants: &Value) -> String {
-    let mut text = HEADER.to_owned();
+    let mut text = FILE_HEADER.to_owned();
     let mut section = |title: &str, settings: &Value| {
         let _ = writeln!(text, "\n[tenants.{title}]");
         for (name, value) in flatten(settings) {
@@ -110,7 +110,7 @@ pub(super) fn to_toml(tenants: &Value) -> String {
             .map(|(field, value)| (field.clone(), value.clone()))
             .collect();
         section(&name, &tenant_fields);
-        for table in TABLES.into_iter().chain([ACCOUNTS]) {
+        for table in SETTINGS_TABLES.into_iter().chain([ACCOUNTS_TABLE]) {
             if let Some(settings) = tenant.get(table) {
                 section(&format!("{name}.{table}"), settings);
             }
@@ -187,12 +187,12 @@ fn map_table(
             "{path}: the value must be a table\nhint: a source, destination or route has a name, as in [tenants.shop.routes.all]"
         ));
     }
-    let mut converted = Map::new();
+    let mut converted_table = Map::new();
     for (name, value) in entries(table) {
         let value = convert(&format!("{path}.{}", format_toml_key(name)), name, value)?;
-        converted.insert(name.clone(), value);
+        converted_table.insert(name.clone(), value);
     }
-    Ok(Value::Object(converted))
+    Ok(Value::Object(converted_table))
 }
 
 /// Converts a table whose keys become segments of a URL.
@@ -219,7 +219,7 @@ fn parse_tenant(path: &str, table: &Value) -> Result<Value, String> {
         "sources" => convert_named_table(path, value, normalize::<SourceSettings>),
         "destinations" => convert_named_table(path, value, normalize::<DestinationSettings>),
         "routes" => convert_named_table(path, value, normalize::<RouteSettings>),
-        ACCOUNTS => map_table(path, value, parse_accounts),
+        ACCOUNTS_TABLE => map_table(path, value, parse_accounts),
         _ if TENANT_FIELDS.iter().any(|field| field == name) => {
             // The API trims text.
             let trimmed = value.as_str().map(str::trim);
@@ -227,13 +227,13 @@ fn parse_tenant(path: &str, table: &Value) -> Result<Value, String> {
         }
         _ => {
             let tenant_fields = TENANT_FIELDS.iter().map(String::as_str);
-            let hint = nearest(
+            let hint = nearest_name_hint(
                 name,
                 "valid keys",
                 tenant_fields
-                    .chain(TABLES)
+                    .chain(SETTINGS_TABLES)
                     .chain(COLLECTIONS)
-                    .chain([ACCOUNTS]),
+                    .chain([ACCOUNTS_TABLE]),
             );
             Err(format!("{path}: unknown key\nhint: {hint}"))
         }
@@ -261,7 +261,7 @@ fn parse_accounts(path: &str, source: &str, list: &Value) -> Result<Value, Strin
 fn normalize<T: Serialize + DeserializeOwned>(path: &str, table: &Value) -> Result<Value, String> {
     map_table(path, table, |path, name, value| {
         let parsed: T = serde_json::from_value(json!({ name: value })).map_err(|error| {
-            let problem = described(KeyPath::default(), &error.to_string());
+            let problem = describe_serde_error(KeyPath::default(), &error.to_string());
             let hint = problem.hint.map(|hint| format!("\nhint: {hint}"));
             format!("{path}: {}{}", problem.what, hint.unwrap_or_default())
         })?;
@@ -289,8 +289,12 @@ mod tests {
         } });
         let text = to_toml(&tenants);
         assert!(text.is_ascii() && !text.contains('\u{1b}'), "{text}");
-        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
-        for text in [text, windows, json!({ "tenants": tenants }).to_string()] {
+        let windows_text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        for text in [
+            text,
+            windows_text,
+            json!({ "tenants": tenants }).to_string(),
+        ] {
             assert_eq!(parse(text.as_bytes()).unwrap(), tenants, "{text}");
         }
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::file::{ACCOUNTS, COLLECTIONS, TABLES, TENANT_FIELDS, entries, flatten};
+use super::file::{ACCOUNTS_TABLE, COLLECTIONS, SETTINGS_TABLES, TENANT_FIELDS, entries, flatten};
 use super::secrets;
 use crate::cli::api::percent_encode;
 
@@ -99,7 +99,7 @@ impl<'a> TenantPlan<'a> {
     pub(super) fn new(
         name: &'a str,
         [wanted, current]: [&'a Value; 2],
-        prunes: bool,
+        should_prune: bool,
         directory: &Path,
     ) -> Result<Self, String> {
         let mut plan = Self {
@@ -110,12 +110,12 @@ impl<'a> TenantPlan<'a> {
             unlisted: Vec::new(),
             notes: Vec::new(),
         };
-        plan.compare_tables(prunes);
+        plan.compare_tables(should_prune);
         for collection in COLLECTIONS {
             plan.compare_listed(collection, directory)?;
-            plan.compare_unlisted(collection, prunes)?;
+            plan.compare_unlisted(collection, should_prune)?;
         }
-        plan.compare_accounts(prunes);
+        plan.compare_accounts(should_prune);
         plan.compare_tenant_fields();
         plan.add_notes();
         plan.changes.sort_by_key(|change| change.stage);
@@ -171,18 +171,18 @@ impl<'a> TenantPlan<'a> {
             .any(|name| name == destination || name == full_name)
     }
 
-    fn compare_tables(&mut self, prunes: bool) {
+    fn compare_tables(&mut self, should_prune: bool) {
         let (wanted, current) = (self.wanted, self.current);
-        let empty = json!({});
-        for table in TABLES {
+        let empty_table = json!({});
+        for table in SETTINGS_TABLES {
             let [before, after] =
-                [current, wanted].map(|tenant| tenant.get(table).unwrap_or(&empty));
+                [current, wanted].map(|tenant| tenant.get(table).unwrap_or(&empty_table));
             let stage = match table {
                 "limits" => Stage::Limits,
                 _ if after["unmatched"] == "skip" => Stage::SkipUnmatched,
                 _ => Stage::Routing,
             };
-            if prunes || wanted.get(table).is_some() {
+            if should_prune || wanted.get(table).is_some() {
                 self.add(stage, &[table], before, after);
             } else if before != after {
                 self.unlisted.push(format!("tenants/{}/{table}", self.name));
@@ -219,7 +219,7 @@ impl<'a> TenantPlan<'a> {
         Ok(())
     }
 
-    fn compare_unlisted(&mut self, collection: &str, prunes: bool) -> Result<(), String> {
+    fn compare_unlisted(&mut self, collection: &str, should_prune: bool) -> Result<(), String> {
         let (tenant, wanted, current) = (self.name, self.wanted, self.current);
         let stage = match collection {
             "sources" => Stage::DeletedSource,
@@ -230,7 +230,7 @@ impl<'a> TenantPlan<'a> {
             if wanted[collection].get(name).is_some() {
                 continue;
             }
-            if !prunes {
+            if !should_prune {
                 let path = format!("tenants/{tenant}/{collection}/{name}");
                 self.unlisted.push(path);
                 continue;
@@ -248,9 +248,9 @@ impl<'a> TenantPlan<'a> {
         Ok(())
     }
 
-    fn compare_accounts(&mut self, prunes: bool) {
+    fn compare_accounts(&mut self, should_prune: bool) {
         let paths = |tenant: &Value| -> BTreeSet<String> {
-            let by_source = entries(&tenant[ACCOUNTS]).map(|(source, accounts)| {
+            let by_source = entries(&tenant[ACCOUNTS_TABLE]).map(|(source, accounts)| {
                 let ids = accounts.as_array().into_iter().flatten();
                 ids.filter_map(move |id| Some(format!("{source}/{}", percent_encode(id.as_str()?))))
             });
@@ -260,22 +260,22 @@ impl<'a> TenantPlan<'a> {
         for path in wanted.difference(&current) {
             self.add(
                 Stage::BoundAccount,
-                &[ACCOUNTS, path],
+                &[ACCOUNTS_TABLE, path],
                 &Value::Null,
                 &json!({}),
             );
         }
         for path in current.difference(&wanted) {
-            if prunes {
+            if should_prune {
                 self.add(
                     Stage::UnboundAccount,
-                    &[ACCOUNTS, path],
+                    &[ACCOUNTS_TABLE, path],
                     &json!({}),
                     &Value::Null,
                 );
             } else {
                 self.unlisted
-                    .push(format!("tenants/{}/{ACCOUNTS}/{path}", self.name));
+                    .push(format!("tenants/{}/{ACCOUNTS_TABLE}/{path}", self.name));
             }
         }
     }
@@ -315,8 +315,12 @@ impl<'a> TenantPlan<'a> {
 mod tests {
     use super::*;
 
-    fn planned_steps(wanted: &Value, current: &Value, prunes: bool) -> Result<Vec<String>, String> {
-        let plan = TenantPlan::new("a", [wanted, current], prunes, Path::new(""))?;
+    fn planned_steps(
+        wanted: &Value,
+        current: &Value,
+        should_prune: bool,
+    ) -> Result<Vec<String>, String> {
+        let plan = TenantPlan::new("a", [wanted, current], should_prune, Path::new(""))?;
         let changes = plan.changes.iter();
         Ok(changes
             .map(|change| format!("{} {}", change.action(), change.path))
@@ -364,8 +368,14 @@ mod tests {
         });
         let plan = TenantPlan::new("a", [&desired, &current], true, Path::new("")).unwrap();
         assert_eq!(plan.notes.len(), 3, "{:?}", plan.notes);
-        let unchanged = shop_tenant("old", "paused");
-        let plan = TenantPlan::new("a", [&unchanged, &unchanged], true, Path::new("")).unwrap();
+        let unchanged_tenant = shop_tenant("old", "paused");
+        let plan = TenantPlan::new(
+            "a",
+            [&unchanged_tenant, &unchanged_tenant],
+            true,
+            Path::new(""),
+        )
+        .unwrap();
         assert!(plan.notes.is_empty());
     }
 

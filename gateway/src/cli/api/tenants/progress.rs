@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const PRINT_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct StepCounter {
     label: &'static str,
@@ -25,7 +25,7 @@ impl StepCounter {
     /// Counts a finished step, and prints the count if the previous line is old enough.
     pub(super) fn advance(&mut self, err: &mut dyn Write) {
         self.done += 1;
-        if self.printed_at.elapsed() >= INTERVAL {
+        if self.printed_at.elapsed() >= PRINT_INTERVAL {
             self.printed_at = Instant::now();
             let _ = writeln!(err, "{}: {} of {}", self.label, self.done, self.total);
             let _ = err.flush();

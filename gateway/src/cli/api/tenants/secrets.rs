@@ -46,12 +46,12 @@ fn edit_fields(
     edit: &FieldEdit<'_>,
 ) -> Result<(), String> {
     if matches!(kind, Kind::Secret | Kind::List(Kind::Secret)) {
-        let edited = edit(as_list(value), as_list(current));
-        let mut edited = edited.map_err(|message| format!(": {message}"))?;
+        let edited_secrets = edit(as_list(value), as_list(current));
+        let mut edited_secrets = edited_secrets.map_err(|message| format!(": {message}"))?;
         *value = if value.is_array() {
-            Value::Array(edited)
+            Value::Array(edited_secrets)
         } else {
-            edited.pop().unwrap_or_default()
+            edited_secrets.pop().unwrap_or_default()
         };
         return Ok(());
     }
@@ -108,17 +108,17 @@ pub(super) fn resolve_secrets(
         .map(|settings| DestinationSettings::deserialize(settings).unwrap_or_default());
     // The API sends no stored secret to another address.
     let is_moved = collection == "destinations" && old.addresses() != new.addresses();
-    let signing = json!({ "secrets": current["secrets"] });
-    let usable = match (is_moved, keeps_origin(&old, &new)) {
+    let signing_settings = json!({ "secrets": current["secrets"] });
+    let reusable_settings = match (is_moved, keeps_origin(&old, &new)) {
         (false, _) => current,
-        (true, true) => &signing,
+        (true, true) => &signing_settings,
         (true, false) => &Value::Null,
     };
     let mut settings = wanted.clone();
     edit_fields(
         kind_of(collection),
         &mut settings,
-        usable,
+        reusable_settings,
         &|secrets, known| resolve_field(secrets, known, directory),
     )?;
     Ok(settings)
@@ -128,7 +128,7 @@ pub(super) fn resolve_secrets(
 pub(super) fn has_unread_reference(collection: &str, wanted: &Value, resolved: &Value) -> bool {
     let [references, values] = [wanted, resolved].map(|settings| {
         let count = Cell::new(0);
-        let add = |secrets: &[Value], _: &[Value]| {
+        let count_placeholders = |secrets: &[Value], _: &[Value]| {
             let texts = secrets.iter().filter_map(Value::as_str);
             count.set(
                 count.get()
@@ -143,7 +143,7 @@ pub(super) fn has_unread_reference(collection: &str, wanted: &Value, resolved: &
             kind_of(collection),
             &mut settings.clone(),
             &Value::Null,
-            &add,
+            &count_placeholders,
         );
         count.get()
     });
@@ -156,10 +156,10 @@ fn resolve_field(
     current: &[Value],
     directory: &Path,
 ) -> Result<Vec<Value>, String> {
-    let mut stored = current
+    let mut stored_secrets = current
         .iter()
         .filter(|secret| is_stored(secret) && !is_expiring(secret));
-    let stored_count = stored.clone().count();
+    let stored_count = stored_secrets.clone().count();
     let listed_count = wanted.iter().filter(|secret| secret.is_string()).count();
     let mut values = Vec::new();
     for secret in wanted {
@@ -179,7 +179,7 @@ fn resolve_field(
                 return Err("the field has more stored values than the file lists\n\
                     hint: give those that remain as \"env:NAME\" or \"file:PATH\"".into());
             }
-            _ => stored.next().cloned().ok_or(
+            _ => stored_secrets.next().cloned().ok_or(
                 "there is no stored value to keep, because the secret is new or the destination's address changes\n\
                  hint: give it as \"env:NAME\" or \"file:PATH\"",
             )?,
@@ -199,16 +199,17 @@ mod tests {
 
     #[test]
     fn a_secret_rotation_does_not_change_the_export_and_survives_applying_it() {
-        let current = json!({ "options": { "a": "stored" }, "secrets": { "secret": [
+        let current_settings = json!({ "options": { "a": "stored" }, "secrets": { "secret": [
             { "stored": "1" }, { "stored": "2", "expires_at": "2030-01-01T00:00:00Z" }, { "reference": "env:A" },
         ] } });
-        let exported = mask_secrets("sources", &current);
+        let exported = mask_secrets("sources", &current_settings);
         assert_eq!(
             exported["secrets"]["secret"],
             json!(["stored", { "reference": "env:A" }])
         );
-        let applied = resolve_secrets("sources", &exported, &current, Path::new(""));
-        assert_eq!(applied.unwrap(), current);
+        let resolved_settings =
+            resolve_secrets("sources", &exported, &current_settings, Path::new(""));
+        assert_eq!(resolved_settings.unwrap(), current_settings);
     }
 
     #[test]
@@ -225,8 +226,11 @@ mod tests {
         assert_eq!(same_url_secrets.unwrap(), current["secrets"]);
         let other_path = resolve("https://a/b", &["stored"]);
         assert_eq!(other_path.unwrap(), current["secrets"]);
-        let added = resolve("https://a", &["file:key", "stored"]);
-        assert_eq!(added.unwrap(), json!(["hush", { "stored": "1" }]));
+        let resolved_secrets = resolve("https://a", &["file:key", "stored"]);
+        assert_eq!(
+            resolved_secrets.unwrap(),
+            json!(["hush", { "stored": "1" }])
+        );
         let new_url_secrets = resolve("https://b", &["file:key"]);
         assert_eq!(new_url_secrets.unwrap(), json!(["hush"]));
         let error = resolve("https://b", &["stored"]).unwrap_err();

@@ -63,14 +63,14 @@ pub(super) fn payload(request: api::StoredRequest) -> Result<Payload> {
 }
 
 fn convert_gaps(gaps: &[api::Gap]) -> Vec<Gap> {
-    let convert = |gap: &api::Gap| Gap {
+    let convert_gap = |gap: &api::Gap| Gap {
         from: gap.start.0,
         to: gap.end.0,
         lost: gap.lost,
     };
     gaps.iter()
         .filter(|gap| !gap.is_removed)
-        .map(convert)
+        .map(convert_gap)
         .collect()
 }
 

@@ -44,13 +44,13 @@ async fn each_update_in_a_shared_statement_has_its_own_result() {
     // Each is a lease, one of its messages, and the new visibility timeout or `None` to delete the message.
     let updates: [(usize, usize, _); 8] = [
         (3, 1, Some(Duration::ZERO)),
-        (3, 0, Some(2 * VISIBILITY)),
+        (3, 0, Some(2 * VISIBILITY_TIMEOUT)),
         (2, 0, None),
-        (2, 1, Some(2 * VISIBILITY)),
+        (2, 1, Some(2 * VISIBILITY_TIMEOUT)),
         (1, 0, None),
         (1, 1, None),
         (0, 0, None),
-        (0, 1, Some(VISIBILITY)),
+        (0, 1, Some(VISIBILITY_TIMEOUT)),
     ];
     let results = join_all(updates.map(async |(lease, message, hidden)| {
         let receipt = &leases[lease][message].receipt;
@@ -63,7 +63,7 @@ async fn each_update_in_a_shared_statement_has_its_own_result() {
     assert!(results[..6].iter().all(Result::is_ok), "{results:?}");
     assert!(results[6..].iter().all(is_lost), "{results:?}");
 
-    fixture.advance_time(VISIBILITY).await;
+    fixture.advance_time(VISIBILITY_TIMEOUT).await;
     let expected = ["t.expired:2", "t.expired:2", "t.released:2", "t.released:2"];
     assert_eq!(summary(&receive(&broker, 10).await), expected);
     assert_eq!(fixture.pair.queue.state().await.unwrap().depth.total(), 5);
@@ -81,7 +81,7 @@ async fn a_message_that_cannot_be_moved_to_the_dead_letters_yet_blocks_only_its_
     let [events, dead] = QueueId::ALL.map(|id| fixture.broker(id));
     send(&fixture.pair.queue, "t.a", &["poison", "next"]).await;
     assert_eq!(summary(&receive(&events, 1).await), ["poison:1"]);
-    fixture.advance_time(VISIBILITY).await;
+    fixture.advance_time(VISIBILITY_TIMEOUT).await;
     send(&fixture.pair.queue, "t.b", &["other"]).await;
 
     let gateway = Postgres::shared().connect(&fixture.sql.name).await.unwrap();
@@ -119,17 +119,21 @@ async fn the_queue_works_at_schema_version_6_and_keeps_its_leases_through_the_mi
     let sql = Postgres::shared().database().await.unwrap();
     create_schema(&sql, 6).await;
     let queue = bench::open(&sql.url, QueuePolicy::default()).queue;
-    let broker = PostgresBroker::new(std::sync::Arc::clone(&queue), QueueId::Events, VISIBILITY);
+    let broker = PostgresBroker::new(
+        std::sync::Arc::clone(&queue),
+        QueueId::Events,
+        VISIBILITY_TIMEOUT,
+    );
     send(&queue, "t.a", &["1", "2", "3"]).await;
-    let leased = receive(&broker, 2).await;
-    assert_eq!(summary(&leased), ["1:1", "2:1"]);
+    let leased_messages = receive(&broker, 2).await;
+    assert_eq!(summary(&leased_messages), ["1:1", "2:1"]);
     assert_eq!(broker.max_batch_size(), 10);
-    broker.delete(&leased[0].receipt).await.unwrap();
+    broker.delete(&leased_messages[0].receipt).await.unwrap();
 
     let settings = DatabaseSettings::from_url(&sql.url).unwrap();
     assert_eq!(settings.migrate().await.unwrap().from, 6);
     assert!(receive(&broker, 10).await.is_empty());
-    broker.delete(&leased[1].receipt).await.unwrap();
+    broker.delete(&leased_messages[1].receipt).await.unwrap();
     assert_eq!(summary(&receive(&broker, 10).await), ["3:1"]);
     assert_eq!(broker.max_batch_size(), 64);
 }

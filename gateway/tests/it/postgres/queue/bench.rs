@@ -14,13 +14,13 @@ use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 use crate::contract::{DEDUP_WINDOW, QueueBench, StoreBench, Time};
 use crate::postgres::pooler;
 
-pub const VISIBILITY: Duration = Duration::from_secs(30);
+pub const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A time in the past, so that the database's clock decides when a message expires.
-const START: u64 = 1_700_000_000_000;
+const START_TIME_MS: u64 = 1_700_000_000_000;
 
 /// Hides the server's functions for the time behind those of a schema that comes earlier in the search path.
-const MANUAL_CLOCK: &str = "
+const MANUAL_CLOCK_SQL: &str = "
     CREATE SCHEMA manual;
     CREATE TABLE manual.clock AS SELECT 0::bigint AS ms;
     CREATE FUNCTION manual.clock_timestamp() RETURNS timestamptz LANGUAGE sql
@@ -57,13 +57,13 @@ impl QueueFixture {
         let (sql, _) = migrated().await;
         let name = &sql.name;
         sql.query(&format!(
-            "{MANUAL_CLOCK}; ALTER DATABASE {name} SET search_path = manual, pg_catalog"
+            "{MANUAL_CLOCK_SQL}; ALTER DATABASE {name} SET search_path = manual, pg_catalog"
         ))
         .await;
         let fixture = Self {
             pair: open(&sql.url, policy),
             sql,
-            clock: ManualClock::at(START),
+            clock: ManualClock::at(START_TIME_MS),
         };
         fixture.advance_time(Duration::ZERO).await;
         fixture
@@ -71,7 +71,7 @@ impl QueueFixture {
 
     /// Returns a worker's view of one of the queues.
     pub fn broker(&self, id: QueueId) -> PostgresBroker {
-        PostgresBroker::new(Arc::clone(&self.pair.queue), id, VISIBILITY)
+        PostgresBroker::new(Arc::clone(&self.pair.queue), id, VISIBILITY_TIMEOUT)
     }
 }
 

@@ -14,7 +14,7 @@ use hookgate_postgres::testing::{migrated, migrated_at, until};
 use hookgate_postgres_backend::{PostgresBroker, PostgresPair};
 use hookgate_process::clock::{Clock as _, SystemClock};
 
-use super::bench::{VISIBILITY, direct, open};
+use super::bench::{VISIBILITY_TIMEOUT, direct, open};
 use super::{message_of, receive, send, summary};
 use crate::contract::accepted_claim;
 
@@ -31,8 +31,8 @@ fn acceptance(key: &str, body: &str) -> AcceptRequest {
     }
 }
 
-fn worker(pair: &PostgresPair) -> PostgresBroker {
-    PostgresBroker::new(Arc::clone(&pair.queue), QueueId::Events, VISIBILITY)
+fn events_broker(pair: &PostgresPair) -> PostgresBroker {
+    PostgresBroker::new(Arc::clone(&pair.queue), QueueId::Events, VISIBILITY_TIMEOUT)
 }
 
 #[tokio::test]
@@ -45,11 +45,11 @@ async fn concurrent_deliveries_share_commits() {
             .iter()
             .all(|result| matches!(result, Ok(AcceptResult::New)))
     );
-    let commits = "
+    let few_commits_sql = "
         SELECT count(*), count(DISTINCT claims.xmin::text) <= 20
         FROM hookgate.claims JOIN hookgate.queue_messages ON queue_messages.xmin = claims.xmin
             AND position(convert_to(key, 'UTF8') IN content) > 0";
-    assert_eq!(sql.query(commits).await, "200|t");
+    assert_eq!(sql.query(few_commits_sql).await, "200|t");
 }
 
 #[tokio::test]
@@ -58,15 +58,15 @@ async fn a_message_that_commits_late_is_neither_overtaken_nor_stranded() {
     let queue = &fixture.pair.queue;
     let broker = fixture.broker(QueueId::Events);
     send(queue, "t.a", &["1"]).await;
-    let slow = Postgres::shared().connect(&fixture.sql.name).await.unwrap();
-    let copy = "
+    let slow_connection = Postgres::shared().connect(&fixture.sql.name).await.unwrap();
+    let uncommitted_send_sql = "
         BEGIN; SELECT hookgate.queue_send('{slow}', ARRAY[group_id], ARRAY[tenant], ARRAY[checksum], ARRAY[content], 0, NULL)
         FROM hookgate.queue_messages";
-    slow.query(copy).await;
+    slow_connection.query(uncommitted_send_sql).await;
 
     // The worker does not wait for the open transaction, and does not remove the key that looks empty.
-    let first = receive(&broker, 10).await;
-    broker.delete(&first[0].receipt).await.unwrap();
+    let first_batch = receive(&broker, 10).await;
+    broker.delete(&first_batch[0].receipt).await.unwrap();
     assert!(receive(&broker, 10).await.is_empty());
     let commit = async {
         until(
@@ -75,7 +75,7 @@ async fn a_message_that_commits_late_is_neither_overtaken_nor_stranded() {
             "1",
         )
         .await;
-        slow.query("COMMIT").await;
+        slow_connection.query("COMMIT").await;
     };
     tokio::join!(send(queue, "t.a", &["2"]), commit);
     assert_eq!(summary(&receive(&broker, 10).await), ["1:1", "2:1"]);
@@ -83,23 +83,23 @@ async fn a_message_that_commits_late_is_neither_overtaken_nor_stranded() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn competing_gateways_and_workers_keep_each_senders_order_and_leave_nothing_behind() {
-    const SENDERS: usize = 12;
-    const EVENTS: usize = 40;
+    const SENDER_COUNT: usize = 12;
+    const EVENTS_PER_SENDER: usize = 40;
     let (sql, _) = migrated().await;
     let pairs = [(); 3].map(|()| open(&sql.url, QueuePolicy::default()));
-    let senders = (0..SENDERS).map(async |sender| {
+    let senders = (0..SENDER_COUNT).map(async |sender| {
         // Two senders share each key.
         let key = format!("t{}.{}", sender % 3, sender % 6);
-        for n in 0..EVENTS {
-            let accepted =
+        for n in 0..EVENTS_PER_SENDER {
+            let pending_accept =
                 pairs[(sender + n) % 3].accept(acceptance(&key, &format!("{sender} {n}")));
-            assert_eq!(accepted.await.unwrap(), AcceptResult::New);
+            assert_eq!(pending_accept.await.unwrap(), AcceptResult::New);
         }
     });
     let delivered = Mutex::new(Vec::new());
     let workers = pairs.iter().map(async |pair| {
-        let broker = worker(pair);
-        while delivered.lock().unwrap().len() < SENDERS * EVENTS {
+        let broker = events_broker(pair);
+        while delivered.lock().unwrap().len() < SENDER_COUNT * EVENTS_PER_SENDER {
             for Pulled { event, receipt } in broker.pull(3).await.unwrap() {
                 delivered.lock().unwrap().push(event);
                 broker.delete(&receipt).await.unwrap();
@@ -107,31 +107,35 @@ async fn competing_gateways_and_workers_keep_each_senders_order_and_leave_nothin
         }
     });
     let all = async { tokio::join!(join_all(senders), join_all(workers)) };
-    tokio::time::timeout(2 * VISIBILITY, all).await.unwrap();
+    tokio::time::timeout(2 * VISIBILITY_TIMEOUT, all)
+        .await
+        .unwrap();
 
-    let mut next = HashMap::new();
+    let mut next_by_sender = HashMap::new();
     let mut positions = HashMap::new();
     for event in delivered.lock().unwrap().iter() {
         let (sender, n) = event.body.split_once(' ').unwrap();
-        let expected = next.entry(sender.to_owned()).or_insert(0);
+        let expected = next_by_sender.entry(sender.to_owned()).or_insert(0);
         assert_eq!((n.parse(), event.receives), (Ok(*expected), 1));
         *expected += 1;
-        let before = positions.insert(event.group().to_owned(), event.sequence.clone());
-        assert!(before.is_none_or(|before| before < event.sequence));
+        let previous_sequence = positions.insert(event.group().to_owned(), event.sequence.clone());
+        assert!(
+            previous_sequence.is_none_or(|previous_sequence| previous_sequence < event.sequence)
+        );
     }
-    assert!(receive(&worker(&pairs[0]), 10).await.is_empty());
-    let left = "SELECT (SELECT count(*) FROM hookgate.queue_keys), coalesce(sum(messages), 0) FROM hookgate.queue_counts";
-    assert_eq!(sql.query(left).await, "0|0");
+    assert!(receive(&events_broker(&pairs[0]), 10).await.is_empty());
+    let row_counts_sql = "SELECT (SELECT count(*) FROM hookgate.queue_keys), coalesce(sum(messages), 0) FROM hookgate.queue_counts";
+    assert_eq!(sql.query(row_counts_sql).await, "0|0");
 }
 
 #[tokio::test]
 async fn a_damaged_message_is_replaced_without_affecting_other_messages() {
     let fixture = direct().await;
     send(&fixture.pair.queue, "t.a", &["one", "two"]).await;
-    let damage = "
+    let corrupt_message_sql = "
         UPDATE hookgate.queue_messages SET content = overlay(content PLACING 'x' FROM length(content))
         WHERE sequence = (SELECT min(sequence) FROM hookgate.queue_messages)";
-    fixture.sql.query(damage).await;
+    fixture.sql.query(corrupt_message_sql).await;
     let pulled = receive(&fixture.broker(QueueId::Events), 10).await;
     assert_eq!(summary(&pulled), [":1", "two:1"]);
     assert!(pulled[0].event.is_damaged() && !pulled[1].event.is_damaged());
@@ -145,8 +149,9 @@ async fn a_queue_that_was_emptied_or_restored_continues_after_its_earlier_positi
     send(queue, "t.a", &["1", "2"]).await;
     let position = "SELECT max(sequence) FROM hookgate.queue_messages";
     let before: u64 = fixture.sql.query(position).await.parse().unwrap();
-    let empty = "TRUNCATE hookgate.queue_messages; ALTER SEQUENCE hookgate.queue_sequence RESTART";
-    fixture.sql.query(empty).await;
+    let truncate_sql =
+        "TRUNCATE hookgate.queue_messages; ALTER SEQUENCE hookgate.queue_sequence RESTART";
+    fixture.sql.query(truncate_sql).await;
     let broker = fixture.broker(QueueId::Events);
     until(
         &fixture.sql,
@@ -158,8 +163,11 @@ async fn a_queue_that_was_emptied_or_restored_continues_after_its_earlier_positi
     send(queue, "t.a", &["3"]).await;
     let pulled = receive(&broker, 10).await;
     assert_eq!(summary(&pulled), ["3:1"]);
-    let after: u64 = pulled[0].event.sequence.parse().unwrap();
-    assert!(before < after && after < 1 << 53, "{before} {after}");
+    let new_sequence: u64 = pulled[0].event.sequence.parse().unwrap();
+    assert!(
+        before < new_sequence && new_sequence < 1 << 53,
+        "{before} {new_sequence}"
+    );
 }
 
 #[tokio::test]
@@ -173,24 +181,27 @@ async fn table_privileges_are_enough_and_a_strict_isolation_level_is_rejected() 
     ))
     .await;
     let url = sql.url.replace("postgres@", &format!("{role}@"));
-    let strict = open(&url, QueuePolicy::default());
-    let findings = strict.queue.inspect().await.findings;
-    let has = |is_error, text| {
+    let strict_isolation_pair = open(&url, QueuePolicy::default());
+    let findings = strict_isolation_pair.queue.inspect().await.findings;
+    let has_finding = |is_error, text| {
         let mut all = findings.iter();
         all.any(|found| found.is_error() == is_error && found.message.contains(text))
     };
-    assert!(has(true, "READ COMMITTED"), "{findings:?}");
-    assert!(has(
+    assert!(has_finding(true, "READ COMMITTED"), "{findings:?}");
+    assert!(has_finding(
         false,
         "`fsync = off`, so a crash of its machine can lose events"
     ));
-    let error = strict.accept(acceptance("t.a", "0")).await.unwrap_err();
+    let error = strict_isolation_pair
+        .accept(acceptance("t.a", "0"))
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("READ COMMITTED"), "{error}");
 
     sql.query(&format!("ALTER ROLE {role} RESET ALL")).await;
     let pair = open(&url, QueuePolicy::default());
     pair.accept(acceptance("t.a", "1")).await.unwrap();
-    let broker = worker(&pair);
+    let broker = events_broker(&pair);
     let pulled = receive(&broker, 10).await;
     assert_eq!(summary(&pulled), ["1:1"]);
     broker.delete(&pulled[0].receipt).await.unwrap();
@@ -207,15 +218,15 @@ async fn no_response_relies_on_a_commit_that_the_synchronous_standby_lacks() {
         .await;
     sql.query("SELECT pg_reload_conf()").await;
     let first = acceptance("t.a", "1");
-    let waiting = format!("{COUNT_WAITERS_SQL} 'SyncRep'");
-    let cancel = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-    let interrupt = async || {
-        until(&sql, &waiting, "1").await;
-        sql.query(cancel).await;
+    let sync_waiters_sql = format!("{COUNT_WAITERS_SQL} 'SyncRep'");
+    let terminate_sql = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+    let interrupt_commit = async || {
+        until(&sql, &sync_waiters_sql, "1").await;
+        sql.query(terminate_sql).await;
     };
     until(&sql, "SHOW synchronous_standby_names", "absent").await;
     assert!(
-        tokio::join!(pair.accept(first.clone()), interrupt())
+        tokio::join!(pair.accept(first.clone()), interrupt_commit())
             .0
             .is_err()
     );
@@ -224,9 +235,13 @@ async fn no_response_relies_on_a_commit_that_the_synchronous_standby_lacks() {
     // The provider's retry finds the claim, which only this server has.
     let mut retry = first.clone();
     retry.claim.token = ClaimToken::new();
-    assert!(tokio::join!(pair.accept(retry), interrupt()).0.is_err());
     assert!(
-        tokio::join!(pair.get_claim(&first.key), interrupt())
+        tokio::join!(pair.accept(retry), interrupt_commit())
+            .0
+            .is_err()
+    );
+    assert!(
+        tokio::join!(pair.get_claim(&first.key), interrupt_commit())
             .0
             .is_err()
     );
@@ -258,8 +273,9 @@ async fn an_inspection_names_a_transaction_that_prevents_vacuuming() {
             .iter()
             .any(|found| found.message.contains("cannot be vacuumed"))
     };
-    let dump = server.connect(&sql.name).await.unwrap();
-    dump.query("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    let dump_connection = server.connect(&sql.name).await.unwrap();
+    dump_connection
+        .query("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
         .await;
     assert!(!is_reported().await);
     sql.query(

@@ -29,7 +29,7 @@ const OPERATIONS: [(&str, &str); 6] = [
 ];
 
 /// Adds 64 messages for each number in the range `batches`. `key` is an expression of `batch` and `n`.
-async fn fill(sql: &Sql, batches: &str, key: &str) {
+async fn fill_queue(sql: &Sql, batches: &str, key: &str) {
     sql.query(&format!(
         "SELECT count(hookgate.queue_send(ids, groups, tenants, numbers, contents, 0, ids)) FROM (
              SELECT array_agg(batch || '.' || n) ids, array_agg({key}) groups, array_agg('t'::text) tenants,
@@ -41,7 +41,7 @@ async fn fill(sql: &Sql, batches: &str, key: &str) {
 }
 
 /// Returns the number of pages that each operation touches. The first run loads the catalog.
-async fn pages(sql: &Sql) -> Vec<u64> {
+async fn pages_per_operation(sql: &Sql) -> Vec<u64> {
     let mut pages = Vec::new();
     for (_, statement) in OPERATIONS {
         sql.query(statement).await;
@@ -66,28 +66,31 @@ async fn pages(sql: &Sql) -> Vec<u64> {
 #[tokio::test]
 async fn pages_read_per_queue_operation_do_not_grow_with_the_queue_depth() {
     let (sql, _) = migrated().await;
-    fill(&sql, "1, 1", "n::text").await;
+    fill_queue(&sql, "1, 1", "n::text").await;
     sql.query("DELETE FROM hookgate.queue_messages; DELETE FROM hookgate.queue_keys")
         .await;
     sql.query("VACUUM (ANALYZE, TRUNCATE false)").await;
-    fill(&sql, "2, 2", "'blocked'::text").await;
+    fill_queue(&sql, "2, 2", "'blocked'::text").await;
     sql.query("SELECT hookgate.queue_receive(false, 1, '', '{}', 600000, 5, 2)")
         .await;
-    fill(&sql, "3, 8", "batch || '.' || n").await;
-    let shallow = pages(&sql).await;
+    fill_queue(&sql, "3, 8", "batch || '.' || n").await;
+    let shallow_pages = pages_per_operation(&sql).await;
 
-    fill(&sql, "100, 400", "'blocked'::text").await;
+    fill_queue(&sql, "100, 400", "'blocked'::text").await;
     // One transaction can take only a limited number of locks.
     for first in (500..900).step_by(50) {
-        fill(&sql, &format!("{first}, {first} + 49"), "batch || '.' || n").await;
+        fill_queue(&sql, &format!("{first}, {first} + 49"), "batch || '.' || n").await;
     }
     // The first connection keeps the plans that it made earlier.
     let new_connection = Postgres::shared().connect(&sql.name).await.unwrap();
-    for deep in [pages(&sql).await, pages(&new_connection).await] {
-        for (((name, _), shallow), deep) in OPERATIONS.iter().zip(&shallow).zip(deep) {
+    for deep in [
+        pages_per_operation(&sql).await,
+        pages_per_operation(&new_connection).await,
+    ] {
+        for (((name, _), shallow_pages), deep) in OPERATIONS.iter().zip(&shallow_pages).zip(deep) {
             assert!(
-                *shallow > 0 && deep <= 3 * shallow,
-                "{name}: {shallow} pages, then {deep}"
+                *shallow_pages > 0 && deep <= 3 * shallow_pages,
+                "{name}: {shallow_pages} pages, then {deep}"
             );
         }
     }

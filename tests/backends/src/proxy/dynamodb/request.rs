@@ -116,12 +116,16 @@ impl Request {
         }
         let body = json!({ "TableName": write.id.table, "Key": key }).to_string();
         let end = head_length(&self.bytes).unwrap_or_default();
-        let original = String::from_utf8_lossy(&self.bytes[..end]);
+        let original_head = String::from_utf8_lossy(&self.bytes[..end]);
         let keeps_header = |line: &&str| {
             let line = line.to_ascii_lowercase();
             !line.starts_with("content-length:") && !line.starts_with("x-amz-target:")
         };
-        let kept_lines: Vec<&str> = original.trim_end().lines().filter(keeps_header).collect();
+        let kept_lines: Vec<&str> = original_head
+            .trim_end()
+            .lines()
+            .filter(keeps_header)
+            .collect();
         let request = format!(
             "{}\r\nx-amz-target: DynamoDB_20120810.GetItem\r\ncontent-length: {}\r\n\r\n{body}",
             kept_lines.join("\r\n"),

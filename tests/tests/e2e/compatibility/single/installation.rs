@@ -204,9 +204,9 @@ impl Installation {
             format!("events differ from 0 queued, {waiting} waiting and {parked} parked");
         until_zero(&description, || async {
             let queued = self.queued().await.len();
-            let stored = total("GET backlogs", "events").await.abs_diff(waiting)
+            let stored_difference = total("GET backlogs", "events").await.abs_diff(waiting)
                 + total("GET parked", "count").await.abs_diff(parked);
-            queued + usize::try_from(stored).unwrap()
+            queued + usize::try_from(stored_difference).unwrap()
         })
         .await;
     }

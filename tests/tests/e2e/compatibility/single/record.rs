@@ -57,13 +57,13 @@ async fn compile_transform(fixtures: &Path) {
     ]))
     .await;
     let flags = format!("--remap-path-prefix={}=", std::env::var("HOME").unwrap());
-    let mut build = command(directory.path());
-    build
+    let mut build_command = command(directory.path());
+    build_command
         .args(["plugin", "build", "envelope", "--out"])
         .arg(fixtures)
         .env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES)
         .env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS", flags);
-    run_expecting_success(&mut build).await;
+    run_expecting_success(&mut build_command).await;
 }
 
 async fn create_tenants(site: &Installation) {
@@ -109,12 +109,13 @@ async fn create_tokens(site: &Installation) -> Map<String, Value> {
         json!({"name": "tenant", "role": "tenant", "tenant": "hosted"}),
         json!({"name": "revoked", "role": "admin"}),
     ] {
-        let created = site.api("POST tokens", settings).await;
-        let [name, id] = ["name", "id"].map(|field| created["token"][field].as_str().unwrap());
+        let created_token = site.api("POST tokens", settings).await;
+        let [name, id] =
+            ["name", "id"].map(|field| created_token["token"][field].as_str().unwrap());
         if name == "revoked" {
             site.api(&format!("DELETE tokens/{id}"), json!({})).await;
         }
-        secrets.insert(name.into(), created["secret"].clone());
+        secrets.insert(name.into(), created_token["secret"].clone());
     }
     secrets
 }
@@ -152,20 +153,20 @@ async fn fill_segment(site: &Installation) {
 
 /// Leaves events delivered, filtered, dropped, parked and in backlogs.
 async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEvent> {
-    let first = [
+    let first_batches = [
         ("acme/orders", "delivered-1 filtered-1"),
         ("hosted/orders", "replayed-1"),
     ];
-    let mut events = send(site, &first).await;
+    let mut events = send(site, &first_batches).await;
     assert!(site.send("acme/orders", "delivered-1").await.duplicate);
-    let unsigned = setup::order(
+    let badly_signed_order = setup::order(
         "acme/orders",
         "a wrong secret",
         "rejected-1",
         "rejected",
         "",
     );
-    assert_eq!(site.deliver(&unsigned).await.status, 401);
+    assert_eq!(site.deliver(&badly_signed_order).await.status, 401);
     if store == ParkingStore::File {
         fill_segment(site).await;
     }
@@ -178,14 +179,14 @@ async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEve
         .await;
     let job = json!({"filter": {"key": "replayed"}, "to": "crm", "new_key": true});
     site.api("POST tenants/hosted/replays", job).await;
-    let second = [
+    let second_batches = [
         ("acme/orders", "parked-1 parked-2 dropped-1"),
         ("acme/returns", "waiting-1 waiting-2"),
         ("acme/carts", "split-1"),
         ("hosted/orders", "paused-1 paused-2"),
         ("suspended/orders", "suspended-1"),
     ];
-    events.extend(send(site, &second).await);
+    events.extend(send(site, &second_batches).await);
     until("the outage is reported", || async {
         let requests = site.application.requests();
         requests

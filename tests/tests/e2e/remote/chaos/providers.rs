@@ -20,7 +20,7 @@ use super::super::site::RemoteSite;
 use super::plan::Plan;
 
 /// The maximum number of attempts for one event. A gateway restarts and a lease expires long before this limit.
-const ATTEMPTS: usize = 400;
+const MAX_ATTEMPTS: usize = 400;
 
 /// The journal entry for one event.
 #[derive(Debug, Clone, Copy, Default)]
@@ -100,19 +100,19 @@ impl Providers {
     pub async fn deliver_again(self: &Arc<Self>, to: SocketAddr) -> Vec<String> {
         let mut connection = Connection::to(to);
         for event in 0..self.plan.events.len() {
-            let mut last = None;
-            for _ in 0..ATTEMPTS {
-                last = self
+            let mut last_response = None;
+            for _ in 0..MAX_ATTEMPTS {
+                last_response = self
                     .attempt(event, &mut connection, Duration::from_secs(20))
                     .await;
-                if last.as_ref().is_some_and(Response::is_success) {
+                if last_response.as_ref().is_some_and(Response::is_success) {
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
-            if !last.as_ref().is_some_and(Response::is_success) {
+            if !last_response.as_ref().is_some_and(Response::is_success) {
                 self.record_error(format!(
-                    "delivered again, event {event} was answered {last:?}"
+                    "delivered again, event {event} was answered {last_response:?}"
                 ));
             }
         }
@@ -135,7 +135,7 @@ impl Providers {
     }
 
     async fn retry_until_accepted(&self, event: usize, mut rng: Rng) {
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             let gateway = rng.usize(0..self.gateways.len());
             let limit = Duration::from_millis([400, 1500, 8000][rng.usize(0..3)]);
             let address = *self.gateways[gateway].borrow();
@@ -148,7 +148,7 @@ impl Providers {
             // Pause between retries like a real provider, but for a much shorter time.
             tokio::time::sleep(Duration::from_millis(rng.u64(20..250))).await;
         }
-        self.record_error(format!("event {event} was refused {ATTEMPTS} times"));
+        self.record_error(format!("event {event} was refused {MAX_ATTEMPTS} times"));
     }
 
     /// Delivers an event once. Returns `None` if no complete response arrived in time.
@@ -159,8 +159,8 @@ impl Providers {
         limit: Duration,
     ) -> Option<Response> {
         let signed = self.plan.events[event].signed(&self.site);
-        let sent = self.now();
-        self.journal().seen[event].first_sent.get_or_insert(sent);
+        let sent_at = self.now();
+        self.journal().seen[event].first_sent.get_or_insert(sent_at);
         self.deliveries.fetch_add(1, Ordering::Relaxed);
         let response = timeout(limit, to.deliver(&signed)).await.ok()?.ok()?;
         let response_time = self.now();

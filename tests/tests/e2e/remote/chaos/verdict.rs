@@ -41,8 +41,8 @@ impl Verdict {
                 .extend(first.and_then(|message| check_unaltered(event, body, message)));
             first_copies.push(first);
         }
-        let unknown = by_event.keys().map(|key| format!("{key:?} was never sent"));
-        verdict.errors.extend(unknown);
+        let never_sent_errors = by_event.keys().map(|key| format!("{key:?} was never sent"));
+        verdict.errors.extend(never_sent_errors);
         verdict.check_order(events, seen, &first_copies);
         verdict
     }
@@ -66,9 +66,9 @@ impl Verdict {
         &mut self,
         events: &[(Event, Bytes)],
         seen: &[EventLog],
-        firsts: &[Option<&Message>],
+        first_messages: &[Option<&Message>],
     ) {
-        let events_with_logs = || events.iter().zip(seen).zip(firsts);
+        let events_with_logs = || events.iter().zip(seen).zip(first_messages);
         for (((one, _), seen_one), first) in events_with_logs() {
             for (((other, _), seen_other), second) in events_with_logs() {
                 let (Some(first), Some(second)) = (first, second) else {
@@ -156,10 +156,10 @@ mod tests {
             loss_report.0 == 1 && loss_report.2.contains("b is LOST"),
             "{loss_report:?}"
         );
-        let duplicated = describe_errors(&[a.clone(), b.clone(), message("b", 3)]);
+        let duplicate_report = describe_errors(&[a.clone(), b.clone(), message("b", 3)]);
         assert!(
-            duplicated.1 == 1 && duplicated.2.contains("2 times"),
-            "{duplicated:?}"
+            duplicate_report.1 == 1 && duplicate_report.2.contains("2 times"),
+            "{duplicate_report:?}"
         );
         let reorder_report = describe_errors(&[message("a", 3), b.clone()]);
         assert!(

@@ -1,7 +1,7 @@
 //! Tests shared sources, whose events belong to the tenants of their accounts. This file has the setup and the bindings.
 
+mod before_binding;
 mod check;
-mod earlier;
 mod fleet;
 mod limits;
 
@@ -13,7 +13,7 @@ use crate::develop::Running;
 /// The owner `platform` with the shared source `github`. More keys of the source may be appended.
 const OWNER_CONFIG: &str = "[tenants.platform.sources.github]\nplugin = 'github'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n";
 
-const STORES: &str = "[history]\n[payloads]\ndirectory = 'payloads'\n";
+const STORES_CONFIG: &str = "[history]\n[payloads]\ndirectory = 'payloads'\n";
 
 /// Returns the section that binds an account in the file.
 fn binding_config(tenant: &str, account: u32) -> String {
@@ -24,7 +24,7 @@ fn path(tenant: &str, account: u32) -> String {
     format!("tenants/{tenant}/accounts/platform/github/{account}")
 }
 
-fn signed(source: &str, id: &str, body: String) -> Signed {
+fn github_request(source: &str, id: &str, body: String) -> Signed {
     let signature = format!(
         "sha256={}",
         sign::hmac_sha256_hex(SECRET, &[body.as_bytes()])
@@ -41,7 +41,7 @@ fn signed(source: &str, id: &str, body: String) -> Signed {
 /// Returns an event of an installation, which is also its ordering key.
 fn event(account: u32, id: &str) -> Signed {
     let body = json!({ "installation": { "id": account }, "event": id });
-    signed("platform/github", id, body.to_string())
+    github_request("platform/github", id, body.to_string())
 }
 
 /// Returns the events that an application has received, as `/TENANT/SOURCE ID`.
@@ -95,7 +95,7 @@ async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owne
     Client::for_gateway(&gateway)
         .create_with_account("acme", 2)
         .await;
-    let no_account = signed("platform/github", "d", "{}".into());
+    let no_account = github_request("platform/github", "d", "{}".into());
     for (event, expected, headers) in [
         (
             event(1, "a"),
@@ -197,7 +197,7 @@ async fn a_tenants_source_named_like_a_shared_source_has_separate_routes_and_eve
         let route = client.create(&format!("acme/routes/{name}"), route).await;
         assert_eq!(route["warnings"], json!([]));
     }
-    let direct_request = signed(
+    let direct_request = github_request(
         "acme/github",
         "a",
         String::from_utf8_lossy(&event(1, "a").body).into(),
@@ -213,7 +213,10 @@ async fn a_tenants_source_named_like_a_shared_source_has_separate_routes_and_eve
     until_drained(&gateway).await;
     assert_eq!([own.mock.calls(), shared.mock.calls()], [1, 1]);
     gateway
-        .assert_status(&signed("acme/platform_github", "b", "{}".into()), 404)
+        .assert_status(
+            &github_request("acme/platform_github", "b", "{}".into()),
+            404,
+        )
         .await;
 }
 
@@ -258,7 +261,7 @@ async fn an_account_has_one_tenant_and_only_an_admin_binds_it() {
     }
     let token = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
     let token = client.expect("POST tokens", token, 201).await;
-    let shared =
+    let shared_source =
         json!({ "plugin": "github", "secrets": { "secret": [SECRET] }, "account": "auto" });
     for (line, body, status) in [
         ("GET tenants/acme/accounts".into(), json!({}), 200),
@@ -273,14 +276,14 @@ async fn an_account_has_one_tenant_and_only_an_admin_binds_it() {
             json!({}),
             404,
         ),
-        ("PUT tenants/acme/sources/own".into(), shared, 403),
+        ("PUT tenants/acme/sources/own".into(), shared_source, 403),
     ] {
         let token = token["secret"].as_str().unwrap();
         client
             .send(token, &line, body.to_string().into(), status)
             .await;
     }
-    let conflicting_config = format!("{API}{file}{}", binding_config("late", 2));
+    let conflicting_config = format!("{API_CONFIG}{file}{}", binding_config("late", 2));
     assert!(!site.reload(&gateway, &conflicting_config).await);
     site.expect(
         "check",
@@ -302,7 +305,7 @@ async fn bindings_outlast_a_reload_and_a_crash() {
     assert!(
         site.reload(
             &gateway,
-            &format!("{API}{file}{}", binding_config("other", 1))
+            &format!("{API_CONFIG}{file}{}", binding_config("other", 1))
         )
         .await
     );
@@ -336,8 +339,8 @@ async fn accounts_are_exported_and_moved_by_applying_a_file() {
     client
         .create("zeta/accounts/platform/github/a%2Fb%26c", json!({}))
         .await;
-    let first = client.get("tenants/zeta/accounts?limit=1").await;
-    assert_eq!(first["next"], "platform/github/1");
+    let first_page = client.get("tenants/zeta/accounts?limit=1").await;
+    assert_eq!(first_page["next"], "platform/github/1");
     let next_page = client
         .get("tenants/zeta/accounts?after=platform/github/1")
         .await;
@@ -368,7 +371,7 @@ async fn accounts_are_exported_and_moved_by_applying_a_file() {
 async fn a_tenants_event_clears_the_shared_sources_failing_state_and_is_shown_by_listen() {
     let application = Application::start().await;
     let file = format!(
-        "{STORES}{}{OWNER_CONFIG}{}",
+        "{STORES_CONFIG}{}{OWNER_CONFIG}{}",
         global_destination_config(&application),
         binding_config("acme", 1)
     );
@@ -382,9 +385,9 @@ async fn a_tenants_event_clears_the_shared_sources_failing_state_and_is_shown_by
         })
         .await;
     };
-    let mut forged = event(1, "a");
-    forged.body = "{}".into();
-    gateway.assert_status(&forged, 401).await;
+    let mut forged_event = event(1, "a");
+    forged_event.body = "{}".into();
+    gateway.assert_status(&forged_event, 401).await;
     until_failing(true).await;
     gateway.assert_status(&event(1, "a"), 202).await;
     assert_contains(&listen.next_line().await, "  acme/platform_github  ");

@@ -32,11 +32,11 @@ const COMMANDS: &str = r#"
 /// Starts a gateway whose API has a fixed port, which the commands find in the file. It uses TLS.
 async fn start() -> (SingleSite, Gateway) {
     let site = site_with("");
-    let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    site.write("api.pem", created.cert.pem());
-    site.write("api.key", created.signing_key.serialize_pem());
+    let certified_key = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    site.write("api.pem", certified_key.cert.pem());
+    site.write("api.key", certified_key.signing_key.serialize_pem());
     site.write("admin.key", format!("\u{feff}{ADMIN_TOKEN}\r\n"));
-    let api = API.replace(":0'", &format!(":{}'", setup::port()));
+    let api = API_CONFIG.replace(":0'", &format!(":{}'", setup::port()));
     site.configure(&format!(
         "{api}tls_certificate = 'api.pem'\ntls_key = 'api.key'\n"
     ));
@@ -265,7 +265,7 @@ async fn another_address_gets_only_the_token_that_is_configured_for_it() {
 async fn deleting_a_route_warns_of_its_waiting_events() {
     let application = Application::start().await;
     let site = site_with("");
-    site.configure(&API.replace(":0'", &format!(":{}'", setup::port())));
+    site.configure(&API_CONFIG.replace(":0'", &format!(":{}'", setup::port())));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     client.onboard("acme", &application).await;

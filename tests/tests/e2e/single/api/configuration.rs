@@ -12,7 +12,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
     assert!(
         site.reload(
             &gateway,
-            &format!("{API}{}", application.tenant("filed", ""))
+            &format!("{API_CONFIG}{}", application.tenant("filed", ""))
         )
         .await
     );
@@ -26,7 +26,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
         !site
             .reload(
                 &gateway,
-                &format!("{API}{}", application.tenant("acme", ""))
+                &format!("{API_CONFIG}{}", application.tenant("acme", ""))
             )
             .await
     );
@@ -37,13 +37,13 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
     )
     .await;
     let other_database_config = format!(
-        "{API}database = 'main'\n[databases.main]\nurl = 'postgres://nobody@127.0.0.1:{}/none'\n",
+        "{API_CONFIG}database = 'main'\n[databases.main]\nurl = 'postgres://nobody@127.0.0.1:{}/none'\n",
         setup::port()
     );
     assert!(!site.reload(&gateway, &other_database_config).await);
     site.until_logged("the control store cannot move").await;
     site.write("new.key", "the second encryption key of the tests");
-    let with_keys = |keys| API.replace("'file:encryption.key'", keys);
+    let with_keys = |keys| API_CONFIG.replace("'file:encryption.key'", keys);
     assert!(!site.reload(&gateway, &with_keys("'file:new.key'")).await);
     site.expect("check", 78, "is missing, but encrypts tenants: 1")
         .await;
@@ -83,7 +83,7 @@ async fn events_are_parked_if_the_file_loses_a_destination_that_a_route_of_the_a
     send(&gateway, "acme", "a1").await;
     archive.assert_receives(&["acme a1"]).await;
 
-    assert!(site.reload(&gateway, API).await);
+    assert!(site.reload(&gateway, API_CONFIG).await);
     site.until_logged("there is no destination `archive`").await;
     send(&gateway, "acme", "b1").await;
     until("the event is parked", async || {
@@ -110,7 +110,7 @@ async fn a_worker_that_a_reload_starts_knows_the_tenants_of_the_api() {
         application.url
     );
     assert!(
-        site.reload(&gateway, &format!("{API}{catch_all_config}"))
+        site.reload(&gateway, &format!("{API_CONFIG}{catch_all_config}"))
             .await
     );
     gateway.until_dequeued().await;
@@ -205,8 +205,8 @@ async fn the_api_accepts_the_same_setting_keys_as_the_configuration_file() {
 async fn a_tenant_that_was_removed_from_the_file_is_purged_on_request() {
     let application = Application::start().await;
     let archive = Application::start().await;
-    let shared = format!("[history]\n{}", global_destination_config(&archive));
-    let site = site_with(&(shared.clone() + &application.tenant("filed", "")));
+    let global_config = format!("[history]\n{}", global_destination_config(&archive));
+    let site = site_with(&(global_config.clone() + &application.tenant("filed", "")));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     client
@@ -215,7 +215,10 @@ async fn a_tenant_that_was_removed_from_the_file_is_purged_on_request() {
     send(&gateway, "filed", "a1").await;
     assert_eq!(status(&gateway, "filed/orders", "wrong", "a2").await, 401);
     site.until_found("--state waiting", &["a1"]).await;
-    assert!(site.reload(&gateway, &format!("{API}{shared}")).await);
+    assert!(
+        site.reload(&gateway, &format!("{API_CONFIG}{global_config}"))
+            .await
+    );
 
     client.expect("PUT tenants/filed", json!({}), 409).await;
     client.expect("DELETE tenants/filed", json!({}), 202).await;

@@ -62,7 +62,7 @@ async fn a_remote_claim_of_an_api_source_is_found_by_the_providers_id() {
 #[tokio::test]
 async fn listen_forwards_a_tenants_events_beside_the_worker_and_across_a_disconnect() {
     let application = Application::start().await;
-    let local = Application::start().await;
+    let local_application = Application::start().await;
     let site = site_with_fixed_ports("[history]\n");
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
@@ -85,7 +85,7 @@ async fn listen_forwards_a_tenants_events_beside_the_worker_and_across_a_disconn
 
     let line = format!(
         "listen --api http://{} --token file:acme.key --to {}",
-        client.0, local.url
+        client.0, local_application.url
     );
     let (mut listen, _) = Running::start(laptop.path(), &line).await;
     let (mut of_all, _) = Running::start(site.path(), "listen").await;
@@ -109,7 +109,7 @@ async fn listen_forwards_a_tenants_events_beside_the_worker_and_across_a_disconn
     gateway.stop().await;
     site.edit("listen = '127.0.0.1:0'", &format!("listen = '{address}'"));
     let _gateway = site.serve().await;
-    local
+    local_application
         .assert_receives(&["acme a1", "acme a2", "acme a3"])
         .await;
 

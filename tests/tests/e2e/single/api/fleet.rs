@@ -89,8 +89,8 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
 
 #[tokio::test]
 async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_delivers_the_others() {
-    let old = Application::start().await;
-    let new = Application::start().await;
+    let old_application = Application::start().await;
+    let new_application = Application::start().await;
     let other_app = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     let role = &database.name;
@@ -103,20 +103,20 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
         setup::port()
     );
     let site = site_with(&sections);
-    let serve = |name, url: &str| {
+    let serve_command = |name, url: &str| {
         let mut command = gateway::command(site.path());
         command.args(["serve", "--role", name]).env("DATABASE", url);
         command
     };
-    let gateway = Gateway::launch(serve("gateway", &database.url), site.path()).await;
+    let gateway = Gateway::launch(serve_command("gateway", &database.url), site.path()).await;
     let client = Client::for_gateway(&gateway);
-    client.onboard("acme", &old).await;
+    client.onboard("acme", &old_application).await;
     client.onboard("other", &other_app).await;
     let url = format!(
         "postgres://{role}@{}",
         database.url.split_once('@').unwrap().1
     );
-    let _worker = Worker::spawn(serve("worker", &url), site.path())
+    let _worker = Worker::spawn(serve_command("worker", &url), site.path())
         .await
         .unwrap();
 
@@ -127,7 +127,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
         ))
         .await;
     client
-        .create("acme/destinations/new", destination(&new))
+        .create("acme/destinations/new", destination(&new_application))
         .await;
     client
         .expect("PUT tenants/acme/routes/all", json!({ "to": ["new"] }), 200)
@@ -142,25 +142,28 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
     send(&gateway, "other", "x1").await;
     other_app.assert_receives(&["other x1"]).await;
     gateway.until_dequeued().await;
-    assert_eq!((old.mock.calls(), new.mock.calls()), (0, 0));
+    assert_eq!(
+        (old_application.mock.calls(), new_application.mock.calls()),
+        (0, 0)
+    );
 
     database.query(&format!("ALTER ROLE {role} LOGIN")).await;
     for id in &ids[27..] {
         send(&gateway, "acme", id).await;
     }
     until_zero("the events arrive", async || {
-        ids.len() - new.mock.effects().len()
+        ids.len() - new_application.mock.effects().len()
     })
     .await;
     for key in [" a", " b", " c"] {
-        let mut received_events = new.mock.accepted_events();
+        let mut received_events = new_application.mock.accepted_events();
         received_events.retain(|event| event.contains(key));
         assert!(
             received_events.is_sorted() && received_events.len() == 10,
             "{received_events:?}"
         );
     }
-    assert_eq!(old.mock.calls(), 0);
+    assert_eq!(old_application.mock.calls(), 0);
 }
 
 #[tokio::test]
@@ -172,8 +175,8 @@ async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
     // Only the control store is in this database, and it creates its own schema.
     assert_eq!(site.run("migrate", 0).await, "");
     let gateway = site.serve().await;
-    let running = other.serve().await;
-    let client = Client::for_gateway(&running);
+    let other_gateway = other.serve().await;
+    let client = Client::for_gateway(&other_gateway);
     application.mock.reject("/acme/orders p1", 422);
     client.onboard("acme", &application).await;
     send(&gateway, "acme", "p1").await;

@@ -16,13 +16,13 @@ async fn a_reshaped_event_that_loops_through_two_tenants_is_parked() {
             "secrets": [SIGNING_SECRET],
             "template": { "body": "{}" },
         });
-        let echo =
+        let echo_source =
             json!({ "plugin": "standard-webhooks", "secrets": { "secret": [SIGNING_SECRET] } });
         for (path, body) in [
             ("", json!({})),
             ("/destinations/app", destination),
             ("/routes/all", json!({ "to": ["app"] })),
-            ("/sources/echo", echo),
+            ("/sources/echo", echo_source),
         ] {
             client.create(&format!("{tenant}{path}"), body).await;
         }
@@ -35,7 +35,9 @@ async fn a_reshaped_event_that_loops_through_two_tenants_is_parked() {
     })
     .await;
 
-    let unused = json!({ "url": "https://hooks.example.com/in/acme/echo" });
-    let created = client.create("acme/destinations/unused", unused).await;
-    assert_contains(&created["warnings"].to_string(), "events can loop");
+    let unused_destination = json!({ "url": "https://hooks.example.com/in/acme/echo" });
+    let create_response = client
+        .create("acme/destinations/unused", unused_destination)
+        .await;
+    assert_contains(&create_response["warnings"].to_string(), "events can loop");
 }

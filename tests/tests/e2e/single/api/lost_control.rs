@@ -119,12 +119,12 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
 
 #[tokio::test]
 async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
-    const SIGN_ON: &str =
+    const SSO_CONFIG: &str =
         "[api.sso]\nheader = 'x-user'\nproxies = ['127.0.0.1/32']\nadmins = ['ann']\n";
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     let [site, new_site] =
-        [(); 2].map(|()| site_with(&(shared_store_config(&database.url) + SIGN_ON)));
+        [(); 2].map(|()| site_with(&(shared_store_config(&database.url) + SSO_CONFIG)));
     let gateway = site.serve().await;
     Client::for_gateway(&gateway)
         .onboard("acme", &application)

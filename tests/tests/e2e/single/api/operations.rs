@@ -70,17 +70,21 @@ impl Platform {
             )
         });
         let site = site_with(&(stores + &global_destination_config(&archive)));
-        let serve = |role| {
+        let serve_command = |role| {
             let mut command = gateway::command(site.path());
             command.args(["serve", "--role", role]);
             command
         };
         let (gateway, worker) = if database.is_some() {
             site.run("migrate", 0).await;
-            let gateway = Gateway::launch(serve("gateway"), site.path()).await;
+            let gateway = Gateway::launch(serve_command("gateway"), site.path()).await;
             (
                 gateway,
-                Some(Worker::spawn(serve("worker"), site.path()).await.unwrap()),
+                Some(
+                    Worker::spawn(serve_command("worker"), site.path())
+                        .await
+                        .unwrap(),
+                ),
             )
         } else {
             (site.serve().await, None)
@@ -142,15 +146,15 @@ impl Platform {
         let page = tenant
             .get("events?limit=3&source=orders&since=2020-01-01T00:00:00Z")
             .await;
-        let last = tenant
+        let last_page = tenant
             .get(&format!("events?after={}", page["next"].as_str().unwrap()))
             .await;
         assert_eq!(
-            last["items"][0]["destinations"],
+            last_page["items"][0]["destinations"],
             json!({ "acme/app": "delivered" })
         );
 
-        let path = format!("deliveries/{}", values_at(&last, "/delivery")[0]);
+        let path = format!("deliveries/{}", values_at(&last_page, "/delivery")[0]);
         let timeline = tenant.get(&path).await;
         assert_contains(
             timeline["request"]["body"].as_str().unwrap(),
@@ -175,11 +179,11 @@ impl Platform {
 
     async fn parked_keys_are_scoped(&self) {
         let Self { admin, tenant, .. } = self;
-        let first = tenant.get("parked?limit=1").await;
-        assert_eq!(values_at(&first, "/key"), ["acme.orders.p"]);
+        let first_page = tenant.get("parked?limit=1").await;
+        assert_eq!(values_at(&first_page, "/key"), ["acme.orders.p"]);
         tenant
             .until_listed(
-                &format!("parked?after={}", first["next"].as_str().unwrap()),
+                &format!("parked?after={}", first_page["next"].as_str().unwrap()),
                 "/events/0/id",
                 &["h1"],
             )
@@ -196,14 +200,14 @@ impl Platform {
             .into_iter()
             .chain(["acme.orders.a"])
         {
-            let dropped = tenant
+            let drop_response = tenant
                 .post(
                     "parked",
                     json!({ "action": "drop", "filter": { "key": key } }),
                     200,
                 )
                 .await;
-            assert_eq!(dropped["items"], json!([]));
+            assert_eq!(drop_response["items"], json!([]));
         }
         tenant
             .post(
@@ -243,7 +247,7 @@ impl Platform {
 
     async fn a_replay_reaches_only_the_tenants_destination(&self) {
         let tenant = &self.tenant;
-        let archived = self.archive.mock.calls();
+        let archive_calls_before = self.archive.mock.calls();
         let replay = json!({ "filter": { "key": "p" }, "to": "app" });
         assert_eq!(
             tenant
@@ -262,7 +266,7 @@ impl Platform {
         self.own_app
             .assert_receives(&["acme a1", "acme p2", "acme h1", "acme p1", "acme p2"])
             .await;
-        assert_eq!(self.archive.mock.calls(), archived);
+        assert_eq!(self.archive.mock.calls(), archive_calls_before);
         self.site
             .run("history replay --id a1 --to acme/app", 0)
             .await;

@@ -82,7 +82,7 @@ async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
     assert_all_respond(&gateways, 200).await;
 
     sites[0].configure(&format!(
-        "[plugins.pinned]\nshop = '{}'\n{API}{}",
+        "[plugins.pinned]\nshop = '{}'\n{API_CONFIG}{}",
         "0".repeat(64),
         shared_store_config(&server.url("postgres"))
     ));

@@ -50,11 +50,11 @@ async fn a_tenant_moves_to_a_separate_queue_without_a_restart_and_keeps_its_orde
     );
     site.expect(&queue_command, 0, "acme uses the shared queue")
         .await;
-    let mut sent = Vec::new();
+    let mut sent_ids = Vec::new();
     let mut send_next = async || {
-        let id = format!("a{}", sent.len());
+        let id = format!("a{}", sent_ids.len());
         send(&gateway, "acme", &id).await;
-        sent.push(format!("acme {id}"));
+        sent_ids.push(format!("acme {id}"));
     };
     for _ in 0..20 {
         send_next().await;
@@ -73,13 +73,13 @@ async fn a_tenant_moves_to_a_separate_queue_without_a_restart_and_keeps_its_orde
     let _worker = worker.await.unwrap();
     gateway.until_metric("hookgate_tenants_moving", 0).await;
     send_next().await;
-    let sent: Vec<_> = sent.iter().map(String::as_str).collect();
-    application.assert_receives(&sent).await;
+    let sent_ids: Vec<_> = sent_ids.iter().map(String::as_str).collect();
+    application.assert_receives(&sent_ids).await;
     site.expect(&queue_command, 0, "acme uses the queue large")
         .await;
 
     let without_queue = sections(&aws.endpoint()).replace("separate.large", "separate.other");
-    site.configure(&format!("{API}{stores}{without_queue}"));
+    site.configure(&format!("{API_CONFIG}{stores}{without_queue}"));
     let report = cli::expect(&mut command("check --role worker"), 0).await;
     assert_contains(
         &report.text(),

@@ -4,7 +4,7 @@ use hookgate_backends::postgres::Postgres;
 
 use super::*;
 
-const PROCESSES: &str = "hookgate_rate_sharing_processes";
+const PROCESS_COUNT_METRIC: &str = "hookgate_rate_sharing_processes";
 
 #[tokio::test]
 async fn two_gateways_share_a_tenants_rate_until_one_of_them_stops() {
@@ -16,8 +16,8 @@ async fn two_gateways_share_a_tenants_rate_until_one_of_them_stops() {
     let sites = [(); 2].map(|()| site_with(&sections));
     sites[0].run("migrate", 0).await;
     let gateways = [sites[0].serve().await, sites[1].serve().await];
-    assert_eq!(gateways[1].metric(PROCESSES).await.unwrap(), 2);
-    gateways[0].until_metric(PROCESSES, 2).await;
+    assert_eq!(gateways[1].metric(PROCESS_COUNT_METRIC).await.unwrap(), 2);
+    gateways[0].until_metric(PROCESS_COUNT_METRIC, 2).await;
     let client = Client::for_gateway(&gateways[0]);
     for tenant in ["acme", "globex"] {
         client.create(tenant, json!({})).await;
@@ -39,7 +39,7 @@ async fn two_gateways_share_a_tenants_rate_until_one_of_them_stops() {
 
     let [first, second] = gateways;
     second.stop().await;
-    first.until_metric(PROCESSES, 1).await;
+    first.until_metric(PROCESS_COUNT_METRIC, 1).await;
     assert_eq!(accepted(&[first], "globex/orders").await, 10);
 }
 
@@ -56,9 +56,12 @@ async fn the_worker_starts_sharing_rate_limits_after_a_reload() {
     site.run("migrate", 0).await;
     let gateway = site.serve().await;
     for (scope, processes, id) in [("fleet", 1, "a1"), ("process", 0, "a2")] {
-        let sections = format!("{API}{sections}[limits]\nscope = '{scope}'\n");
+        let sections = format!("{API_CONFIG}{sections}[limits]\nscope = '{scope}'\n");
         assert!(site.reload(&gateway, &sections).await);
-        for name in [PROCESSES, "hookgate_worker_rate_sharing_processes"] {
+        for name in [
+            PROCESS_COUNT_METRIC,
+            "hookgate_worker_rate_sharing_processes",
+        ] {
             gateway.until_metric(name, processes).await;
         }
         send(&gateway, "acme", id).await;

@@ -9,8 +9,8 @@ use provider::{API_VERSION, APP_KEY, Provider, TOKEN, github_webhook, stripe_web
 
 use super::*;
 
-const GITHUB: &str = "webhook = 'repos/acme/shop/hooks/7'";
-const STRIPE: &str = "webhook = 'we_1'";
+const GITHUB_WEBHOOK_CONFIG: &str = "webhook = 'repos/acme/shop/hooks/7'";
+const STRIPE_WEBHOOK_CONFIG: &str = "webhook = 'we_1'";
 
 /// Returns the sections of the source `acme/PLUGIN`, whose `recover` has these keys.
 fn source(plugin: &str, provider: &Provider, keys: &str) -> String {
@@ -59,7 +59,10 @@ async fn until_scheduled(
 #[tokio::test]
 async fn recovery_redelivers_only_failed_and_unclaimed_github_deliveries_oldest_first() {
     let (application, provider) = (Application::start().await, Provider::start().await);
-    let site = site_for(&application, &source("github", &provider, GITHUB));
+    let site = site_for(
+        &application,
+        &source("github", &provider, GITHUB_WEBHOOK_CONFIG),
+    );
     let gateway = site.serve().await;
     provider.records().gateway = Some(gateway.ingress);
     gateway
@@ -124,12 +127,12 @@ async fn while_github_cannot_deliver_a_run_tries_one_event_and_an_app_signs_its_
     for guid in ["a", "b", "c", "d"] {
         provider.add_attempt(guid, 502, 0, false);
     }
-    let failed = until_scheduled(&gateway, "github", |run| run["error"].is_string()).await;
+    let failed_run = until_scheduled(&gateway, "github", |run| run["error"].is_string()).await;
     assert_contains(
-        failed["error"].as_str().unwrap(),
+        failed_run["error"].as_str().unwrap(),
         "a redelivery failed with the status 502",
     );
-    assert_eq!(failed["counts"]["recovered"], 1);
+    assert_eq!(failed_run["counts"]["recovered"], 1);
     provider.records().gateway = Some(gateway.ingress);
     application.mock.until_calls(4).await;
     until_scheduled(&gateway, "github", |run| run["error"].is_null()).await;
@@ -154,7 +157,10 @@ async fn scheduled_runs_give_up_an_event_that_has_been_redelivered_too_often() {
 #[tokio::test]
 async fn the_cursor_outlasts_a_restart_a_renamed_repository_and_a_refused_request() {
     let (application, provider) = (Application::start().await, Provider::start().await);
-    let site = site_for(&application, &source("github", &provider, GITHUB));
+    let site = site_for(
+        &application,
+        &source("github", &provider, GITHUB_WEBHOOK_CONFIG),
+    );
     let gateway = site.serve().await;
     until_scheduled(&gateway, "github", |_| true).await;
     let path = "tenants/acme/sources/github/recovery";
@@ -175,7 +181,10 @@ async fn the_cursor_outlasts_a_restart_a_renamed_repository_and_a_refused_reques
 #[tokio::test]
 async fn recovery_misses_no_event_when_stripe_lists_one_late() {
     let (application, provider) = (Application::start().await, Provider::start().await);
-    let site = site_for(&application, &source("stripe", &provider, STRIPE));
+    let site = site_for(
+        &application,
+        &source("stripe", &provider, STRIPE_WEBHOOK_CONFIG),
+    );
     let _gateway = site.serve().await;
     for number in 0..101 {
         provider.add_event(&format!("evt_{number}"), "invoice.paid", 600);
@@ -190,7 +199,10 @@ async fn a_fetched_stripe_event_and_its_webhook_are_one_event_in_either_order() 
     let (application, provider) = (Application::start().await, Provider::start().await);
     let site = site_for(
         &application,
-        &format!("[history]\n{}", source("stripe", &provider, STRIPE)),
+        &format!(
+            "[history]\n{}",
+            source("stripe", &provider, STRIPE_WEBHOOK_CONFIG)
+        ),
     );
     let gateway = site.serve().await;
     gateway
@@ -233,7 +245,10 @@ async fn a_fetched_stripe_event_and_its_webhook_are_one_event_in_either_order() 
 async fn a_revoked_credential_is_reported_and_does_not_affect_ingest() {
     const METRIC: &str = r#"hookgate_recovery_failing{tenant="acme",source="stripe"}"#;
     let (application, provider) = (Application::start().await, Provider::start().await);
-    let site = site_for(&application, &source("stripe", &provider, STRIPE));
+    let site = site_for(
+        &application,
+        &source("stripe", &provider, STRIPE_WEBHOOK_CONFIG),
+    );
     provider.records().is_revoked = true;
     let gateway = site.serve().await;
     gateway.until_metric(METRIC, 1).await;
@@ -280,7 +295,7 @@ async fn a_source_of_the_api_is_recovered_within_its_tenants_rate_and_only_an_ad
     let token = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
     let token = client.expect("POST tokens", token, 201).await;
     let put = "PUT tenants/acme/sources/stripe";
-    let rejected = client
+    let rejection = client
         .send(
             token["secret"].as_str().unwrap(),
             put,
@@ -288,7 +303,7 @@ async fn a_source_of_the_api_is_recovered_within_its_tenants_rate_and_only_an_ad
             403,
         )
         .await;
-    assert_contains(&rejected.to_string(), "recover.api_url");
+    assert_contains(&rejection.to_string(), "recover.api_url");
     assert!(
         !client
             .expect(put, settings, 201)
@@ -325,7 +340,7 @@ async fn a_source_of_the_api_is_recovered_within_its_tenants_rate_and_only_an_ad
 async fn check_explains_each_mistake_in_recover() {
     let site = SingleSite::new("");
     for (plugin, keys, code, text) in [
-        ("github", GITHUB, 0, "so it recovers nothing"),
+        ("github", GITHUB_WEBHOOK_CONFIG, 0, "so it recovers nothing"),
         ("github", "", 78, "set `app_id` instead"),
         (
             "github",

@@ -142,10 +142,10 @@ async fn an_export_continues_after_a_damaged_payload_and_reports_it() {
             path.extension() == Some("sqlite".as_ref()) && !path.ends_with("catalog.sqlite")
         })
         .unwrap();
-    let damage =
+    let corrupt_payload_sql =
         "UPDATE payloads SET payload = x'00' WHERE event = (SELECT min(event) FROM payloads)";
     let connection = rusqlite::Connection::open(partition).unwrap();
-    assert_eq!(connection.execute(damage, []).unwrap(), 1);
+    assert_eq!(connection.execute(corrupt_payload_sql, []).unwrap(), 1);
 
     let exported = fixture.site.run("history export", 1).await;
     let events: Vec<Value> = exported
@@ -300,11 +300,11 @@ async fn a_tenant_token_operates_its_own_tenant_and_no_other() {
         .expect("parked retry --all --wait", 0, "1 of 1 key unparked")
         .await;
     laptop.write("order.json", r#"{"id":"a2","customer":"a"}"#);
-    let sent = laptop.json("send --body order.json --count 2").await;
+    let send_report = laptop.json("send --body order.json --count 2").await;
     assert_eq!(
         [
-            &sent["deliveries"][0]["status"],
-            &sent["deliveries"][1]["status"]
+            &send_report["deliveries"][0]["status"],
+            &send_report["deliveries"][1]["status"]
         ],
         [202, 200]
     );

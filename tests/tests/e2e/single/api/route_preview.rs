@@ -14,28 +14,34 @@ fn record(site: &SingleSite, secret: &str, id: &str) {
 
 #[tokio::test]
 async fn a_recorded_delivery_is_authenticated_filtered_and_rendered_but_not_sent() {
-    const TEST: &str = "routes test order.json";
+    const ROUTES_TEST_COMMAND: &str = "routes test order.json";
     let application = Application::start().await;
     let template =
         r#"template = { format = "text", body = "\u001b[2J{{ body.id }} at {{ event.time }}" }"#;
     let tenant = application.tenant("acme", template);
     let site = SingleSite::new(&format!("{tenant}when = \"body.id == 'a1'\"\n"));
-    site.expect(TEST, 1, "order.json").await;
+    site.expect(ROUTES_TEST_COMMAND, 1, "order.json").await;
     record(&site, "another secret of the provider", "a1");
-    site.expect(TEST, 1, "the plugin rejects it").await;
+    site.expect(ROUTES_TEST_COMMAND, 1, "the plugin rejects it")
+        .await;
     record(&site, SECRET, "a2");
-    assert_eq!(site.json(TEST).await["routes"][0]["result"], "filtered");
+    assert_eq!(
+        site.json(ROUTES_TEST_COMMAND).await["routes"][0]["result"],
+        "filtered"
+    );
 
     record(&site, SECRET, "a1");
-    let printed = site.run(TEST, 0).await;
+    let printed = site.run(ROUTES_TEST_COMMAND, 0).await;
     assert_contains(&printed, &format!("POST {}", application.url));
     assert_contains(&printed, "a1 at 2023-11-14");
     assert!(!printed.contains('\u{1b}'), "{printed:?}");
 
     site.configure(&application.tenant("acme", "template.path = '/{{ body.missing }}'"));
-    site.expect(TEST, 1, "parked: the template failed").await;
+    site.expect(ROUTES_TEST_COMMAND, 1, "parked: the template failed")
+        .await;
     site.configure(&format!("{tenant}type = 'hmac.other'\n"));
-    site.expect(TEST, 1, "no route matches it").await;
+    site.expect(ROUTES_TEST_COMMAND, 1, "no route matches it")
+        .await;
     assert_eq!(application.mock.calls(), 0);
 }
 
@@ -53,14 +59,21 @@ async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
     send(&gateway, "acme", "a1").await;
     application.assert_receives(&["acme a1", "acme a1"]).await;
     until("the history has the event", async || {
-        let mut show = gateway::command(site.path());
-        cli::run(show.args(["history", "show", "a1"])).await.code == Some(0)
+        let mut show_command = gateway::command(site.path());
+        cli::run(show_command.args(["history", "show", "a1"]))
+            .await
+            .code
+            == Some(0)
     })
     .await;
-    let mut changed = destination(&application);
-    changed["secret_headers"] = json!({ "x-key": "hush" });
+    let mut changed_destination = destination(&application);
+    changed_destination["secret_headers"] = json!({ "x-key": "hush" });
     client
-        .expect("PUT tenants/acme/destinations/app", changed, 200)
+        .expect(
+            "PUT tenants/acme/destinations/app",
+            changed_destination,
+            200,
+        )
         .await;
 
     let line = "GET tenants/acme/deliveries/a1/preview";
@@ -110,14 +123,14 @@ async fn unsaved_settings_are_tried_on_the_tenants_recent_events() {
         let line = format!("POST tenants/acme/{object}/preview");
         let secret = token["secret"].as_str().unwrap();
         let body = settings.to_string().into_bytes();
-        let mut trial = client.send(secret, &line, body, 200).await;
-        let text = trial.to_string();
+        let mut preview_response = client.send(secret, &line, body, 200).await;
+        let text = preview_response.to_string();
         assert!(
             !text.contains("archive") && !text.contains("hush"),
             "{text}"
         );
-        assert_eq!(trial["items"].as_array().unwrap().len(), 1);
-        trial["items"][0].take()
+        assert_eq!(preview_response["items"].as_array().unwrap().len(), 1);
+        preview_response["items"][0].take()
     };
     for (kind, result) in [("hmac.other", "skipped"), ("*", "matched")] {
         let preview = preview_with("routes/new", json!({ "type": kind, "to": ["app"] })).await;

@@ -49,18 +49,18 @@ async fn one_parameter_finds_ids_keys_types_and_text_within_a_tenant() {
         assert_eq!(ids(&search(query).await), expected, "{query}");
     }
 
-    let first = search("text=for&limit=1").await;
-    let second = search(&format!(
+    let first_page = search("text=for&limit=1").await;
+    let second_page = search(&format!(
         "text=for&limit=1&after={}",
-        first["next"].as_str().unwrap()
+        first_page["next"].as_str().unwrap()
     ))
     .await;
-    assert_eq!([ids(&first), ids(&second)], ["e-3", "e-1"]);
-    assert_eq!(second["scan"]["events"], 2);
-    assert_eq!(second["next"], Value::Null);
+    assert_eq!([ids(&first_page), ids(&second_page)], ["e-3", "e-1"]);
+    assert_eq!(second_page["scan"]["events"], 2);
+    assert_eq!(second_page["next"], Value::Null);
 
-    let unindexed = search("field=/customer=ann").await;
-    assert_contains(&unindexed["warnings"].to_string(), "`search`");
+    let unindexed_page = search("field=/customer=ann").await;
+    assert_contains(&unindexed_page["warnings"].to_string(), "`search`");
     client
         .expect(
             "POST tenants/acme/replays",

@@ -15,7 +15,7 @@ use crate::worker::create_table;
 const LOST_STORE_ERROR: &str = "is missing or empty";
 const FOREIGN_STORE_ERROR: &str = "is not the one";
 const OLDER_COPY_MESSAGE: &str = "restored from an older copy";
-const IN_POSTGRES: &str = "[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n";
+const POSTGRES_STORES_CONFIG: &str = "[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n";
 
 /// An installation whose control store is in PostgreSQL.
 struct Installation {
@@ -37,7 +37,7 @@ impl Installation {
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
         let sections = format!(
-            "{API}{}{sections}[worker]\nvisibility = '3s'\n{}",
+            "{API_CONFIG}{}{sections}[worker]\nvisibility = '3s'\n{}",
             shared_store_config(&database.url),
             global_destination_config(&application)
         );
@@ -140,8 +140,8 @@ impl Installation {
 
 #[tokio::test]
 async fn each_fault_of_a_parking_schema_has_a_remedy() {
-    const DROP: &str = "DROP SCHEMA hookgate CASCADE";
-    let installation = Installation::new(IN_POSTGRES).await;
+    const DROP_SCHEMA_SQL: &str = "DROP SCHEMA hookgate CASCADE";
+    let installation = Installation::new(POSTGRES_STORES_CONFIG).await;
     installation.first_start().await.kill().await.unwrap();
     installation.dump("hookgate").await;
     installation.serve().await.kill().await.unwrap();
@@ -152,7 +152,7 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
             FOREIGN_STORE_ERROR,
         ),
         ("TRUNCATE hookgate.backlog_settings", LOST_STORE_ERROR),
-        (DROP, LOST_STORE_ERROR),
+        (DROP_SCHEMA_SQL, LOST_STORE_ERROR),
     ] {
         installation.database.query(fault).await;
         installation.assert_rejects_parking(cause).await;
@@ -162,7 +162,7 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
     installation.site.until_logged(OLDER_COPY_MESSAGE).await;
     gateway.kill().await.unwrap();
 
-    installation.database.query(DROP).await;
+    installation.database.query(DROP_SCHEMA_SQL).await;
     installation.run("stores accept-loss parking", 0).await;
     installation
         .assert_delivers(&installation.first_start().await)
@@ -171,7 +171,7 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
 
 #[tokio::test]
 async fn a_running_worker_reports_a_lost_parking_store_until_it_is_restored() {
-    let installation = Installation::new(IN_POSTGRES).await;
+    let installation = Installation::new(POSTGRES_STORES_CONFIG).await;
     installation.first_start().await.kill().await.unwrap();
     let gateway = installation.serve().await;
     installation.assert_delivers(&gateway).await;
@@ -245,7 +245,7 @@ async fn each_fault_of_a_parking_table_has_a_remedy() {
 
 #[tokio::test]
 async fn each_fault_of_a_control_schema_has_a_remedy() {
-    let installation = Installation::new(IN_POSTGRES).await;
+    let installation = Installation::new(POSTGRES_STORES_CONFIG).await;
     let gateway = installation.first_start().await;
     Client::for_gateway(&gateway)
         .create("acme", json!({}))
@@ -287,8 +287,8 @@ async fn each_fault_of_a_control_schema_has_a_remedy() {
 
 #[tokio::test]
 async fn each_loss_of_a_history_schema_is_reported() {
-    const REPORT: &str = "earlier events cannot be searched";
-    let installation = Installation::new(IN_POSTGRES).await;
+    const EXPECTED_WARNING: &str = "earlier events cannot be searched";
+    let installation = Installation::new(POSTGRES_STORES_CONFIG).await;
     let mut gateway = installation.first_start().await;
     installation
         .until_row_exists("hookgate.backlog_settings WHERE name LIKE 'identity:marker:%'")
@@ -302,14 +302,14 @@ async fn each_loss_of_a_history_schema_is_reported() {
         gateway.kill().await.unwrap();
         installation.database.query(fault).await;
         gateway = installation.serve().await;
-        installation.site.until_logged(REPORT).await;
+        installation.site.until_logged(EXPECTED_WARNING).await;
     }
     gateway.kill().await.unwrap();
     installation.restore("hookgate_history").await;
     installation
         .assert_delivers(&installation.serve().await)
         .await;
-    assert!(!installation.site.log().contains(REPORT));
+    assert!(!installation.site.log().contains(EXPECTED_WARNING));
 }
 
 #[tokio::test]

@@ -47,18 +47,24 @@ async fn a_silence_is_reported_once_across_restarts_and_so_is_its_end() {
         status(&gateway, "acme/orders", "a wrong secret", "a0").await,
         401
     );
-    let longer_period_config = format!("{API}{}", sections(&subscriber, "expect_every = '1h'"));
+    let longer_period_config = format!(
+        "{API_CONFIG}{}",
+        sections(&subscriber, "expect_every = '1h'")
+    );
     assert!(site.reload(&gateway, &longer_period_config).await);
     gateway.until_metric(METRIC, 0).await;
     send(&gateway, "acme", "a1").await;
-    let recovered = notification(&subscriber, 2).await;
-    assert_eq!(recovered["type"], "hookgate.source.recovered");
-    assert_eq!(recovered["incident"], silence_alert["incident"]);
+    let recovery_notification = notification(&subscriber, 2).await;
+    assert_eq!(recovery_notification["type"], "hookgate.source.recovered");
+    assert_eq!(recovery_notification["incident"], silence_alert["incident"]);
     assert_eq!(client.get("silent-sources").await["items"], json!([]));
 
     assert!(
-        site.reload(&gateway, &format!("{API}{}", sections(&subscriber, "")))
-            .await
+        site.reload(
+            &gateway,
+            &format!("{API_CONFIG}{}", sections(&subscriber, ""))
+        )
+        .await
     );
     until("the series is removed", async || {
         !gateway.admin_page("/metrics").await.contains(METRIC)
@@ -71,18 +77,18 @@ async fn the_silence_timer_restarts_when_a_source_is_monitored_again() {
     let subscriber = Application::start().await;
     let site = SingleSite::new(&sections(&subscriber, "expect_every = '1s'"));
     let gateway = site.serve().await;
-    let first = notification(&subscriber, 1).await;
+    let first_notification = notification(&subscriber, 1).await;
     until_drained(&gateway).await;
     assert!(site.reload(&gateway, &sections(&subscriber, "")).await);
     let end = notification(&subscriber, 2).await;
-    assert_eq!(end["incident"], first["incident"]);
+    assert_eq!(end["incident"], first_notification["incident"]);
     assert_contains(end["summary"].as_str().unwrap(), "no longer watched");
     assert!(
         site.reload(&gateway, &sections(&subscriber, "expect_every = '1s'"))
             .await
     );
-    let second = notification(&subscriber, 3).await;
-    assert!(second["since"].as_str() > first["since"].as_str());
+    let second_notification = notification(&subscriber, 3).await;
+    assert!(second_notification["since"].as_str() > first_notification["since"].as_str());
 }
 
 #[tokio::test]

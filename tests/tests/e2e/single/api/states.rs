@@ -119,7 +119,7 @@ async fn time_spent_paused_does_not_count_toward_max_age() {
     let max_age = std::time::Duration::from_secs(20);
     let mut site = site_with("");
     site.head += "max_age = '20s'\n";
-    site.configure(API);
+    site.configure(API_CONFIG);
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     application.mock.reject("/acme/orders a1", 503);

@@ -236,15 +236,18 @@ async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
         .expect("POST tenants/acme/parked", retry, 200)
         .await;
     send_order(&gateway, "a5").await;
-    let numbers = || {
+    let accepted_numbers = || {
         application
             .mock
             .accepted_events()
             .concat()
             .replace("/acme/orders a", "")
     };
-    until("the new event arrives", async || numbers().contains('5')).await;
-    assert_eq!(numbers(), delivered);
+    until("the new event arrives", async || {
+        accepted_numbers().contains('5')
+    })
+    .await;
+    assert_eq!(accepted_numbers(), delivered);
     let is_recorded = async || {
         site.run("history search --json", 0)
             .await

@@ -41,7 +41,7 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
     onboard(client, &application, &alerts).await;
     let token = json!({ "name": "acme", "role": "tenant", "tenant": "acme" });
     let token = client.expect("POST tokens", token, 201).await;
-    let call = async |line: &str, body: Value| {
+    let call_as_tenant = async |line: &str, body: Value| {
         let line = line.replace(' ', " tenants/acme/");
         client
             .send(
@@ -52,10 +52,11 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
             )
             .await
     };
-    let change =
-        async |action: &str| call("POST parked", json!({ "action": action, "filter": {} })).await;
+    let apply_to_parked = async |action: &str| {
+        call_as_tenant("POST parked", json!({ "action": action, "filter": {} })).await
+    };
 
-    let route = call(
+    let route = call_as_tenant(
         "PUT routes/all",
         json!({ "type": ["hmac.paid", "hmac.sent"], "to": ["app"] }),
     )
@@ -69,19 +70,23 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
     until(
         "the tenant sees the key, and both are notified",
         async || {
-            call("GET parked", json!({})).await["items"][0]["count"] == 2
+            call_as_tenant("GET parked", json!({})).await["items"][0]["count"] == 2
                 && alerts.mock.calls() > 0
                 && operator.mock.calls() > 0
         },
     )
     .await;
     for action in ["drop", "skip", "stop"] {
-        assert_eq!(change(action).await["items"], json!([]), "{action}");
+        assert_eq!(
+            apply_to_parked(action).await["items"],
+            json!([]),
+            "{action}"
+        );
     }
 
-    let routing = call("PUT routing", json!({ "unmatched": "skip" })).await;
+    let routing = call_as_tenant("PUT routing", json!({ "unmatched": "skip" })).await;
     assert_eq!(routing["warnings"], json!([]));
-    change("retry").await;
+    apply_to_parked("retry").await;
     application.assert_receives(&["acme paid"]).await;
     send_typed(&gateway, "viewed").await;
     gateway.until_dequeued().await;
@@ -94,12 +99,12 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
         .assert_receives(&["acme paid", "acme sent"])
         .await;
     until("the other types are filtered", async || {
-        let events = call("GET events?state=filtered", json!({})).await;
+        let events = call_as_tenant("GET events?state=filtered", json!({})).await;
         events["items"].as_array().unwrap().len() == 3
     })
     .await;
     assert_eq!(
-        call("GET deliveries/ping/preview", json!({})).await["skipped"],
+        call_as_tenant("GET deliveries/ping/preview", json!({})).await["skipped"],
         true
     );
     assert_eq!([alerts.mock.calls(), operator.mock.calls()], [1, 1]);

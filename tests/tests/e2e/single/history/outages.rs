@@ -43,16 +43,16 @@ async fn events_are_delivered_while_sqlite_is_locked() {
     let site = SingleSite::new("");
     let catalog = site.path().join("history/catalog.sqlite");
     let lock = std::cell::OnceCell::new();
-    let run = |sql| {
+    let execute_sql = |sql| {
         lock.get_or_init(|| rusqlite::Connection::open(&catalog).unwrap())
             .execute_batch(sql)
             .unwrap();
     };
     assert_survives_outage(
-        SQLITE,
+        SQLITE_HISTORY_CONFIG,
         site,
-        async || run("BEGIN IMMEDIATE"),
-        async || run("ROLLBACK"),
+        async || execute_sql("BEGIN IMMEDIATE"),
+        async || execute_sql("ROLLBACK"),
     )
     .await;
 }

@@ -59,7 +59,7 @@ async fn site_with(history: &str, application: &Application, count: usize) -> Si
 }
 
 /// Returns the accepted requests of each key, in order.
-fn by_key(application: &Application) -> BTreeMap<usize, Vec<usize>> {
+fn requests_by_key(application: &Application) -> BTreeMap<usize, Vec<usize>> {
     let mut keys = BTreeMap::<_, Vec<_>>::new();
     for event in application.mock.accepted_events() {
         let number: usize = event.rsplit(' ').next().unwrap().parse().unwrap();
@@ -95,7 +95,7 @@ async fn killed_five_times(history: &str) {
     .await;
     assert!(application.mock.calls() > EVENTS);
     assert_eq!(application.mock.effects().len(), EVENTS);
-    for (key, mut numbers) in by_key(&application) {
+    for (key, mut numbers) in requests_by_key(&application) {
         // Only the latest event of a key may be repeated.
         numbers.dedup();
         assert!(
@@ -110,7 +110,10 @@ async fn a_replay_of_ten_thousand_events_survives_five_kills_in_order_per_key() 
     let database = Postgres::shared().database().await.unwrap();
     let postgres = postgres_history_config(&database.url);
     // Most of the time is spent waiting for the leases of the killed workers.
-    tokio::join!(killed_five_times(SQLITE), killed_five_times(&postgres));
+    tokio::join!(
+        killed_five_times(SQLITE_HISTORY_CONFIG),
+        killed_five_times(&postgres)
+    );
 }
 
 #[tokio::test]
@@ -148,5 +151,5 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
     let expected = (0..KEYS)
         .filter(|key| *key != 7)
         .map(|key| (key, (key..EVENTS).step_by(KEYS).collect()));
-    assert_eq!(by_key(&application), expected.collect());
+    assert_eq!(requests_by_key(&application), expected.collect());
 }

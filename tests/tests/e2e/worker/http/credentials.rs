@@ -9,9 +9,9 @@ const PASSWORD: &str = "pass/word+0123456789";
 
 /// Starts a token endpoint that issues `token-1`, `token-2` and so on.
 async fn token_endpoint(expires_in: &'static str) -> MockServer {
-    let issued = AtomicUsize::new(1);
+    let next_token_number = AtomicUsize::new(1);
     let respond = move |_: &RecordedRequest| {
-        let n = issued.fetch_add(1, Relaxed);
+        let n = next_token_number.fetch_add(1, Relaxed);
         Some((
             200,
             format!(
@@ -45,10 +45,10 @@ async fn credentials_that_an_application_repeats_reach_neither_log_nor_parking()
         ),
         (oauth2(&tokens), "Bearer token-1"),
     ] {
-        let echo =
+        let echo_headers =
             |request: &RecordedRequest| Some((400, format!("rejected {:?}", request.head.headers)));
         let site = site_with_password().await;
-        let application = MockServer::start(echo).await.unwrap();
+        let application = MockServer::start(echo_headers).await.unwrap();
         site.deliver_to(
             &application,
             &format!("secret_headers.X-Key = 'file:password'\n{settings}"),
@@ -79,11 +79,11 @@ async fn credentials_that_an_application_repeats_reach_neither_log_nor_parking()
 async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
     let site = site_with_password().await;
     let tokens = token_endpoint("\"3600\"").await;
-    let valid = Arc::new(AtomicUsize::new(1));
-    let current = Arc::clone(&valid);
+    let valid_token_number = Arc::new(AtomicUsize::new(1));
+    let shared_token_number = Arc::clone(&valid_token_number);
     let application = MockServer::start(move |request| {
-        let is_valid =
-            request.header("authorization") == format!("Bearer token-{}", current.load(Relaxed));
+        let is_valid = request.header("authorization")
+            == format!("Bearer token-{}", shared_token_number.load(Relaxed));
         Some((if is_valid { 200 } else { 401 }, String::new()))
     });
     let application = application.await.unwrap();
@@ -107,7 +107,7 @@ async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
         "Basic d29ya2VyOnBhc3MlMkZ3b3JkJTJCMDEyMzQ1Njc4OQ=="
     );
 
-    valid.store(2, Relaxed);
+    valid_token_number.store(2, Relaxed);
     site.consumed.accept(&["a1", "b1", "c1", "d1"]).await;
     site.until_drained().await;
     assert_eq!(tokens.requests().len(), 2);
@@ -116,9 +116,9 @@ async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
 
 #[tokio::test]
 async fn a_faulty_token_endpoint_is_named_without_quoting_it() {
-    let trial = DestinationTest::new();
+    let destination_test = DestinationTest::new();
     let application = MockServer::with_status(401).await.unwrap();
-    trial.site.write("password", PASSWORD);
+    destination_test.site.write("password", PASSWORD);
     let url = format!("http://{}/", application.address);
     for (response, expected) in [
         (
@@ -154,7 +154,7 @@ async fn a_faulty_token_endpoint_is_named_without_quoting_it() {
             ""
         };
         let endpoint = MockServer::start(move |_| response.clone()).await.unwrap();
-        let printed = trial
+        let printed = destination_test
             .expect(
                 &url,
                 &format!("{}{timeout}", oauth2(&endpoint)),
@@ -174,7 +174,7 @@ async fn a_faulty_token_endpoint_is_named_without_quoting_it() {
         "{}oauth2.credentials = 'body'\noauth2.parameters.audience = 'a&b'",
         oauth2(&tokens)
     );
-    trial
+    destination_test
         .expect(&url, &settings, 1, "authentication failed: 401")
         .await;
     assert_eq!(

@@ -70,22 +70,22 @@ impl Identity {
     }
 }
 
-const TRUST: &str = "certificate_authorities = 'trusted.pem'\n";
+const TRUSTED_CA_CONFIG: &str = "certificate_authorities = 'trusted.pem'\n";
 
 #[tokio::test]
 async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
-    let trial = DestinationTest::new();
+    let destination_test = DestinationTest::new();
     let application = MockServer::with_status(200).await.unwrap();
     let self_signed = |name, year| Identity::new(name, year, None);
     let authority = self_signed("authority", 2999);
     let other_identity = self_signed("127.0.0.1", 2999);
-    let issued = |year| Identity::new("127.0.0.1", year, Some(&authority));
+    let issue_identity = |year| Identity::new("127.0.0.1", year, Some(&authority));
     for (server, trusted, code, expected) in [
-        (issued(2999), Some(&authority), 0, "ok"),
-        (issued(2999), None, 0, "ok"),
-        (issued(2999), Some(&other_identity), 1, "TLS failed"),
-        (issued(2001), Some(&authority), 1, "expired"),
-        (issued(2001), None, 1, "expired"),
+        (issue_identity(2999), Some(&authority), 0, "ok"),
+        (issue_identity(2999), None, 0, "ok"),
+        (issue_identity(2999), Some(&other_identity), 1, "TLS failed"),
+        (issue_identity(2001), Some(&authority), 1, "expired"),
+        (issue_identity(2001), None, 1, "expired"),
         (self_signed("127.0.0.1", 2999), None, 0, "ok"),
         (
             self_signed("127.0.0.1", 2999),
@@ -102,29 +102,37 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         ),
     ] {
         let pem = trusted.unwrap_or(&server).certificate.pem();
-        trial.site.write(
+        destination_test.site.write(
             "trusted.pem",
             format!("\u{feff}{}", pem.replace('\n', "\r\n")),
         );
         let url = format!("https://{}/", server.serve(&application, None).await);
-        trial.expect(&url, TRUST, code, expected).await;
+        destination_test
+            .expect(&url, TRUSTED_CA_CONFIG, code, expected)
+            .await;
     }
     let url = format!(
         "url = 'https://{}/'\nallow_private = true",
         other_identity.serve(&application, None).await
     );
     assert_contains(
-        &trial.run("destinations test app", &url, &[]).await,
+        &destination_test
+            .run("destinations test app", &url, &[])
+            .await,
         "TLS failed",
     );
-    trial.site.write("trusted.pem", authority.certificate.pem());
+    destination_test
+        .site
+        .write("trusted.pem", authority.certificate.pem());
     let url = format!(
         "url = 'https://{}/'\nallow_private = true",
-        issued(2999).serve(&application, None).await
+        issue_identity(2999).serve(&application, None).await
     );
-    let system = [("SSL_CERT_FILE", "trusted.pem")];
+    let system_trust_env = [("SSL_CERT_FILE", "trusted.pem")];
     assert_contains(
-        &trial.run("destinations test app", &url, &system).await,
+        &destination_test
+            .run("destinations test app", &url, &system_trust_env)
+            .await,
         "ok: 200",
     );
     assert_eq!(application.requests().len(), 4);
@@ -164,7 +172,12 @@ async fn a_client_certificate_is_presented_and_its_key_is_checked() {
         ),
     ] {
         trial
-            .expect(&url, &format!("{TRUST}{settings}"), code, expected)
+            .expect(
+                &url,
+                &format!("{TRUSTED_CA_CONFIG}{settings}"),
+                code,
+                expected,
+            )
             .await;
     }
     assert_eq!(application.requests().len(), 2);
@@ -193,7 +206,12 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
             .site
             .write("proxy.url", format!("http://u:p%40ss@{}\n", proxy.address));
         trial
-            .expect(url, &format!("{TRUST}proxy = 'file:proxy.url'"), 0, "ok")
+            .expect(
+                url,
+                &format!("{TRUSTED_CA_CONFIG}proxy = 'file:proxy.url'"),
+                0,
+                "ok",
+            )
             .await;
         let head = &proxy.requests()[0];
         assert!(
@@ -203,10 +221,10 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
     }
     assert_eq!(application.requests()[0].header("proxy-authorization"), "");
 
-    let echo =
+    let echo_headers =
         |request: &RecordedRequest| Some((407, format!("hidden {:?}", request.head.headers)));
-    let rejecting = MockServer::start(echo).await.unwrap().address;
-    let settings = format!("proxy = 'http://u:hidden@{rejecting}'");
+    let rejecting_proxy = MockServer::start(echo_headers).await.unwrap().address;
+    let settings = format!("proxy = 'http://u:hidden@{rejecting_proxy}'");
     for url in ["https://app.test/", "http://app.test/"] {
         let printed = trial.expect(url, &settings, 1, "would retry").await;
         assert!(
@@ -226,15 +244,19 @@ async fn proxy_variables_apply_only_if_enabled_and_the_target_is_still_filtered(
     let proxy_url = format!("http://{}", proxy.address);
     let test = "destinations test app";
     let variables = [("HTTP_PROXY", &*proxy_url)];
-    let local = format!(
+    let local_settings = format!(
         "url = 'http://{}/'\nallow_private = true\n",
         application.address
     );
     let port = application.address.port();
     let unresolvable = "a".repeat(64);
     for (arguments, destination, expected) in [
-        ("check --offline", local.clone(), "HTTP_PROXY is ignored"),
-        (test, local + "proxy = 'environment'", "ok: 200"),
+        (
+            "check --offline",
+            local_settings.clone(),
+            "HTTP_PROXY is ignored",
+        ),
+        (test, local_settings + "proxy = 'environment'", "ok: 200"),
         (
             test,
             format!("url = 'http://localhost:{port}/'\nproxy = '{proxy_url}'"),
@@ -250,8 +272,11 @@ async fn proxy_variables_apply_only_if_enabled_and_the_target_is_still_filtered(
         assert!(printed.contains(expected), "{expected}: {printed}");
     }
     assert!(proxy.requests().is_empty());
-    let remote = "url = 'http://app.test/'\nallow_private = true\nproxy = 'environment'";
-    assert_contains(&trial.run(test, remote, &variables).await, "ok: 200");
+    let remote_settings = "url = 'http://app.test/'\nallow_private = true\nproxy = 'environment'";
+    assert_contains(
+        &trial.run(test, remote_settings, &variables).await,
+        "ok: 200",
+    );
     assert_eq!(proxy.requests().len(), 1);
 }
 
@@ -282,8 +307,8 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
         "[aws]\n{proxy_setting}\n[queue]\nurl = '{queue}'\nregion = 'eu-central-1'\n[[routes]]\nto = []\n"
     );
     std::fs::write(directory.path().join("worker.toml"), config).unwrap();
-    let mut check = worker::command(directory.path());
-    let check_output = check
+    let mut check_command = worker::command(directory.path());
+    let check_output = check_command
         .arg("check")
         .envs(crate::consume::ENVIRONMENT)
         .output()

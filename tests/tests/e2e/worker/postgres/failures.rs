@@ -9,13 +9,13 @@ impl Shop {
     async fn expect_to_wait(&self, reported: &str) -> Worker {
         self.pay(&["a0", "a1"]).await;
         let worker = self.worker("").await;
-        let failed = || {
+        let failed_attempts = || {
             self.log()
                 .lines()
                 .filter(|line| line.contains("an attempt failed") && line.contains(reported))
                 .count()
         };
-        until(reported, || async { failed() > 10 }).await;
+        until(reported, || async { failed_attempts() > 10 }).await;
         self.expect_two_waiting().await;
         self.expect_nothing_parked().await;
         worker
@@ -30,23 +30,27 @@ impl Shop {
     /// Asserts that both payments are credited exactly once.
     async fn assert_recovers(&self) {
         self.until_drained().await;
-        assert_eq!(self.sql.query(TOTALS).await, "2|200");
+        assert_eq!(self.sql.query(TOTALS_SQL).await, "2|200");
         self.expect_nothing_parked().await;
     }
 
     async fn assert_check_fails(&self, description: &str) {
-        let reported = run_cli(self.path(), "check", 78).await;
-        assert_contains(&reported, description);
+        let check_output = run_cli(self.path(), "check", 78).await;
+        assert_contains(&check_output, description);
     }
 }
 
 #[tokio::test]
 async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     let shop = Shop::unmigrated(Postgres::shared(), QueueSite::start("").await).await;
-    let old = "the schema `hookgate` is at version 0, and this worker needs 1";
+    let old_schema_message = "the schema `hookgate` is at version 0, and this worker needs 1";
     shop.assert_check_fails("hint: run `hookgate-worker migrate`")
         .await;
-    shop.expect_to_wait(old).await.terminate().await.unwrap();
+    shop.expect_to_wait(old_schema_message)
+        .await
+        .terminate()
+        .await
+        .unwrap();
     shop.migrate().await;
     shop.sql
         .query("INSERT INTO hookgate.schema_versions VALUES (99, 99)")
@@ -54,7 +58,7 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     let _worker = shop.worker("").await;
     shop.until_logged("is at version 99, which needs a worker that supports version 99")
         .await;
-    assert_eq!(shop.sql.query(TOTALS).await, "0|0");
+    assert_eq!(shop.sql.query(TOTALS_SQL).await, "0|0");
     shop.sql
         .query("DELETE FROM hookgate.schema_versions WHERE version = 99")
         .await;
@@ -82,7 +86,7 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
     let _worker = shop
         .expect_to_wait("permission denied for table wallets")
         .await;
-    assert_eq!(shop.sql.query(TOTALS).await, "0|0");
+    assert_eq!(shop.sql.query(TOTALS_SQL).await, "0|0");
     shop.sql
         .query(&format!("GRANT ALL ON wallets TO {role}"))
         .await;
@@ -151,7 +155,7 @@ async fn events_wait_while_the_disk_is_full() {
         .await;
     shop.until_logged("free up space on the database's disk")
         .await;
-    assert_eq!(shop.sql.query(TOTALS).await, "0|0");
+    assert_eq!(shop.sql.query(TOTALS_SQL).await, "0|0");
     std::fs::rename(&moved_file, &file).unwrap();
     shop.assert_recovers().await;
 }
@@ -183,7 +187,7 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
     .await;
     shop.sql.query("COMMIT").await;
     shop.until_drained().await;
-    assert_eq!(shop.sql.query(TOTALS).await, "1|101");
+    assert_eq!(shop.sql.query(TOTALS_SQL).await, "1|101");
     shop.until_logged("could not serialize access").await;
     let metrics = worker.admin_page("/metrics").await;
     assert_contains(&metrics, "result=\"conflict\"} 1\n");
@@ -198,7 +202,7 @@ async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() 
     shop.pay(&["a0", "a1", "b0"]).await;
     let _worker = shop.worker("").await;
     shop.until_drained().await;
-    assert_eq!(shop.sql.query(TOTALS).await, "1|100");
+    assert_eq!(shop.sql.query(TOTALS_SQL).await, "1|100");
     let show_output = run_cli(shop.path(), "parked show", 0).await;
     for expected in [
         "2 events",
@@ -210,7 +214,7 @@ async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() 
     assert_eq!(shop.log().matches("an attempt failed").count(), 1);
     shop.sql.query("DROP TRIGGER trouble ON wallets").await;
     shop.json("replay --all").await;
-    assert_eq!(shop.sql.query(TOTALS).await, "3|300");
+    assert_eq!(shop.sql.query(TOTALS_SQL).await, "3|300");
 }
 
 #[tokio::test]
@@ -218,11 +222,11 @@ async fn a_failover_in_the_middle_loses_and_duplicates_nothing() {
     let primary = Postgres::start("", &[]).unwrap();
     let shop = Shop::at(&primary, QueueSite::start("").await).await;
     // The transaction of each wallet's 26th payment makes its write and then stays open until the primary stops.
-    let hang = format!(
+    let sleep_statement = format!(
         "IF new.balance > 2500 AND inet_server_port() = {} THEN PERFORM pg_sleep(600); END IF",
         primary.port()
     );
-    shop.install_trigger(&hang).await;
+    shop.install_trigger(&sleep_statement).await;
     let standby = primary.standby().unwrap();
     shop.sql
         .query("ALTER SYSTEM SET synchronous_standby_names = '*'")
@@ -248,9 +252,9 @@ async fn a_failover_in_the_middle_loses_and_duplicates_nothing() {
         .await;
     }
     let _worker = shop.worker("").await;
-    let hanging = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    let is_sleeping_sql = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     until("a transaction hangs", || async {
-        shop.sql.query(hanging).await == "t"
+        shop.sql.query(is_sleeping_sql).await == "t"
     })
     .await;
     primary.crash().unwrap();
@@ -259,5 +263,5 @@ async fn a_failover_in_the_middle_loses_and_duplicates_nothing() {
     assert_eq!(sql.query("SELECT pg_promote()").await, "t");
     shop.until_drained().await;
     shop.expect_nothing_parked().await;
-    assert_eq!(sql.query(TOTALS).await, "200|20000");
+    assert_eq!(sql.query(TOTALS_SQL).await, "200|20000");
 }

@@ -51,7 +51,7 @@ async fn unordered_events_are_applied_in_the_providers_order() {
     for (customer, n) in events {
         shop.pay_in_sequence(customer, &[n]).await;
     }
-    shop.until_query(TOTALS, "96|1200").await;
+    shop.until_query(TOTALS_SQL, "96|1200").await;
     let misordered_query = "SELECT count(*) FILTER (WHERE (context->>'sequence')::int <> place) FROM (
         SELECT context, row_number() OVER (PARTITION BY key ORDER BY position) place FROM hookgate.webhook_events) events";
     assert_eq!(shop.sql.query(misordered_query).await, "0");
@@ -80,8 +80,8 @@ async fn a_gap_and_a_repeated_sequence_number_stay_parked_until_the_operator_dec
     shop.pay_in_sequence("a", &[1, 42, 43]).await;
     shop.until_drained().await;
     let show_output = run_cli(shop.path(), "parked show", 0).await;
-    let gap = "the event is out of order: its sequence is 42, and the key goes on with 2";
-    assert_contains(&show_output, gap);
+    let gap_error = "the event is out of order: its sequence is 42, and the key goes on with 2";
+    assert_contains(&show_output, gap_error);
     assert_contains(&show_output, "set the key to 41");
     assert_eq!(shop.sql.query(APPLIED_SEQUENCES_SQL).await, "1");
     shop.sql.query(guide_sql_block("INSERT INTO")).await;
@@ -100,24 +100,24 @@ async fn a_gap_and_a_repeated_sequence_number_stay_parked_until_the_operator_dec
 #[tokio::test]
 async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
     let shop = Shop::with_function("advance", "CREATE TABLE orders").await;
-    let change = async |id: &str, state: &str, version: u32| {
+    let send_change = async |id: &str, state: &str, version: u32| {
         let fields = format!(r#"","order":"o1","state":"{state}","version":"{version}"#);
         assert_eq!(shop.consumed.deliver_with_note(id, id, &fields).await, 202);
     };
     let state = "SELECT state, version FROM orders";
     shop.edit("attempts = 3", "attempts = 100000");
     let worker = shop.worker("").await;
-    change("a", "shipped", 2).await;
+    send_change("a", "shipped", 2).await;
     shop.until_logged("version 2 does not follow version 0")
         .await;
     assert_eq!(shop.sql.query(state).await, "");
-    change("b", "paid", 1).await;
+    send_change("b", "paid", 1).await;
     shop.until_query(state, "shipped|2").await;
     worker.terminate().await.unwrap();
 
     shop.edit("attempts = 100000", "attempts = 3");
     let _worker = shop.worker("").await;
-    change("c", "returned", 4).await;
+    send_change("c", "returned", 4).await;
     shop.until_drained().await;
     let show_output = run_cli(shop.path(), "parked show", 0).await;
     assert_contains(&show_output, "version 4 does not follow version 2");

@@ -41,7 +41,7 @@ fn message(n: usize, copy: usize) -> Message {
 
 /// Writes `copies[n]` copies of each payment directly into the queue. A gateway would have deduplicated them.
 async fn site_with_queued_copies(copies: &[usize]) -> QueueSite {
-    let fill = async |data: &Path| {
+    let fill_queue = async |data: &Path| {
         let clock: SharedClock = Arc::new(SystemClock);
         let lease = &Deadline::start(&clock, Duration::from_hours(1));
         let queue = &Embedded::open(data, clock, Duration::ZERO).expect("a queue");
@@ -57,7 +57,7 @@ async fn site_with_queued_copies(copies: &[usize]) -> QueueSite {
         }))
         .await;
     };
-    QueueSite::start_with_data("[queue.embedded]\nmax_receives = 1000\n", fill).await
+    QueueSite::start_with_data("[queue.embedded]\nmax_receives = 1000\n", fill_queue).await
 }
 
 #[tokio::test]
@@ -70,18 +70,18 @@ async fn each_payment_is_credited_once_and_in_order_however_often_it_arrives() {
         shop.sql.query(wallets).await,
         balances.collect::<Vec<_>>().join("\n")
     );
-    assert_eq!(transactions(&shop).await, payments);
+    assert_eq!(count_transactions(&shop).await, payments);
 }
 
 #[tokio::test]
 async fn batches_put_each_payment_into_the_inbox_once_and_in_order() {
     let server = Postgres::start("", &[]).unwrap();
     let (shop, payments) = deliver_with_kills(&server, "").await;
-    assert!(transactions(&shop).await < payments);
+    assert!(count_transactions(&shop).await < payments);
 }
 
 /// Returns the number of transactions that have written the inbox's rows.
-async fn transactions(shop: &Shop) -> usize {
+async fn count_transactions(shop: &Shop) -> usize {
     let query = "SELECT count(DISTINCT xmin::text) FROM hookgate.webhook_events";
     shop.sql.query(query).await.parse().expect("a number")
 }
@@ -112,7 +112,7 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
             .unwrap()
     };
     let mut workers = [start(0).await, start(1).await];
-    let mut kills = 0;
+    let mut kill_count = 0;
     while remaining_messages().await > 0 {
         let target_depth = remaining_messages()
             .await
@@ -125,7 +125,7 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         workers[victim]
             .signal(rustix::process::Signal::KILL)
             .unwrap();
-        (workers[victim], kills) = (start(victim).await, kills + 1);
+        (workers[victim], kill_count) = (start(victim).await, kill_count + 1);
     }
 
     let counts = shop.sql.query(
@@ -137,21 +137,21 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         .split('|')
         .map(|n| n.parse().unwrap())
         .collect();
-    let effects = counts[0];
-    let missing = payments - counts[1];
-    let duplicated = counts[0] - counts[1];
+    let effect_count = counts[0];
+    let missing_count = payments - counts[1];
+    let duplicate_count = counts[0] - counts[1];
     setup::report(&format!(
-        "effects {effects} {missing} {duplicated} {}",
+        "effects {effect_count} {missing_count} {duplicate_count} {}",
         counts[2]
     ));
     assert_eq!(counts, [payments, payments, 0]);
-    let skipped = shop
+    let skipped_repeats = shop
         .sql
         .query("SELECT sum(repeats) FROM hookgate.processed_events")
         .await;
-    let repeats_from_kills = skipped.parse::<usize>().unwrap() + payments - messages;
+    let repeats_from_kills = skipped_repeats.parse::<usize>().unwrap() + payments - messages;
     println!(
-        "{payments} payments in {messages} messages, {kills} kills: {skipped} skipped, {repeats_from_kills} of them after kills"
+        "{payments} payments in {messages} messages, {kill_count} kills: {skipped_repeats} skipped, {repeats_from_kills} of them after kills"
     );
     assert!(repeats_from_kills > 0);
     assert!(

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::*;
 use crate::worker::environment;
 
-const COUNTS: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FILTER (WHERE last_seen_at > first_seen_at)) FROM events";
+const COUNTS_SQL: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FILTER (WHERE last_seen_at > first_seen_at)) FROM events";
 
 impl Shop {
     /// Creates a shop whose destination is the TOML block with index `block` in the guide's section on warehouses.
@@ -48,7 +48,7 @@ async fn each_event_is_one_row_of_postgresql_across_a_kill() {
         Some("ok")
     );
     shop.merge_across_kill().await;
-    assert_eq!(shop.sql.query(COUNTS).await, "40|40|1");
+    assert_eq!(shop.sql.query(COUNTS_SQL).await, "40|40|1");
 }
 
 #[tokio::test]
@@ -57,7 +57,7 @@ async fn each_event_is_one_row_of_duckdb_across_a_kill() {
     shop.install_duckdb();
     shop.merge_across_kill().await;
     assert_eq!(
-        duckdb::query(&shop.path().join("events.duckdb"), COUNTS).unwrap(),
+        duckdb::query(&shop.path().join("events.duckdb"), COUNTS_SQL).unwrap(),
         "40|40|1"
     );
 }
@@ -66,8 +66,8 @@ async fn each_event_is_one_row_of_duckdb_across_a_kill() {
 async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     let shop = Shop::with_warehouse(1).await;
     shop.edit("\"duckdb\"", "'./duckdb'");
-    let reported = run_cli(shop.path(), "check", 78).await;
-    assert_contains(&reported, "hint: install DuckDB's command line program");
+    let check_output = run_cli(shop.path(), "check", 78).await;
+    assert_contains(&check_output, "hint: install DuckDB's command line program");
     let program = duckdb::program().unwrap();
     let file = shop.path().join("events.duckdb");
     let mut reader = tokio::process::Command::new(&program);
@@ -95,7 +95,7 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     until_logged_often("hint: close the program that has the file open").await;
     reader.wait().await.unwrap();
     shop.until_drained().await;
-    assert_eq!(duckdb::query(&file, COUNTS).unwrap(), "1|1|0");
+    assert_eq!(duckdb::query(&file, COUNTS_SQL).unwrap(), "1|1|0");
 }
 
 #[tokio::test]
@@ -130,12 +130,12 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     aws(&format!("sync {bucket} staged")).await;
 
     // DuckDB takes the place of the warehouse and runs its own merge statements on the staged files.
-    let local = Shop::with_warehouse(1).await;
+    let local_shop = Shop::with_warehouse(1).await;
     let files = format!("{}/staged/hookgate/*/*.ndjson", shop.path().display());
-    let statements = run_cli(local.path(), "statements history", 0)
+    let statements = run_cli(local_shop.path(), "statements history", 0)
         .await
         .replace("/dev/stdin", &files);
-    let repeated_statements = format!("{statements}{statements}{COUNTS}");
+    let repeated_statements = format!("{statements}{statements}{COUNTS_SQL}");
     assert_eq!(
         duckdb::query(Path::new(":memory:"), &repeated_statements).unwrap(),
         "41|41|1"

@@ -39,14 +39,14 @@ impl Relayed {
         )
         .expect("a file");
         let limits = "timeout = '2s'\nbreaker_failures = 2\nbreaker_rest = '50ms'";
-        let mail = format!("'{}'\nallow_private = true\n{limits}", relayed.url);
+        let mail_settings = format!("'{}'\nallow_private = true\n{limits}", relayed.url);
         let ledger = format!(
             "'{}'\ntimeout = '5s'\nbreaker_rest = '50ms'",
             relayed.ledger.url
         );
         for (from, to) in [
             ("env:DATABASE_URL", &*relayed.sql.url),
-            ("\"https://mail.example.com/send\"", &mail),
+            ("\"https://mail.example.com/send\"", &mail_settings),
             (
                 "\"https://sqs.eu-west-1.amazonaws.com/123456789012/ledger.fifo\"",
                 &ledger,
@@ -128,10 +128,10 @@ async fn a_committed_event_is_published_with_its_idempotency_key_and_a_rolled_ba
         .sql
         .query("SELECT effect FROM hookgate.processed_events WHERE destination = 'wallets'")
         .await;
-    let reported = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
+    let header_values = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
         .map(|name| headers[name].to_str().unwrap());
     assert_eq!(
-        reported,
+        header_values,
         [
             &effect,
             "payment.credited",
@@ -163,7 +163,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
         "allow_private",
         "max_concurrent = 3\nallow_private",
     );
-    let kills = async |url: &str| {
+    let crash_repeatedly = async |url: &str| {
         for point in ["after-effect", "before-effect", "after-effect"] {
             let failpoint = format!("{point}=20*off->return");
             let victim = shop
@@ -174,7 +174,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
         }
     };
     let urls = [shop.sql.url.clone(), pooler.url(&shop.sql.name)];
-    tokio::join!(kills(&urls[0]), kills(&urls[1]));
+    tokio::join!(crash_repeatedly(&urls[0]), crash_repeatedly(&urls[1]));
     let _relays = [
         shop.relay(&[("DATABASE_URL", &urls[0])]).await,
         shop.relay(&[("DATABASE_URL", &urls[1])]).await,
@@ -199,9 +199,9 @@ async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
     shop.destination.reject("/hookgate/outbox a1", 422);
     shop.destination.reject("/hookgate/outbox b0", 500);
     let relay = shop.relay(&[]).await;
-    let parked = guide_sql_block("SELECT position").replace(';', " ORDER BY 1");
+    let parked_rows_sql = guide_sql_block("SELECT position").replace(';', " ORDER BY 1");
     shop.until_query(
-        &parked,
+        &parked_rows_sql,
         "2|mail|a|1|422 Unprocessable Entity\n4|mail|b|3|500 Internal Server Error",
     )
     .await;

@@ -41,17 +41,19 @@ impl KeyBacklog {
             let stored_size = if record.first == position && record.oldest == entry.entry.added_at {
                 Some(entry.size)
             } else {
-                let found = self.entry_at_or_after(position).await?;
-                let found = found.filter(|found| found.position == position);
-                found.map(|found| found.size)
+                let stored_entry = self.entry_at_or_after(position).await?;
+                let stored_entry =
+                    stored_entry.filter(|stored_entry| stored_entry.position == position);
+                stored_entry.map(|stored_entry| stored_entry.size)
             };
             let is_stored = stored_size.is_some();
-            let removed = Vec::from_iter(stored_size.map(|size| (position.to_owned(), size)));
+            let removed_entries =
+                Vec::from_iter(stored_size.map(|size| (position.to_owned(), size)));
             if let Some(size) = stored_size {
-                let remaining = record.events.saturating_sub(1);
+                let remaining_events = record.events.saturating_sub(1);
                 record
                     .usage
-                    .remove(stored_bytes(&entry.entry.event, size), remaining);
+                    .remove(stored_bytes(&entry.entry.event, size), remaining_events);
             }
             let keeps_lease = self.is_leased() && is_stored && continues_in == Some(record.state);
             if keeps_lease {
@@ -59,7 +61,7 @@ impl KeyBacklog {
             } else if self.is_leased() {
                 (record.lease, record.due) = (None, now);
             }
-            if let Some(next) = self.remove_from(record, removed, reason).await? {
+            if let Some(next) = self.remove_from(record, removed_entries, reason).await? {
                 return Ok(next.filter(|_| keeps_lease));
             }
         }
@@ -75,7 +77,7 @@ impl KeyBacklog {
         reason: RemovalReason,
     ) -> Result<Option<Option<PlacedEntry>>, ParkingError> {
         let is_removed = |position: &str| remove.iter().any(|(removed, _)| removed == position);
-        let mut next = None;
+        let mut next_entry = None;
         record.events = record.events.saturating_sub(remove.len() as u64);
         record.failure.take_if(|(position, _)| is_removed(position));
         while record.events > 0 && is_removed(&record.first) {
@@ -96,14 +98,14 @@ impl KeyBacklog {
             };
             (record.oldest, record.interrupted) = (found.entry.added_at.min(record.written_at), 0);
             record.first.clone_from(&found.position);
-            next = Some(found);
+            next_entry = Some(found);
         }
         tracing::trace!(target: LOG_TARGET, id = ?self.id, ?remove, ?reason, "removing entries");
         let change = KeyChange {
             remove,
             ..self.record_change((record.events > 0).then_some(record))
         };
-        Ok(self.apply(change, None).await?.then_some(next))
+        Ok(self.apply(change, None).await?.then_some(next_entry))
     }
 
     /// Applies an operator's change to a key that is parked or being retried: removes the entries at `positions`, and
@@ -120,12 +122,12 @@ impl KeyBacklog {
             .corrected_record()
             .filter(|record| !record.is_waiting())
         {
-            let mut remove = Vec::new();
+            let mut entries_to_remove = Vec::new();
             let mut events = Vec::new();
             let mut bytes = 0;
             let mut examined_count = 0;
             while examined_count < positions.len()
-                && remove.len() < MAX_REMOVED_ENTRIES
+                && entries_to_remove.len() < MAX_REMOVED_ENTRIES
                 && bytes < MAX_REMOVED_BYTES
             {
                 let position = &positions[examined_count];
@@ -136,8 +138,8 @@ impl KeyBacklog {
                     .filter(|found| found.position == *position)
                 {
                     bytes += found.size;
-                    remove.push((found.position, found.size));
-                    let remaining = record.events.saturating_sub(remove.len() as u64);
+                    entries_to_remove.push((found.position, found.size));
+                    let remaining = record.events.saturating_sub(entries_to_remove.len() as u64);
                     record
                         .usage
                         .remove(stored_bytes(&found.entry.event, found.size), remaining);
@@ -158,7 +160,7 @@ impl KeyBacklog {
             );
             record.retried_at = retried_at;
             if self
-                .remove_from(record, remove, RemovalReason::DroppedByOperator)
+                .remove_from(record, entries_to_remove, RemovalReason::DroppedByOperator)
                 .await?
                 .is_some()
             {

@@ -38,14 +38,14 @@ impl KeyBacklog {
 
     /// Lets a suspended key wait for its destination again.
     pub async fn resume(&mut self) -> Result<(), ParkingError> {
-        let resume = |_: &Self, record: &mut KeyRecord| {
+        let clear_suspension = |_: &Self, record: &mut KeyRecord| {
             if record.is_suspended() {
                 record.state = BacklogState::Waiting;
                 record.due = wall_ms();
                 record.failure = None;
             }
         };
-        self.update(resume).await.map(drop)
+        self.update(clear_suspension).await.map(drop)
     }
 
     /// Delays a key without leasing it, because a lease would obstruct the handover for which it waits.

@@ -97,16 +97,16 @@ async fn skip_omits_only_the_rejected_items() {
     ] {
         let (work, _directory) = processor(batch_declaration(&bodies));
         let mut sent_ids = deliver(&work).await;
-        let mut removed = Vec::new();
+        let mut expected_removals = Vec::new();
         for number in (1..=bodies.len()).filter(|number| bodies[number - 1] == REJECTION) {
             let position = ItemPosition { number, count: 3 };
             assert_eq!(skip_item(&work).await.skipped[0].item, Some(position));
-            removed.push(format!("e (item {number} of 3 at app)"));
+            expected_removals.push(format!("e (item {number} of 3 at app)"));
             sent_ids.extend(deliver(&work).await);
         }
         assert_eq!(sent_ids.join(" "), expected);
         assert_eq!(state(&work).await, Some(KeyState::Retry));
-        assert_eq!(audited_removals(&work).await, removed);
+        assert_eq!(audited_removals(&work).await, expected_removals);
 
         work.items().finish(&event(), "app").await;
         let key = ReservedKey::SkippedItems("app", event().idempotency_key()).encode();
@@ -167,13 +167,13 @@ async fn an_item_that_an_earlier_release_parked_is_skipped() {
 
 #[tokio::test]
 async fn a_destination_cannot_imitate_the_failure_of_an_item() {
-    let imitation = "reject: item 2 of 2: invalid";
-    let (work, _directory) = processor(batch_declaration(&[imitation]));
+    let item_error_lookalike = "reject: item 2 of 2: invalid";
+    let (work, _directory) = processor(batch_declaration(&[item_error_lookalike]));
     deliver(&work).await;
     assert!(skip_item(&work).await.skipped.is_empty());
     assert_eq!(state(&work).await, None);
 
-    let (work, _other_directory) = processor(batch_declaration(&[imitation, "b"]));
+    let (work, _other_directory) = processor(batch_declaration(&[item_error_lookalike, "b"]));
     deliver(&work).await;
     skip_item(&work).await;
     assert_eq!(deliver(&work).await, ["e_1"]);
@@ -193,8 +193,8 @@ async fn skip_removes_at_each_destination_only_the_part_that_failed_there() {
     );
     let store = work.parking.backlog().unwrap().0;
     let records = store.records("a").await.unwrap().into_iter();
-    let remaining: Vec<_> = records.map(|record| record.id.destination).collect();
-    assert_eq!(remaining, ["app", "copy", "lines"]);
+    let remaining_destinations: Vec<_> = records.map(|record| record.id.destination).collect();
+    assert_eq!(remaining_destinations, ["app", "copy", "lines"]);
     assert_eq!(deliver(&work).await, ["e_1", "e_2"]);
 }
 

@@ -1,6 +1,6 @@
 //! Tests events that are damaged while they are in the parking store.
 
-use hookgate_delivery::parking::damaged::DAMAGED;
+use hookgate_delivery::parking::damaged::DAMAGED_ERROR;
 
 use super::*;
 
@@ -31,8 +31,8 @@ async fn a_damaged_event_parks_its_key_until_it_is_skipped() {
                         ["e0"],
                         "{has_backlog}, {original}"
                     );
-                    let first = parking.events("e", None, 1).await.unwrap().remove(0);
-                    assert_eq!(first.failed.unwrap().error, DAMAGED);
+                    let first_event = parking.events("e", None, 1).await.unwrap().remove(0);
+                    assert_eq!(first_event.failed.unwrap().error, DAMAGED_ERROR);
                 }
                 run_command(parking, CommandKind::Skip, Some("e")).await;
                 sleep(seconds(10)).await;

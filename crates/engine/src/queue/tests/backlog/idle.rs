@@ -72,13 +72,13 @@ async fn calls_while_paused(destination_count: usize) -> usize {
 
         messages.store(0, Relaxed);
         sleep(seconds(60)).await;
-        let calls = messages.load(Relaxed) / 2;
+        let store_call_count = messages.load(Relaxed) / 2;
 
         set_paused(&store, &names, false).await;
         sleep(seconds(10)).await;
         assert_eq!(effects.delivered_ids().len(), destination_count);
         stop.cancel();
-        calls
+        store_call_count
     };
     tokio::join!(engine.run(), scenario).1
 }

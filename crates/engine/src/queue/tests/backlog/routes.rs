@@ -93,18 +93,13 @@ async fn a_destination_that_is_routed_again_gets_the_events_that_have_left_its_b
 async fn no_sequence_of_route_changes_loses_or_reorders_a_waiting_event() {
     const ROUTES: [&str; 7] = ["a", "b", "c", "a+b", "a+c", "b+c", "a+b+c"];
     const DELAYS: [Duration; 4] = [ms(1), ms(150), ms(3000), ms(15_000)];
-    let mut random = fastrand::Rng::with_seed(1);
+    let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..20 {
-        let mut changes: Vec<_> = (0..random.usize(2..6))
-            .map(|_| {
-                (
-                    random.choice(DELAYS).unwrap(),
-                    random.choice(ROUTES).unwrap(),
-                )
-            })
+        let mut changes: Vec<_> = (0..rng.usize(2..6))
+            .map(|_| (rng.choice(DELAYS).unwrap(), rng.choice(ROUTES).unwrap()))
             .collect();
         // The last change replaces every destination at which the events can be.
-        changes.extend([(ms(15_000), "a+b+c"), (random.choice(DELAYS).unwrap(), "d")]);
+        changes.extend([(ms(15_000), "a+b+c"), (rng.choice(DELAYS).unwrap(), "d")]);
         change_routes_during_an_outage(&changes).await;
     }
 }
@@ -419,8 +414,8 @@ async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
     fleet.send("a", "e", "e0");
     fleet.send("a+b", "e", "e1");
     fleet.run_scenario(async |_| sleep(ms(300)).await).await;
-    let letter = fleet.rig.queue.state().waiting.pop().unwrap();
-    fleet.rig.dead.send(letter);
+    let dead_letter = fleet.rig.queue.state().waiting.pop().unwrap();
+    fleet.rig.dead.send(dead_letter);
 
     (fleet.first_routes, fleet.rig.stop) = (Some(route_all_to("a")), CancellationToken::new());
     fleet.destinations["b"].clear_failures();
@@ -464,10 +459,13 @@ async fn the_entries_behind_an_erased_accounts_event_are_handed_over_without_it(
     let fleet = Fleet::new(["a", "b", "c"].map(|name| (name, ms(1))));
     fleet.destinations["a"].fail("e0", retry_after(3600), u32::MAX);
     let account = r#""headers":[["ce-hookgateaccount","1"]],"generation""#;
-    let erased = sample("e", "e0", fleet.sequence.replace(1))
+    let erased_account_event = sample("e", "e0", fleet.sequence.replace(1))
         .with(r#""generation""#, account)
         .with("/acme/", "/a/");
-    fleet.rig.queue.send(erased.received(wall_ms() - 1));
+    fleet
+        .rig
+        .queue
+        .send(erased_account_event.received(wall_ms() - 1));
     fleet.send("a", "e", "e1");
     fleet
         .run_scenario(async |work| {

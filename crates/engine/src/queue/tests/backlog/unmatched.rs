@@ -135,9 +135,9 @@ fn a_deleted_api_tenant_does_not_override_a_file_tenant_with_the_same_name() {
         .entry("acme".into())
         .or_default()
         .unmatched = Some(Unmatched::Park);
-    let deleted = empty_tenant(1, TenantMode::Discard);
+    let deleted_tenant = empty_tenant(1, TenantMode::Discard);
     let routing = Routing::<Effects>::new([].into(), BTreeMap::new(), index, Backoff::default())
-        .with_tenant("acme", Some(deleted));
+        .with_tenant("acme", Some(deleted_tenant));
     let skips = ["acme", "other"].map(|tenant| routing.should_skip(tenant, "orders", "hmac.paid"));
     assert_eq!(skips, [false, true]);
 }

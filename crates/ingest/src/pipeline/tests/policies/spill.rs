@@ -25,12 +25,14 @@ fn gateway_with_spill() -> (TestGateway<Weak>, TempDir) {
 }
 
 async fn wait_until(is_done: impl Fn() -> bool) {
-    let polls = async {
+    let poll_until_done = async {
         while !is_done() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    timeout(Duration::from_secs(30), polls).await.unwrap();
+    timeout(Duration::from_secs(30), poll_until_done)
+        .await
+        .unwrap();
 }
 
 impl TestGateway<Weak> {
@@ -50,7 +52,7 @@ impl TestGateway<Weak> {
     /// Waits until the spill is empty. Returns the body, generation and flags of each message.
     async fn drain_spill(&self) -> Vec<String> {
         wait_until(|| self.gateway.spill_status().unwrap().events == 0).await;
-        let describe = |stored: &StoredMessage| {
+        let describe_message = |stored: &StoredMessage| {
             let Received { body, context, .. } = Received::read(&stored.message).unwrap();
             format!(
                 "{} {} {}",
@@ -59,7 +61,7 @@ impl TestGateway<Weak> {
                 context.flags.join(" ")
             )
         };
-        self.messages().iter().map(describe).collect()
+        self.messages().iter().map(describe_message).collect()
     }
 }
 

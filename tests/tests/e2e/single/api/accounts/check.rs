@@ -5,47 +5,54 @@ use super::*;
 #[tokio::test]
 async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
     let site = SingleSite::new("");
-    let bind =
-        |accounts: &str| format!("{STORES}{OWNER_CONFIG}[tenants.acme.accounts]\n{accounts}\n");
+    let with_accounts = |accounts: &str| {
+        format!("{STORES_CONFIG}{OWNER_CONFIG}[tenants.acme.accounts]\n{accounts}\n")
+    };
     let source = |keys: &str| {
-        format!("{STORES}[tenants.platform.sources.app]\nsecrets.secret = ['env:SECRET']\n{keys}\n")
+        format!(
+            "{STORES_CONFIG}[tenants.platform.sources.app]\nsecrets.secret = ['env:SECRET']\n{keys}\n"
+        )
     };
     let application = "[destinations.app]\nurl = 'https://example.com'\n[[routes]]\nto = ['app']\n";
     for (file, code, text) in [
         (
-            bind("' platform/github ' = [' 1 ', 1, 2]"),
+            with_accounts("' platform/github ' = [' 1 ', 1, 2]"),
             0,
             "no problems",
         ),
         (
-            bind("'platform/github' = [1]") + &binding_config("beta", 1),
+            with_accounts("'platform/github' = [1]") + &binding_config("beta", 1),
             78,
             "also bound to the tenant `acme`",
         ),
         (
-            bind("'platform/github' = ['']"),
+            with_accounts("'platform/github' = ['']"),
             78,
             "one line of 1 to 256 bytes",
         ),
         (
-            bind("'platform/github' = [1.5]"),
+            with_accounts("'platform/github' = [1.5]"),
             78,
             "a string or a whole number",
         ),
-        (bind("'Platform/GitHub' = [1]"), 78, "in lower case"),
-        (bind("'platform/githb' = [1]"), 78, "did you mean"),
         (
-            bind("'platfrom/github' = [1]"),
+            with_accounts("'Platform/GitHub' = [1]"),
+            78,
+            "in lower case",
+        ),
+        (with_accounts("'platform/githb' = [1]"), 78, "did you mean"),
+        (
+            with_accounts("'platfrom/github' = [1]"),
             78,
             "there is no tenant `platfrom`",
         ),
         (
-            bind("'plain/github' = [1]") + &setup::github_source("plain", "SECRET"),
+            with_accounts("'plain/github' = [1]") + &setup::github_source("plain", "SECRET"),
             78,
             "the source is not shared",
         ),
         (
-            bind("'platform/github' = [1]") + application + "tenant = 'platform'",
+            with_accounts("'platform/github' = [1]") + application + "tenant = 'platform'",
             0,
             "no route matches this source",
         ),
@@ -178,9 +185,12 @@ async fn bindings_of_a_source_that_is_no_longer_shared_cause_warnings() {
         "knows the shared source as",
     );
     assert!(!site.run("check", 0).await.contains(WARNING));
-    let change = "PUT tenants/platform/sources/github";
+    let put_source_line = "PUT tenants/platform/sources/github";
     assert_contains(
-        &client.expect(change, source(None), 200).await.to_string(),
+        &client
+            .expect(put_source_line, source(None), 200)
+            .await
+            .to_string(),
         WARNING,
     );
     assert_contains(
@@ -188,10 +198,12 @@ async fn bindings_of_a_source_that_is_no_longer_shared_cause_warnings() {
         WARNING,
     );
     site.expect("check", 0, WARNING).await;
-    client.expect(change, source(Some("auto")), 200).await;
-    let deleted = client
+    client
+        .expect(put_source_line, source(Some("auto")), 200)
+        .await;
+    let delete_response = client
         .expect("DELETE tenants/platform", json!({}), 202)
         .await;
-    assert_contains(&deleted.to_string(), WARNING);
+    assert_contains(&delete_response.to_string(), WARNING);
     site.expect("check", 0, WARNING).await;
 }

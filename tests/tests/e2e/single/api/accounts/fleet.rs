@@ -27,9 +27,9 @@ async fn a_binding_reaches_the_other_gateway_and_concurrent_ones_have_one_winner
     let (_sites, gateways) = fleet(&database.url, &application).await;
     let clients = gateways.each_ref().map(Client::for_gateway);
     clients[0].create_with_account("acme", 1).await;
-    let sent = std::cell::Cell::new(0);
+    let sent_count = std::cell::Cell::new(0);
     until("the other gateway has the binding", async || {
-        let event = event(1, &sent.replace(sent.get() + 1).to_string());
+        let event = event(1, &sent_count.replace(sent_count.get() + 1).to_string());
         deliver(&gateways[1], &application, &event)
             .await
             .starts_with("/acme/")
@@ -39,13 +39,13 @@ async fn a_binding_reaches_the_other_gateway_and_concurrent_ones_have_one_winner
 
     clients[1].create("beta", json!({})).await;
     for account in 100..120 {
-        let bind = async |client: Client, tenant| {
+        let bind_account = async |client: Client, tenant| {
             let request = Signed::api(ADMIN_TOKEN, &format!("PUT {}", path(tenant, account)), "");
             Connection::to(client.0).send(&request).await.status
         };
         let mut statuses = <[_; 2]>::from(tokio::join!(
-            bind(clients[0], "acme"),
-            bind(clients[1], "beta")
+            bind_account(clients[0], "acme"),
+            bind_account(clients[1], "beta")
         ));
         statuses.sort_unstable();
         assert_eq!(statuses, [201, 409]);
@@ -57,7 +57,7 @@ async fn earlier_events_are_replayed_and_erased_and_stopped_tenants_wait() {
     let application = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     let (_sites, gateways) = fleet(&database.url, &application).await;
-    earlier::replay_and_delete(&gateways[0], &application).await;
+    before_binding::replay_and_delete(&gateways[0], &application).await;
     let other_app = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     let (_sites, gateways) = fleet(&database.url, &other_app).await;

@@ -6,7 +6,7 @@ use super::*;
 async fn a_tenant_over_its_rate_has_a_spill_of_its_own_that_outlasts_a_crash() {
     let application = Application::start().await;
     let site = site_with(&format!(
-        "{STORES}{}{OWNER_CONFIG}",
+        "{STORES_CONFIG}{}{OWNER_CONFIG}",
         global_destination_config(&application)
     ));
     let gateway = site.serve().await;
@@ -82,7 +82,7 @@ async fn without_a_spill_only_the_tenant_over_its_rate_gets_429_and_a_reload_ref
         gateway.assert_status(&event(account, id), status).await;
     }
     gateway
-        .assert_status(&signed("beta/github", "f", "{}".into()), 429)
+        .assert_status(&github_request("beta/github", "f", "{}".into()), 429)
         .await;
     assert!(site.reload(&gateway, &file).await);
     gateway.assert_status(&event(1, "d"), 429).await;
@@ -126,7 +126,7 @@ pub(super) async fn events_wait_while_stopped(gateway: &Gateway, application: &A
 async fn a_tenant_over_max_stored_spills() {
     let limits = "[tenants.acme.limits]\nmax_stored = '1KiB'\nrate = '1/h'\n";
     let site = site_with(&format!(
-        "{STORES}{OWNER_CONFIG}{}{limits}",
+        "{STORES_CONFIG}{OWNER_CONFIG}{}{limits}",
         binding_config("acme", 1)
     ));
     let gateway = site.serve().await;

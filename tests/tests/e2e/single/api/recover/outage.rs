@@ -7,7 +7,7 @@ use hookgate_tests::poll::until_within;
 
 use super::*;
 
-const LIMIT: Duration = Duration::from_mins(10);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Repeats the webhooks of every seventh event, as Stripe's retries and GitHub's manual redeliveries do.
 async fn retry_some(provider: &Provider, gateway: &Gateway, numbers: std::ops::Range<usize>) {
@@ -41,8 +41,8 @@ async fn recover_after_an_outage(count: usize) {
         shared_store_config(&database.url),
         tables.concat(),
         global_destination_config(&application),
-        source("github", &provider, GITHUB),
-        source("stripe", &provider, STRIPE)
+        source("github", &provider, GITHUB_WEBHOOK_CONFIG),
+        source("stripe", &provider, STRIPE_WEBHOOK_CONFIG)
     );
     let file = file.replace("plugin =", "ordering = 'none'\nplugin =");
     let sites = [(); 2].map(|()| site_with(&file));
@@ -71,15 +71,20 @@ async fn recover_after_an_outage(count: usize) {
         }
         gateways = vec![sites[0].serve().await, sites[1].serve().await];
         provider.records().gateway = Some(gateways[round % 2].ingress);
-        let share = round * count / 3;
-        until_within(LIMIT, "recovery progresses", async || {
-            provider.redelivered().len() >= share
+        let min_redelivered = round * count / 3;
+        until_within(RECOVERY_TIMEOUT, "recovery progresses", async || {
+            provider.redelivered().len() >= min_redelivered
         })
         .await;
-        retry_some(&provider, &gateways[0], share / 2..share * 3 / 2).await;
+        retry_some(
+            &provider,
+            &gateways[0],
+            min_redelivered / 2..min_redelivered * 3 / 2,
+        )
+        .await;
     }
     let events = || ids(&application).into_iter().collect::<BTreeSet<_>>().len();
-    until_within(LIMIT, "every event arrives", async || {
+    until_within(RECOVERY_TIMEOUT, "every event arrives", async || {
         application.mock.calls() >= 2 * count && events() == 2 * count
     })
     .await;

@@ -3,7 +3,7 @@
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
 use hookgate_delivery::parking::backlog::record::{
-    BEHIND_HANDOVER, BacklogId, BacklogState, KeyRecord,
+    BEHIND_HANDOVER_ERROR, BacklogId, BacklogState, KeyRecord,
 };
 use hookgate_delivery::parking::backlog::route_check::RouteCheck;
 use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
@@ -118,7 +118,7 @@ async fn an_event_queued_behind_a_backlog_move_is_stored_as_failed_and_arrives_i
     assert_eq!(entry("b+archive", "archive").entry.failed, None);
     let mut new_entry = entry("b+archive", "b");
     let failed = new_entry.entry.failed.clone().unwrap();
-    assert_eq!(failed.error, BEHIND_HANDOVER);
+    assert_eq!(failed.error, BEHIND_HANDOVER_ERROR);
     key.add(&mut new_entry, None).await.unwrap();
 
     // That release parks the key when it reaches a failed entry.

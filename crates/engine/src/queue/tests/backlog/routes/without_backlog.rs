@@ -21,7 +21,7 @@ async fn run_steps(steps: &str) -> ([String; 3], u64) {
     let mut fleet = Fleet::new(names.map(|name| (name, ms(1))));
     fleet.rig.has_backlog = steps.contains("enable");
     let store = fleet.rig.parking.backlog().unwrap().0;
-    store.put_setting(ENABLED, "false").await.unwrap();
+    store.put_setting(ENABLED_SETTING, "false").await.unwrap();
     fleet.fail("a", &["e0"]);
     for id in numbered_ids("e", 2) {
         fleet.send("a+b", "e", &id);
@@ -51,7 +51,7 @@ async fn run_steps(steps: &str) -> ([String; 3], u64) {
                                 .unwrap();
                             continue;
                         }
-                        "enable" => store.put_setting(ENABLED, "true").await.unwrap(),
+                        "enable" => store.put_setting(ENABLED_SETTING, "true").await.unwrap(),
                         "pause" => set_mode(work, TenantMode::Hold),
                         "resume" => set_mode(work, TenantMode::Deliver),
                         "reject" => {

@@ -21,11 +21,11 @@ pub(super) async fn replay_and_delete(gateway: &Gateway, global: &Application) {
     }
     let owners_key = global.mock.latest_request().unwrap().0["idempotency-key"].clone();
     until_unbound(client, &["2", "1"]).await;
-    let first = client.get("unbound-accounts?limit=1&owner=platform").await;
+    let first_page = client.get("unbound-accounts?limit=1&owner=platform").await;
     let next_page = client
         .get(&format!(
             "unbound-accounts?after={}",
-            first["next"].as_str().unwrap()
+            first_page["next"].as_str().unwrap()
         ))
         .await;
     assert_eq!(next_page["items"][0]["account"], "1");
@@ -94,7 +94,7 @@ pub(super) async fn replay_and_delete(gateway: &Gateway, global: &Application) {
 async fn earlier_events_are_listed_replayed_to_the_tenant_and_erased_with_it() {
     let application = Application::start().await;
     let site = site_with(&format!(
-        "{STORES}{}{OWNER_CONFIG}keep_signature = true\n",
+        "{STORES_CONFIG}{}{OWNER_CONFIG}keep_signature = true\n",
         global_destination_config(&application)
     ));
     replay_and_delete(&site.serve().await, &application).await;
@@ -102,7 +102,7 @@ async fn earlier_events_are_listed_replayed_to_the_tenant_and_erased_with_it() {
 
 #[tokio::test]
 async fn an_event_is_replayed_to_one_tenant_even_if_its_account_moves() {
-    let site = site_with(&format!("{STORES}{OWNER_CONFIG}"));
+    let site = site_with(&format!("{STORES_CONFIG}{OWNER_CONFIG}"));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     gateway.assert_status(&event(1, "a"), 202).await;
@@ -166,7 +166,7 @@ async fn a_deletion_drops_the_accounts_parked_events_at_the_owner_and_no_later_o
 }
 
 /// The setting of a source that gives all accounts' events the same ordering key.
-const ONE_KEY: &str = "ordering = 'source'\n";
+const SOURCE_ORDERING_CONFIG: &str = "ordering = 'source'\n";
 
 /// Sends `a` to `d` for the accounts 2, 1, 2 and 1, and returns once all are in the backlog or parked.
 async fn send_for_two_accounts(gateway: &Gateway) {
@@ -189,7 +189,7 @@ async fn delete_account_1(client: Client) {
 async fn a_deletion_drops_the_accounts_events_from_the_owners_backlog() {
     let application = Application::start().await;
     let route = global_destination_config(&application);
-    let site = site_with(&format!("{route}{OWNER_CONFIG}{ONE_KEY}"));
+    let site = site_with(&format!("{route}{OWNER_CONFIG}{SOURCE_ORDERING_CONFIG}"));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     let destination = |action| format!("POST destinations/archive/{action}");
@@ -216,7 +216,7 @@ async fn a_deletion_drops_the_accounts_events_from_the_owners_backlog() {
 
 #[tokio::test]
 async fn a_deletion_drops_the_accounts_events_that_are_parked_behind_another_accounts() {
-    let site = site_with(&format!("{OWNER_CONFIG}{ONE_KEY}"));
+    let site = site_with(&format!("{OWNER_CONFIG}{SOURCE_ORDERING_CONFIG}"));
     let gateway = site.serve().await;
     send_for_two_accounts(&gateway).await;
     delete_account_1(Client::for_gateway(&gateway)).await;
@@ -233,7 +233,7 @@ async fn a_deletion_drops_the_accounts_events_that_are_parked_behind_another_acc
 async fn the_queued_events_of_a_deleted_tenants_accounts_are_not_delivered() {
     let application = Application::start().await;
     let route = global_destination_config(&application);
-    let site = site_with(&format!("{route}{OWNER_CONFIG}{ONE_KEY}"));
+    let site = site_with(&format!("{route}{OWNER_CONFIG}{SOURCE_ORDERING_CONFIG}"));
     let gateway = Gateway::launch(site.command("serve --role gateway"), site.path()).await;
     for (account, id) in [(1, "a"), (2, "b")] {
         gateway.assert_status(&event(account, id), 202).await;

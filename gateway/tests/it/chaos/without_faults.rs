@@ -36,23 +36,23 @@ async fn one_of_32_copies_at_two_instances_is_accepted_and_the_rest_are_duplicat
             })
         })
         .collect();
-    let mut accepted = 0;
-    let mut others = 0;
+    let mut accepted_count = 0;
+    let mut repeat_count = 0;
     for copy in copies {
         match copy.await.unwrap() {
-            Outcome::Accepted(_) => accepted += 1,
-            Outcome::Duplicate(_) | Outcome::InFlight => others += 1,
+            Outcome::Accepted(_) => accepted_count += 1,
+            Outcome::Duplicate(_) | Outcome::InFlight => repeat_count += 1,
             other => panic!("{other:?}"),
         }
     }
     assert_eq!(
-        (accepted, others, world.queued_messages().len()),
+        (accepted_count, repeat_count, world.queued_messages().len()),
         (1, 31, 1)
     );
 }
 
 /// Acts as a provider that waits 100 ms for a 2xx and retries three times. Returns the number of attempts.
-async fn provider<F: Future>(mut handle: impl FnMut() -> F) -> u32 {
+async fn deliver_with_retries<F: Future>(mut handle: impl FnMut() -> F) -> u32 {
     for attempt in 1..=1 + RETRIES {
         if timeout(PROVIDER_TIMEOUT, handle()).await.is_ok() {
             return attempt;
@@ -64,7 +64,7 @@ async fn provider<F: Future>(mut handle: impl FnMut() -> F) -> u32 {
 #[tokio::test(start_paused = true)]
 async fn a_receiver_that_processes_before_responding_gets_repeated_deliveries() {
     let started_count = Cell::new(0);
-    let attempts = provider(|| async {
+    let attempts = deliver_with_retries(|| async {
         started_count.set(started_count.get() + 1);
         sleep(PROCESSING_TIME).await;
     });
@@ -77,21 +77,21 @@ async fn a_consumer_slower_than_the_provider_timeout_causes_one_attempt_and_one_
     let consumer = {
         let world = world.clone();
         tokio::spawn(async move {
-            let mut done = 0;
-            let mut after = 0;
-            while world.pair.queue.list(after, 1).unwrap().is_empty() {
+            let mut processed_count = 0;
+            let mut last_sequence = 0;
+            while world.pair.queue.list(last_sequence, 1).unwrap().is_empty() {
                 sleep(Duration::from_millis(1)).await;
             }
-            while let Some(queued) = world.pair.queue.list(after, 1).unwrap().pop() {
-                after = queued.sequence;
+            while let Some(queued) = world.pair.queue.list(last_sequence, 1).unwrap().pop() {
+                last_sequence = queued.sequence;
                 sleep(PROCESSING_TIME).await;
-                done += 1;
+                processed_count += 1;
             }
-            done
+            processed_count
         })
     };
     let instance = world.random_instance();
-    let attempts = provider(|| async {
+    let attempts = deliver_with_retries(|| async {
         let delivery = delivery("order-7", "k");
         let response = instance.gateway.deliver(
             &instance.source,

@@ -10,13 +10,13 @@ use crate::authentic::{jwt_signed_with_test_key, jwt_with_app_member};
 
 #[test]
 fn mercury_uses_its_secret_verbatim_as_the_key() {
-    let header = format!("t=1760000000,v1={}", hex("1760000000.{}"));
+    let header = format!("t=1760000000,v1={}", hex_signature("1760000000.{}"));
     event("mercury", &[("Mercury-Signature", &header)], "{}");
 }
 
 #[test]
 fn the_header_of_zoho_payments_is_read() {
-    let header = format!("t={NOW_MS},v={}", hex(&format!("{NOW_MS}.{{}}")));
+    let header = format!("t={NOW_MS},v={}", hex_signature(&format!("{NOW_MS}.{{}}")));
     event(
         "zoho-payments",
         &[("X-Zoho-Webhook-Signature", &header)],
@@ -26,18 +26,18 @@ fn the_header_of_zoho_payments_is_read() {
 
 #[test]
 fn aftership_shipping_prefixes_the_signature_with_its_algorithm() {
-    let header = format!("hmac-sha256={}", base64("{}"));
+    let header = format!("hmac-sha256={}", base64_signature("{}"));
     event("aftership", &[("am-webhook-signature", &header)], "{}");
 }
 
 #[test]
 fn nmi_merchant_webhooks_are_verified_with_a_plain_hmac() {
-    event("nmi-merchant", &[("Signature", &hex("{}"))], "{}");
+    event("nmi-merchant", &[("Signature", &hex_signature("{}"))], "{}");
 }
 
 #[test]
 fn scrapfly_signs_before_it_compresses() {
-    let signature = hex("{}").to_uppercase();
+    let signature = hex_signature("{}").to_uppercase();
     let headers = [
         ("Content-Encoding", "gzip"),
         ("X-Scrapfly-Webhook-Signature", &signature),
@@ -48,7 +48,7 @@ fn scrapfly_signs_before_it_compresses() {
 #[test]
 fn the_time_of_cashfree_is_read_in_either_unit() {
     for time in ["1760000000", "1760000000000"] {
-        let signature = base64(&format!("{time}{{}}"));
+        let signature = base64_signature(&format!("{time}{{}}"));
         let headers = [
             ("x-webhook-timestamp", time),
             ("x-webhook-signature", &signature),
@@ -59,7 +59,7 @@ fn the_time_of_cashfree_is_read_in_either_unit() {
 
 #[test]
 fn cursor_and_hugging_face_name_their_deliveries_in_headers() {
-    let signature = format!("sha256={}", hex("{}"));
+    let signature = format!("sha256={}", hex_signature("{}"));
     for (name, headers) in [
         (
             "cursor",
@@ -96,7 +96,7 @@ fn an_atlas_alert_without_a_type_uses_the_type_in_its_header() {
 #[test]
 fn a_batch_of_akeneo_has_all_its_ids_and_its_first_time() {
     let body = r#"{"events":[{"event_id":"a","event_datetime":"2025-10-09T10:53:20+02:00"},{"event_id":"b"}]}"#;
-    let signature = hex(&format!("1760000000.{body}"));
+    let signature = hex_signature(&format!("1760000000.{body}"));
     let headers = [
         ("X-Akeneo-Request-Timestamp", "1760000000"),
         ("X-Akeneo-Request-Signature", &signature),
@@ -207,12 +207,12 @@ fn the_apple_app_id_is_read_from_any_of_four_json_members() {
 #[test]
 fn a_retry_of_box_keeps_the_id_of_the_body() {
     let body = r#"{"id":"e1"}"#;
-    let time = "2025-10-09T08:53:20Z";
-    let signature = base64(&format!("{body}{time}"));
+    let timestamp = "2025-10-09T08:53:20Z";
+    let signature = base64_signature(&format!("{body}{timestamp}"));
     for attempt in ["d1", "d2"] {
         let headers = [
             ("box-delivery-id", attempt),
-            ("box-delivery-timestamp", time),
+            ("box-delivery-timestamp", timestamp),
             ("box-signature-algorithm", "HmacSHA256"),
             ("box-signature-version", "1"),
             ("box-signature-primary", signature.as_str()),
@@ -230,19 +230,26 @@ fn a_batch_of_segment_is_accepted_if_all_of_it_is_signed() {
             text,
         ))
     };
-    let first = r#"{"messageId":"m1"}"#;
-    let batch = format!(r#"[{first},{{"messageId":"m2"}}]"#);
+    let first_event = r#"{"messageId":"m1"}"#;
+    let batch = format!(r#"[{first_event},{{"messageId":"m2"}}]"#);
     let signed_event = event("segment", &[("X-Segment-Signature", &sha1(&batch))], &batch);
     assert_eq!(signed_event.id.as_deref(), Some("m1,m2"));
-    let single = event("segment", &[("X-Signature", &sha1(first))], first);
-    assert_eq!(single.id.as_deref(), Some("m1"));
-    assert_rejected("segment", &[("X-Signature", &sha1(first))], &batch);
+    let single_event = event(
+        "segment",
+        &[("X-Signature", &sha1(first_event))],
+        first_event,
+    );
+    assert_eq!(single_event.id.as_deref(), Some("m1"));
+    assert_rejected("segment", &[("X-Signature", &sha1(first_event))], &batch);
 }
 
 #[test]
 fn the_signature_of_mailchimp_covers_the_form() {
     let body = "type=subscribe&data%5Bid%5D=1";
-    let signature = format!("t=1760000000,v1={}", hex(&format!("1760000000.{body}")));
+    let signature = format!(
+        "t=1760000000,v1={}",
+        hex_signature(&format!("1760000000.{body}"))
+    );
     let headers = [
         ("Content-Type", "application/x-www-form-urlencoded"),
         ("X-Mailchimp-Signature", signature.as_str()),
@@ -255,7 +262,10 @@ fn the_signature_of_mailchimp_covers_the_form() {
 #[test]
 fn ghost_names_the_type_in_the_body() {
     let body = r#"{"event":"post.published","post":{}}"#;
-    let signature = format!("sha256={}, t={NOW_MS}", hex(&format!("{body}{NOW_MS}")));
+    let signature = format!(
+        "sha256={}, t={NOW_MS}",
+        hex_signature(&format!("{body}{NOW_MS}"))
+    );
     let event_type = event("ghost", &[("X-Ghost-Signature", &signature)], body).event_type;
     assert_eq!(event_type.as_deref(), Some("post.published"));
 }
@@ -264,7 +274,7 @@ fn ghost_names_the_type_in_the_body() {
 fn the_type_of_podium_is_read_in_either_spelling() {
     for name in ["event_type", "eventType"] {
         let body = format!(r#"{{"metadata":{{"{name}":"message.sent"}}}}"#);
-        let signature = hex(&format!("{NOW_MS}.{body}"));
+        let signature = hex_signature(&format!("{NOW_MS}.{body}"));
         let headers = [
             ("podium-timestamp", "1760000000000"),
             ("podium-signature", signature.as_str()),

@@ -22,10 +22,10 @@ const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
 
 /// Creates a site with these sources, each given as name, plugin and configuration lines. All use the same secret.
 fn site_with_sources(all: &[(&str, &str, &str)]) -> Site {
-    let add = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
+    let add_source = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
         site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
     };
-    all.iter().fold(site(), add)
+    all.iter().fold(site(), add_source)
 }
 
 fn hmac_sha1(text: &str) -> Vec<u8> {
@@ -256,14 +256,14 @@ async fn clock_skew_is_logged_with_its_size_and_direction() {
             r#"{"alg":"HS256"}"#.to_owned(),
             format!(r#"{{"{claim}":{at}}}"#),
         ];
-        let signed = parts
+        let signing_input = parts
             .map(|part| BASE64URL_NOPAD.encode(part.as_bytes()))
             .join(".");
         let mac = hmac::sign(
             &hmac::Key::new(hmac::HMAC_SHA256, KEY.as_bytes()),
-            signed.as_bytes(),
+            signing_input.as_bytes(),
         );
-        let token = format!("{signed}.{}", BASE64URL_NOPAD.encode(mac.as_ref()));
+        let token = format!("{signing_input}.{}", BASE64URL_NOPAD.encode(mac.as_ref()));
         post("jwt", &[("X-Sig", &token)], BODY)
     };
     // The logged differences start with `36` as long as the test takes less than 50 s.
@@ -325,8 +325,8 @@ async fn a_suspicious_variable_is_reported_by_check_at_startup_and_on_rejection(
     }
     site.rewrite(site.config());
     let environment = rows.each_ref().map(|(name, value, _)| (*name, &**value));
-    let mut check = gateway::command(site.path());
-    let output = check
+    let mut check_command = gateway::command(site.path());
+    let output = check_command
         .args(["check", "--offline"])
         .envs(environment)
         .output()
@@ -491,12 +491,12 @@ async fn put_and_patch_are_accepted_like_post() {
 /// provider.
 #[tokio::test]
 async fn a_missing_header_is_reported_with_the_received_headers() {
-    let prefixed = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
+    let prefix_options = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
     let webhooks = ("svix", "svix", "key_forms.secret = \"raw\"");
     let site = site_with_sources(&[
         ("github", "github", ""),
         webhooks,
-        ("prefixed", "hmac", prefixed),
+        ("prefixed", "hmac", prefix_options),
     ]);
     let gateway = site.serve().await;
     let mut rejections = RejectionLog::for_site(&site);

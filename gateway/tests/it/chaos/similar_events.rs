@@ -17,7 +17,7 @@ use super::env_number;
 use super::world::{Instance, WINDOW, World};
 
 /// The default number of schedules.
-const SEEDS: u64 = 200;
+const DEFAULT_SEED_COUNT: u64 = 200;
 /// The number of events of each kind in a schedule.
 const EVENTS_PER_KIND: usize = 4;
 /// A limit on retries, higher than any schedule needs once its faults have stopped.
@@ -212,9 +212,9 @@ fn check(seed: u64, queued: &[StoredMessage]) {
 
 #[test]
 fn no_failure_causes_one_event_to_be_mistaken_for_another() {
-    let first = env_number("CHAOS_FROM", 0);
-    let seeds = env_number("CHAOS_SEEDS", SEEDS);
-    for seed in first..first + seeds {
+    let first_seed = env_number("CHAOS_FROM", 0);
+    let seeds = env_number("CHAOS_SEEDS", DEFAULT_SEED_COUNT);
+    for seed in first_seed..first_seed + seeds {
         run_seed(seed);
     }
 }

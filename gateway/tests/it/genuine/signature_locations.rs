@@ -24,11 +24,13 @@ fn verify_with_hmac(
 fn a_signature_in_the_query_verifies_with_or_without_escaped_plus_signs() {
     let options = [("header", "query:sig"), ("encoding", "base64")];
     let mut bodies = (0..1000).map(|n| format!("[{n}]"));
-    let body = bodies.find(|body| base64(body).starts_with('+')).unwrap();
+    let body = bodies
+        .find(|body| base64_signature(body).starts_with('+'))
+        .unwrap();
     let error_for =
         |query: String| verify_with_hmac(&options, &query, "application/json", &body).err();
-    let valid_signature = base64(&body);
-    let wrong_signature = base64("another body");
+    let valid_signature = base64_signature(&body);
+    let wrong_signature = base64_signature("another body");
     assert_eq!(error_for(format!("?a=1&sig={valid_signature}")), None);
     assert_eq!(
         error_for(format!("?sig={}", valid_signature.replace('+', "%2B"))),
@@ -51,8 +53,8 @@ fn a_signature_in_the_query_verifies_with_or_without_escaped_plus_signs() {
 
 #[test]
 fn a_signature_in_the_body_covers_the_fields_that_are_named() {
-    let signature = hex("n1");
-    let part = |name, value| {
+    let signature = hex_signature("n1");
+    let form_part = |name, value| {
         format!("--x\r\nContent-Disposition: form-data; name={name}\r\n\r\n{value}\r\n")
     };
     let in_form = [("header", "form:sig"), ("signed", "{form:nonce}")];
@@ -66,7 +68,7 @@ fn a_signature_in_the_body_covers_the_fields_that_are_named() {
         (
             in_form,
             "multipart/form-data; boundary=x",
-            part("nonce", "n1") + &part("sig", &signature) + "--x--",
+            form_part("nonce", "n1") + &form_part("sig", &signature) + "--x--",
         ),
         (
             in_json,
@@ -79,15 +81,19 @@ fn a_signature_in_the_body_covers_the_fields_that_are_named() {
             None,
             "{media}"
         );
-        let forged = verify_with_hmac(&options, "", media, &body.replace("n1", "n2"));
-        assert_eq!(forged.unwrap_err(), "no signature matches", "{media}");
-        let unsent = sample::sign(
+        let forged_result = verify_with_hmac(&options, "", media, &body.replace("n1", "n2"));
+        assert_eq!(
+            forged_result.unwrap_err(),
+            "no signature matches",
+            "{media}"
+        );
+        let sign_result = sample::sign(
             shipped_plugin("hmac"),
             &setup_with("hmac", &options),
             &sample_values(),
         );
         assert!(
-            unsent
+            sign_result
                 .unwrap_err()
                 .to_string()
                 .contains("hint: write a preset")
@@ -118,8 +124,8 @@ fn a_request_is_signed_again_wherever_its_source_reads_signature_and_time() {
             ("signed", "{timestamp}.{body}"),
         ]
     };
-    let timed_mac = hex("1760000000.[]");
-    let plain_mac = hex("[]");
+    let timed_mac = hex_signature("1760000000.[]");
+    let plain_mac = hex_signature("[]");
     for (name, options, query) in [
         (
             "hmac",
@@ -133,21 +139,21 @@ fn a_request_is_signed_again_wherever_its_source_reads_signature_and_time() {
         ),
         ("pandadoc", &[], format!("a=1&t=1&signature={plain_mac}")),
     ] {
-        let old = sample::SampleRequest {
+        let old_request = sample::SampleRequest {
             method: Method::POST,
             target: "/?signature=old&a=1&t=1".into(),
             headers: HeaderMap::new(),
             body: "[]".into(),
             tokens: Vec::new(),
         };
-        let new = sample::sign_again(
+        let resigned_request = sample::sign_again(
             shipped_plugin(name),
             &setup_with(name, options),
-            &old,
+            &old_request,
             "/".into(),
             NOW_MS,
         );
-        assert_eq!(new.unwrap().target, format!("/?{query}"));
+        assert_eq!(resigned_request.unwrap().target, format!("/?{query}"));
     }
 }
 
@@ -155,7 +161,7 @@ fn a_request_is_signed_again_wherever_its_source_reads_signature_and_time() {
 fn either_mollie_header_may_match_even_if_a_proxy_joins_them() {
     let name = "X-Mollie-Signature";
     let body = r#"{"id":"event_1"}"#;
-    let [good, old] = [body, "other"].map(|signed| format!("sha256={}", hex(signed)));
+    let [good, old] = [body, "other"].map(|signed| format!("sha256={}", hex_signature(signed)));
     for (first, second) in [(&good, &old), (&old, &good)] {
         event("mollie", &[(name, first), (name, second)], body);
         event("mollie", &[(name, &format!("{first}, {second}"))], body);
@@ -169,7 +175,7 @@ fn a_url_that_was_percent_encoded_in_transit_is_verified_in_its_registered_form(
     let mut source = Arc::into_inner(setup(shipped_plugin("square"))).unwrap();
     source.public_url = Some(url.into());
     let source = Arc::new(source);
-    let signature = base64(&format!("{url}{{}}"));
+    let signature = base64_signature(&format!("{url}{{}}"));
     let headers = [("x-square-hmacsha256-signature", &*signature)];
     for (shop, is_valid) in [("ann%40example.com", true), ("bob%40example.com", false)] {
         let post = delivery(

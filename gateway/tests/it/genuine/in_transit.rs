@@ -11,14 +11,14 @@ use crate::presets::{SHIPPED, delivery, sample_values, shipped_plugin};
 
 /// Returns the sample delivery of every provider that can be signed here, together with its event.
 fn samples() -> Vec<(&'static str, Signed, Event)> {
-    let all = SHIPPED.names().filter_map(|name| {
+    let all_samples = SHIPPED.names().filter_map(|name| {
         let signed = Signed::sample(shipped_plugin(name))?;
         let event = event_of(name, &signed, signed.delivery.clone());
         Some((name, signed, event))
     });
-    let all: Vec<_> = all.collect();
-    assert!(all.len() > 200, "{}", all.len());
-    all
+    let all_samples: Vec<_> = all_samples.collect();
+    assert!(all_samples.len() > 200, "{}", all_samples.len());
+    all_samples
 }
 
 fn event_of(name: &str, signed: &Signed, delivery: Delivery) -> Event {
@@ -52,9 +52,9 @@ fn no_plugin_applies_a_stricter_timestamp_tolerance_than_its_source() {
 fn a_byte_order_mark_changes_no_providers_event() {
     for (name, signed, event) in samples() {
         if let body @ [b'{' | b'[', ..] = &*signed.delivery.body {
-            let mut draft = sample_values();
-            draft.body = Some(["\u{feff}".as_bytes(), body].concat().into());
-            let request_with_bom = sample::sign(signed.plugin, &signed.setup, &draft);
+            let mut values = sample_values();
+            values.body = Some(["\u{feff}".as_bytes(), body].concat().into());
+            let request_with_bom = sample::sign(signed.plugin, &signed.setup, &values);
             let request_with_bom =
                 request_with_bom.unwrap_or_else(|error| panic!("{name}: {error}"));
             assert_eq!(

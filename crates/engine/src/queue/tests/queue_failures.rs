@@ -13,10 +13,10 @@ fn throttling_errors(times: usize) -> Vec<BrokerError> {
 impl FakeBroker {
     /// Expires the visibility timeout of all in-flight messages.
     pub(super) fn expire(&self) {
-        let expired = std::mem::take(&mut self.state().in_flight);
-        let mut expired: Vec<_> = expired.into_values().collect();
-        expired.sort_by(|a, b| a.sequence.cmp(&b.sequence));
-        for mut event in expired {
+        let expired_events = std::mem::take(&mut self.state().in_flight);
+        let mut expired_events: Vec<_> = expired_events.into_values().collect();
+        expired_events.sort_by(|a, b| a.sequence.cmp(&b.sequence));
+        for mut event in expired_events {
             event.receives += 1;
             self.send(event);
         }
@@ -121,7 +121,7 @@ async fn a_lease_is_not_extended_beyond_12_hours_and_then_expires() {
     Arc::clone(&lease).keep_renewing().await;
     assert_eq!(queue.state().hidden, [seconds(9 * 3600 - 10)]);
     assert_eq!(started_at.elapsed(), seconds(12 * 3600 - 10));
-    assert!(!lease.is_held() && lease.over().is_cancelled());
+    assert!(!lease.is_held() && lease.cancellation().is_cancelled());
 }
 
 #[tokio::test]
@@ -129,11 +129,14 @@ async fn a_panic_parks_its_key_and_other_keys_continue() {
     let harness = TestEngine::with_events(1, 1);
     harness.queue.send(sample("p", "panic", 7));
     harness.run_until(async || harness.queue.is_empty()).await;
-    let parked = parking::first(&*harness.parking, "p")
+    let parked_event = parking::first(&*harness.parking, "p")
         .await
         .unwrap()
         .unwrap();
-    assert_eq!(parked.failed.unwrap().error, "the handler panicked: a bug");
+    assert_eq!(
+        parked_event.failed.unwrap().error,
+        "the handler panicked: a bug"
+    );
     assert_eq!(harness.effects.delivered_ids(), ["0.0"]);
 }
 

@@ -28,13 +28,13 @@ async fn a_delivery_that_is_too_large_is_logged() {
     until("a line that names the source and the limits", || async {
         let log = site.log();
         log.lines().any(|line| {
-            let words = [
+            let expected_words = [
                 "too large",
                 "server.max_body",
                 "queue.max_message",
                 "source",
             ];
-            words.iter().all(|word| line.contains(word))
+            expected_words.iter().all(|word| line.contains(word))
         })
     })
     .await;
@@ -85,15 +85,15 @@ fn complete_request(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
     [request_head(line, body, &lines), body.into()].concat()
 }
 
-const POST: &str = "POST /in/acme/s HTTP/1.1";
-const HOST: &str = "Host: hooks.example.test";
+const POST_LINE: &str = "POST /in/acme/s HTTP/1.1";
+const HOST_HEADER: &str = "Host: hooks.example.test";
 
 /// Returns a request with three chunks that have chunk extensions, and with trailers, one of which has the signature
 /// header's name.
-fn chunked() -> Vec<u8> {
+fn chunked_request() -> Vec<u8> {
     let body = event("chunked");
-    let lines = [HOST, "Transfer-Encoding: chunked", "Trailer: X-Sig"];
-    let mut request = request_head(POST, &body, &lines);
+    let lines = [HOST_HEADER, "Transfer-Encoding: chunked", "Trailer: X-Sig"];
+    let mut request = request_head(POST_LINE, &body, &lines);
     for piece in [&body[..3], &body[3..4], &body[4..]] {
         request.extend(format!("{:x};a=b\r\n{piece}\r\n", piece.len()).bytes());
     }
@@ -123,65 +123,65 @@ async fn http2(to: SocketAddr, body: String) -> u16 {
 #[tokio::test]
 async fn unusual_http_requests_keep_their_bodies_unchanged() {
     let (_site, gateway) = super::hmac_gateway("").await;
-    let absolute = "POST http://hooks.example.test/in/acme/s HTTP/1.1";
-    let upgrade = [
-        HOST,
+    let absolute_form_line = "POST http://hooks.example.test/in/acme/s HTTP/1.1";
+    let upgrade_headers = [
+        HOST_HEADER,
         "Connection: Upgrade, HTTP2-Settings",
         "Upgrade: h2c",
         "HTTP2-Settings: AAMAAABkAAQAAP__",
     ];
     let expect = event("expect");
-    let old = event("http10");
-    let target = event("absolute");
+    let http10_body = event("http10");
+    let absolute_form_body = event("absolute");
     let slash = event("slash");
     let h2c = event("h2c");
-    let expect_headers = [HOST, "Expect: 100-continue"];
-    let slashes = "POST /in/acme/s// HTTP/1.1";
+    let expect_headers = [HOST_HEADER, "Expect: 100-continue"];
+    let double_slash_line = "POST /in/acme/s// HTTP/1.1";
     let rows = [
-        ("chunked", event("chunked"), chunked()),
+        ("chunked", event("chunked"), chunked_request()),
         (
             "Expect, body at once",
             expect.clone(),
-            complete_request(POST, &expect, &expect_headers),
+            complete_request(POST_LINE, &expect, &expect_headers),
         ),
         (
             "HTTP/1.0 without Host",
-            old.clone(),
-            complete_request("POST /in/acme/s HTTP/1.0", &old, &[]),
+            http10_body.clone(),
+            complete_request("POST /in/acme/s HTTP/1.0", &http10_body, &[]),
         ),
         (
             "absolute target",
-            target.clone(),
-            complete_request(absolute, &target, &[HOST]),
+            absolute_form_body.clone(),
+            complete_request(absolute_form_line, &absolute_form_body, &[HOST_HEADER]),
         ),
         (
             "empty body",
             String::new(),
-            complete_request(POST, "", &[HOST]),
+            complete_request(POST_LINE, "", &[HOST_HEADER]),
         ),
         (
             "more slashes",
             slash.clone(),
-            complete_request(slashes, &slash, &[HOST]),
+            complete_request(double_slash_line, &slash, &[HOST_HEADER]),
         ),
         (
             "upgrade to h2c",
             h2c.clone(),
-            complete_request(POST, &h2c, &upgrade),
+            complete_request(POST_LINE, &h2c, &upgrade_headers),
         ),
     ];
-    let mut sent = Vec::new();
+    let mut sent_bodies = Vec::new();
     for (description, body, request) in rows {
         let response = exchange(gateway.ingress, &request).await;
         let response = response.unwrap_or_else(|error| panic!("{description}: {error}"));
         assert_eq!(response.status, 202, "{description}: {response:?}");
-        sent.push(body.into_bytes());
+        sent_bodies.push(body.into_bytes());
     }
     let body_of_two = event("h2");
     assert_eq!(http2(gateway.ingress, body_of_two.clone()).await, 202);
-    sent.push(body_of_two.into_bytes());
+    sent_bodies.push(body_of_two.into_bytes());
     let queued_bodies: Vec<_> = messages(&gateway, "s").await.iter().map(body).collect();
-    assert_eq!(queued_bodies, sent);
+    assert_eq!(queued_bodies, sent_bodies);
     gateway.terminate().await.unwrap();
 }
 
@@ -191,7 +191,11 @@ async fn a_sender_that_expects_100_continue_receives_it() {
     let (_site, gateway) = super::hmac_gateway("").await;
     let body = event("expect");
     let length = format!("Content-Length: {}", body.len());
-    let head = request_head(POST, &body, &[HOST, "Expect: 100-continue", &length]);
+    let head = request_head(
+        POST_LINE,
+        &body,
+        &[HOST_HEADER, "Expect: 100-continue", &length],
+    );
     let response = exchange_with_pause(gateway.ingress, &head, body.as_bytes()).await;
     assert_eq!(response.unwrap().status, 202);
     assert_eq!(messages(&gateway, "s").await.len(), 1);

@@ -68,15 +68,21 @@ fn is_owner(claimed: &Result<ClaimResult, StoreError>) -> bool {
 async fn an_unresponsive_sentinel_delays_no_claim_while_another_is_healthy() {
     let primary = server(&[]);
     let sentinel = Sentinel::start(&primary).unwrap_or_else(|error| panic!("{error}"));
-    let silent = format!("redis://{}", start_unresponsive_server().await);
-    let nodes = vec![silent.clone(), sentinel.server().url(), silent];
+    let unresponsive_url = format!("redis://{}", start_unresponsive_server().await);
+    let nodes = vec![
+        unresponsive_url.clone(),
+        sentinel.server().url(),
+        unresponsive_url,
+    ];
     let store = store(RedisSettings {
         sentinel_master: Some("main".into()),
         ..long_timeout_settings(nodes)
     });
     let first = request("t.s.first");
-    let claimed = timeout(DEADLINE, store.claim(&first)).await;
-    assert!(is_owner(&claimed.expect("it waits for the silent one")));
+    let claim_result = timeout(DEADLINE, store.claim(&first)).await;
+    assert!(is_owner(
+        &claim_result.expect("it waits for the silent one")
+    ));
     // Drop the connection, so that the store has to find the server again.
     primary
         .execute(&["CLIENT", "KILL", "TYPE", "normal"])
@@ -123,12 +129,12 @@ async fn connections_for_replica_waits_are_opened_with_the_first_connection() {
         assert!(is_owner(
             &store.claim(&request(&format!("t.s.{replicas}"))).await
         ));
-        let connected = async {
+        let until_connected = async {
             while connections.load(Ordering::SeqCst) < expected {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(DEADLINE, connected)
+        timeout(DEADLINE, until_connected)
             .await
             .expect("they are not made");
         assert!(is_owner(

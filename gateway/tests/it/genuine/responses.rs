@@ -71,7 +71,7 @@ const DAY: u64 = 86_400;
 
 #[test]
 fn events_are_remembered_until_the_last_documented_retry() {
-    let mut short = vec![
+    let mut too_short_windows = vec![
         ("alchemy", 15 + 60 + 600),
         ("azure-event-grid", DAY),
         ("chargebee", 3 * DAY),
@@ -83,8 +83,9 @@ fn events_are_remembered_until_the_last_documented_retry() {
         ("vonage", DAY),
         ("wise", 14 * DAY),
     ];
-    short.retain(|(name, last)| shipped_plugin(name).manifest().retry_window_s < Some(*last));
-    assert_eq!(short, []);
+    too_short_windows
+        .retain(|(name, last)| shipped_plugin(name).manifest().retry_window_s < Some(*last));
+    assert_eq!(too_short_windows, []);
 }
 
 #[test]

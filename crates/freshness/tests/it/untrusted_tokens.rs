@@ -6,7 +6,8 @@ use crate::world::*;
 
 #[tokio::test]
 async fn a_truncated_forged_or_foreign_token_reads_from_the_primary() {
-    let ((primary, replica), other_cluster) = (pair("").await, unrelated_primary().await);
+    let ((primary, replica), other_cluster) =
+        (primary_and_replica("").await, unrelated_primary().await);
     let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let (_, old) = service.write(1).await;
     pause(&replica).await;
@@ -62,7 +63,7 @@ async fn a_truncated_forged_or_foreign_token_reads_from_the_primary() {
 
 #[tokio::test]
 async fn a_flood_of_bad_tokens_is_not_rejected_and_leaves_the_primary_to_the_writers() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let none_earned = settings(|s| (s.primary_share, s.primary_rate) = (0.0, 0));
     let service = Service::for_servers(&primary, &[&replica], none_earned).await;
     pause(&replica).await;

@@ -19,7 +19,7 @@ const SEPARATORS: [&str; 7] = ["", ".", ":", ";", "|", ",", ";ts:"];
 const MAX_AGE_MS: u64 = 300_000;
 
 /// The signing time of all deliveries, in each format that providers use.
-const TIMES: [&str; 3] = ["1760000000", "1760000000000", "2025-10-09T08:53:20Z"];
+const TIMESTAMP_FORMS: [&str; 3] = ["1760000000", "1760000000000", "2025-10-09T08:53:20Z"];
 
 /// A body that contains every separator, with timestamps in every format before and after separators.
 const BODY: &str = r#"{"id":"evt_of_the_tests","a":"x.1760000000.y:1760000000:z|1760000000|0","b":"1760000000000","c":".2025-10-09T08:53:20Z.","d":"e;ts:1760000000;f, g"}"#;
@@ -83,12 +83,16 @@ fn shift_between_headers(
         .collect();
     for separator in SEPARATORS {
         let joined = [value(first), separator, value(second), separator, body].concat();
-        for time in TIMES {
-            let part = [separator, time, separator].concat();
-            splits.extend(joined.match_indices(&part).map(|(at, part)| {
-                let remainder = joined[at + part.len()..].to_owned();
-                (joined[..at].to_owned(), time.to_owned(), remainder)
-            }));
+        for time in TIMESTAMP_FORMS {
+            let delimited_time = [separator, time, separator].concat();
+            splits.extend(
+                joined
+                    .match_indices(&delimited_time)
+                    .map(|(at, delimited_time)| {
+                        let remainder = joined[at + delimited_time.len()..].to_owned();
+                        (joined[..at].to_owned(), time.to_owned(), remainder)
+                    }),
+            );
         }
     }
     splits
@@ -177,13 +181,13 @@ fn sample_with_separators(plugin: &'static WasmPlugin) -> Option<Signed> {
 fn shifting_the_boundaries_of_signed_fields_creates_no_new_event() {
     let mut checked_count = 0;
     let mut failures = Vec::new();
-    let mut published = deliveries_from_vectors();
+    let mut vector_deliveries = deliveries_from_vectors();
     for name in SHIPPED.names() {
         let signed =
-            sample_with_separators(shipped_plugin(name)).or_else(|| published.remove(name));
+            sample_with_separators(shipped_plugin(name)).or_else(|| vector_deliveries.remove(name));
         let signed = signed.unwrap_or_else(|| jwt_signed_with_test_key(name));
-        let genuine = signed.handle(signed.delivery.clone()).verified;
-        if !genuine.holds_body && genuine.content.is_none() {
+        let verified_parts = signed.handle(signed.delivery.clone()).verified;
+        if !verified_parts.holds_body && verified_parts.content.is_none() {
             continue;
         }
         for other in boundary_shifted_variants(&signed) {
@@ -192,8 +196,8 @@ fn shifting_the_boundaries_of_signed_fields_creates_no_new_event() {
             let Verdict::Accept(event) = call_result.verdict else {
                 continue;
             };
-            let is_same = match genuine.content {
-                Some(_) => call_result.verified.content == genuine.content,
+            let is_same = match verified_parts.content {
+                Some(_) => call_result.verified.content == verified_parts.content,
                 None => other.body == signed.delivery.body,
             };
             let age = event.signed_at.map(|at| at.abs_diff(other.received_at));

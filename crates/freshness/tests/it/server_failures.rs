@@ -64,16 +64,16 @@ async fn expect_replica_recovery(service: &Service) {
 
 #[tokio::test]
 async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let max_lag = Duration::from_secs(1);
     let service =
         Service::for_servers(&primary, &[&replica], settings(|s| s.max_lag = max_lag)).await;
-    let reported = || {
-        logged(
+    let count_lag_warnings = || {
+        count_in_log(
             "a server is unavailable for reads server=\"a\" reason=the replica lags by more than 1s\nhint:",
         )
     };
-    let reported_before = reported();
+    let reported_before = count_lag_warnings();
     pause(&replica).await;
     service.write(7).await;
     service
@@ -81,11 +81,11 @@ async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
         .await;
     expect_primary_within_budget("replay paused", &service).await;
     assert_eq!(
-        (service.count("in_pool{server=\"a\"}"), reported()),
+        (service.count("in_pool{server=\"a\"}"), count_lag_warnings()),
         (0, reported_before + 1)
     );
     assert!(service.metric("lag_seconds{server=\"a\"}") > 2.0);
-    run_sql(&replica, RESUME).await;
+    run_sql(&replica, RESUME_REPLAY_SQL).await;
     expect_replica_recovery(&service).await;
 }
 
@@ -97,13 +97,13 @@ impl Frozen {
         let pids_query = "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)
             UNION ALL SELECT pid::text FROM pg_stat_activity WHERE pid <> pg_backend_pid()";
         let pids = run_sql(server, pids_query).await;
-        let frozen = Self(
+        let frozen_processes = Self(
             pids.lines()
                 .filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
                 .collect(),
         );
-        frozen.signal(Signal::STOP);
-        frozen
+        frozen_processes.signal(Signal::STOP);
+        frozen_processes
     }
 
     fn signal(&self, signal: Signal) {
@@ -122,7 +122,7 @@ impl Drop for Frozen {
 
 #[tokio::test]
 async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let service = Service::for_servers(
         &primary,
         &[&replica],
@@ -131,7 +131,9 @@ async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
     .await;
     let frozen = Frozen::new(&replica).await;
     service.until_problems(&[None, unreachable()]).await;
-    assert!(logged("server=\"a\" reason=the server is unreachable: no response within 2s") > 0);
+    assert!(
+        count_in_log("server=\"a\" reason=the server is unreachable: no response within 2s") > 0
+    );
     expect_primary_within_budget("SIGSTOP", &service).await;
     drop(frozen);
     expect_replica_recovery(&service).await;
@@ -139,7 +141,7 @@ async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
 
 #[tokio::test]
 async fn a_stuck_replica_sends_no_read_to_the_primary_while_another_is_healthy() {
-    let (primary, a) = pair("").await;
+    let (primary, a) = primary_and_replica("").await;
     let replica_b = standby(&primary).await;
     let max_lag = Duration::from_secs(5);
     let service = Service::for_servers(
@@ -161,9 +163,9 @@ async fn a_stuck_replica_sends_no_read_to_the_primary_while_another_is_healthy()
 
 #[tokio::test]
 async fn without_replicas_no_read_waits_and_the_primary_serves_its_share() {
-    let (primary, replica) = pair("").await;
-    let tenth = settings(|s| (s.max_wait, s.primary_rate) = (DEADLINE, 0));
-    let service = Service::for_servers(&primary, &[&replica], tenth).await;
+    let (primary, replica) = primary_and_replica("").await;
+    let long_wait_settings = settings(|s| (s.max_wait, s.primary_rate) = (DEADLINE, 0));
+    let service = Service::for_servers(&primary, &[&replica], long_wait_settings).await;
     drop(replica);
     service.until_problems(&[None, unreachable()]).await;
     let (_, token) = service.write(7).await;
@@ -182,7 +184,7 @@ async fn without_replicas_no_read_waits_and_the_primary_serves_its_share() {
 
 #[tokio::test]
 async fn the_replica_keeps_serving_while_the_primary_is_down() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let (_, replicated) = service.write(7).await;
     until("the replica has it", async || {
@@ -200,7 +202,7 @@ async fn the_replica_keeps_serving_while_the_primary_is_down() {
 
 #[tokio::test]
 async fn a_failed_start_reports_the_reason_without_the_password() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     run_sql(&primary, "CREATE ROLE guarded LOGIN PASSWORD 'hunter2'").await;
     let url = primary.url("postgres");
     let with_password = |password| {
@@ -265,16 +267,19 @@ async fn a_primary_or_foreign_server_configured_as_a_replica_gets_no_reads() {
         .until_problems(&[None, Some(Trouble::NotReplica), Some(Trouble::OtherCluster)])
         .await;
     assert_eq!(service.read(7, &[]).await, Ok((0, "primary", None)));
-    assert_eq!(logged("server=\"a\" reason=the server accepts writes"), 1);
     assert_eq!(
-        logged("server=\"b\" reason=the server is a replica of another cluster"),
+        count_in_log("server=\"a\" reason=the server accepts writes"),
+        1
+    );
+    assert_eq!(
+        count_in_log("server=\"b\" reason=the server is a replica of another cluster"),
         1
     );
 }
 
 #[tokio::test]
 async fn a_replica_at_the_primarys_address_is_not_used_as_the_primary() {
-    let (primary, replica) = pair("").await;
+    let (primary, replica) = primary_and_replica("").await;
     let multi_host_url = format!(
         "postgres://postgres@127.0.0.1:{},127.0.0.1:{}/postgres",
         primary.port(),
@@ -290,7 +295,7 @@ async fn a_replica_at_the_primarys_address_is_not_used_as_the_primary() {
         .await;
     assert!(service.read(7, &[token]).await.is_err());
     assert_eq!(
-        logged("server=\"primary\" reason=the server is a replica"),
+        count_in_log("server=\"primary\" reason=the server is a replica"),
         1
     );
 }
@@ -306,20 +311,20 @@ async fn disconnect(replica: &Postgres) {
 #[tokio::test]
 async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_work() {
     let old_primary = primary("wal_keep_size = 128MB").await;
-    let promoted = standby(&old_primary).await;
+    let promoted_replica = standby(&old_primary).await;
     let follower = standby(&old_primary).await;
     let diverged_replica = standby(&old_primary).await;
-    let hosts = [&old_primary, &promoted]
+    let hosts = [&old_primary, &promoted_replica]
         .map(|server| format!("127.0.0.1:{}", server.port()))
         .join(",");
-    let writable = pool_at(&format!(
+    let writable_pool = pool_at(&format!(
         "postgres://postgres@{hosts}/postgres?target_session_attrs=read-write"
     ));
     let long_wait_settings =
         settings(|s| (s.max_wait, s.primary_share, s.primary_rate) = (DEADLINE, 0.0, 0));
     let service = Service::start(
-        writable,
-        [&promoted, &follower, &diverged_replica].map(pool),
+        writable_pool,
+        [&promoted_replica, &follower, &diverged_replica].map(pool),
         long_wait_settings,
     )
     .await;
@@ -331,22 +336,22 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_wor
     })
     .await;
     disconnect(&follower).await;
-    let received = run_sql(&follower, "SELECT pg_last_wal_receive_lsn()").await;
-    let is_ahead = format!("SELECT pg_last_wal_receive_lsn() >= '{received}'");
+    let received_lsn = run_sql(&follower, "SELECT pg_last_wal_receive_lsn()").await;
+    let is_ahead = format!("SELECT pg_last_wal_receive_lsn() >= '{received_lsn}'");
     until("the next primary has no less", async || {
-        run_sql(&promoted, &is_ahead).await == "t"
+        run_sql(&promoted_replica, &is_ahead).await == "t"
     })
     .await;
-    disconnect(&promoted).await;
+    disconnect(&promoted_replica).await;
 
     // Move one replica far past the point where the timelines diverge, with a write that the failover will lose.
     run_sql(&old_primary, "SELECT pg_switch_wal()").await;
     let (_, lost) = service.write(2).await;
     assert_eq!(service.read(2, &[lost]).await, Ok((1, "c", None)));
-    assert_eq!(run_sql(&promoted, "SELECT pg_promote()").await, "t");
+    assert_eq!(run_sql(&promoted_replica, "SELECT pg_promote()").await, "t");
 
     // While both servers accept writes, the old side must not treat the new side's smaller LSN as already replayed.
-    let (_, new) = Service::for_servers(&promoted, &[], settings(|_| {}))
+    let (_, new) = Service::for_servers(&promoted_replica, &[], settings(|_| {}))
         .await
         .write(3)
         .await;
@@ -355,7 +360,7 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_wor
 
     let source = format!(
         "primary_conninfo = 'host=127.0.0.1 port={} user=postgres'",
-        promoted.port()
+        promoted_replica.port()
     );
     reconfigure(&follower, &source).await;
     let timeline_trouble = Trouble::OtherTimeline {
@@ -370,9 +375,9 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_wor
             Some(timeline_trouble),
         ])
         .await;
-    assert_eq!(logged("another server is the primary now"), 1);
+    assert_eq!(count_in_log("another server is the primary now"), 1);
     assert!(
-        logged(
+        count_in_log(
             "server=\"c\" reason=the replica is on timeline 1, but the primary is on timeline 2\nhint:"
         ) > 0
     );
@@ -384,8 +389,8 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_wor
         service.read(2, &[lost]).await,
         Ok((0, "primary", Some(Doubt::Future)))
     );
-    let flood = join_all((0..200).map(|_| service.0.read([lost]))).await;
-    let at_primary = flood
+    let read_results = join_all((0..200).map(|_| service.0.read([lost]))).await;
+    let at_primary = read_results
         .into_iter()
         .filter(|route| route.as_ref().unwrap().server() == "primary");
     assert_eq!(at_primary.count(), 49);

@@ -18,7 +18,7 @@ use crate::authentic::{Signed, deliveries_from_vectors, jwt_signed_with_test_key
 use crate::presets::{SHIPPED, delivery, sample_values, setup, shipped_plugin, verdict};
 
 /// Returns the id, type and ordering key of an event.
-fn labels(event: &Event) -> [(EventPart, Option<&str>); 3] {
+fn identifying_parts(event: &Event) -> [(EventPart, Option<&str>); 3] {
     [
         (EventPart::Id, event.id.as_deref()),
         (EventPart::Type, event.event_type.as_deref()),
@@ -64,12 +64,12 @@ fn mutated_deliveries(delivery: &Delivery) -> Vec<Delivery> {
         Err(_) => variants.extend(changed_pairs(text).into_iter().map(with_body)),
     }
     // Also add a field, because a new field may be unsigned just like an existing one.
-    let extended = match text.strip_suffix('}') {
+    let extended_body = match text.strip_suffix('}') {
         Some(object) => format!(r#"{object},"more":1}}"#),
         None => format!("{text}&more=1"),
     };
     if !text.is_empty() {
-        variants.push(with_body(extended));
+        variants.push(with_body(extended_body));
     }
     variants
 }
@@ -127,7 +127,7 @@ fn present_and_forgeable_parts(signed: &Signed) -> (BTreeSet<EventPart>, BTreeSe
     let Verdict::Accept(event) = signed.handle(delivery.clone()).verdict else {
         panic!("{name}: its own delivery is no event")
     };
-    let event_labels = labels(&event);
+    let event_labels = identifying_parts(&event);
     let present_labels = event_labels.iter().filter(|(_, value)| value.is_some());
     let body = (!delivery.body.is_empty()).then_some(EventPart::Body);
     let present_parts: BTreeSet<_> = present_labels
@@ -138,37 +138,37 @@ fn present_and_forgeable_parts(signed: &Signed) -> (BTreeSet<EventPart>, BTreeSe
         .unsigned_parts(&signed.setup.options)
         .into_iter()
         .collect();
-    let mut forged = BTreeSet::new();
+    let mut forgeable_parts = BTreeSet::new();
     for changed in mutated_deliveries(delivery) {
         let body = changed.body.clone();
         let call_result = signed.handle(changed);
         let Verdict::Accept(other) = call_result.verdict else {
             continue;
         };
-        let pairs = event_labels.iter().zip(labels(&other));
+        let pairs = event_labels.iter().zip(identifying_parts(&other));
         let changed_labels = pairs.filter(|((_, old), (_, new))| old != new);
-        forged.extend(changed_labels.map(|((label, _), _)| *label));
+        forgeable_parts.extend(changed_labels.map(|((label, _), _)| *label));
         if body != delivery.body {
             let is_reported_unsigned = !call_result.verified.covers_body(&unsigned);
             assert!(is_reported_unsigned, "{name} takes {body:?} as signed");
-            forged.insert(EventPart::Body);
+            forgeable_parts.insert(EventPart::Body);
         }
     }
-    forged.retain(|label| present_parts.contains(label));
-    (present_parts, forged)
+    forgeable_parts.retain(|label| present_parts.contains(label));
+    (present_parts, forgeable_parts)
 }
 
 #[test]
 fn only_parts_that_the_manifest_declares_unsigned_can_be_changed() {
     let mut failures = Vec::new();
-    let mut published = deliveries_from_vectors();
+    let mut vector_deliveries = deliveries_from_vectors();
     // GitLab and PayPal have separate tests below.
     for name in SHIPPED
         .names()
         .filter(|name| !["gitlab", "paypal"].contains(name))
     {
         let sample = Signed::sample(shipped_plugin(name));
-        let signed = sample.or_else(|| published.remove(name));
+        let signed = sample.or_else(|| vector_deliveries.remove(name));
         let signed = signed.unwrap_or_else(|| jwt_signed_with_test_key(name));
         let (has, forged) = present_and_forgeable_parts(&signed);
         let mut declared_unsigned = signed
@@ -197,7 +197,7 @@ fn messages_report_that_a_checksum_does_not_sign_the_body() {
     // Each digit flips a fixed set of checksum bits regardless of the other digits, so this is a system of linear
     // equations.
     let mut crc_basis = [(0, 0); 32];
-    let reduce = |solved: &[(u32, u64); 32], mut sum: u32, mut digits: u64| {
+    let reduce_by_basis = |solved: &[(u32, u64); 32], mut sum: u32, mut digits: u64| {
         for (bit, (other, with)) in solved.iter().enumerate().rev() {
             if sum >> bit & 1 == 1 && *other != 0 {
                 (sum, digits) = (sum ^ other, digits ^ with);
@@ -206,13 +206,13 @@ fn messages_report_that_a_checksum_does_not_sign_the_body() {
         (sum, digits)
     };
     for digit in 0..64 {
-        let (sum, digits) = reduce(&crc_basis, crc(1 << digit) ^ crc(0), 1 << digit);
+        let (sum, digits) = reduce_by_basis(&crc_basis, crc(1 << digit) ^ crc(0), 1 << digit);
         if let Some(highest) = sum.checked_ilog2() {
             crc_basis[highest as usize] = (sum, digits);
         }
     }
     let target_crc = crc32fast::hash(&signed.delivery.body) ^ crc(0);
-    let (left, digits) = reduce(&crc_basis, target_crc, 0);
+    let (left, digits) = reduce_by_basis(&crc_basis, target_crc, 0);
     assert_eq!(left, 0, "there are more digits than bits");
     let call_result = signed.handle(Delivery {
         body: body(digits).into(),
@@ -222,7 +222,7 @@ fn messages_report_that_a_checksum_does_not_sign_the_body() {
         panic!("{:?}", call_result.verdict)
     };
     assert_eq!(event.id.as_deref(), Some("forged"));
-    let unsigned = signed
+    let unsigned_parts = signed
         .plugin
         .manifest()
         .unsigned_parts(&signed.setup.options);
@@ -232,7 +232,7 @@ fn messages_report_that_a_checksum_does_not_sign_the_body() {
         EventPart::Ordering,
         EventPart::Body,
     ];
-    assert_eq!(unsigned, all_parts.into());
+    assert_eq!(unsigned_parts, all_parts.into());
     assert!(!call_result.verified.covers_body(&all_parts));
 }
 
@@ -276,7 +276,7 @@ fn differently_encoded_fields_are_the_same_content() {
 
 /// Returns an equivalent form with the last field moved to the front and every letter and digit percent-encoded.
 fn reencode_form(form: &str) -> String {
-    let escaped = |text: &str| {
+    let percent_encode = |text: &str| {
         let bytes = text.bytes().map(|byte| match byte {
             byte if byte.is_ascii_alphanumeric() => format!("%{byte:02x}"),
             byte => char::from(byte).to_string(),
@@ -287,7 +287,7 @@ fn reencode_form(form: &str) -> String {
         if text.contains('%') {
             text.to_owned()
         } else {
-            escaped(text)
+            percent_encode(text)
         }
     };
     let pairs = form
@@ -318,10 +318,10 @@ fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
         false,
     );
     token_setup.keys.add("secret", secret.unwrap());
-    let mut draft = sample_values();
-    draft.headers = vec![("X-Gitlab-Token".into(), "{signature}".into())];
+    let mut values = sample_values();
+    values.headers = vec![("X-Gitlab-Token".into(), "{signature}".into())];
     let setup = Arc::new(token_setup);
-    let request = sample::sign(plugin, &setup, &draft).unwrap();
+    let request = sample::sign(plugin, &setup, &values).unwrap();
     let (has, forged) = present_and_forgeable_parts(&Signed {
         plugin,
         setup,
