@@ -5,22 +5,29 @@ connection ("use of closed network connection"). It then retries a request that 
 fails with "Table already exists". The SDK reads up to 4 KiB at once, so it does not lose a response of that size that
 arrives in one piece. See https://github.com/aws/aws-sdk-go-v2/issues/2737.
 
-It also reports a managed master password for each RDS instance, which the emulator does only for clusters, and
-adds the scalable targets of Application Auto Scaling.
+It also reports a managed master password for each RDS instance, which the emulator does only for clusters, adds the
+scalable targets of Application Auto Scaling, and accepts requests that address it as an HTTP proxy.
 """
 
+import re
 from typing import Any
 
 import h11
 import ministack.app
-from ministack.services import rds
+from ministack.services import cloudwatch, rds
 from scalable_targets import with_scalable_targets
 
 
-class SingleWriteConnection(h11.Connection):
-    """Returns the headers of a response together with the event that follows them."""
+class EmulatorConnection(h11.Connection):
+    """Reduces an absolute request target to its path, and returns the headers of a response with the next event."""
 
     pending_headers = b""
+
+    def next_event(self):
+        event = super().next_event()
+        if isinstance(event, h11.Request) and (origin := re.match(rb"http://[^/]+", event.target)):
+            return h11.Request(method=event.method, target=event.target[origin.end() :], headers=event.headers)
+        return event
 
     def send(self, event):
         data = super().send(event)
@@ -40,7 +47,17 @@ def describe_instance_with_secret(instance: dict[str, Any]) -> str:
     return f"{describe_instance(instance)}<MasterUserSecret>{secret}</MasterUserSecret>"
 
 
-h11.Connection = SingleWriteConnection
+describe_alarm = cloudwatch._cbor_alarm
+
+
+def describe_alarm_without_defaults(alarm: dict[str, Any]) -> dict[str, Any]:
+    """Omits the statistic and the period that the emulator adds to an alarm on a metric math expression."""
+    added = [] if alarm.get("MetricName") else ["Statistic", "Period"]
+    return {name: value for name, value in describe_alarm(alarm).items() if name not in added}
+
+
+h11.Connection = EmulatorConnection
 rds._instance_xml = describe_instance_with_secret
+cloudwatch._cbor_alarm = describe_alarm_without_defaults
 ministack.app.app = with_scalable_targets(ministack.app.app)
 ministack.app.main()

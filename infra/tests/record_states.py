@@ -18,13 +18,17 @@ import botocore.session
 INFRA = Path(__file__).resolve().parent.parent
 REGION = "eu-central-1"
 ACCOUNT = os.environ["AWS_ACCESS_KEY_ID"]
-PROVIDER = """
-provider "aws" {
+# Version 6 of the provider reads a bucket's tags from S3 Control, whose host name starts with the account ID and so
+# cannot be resolved. The proxy setting sends those requests to the emulator too. Loopback addresses bypass it.
+PROVIDER = f"""
+provider "aws" {{
   s3_use_path_style = true
-  endpoints {
+  http_proxy        = "{os.environ["AWS_ENDPOINT_URL"]}"
+  https_proxy       = ""
+  endpoints {{
     appautoscaling = "http://127.0.0.1:%d"
-  }
-}
+  }}
+}}
 """
 
 scaling_targets = {}
