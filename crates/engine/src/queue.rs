@@ -178,7 +178,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     async fn run_and_drain(self: &Arc<Self>, others: &[Arc<Self>]) {
         let stop = &self.work.stop;
-        let queues = join_all(std::iter::once(self).chain(others).map(Self::consume));
+        let consumers = join_all(std::iter::once(self).chain(others).map(Self::consume));
         let retry_loop = self
             .grace_expired
             .run_until_cancelled(self.retry_parked_keys());
@@ -186,7 +186,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let monitor = async {
             if let Some(backlog) = &backlog {
                 let engines: Vec<_> = std::iter::once(self).chain(others).collect();
-                let queues: Vec<_> = engines.iter().map(|engine| &engine.receives).collect();
+                let receive_logs: Vec<_> = engines.iter().map(|engine| &engine.receives).collect();
                 let store = &*backlog.runtime.backlog.store;
                 let moves = MoveWatcher::new(&self.work.routing, store, &self.limits);
                 let rates = Arc::clone(&self.work.rates);
@@ -194,8 +194,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 let share_rates = reports.run(store, |status| {
                     self.work.telemetry.record_rate_sharing(status);
                 });
-                let background_tasks =
-                    async { tokio::join!(backlog.monitor(), moves.run(&queues), share_rates) };
+                let background_tasks = async {
+                    tokio::join!(backlog.monitor(), moves.run(&receive_logs), share_rates)
+                };
                 stop.run_until_cancelled(Box::pin(background_tasks)).await;
                 reports.leave(store).await;
             }
@@ -203,7 +204,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let mut all_tasks = Box::pin(async {
             let mut notifier = backlog.as_ref().map(Notifier::new);
             tokio::join!(
-                queues,
+                consumers,
                 retry_loop,
                 monitor,
                 OptionFuture::from(notifier.as_mut().map(Notifier::run))

@@ -110,7 +110,7 @@ impl Reloader {
         }
         let reloader = Self {
             file: file.to_owned(),
-            pending: worker.follow_file(file),
+            pending: worker.wait_for_reloads_of(file),
             sandbox,
             live,
             gateway,
@@ -337,7 +337,7 @@ impl Reload for Reloader {
         let remote = &mut self.last_attempt().remote;
         let settings = &self.live.load_full().loaded.settings;
         self.certificates.refresh(settings, &remote.fetched);
-        remote.save_again(&self.file);
+        remote.retry_saving_copy(&self.file);
         remote.report_problems(self);
     }
 }

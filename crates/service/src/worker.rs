@@ -153,7 +153,7 @@ impl WorkerHost {
     }
 
     /// Makes the worker wait for reloads of the configuration at `path`. Call this before [`Self::start`].
-    pub fn follow_file(&self, path: &Path) -> Arc<PendingReload> {
+    pub fn wait_for_reloads_of(&self, path: &Path) -> Arc<PendingReload> {
         Arc::clone(
             self.pending_reload
                 .get_or_init(|| PendingReload::new(path).into()),
@@ -176,7 +176,7 @@ impl WorkerHost {
             }));
         }
         if let Some((worker, pending)) = self.slot.get().zip(self.pending_reload.get()) {
-            worker.follow_file(pending);
+            worker.wait_for_reloads(pending);
         }
         if let Some((worker, follower)) = self.slot.get().zip(self.follower.get().cloned()) {
             worker.follow_tenants(Box::new(move |tenant| {

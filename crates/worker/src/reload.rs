@@ -60,7 +60,7 @@ pub(crate) async fn watch(
     hangup: Signal,
 ) {
     let pending = Arc::new(PendingReload::new(&file.path));
-    worker.follow_file(&pending);
+    worker.wait_for_reloads(&pending);
     let reloader = Reloader {
         file: file.into(),
         fixed,

@@ -87,7 +87,7 @@ async fn only_a_detached_jws_signature_over_the_body_is_accepted() {
         &[
             ("the first", delivery(first_body, first_body), (202, false)),
             (
-                "its copy, signed anew",
+                "its copy, signed again",
                 delivery(first_body, first_body),
                 (200, true),
             ),

@@ -47,7 +47,7 @@ impl AwsRefresher {
             is_starting: true,
         };
         remote.fetched.secrets.take_changed();
-        remote.save(file, remote.fetched.text().map(<[u8]>::to_vec));
+        remote.save_last_good_copy(file, remote.fetched.text().map(<[u8]>::to_vec));
         remote
     }
 
@@ -56,10 +56,10 @@ impl AwsRefresher {
         self.unusable.clear();
         // The reload has already applied the secrets. This call logs which sources have a new secret.
         self.apply_changed_secrets(to);
-        self.save(&to.file, self.fetched.text().map(<[u8]>::to_vec));
+        self.save_last_good_copy(&to.file, self.fetched.text().map(<[u8]>::to_vec));
     }
 
-    fn save(&mut self, file: &Path, text: Option<Vec<u8>>) {
+    fn save_last_good_copy(&mut self, file: &Path, text: Option<Vec<u8>>) {
         self.unsaved = LastGoodCopy::for_file(file)
             .zip(text)
             .and_then(|(copy, text)| {
@@ -74,9 +74,9 @@ impl AwsRefresher {
     }
 
     /// Retries writing the last good copy of the configuration, if the previous attempt failed.
-    pub(super) fn save_again(&mut self, file: &Path) {
+    pub(super) fn retry_saving_copy(&mut self, file: &Path) {
         if let Some((text, _)) = self.unsaved.take() {
-            self.save(file, Some(text));
+            self.save_last_good_copy(file, Some(text));
         }
     }
 

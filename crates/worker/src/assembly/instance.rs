@@ -90,7 +90,7 @@ impl<D: Deliver> WorkerInstance<D> {
     }
 
     /// Makes events without a route wait for a pending reload.
-    pub fn follow_file(&self, pending: &Arc<PendingReload>) {
+    pub fn wait_for_reloads(&self, pending: &Arc<PendingReload>) {
         self.work
             .routing
             .pending_reload

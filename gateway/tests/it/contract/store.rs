@@ -484,7 +484,7 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
     );
     assert!(
         reopened_claim.first_at >= claim.first_at + 200,
-        "its window begins anew"
+        "its window restarts"
     );
     assert!(reopened_claim.expires_at >= claim.expires_at);
     assert_ne!(reopened_claim.token, first.token);

@@ -284,7 +284,7 @@ async fn serve(
         if let Some(delay) = delay.filter(|_| request.is_transaction()) {
             tokio::time::sleep(delay).await;
         }
-        let response = forward(&mut server, &request, &state).await;
+        let response = forward_and_bill(&mut server, &request, &state).await;
         lock(&state).open.remove(&address);
         client.write_all(&response?).await?;
     }
@@ -292,7 +292,7 @@ async fn serve(
 }
 
 /// Sends a request to the emulator, bills it, and returns the response.
-async fn forward(
+async fn forward_and_bill(
     server: &mut TcpStream,
     request: &Request,
     state: &Mutex<State>,

@@ -96,7 +96,7 @@ async fn no_delivery_is_rejected_while_a_secret_is_rotated() {
     ];
     assert_eq!(statuses, [202, 202], "both are configured");
     let retry = send(&gateway, "rot", "r1", NEW_SECRET).await;
-    assert!(retry.duplicate, "the same event, signed anew: {retry:?}");
+    assert!(retry.duplicate, "the same event, signed again: {retry:?}");
     reload(&gateway, "taken", || files("[\"file:rot.secret.1.key\"]")).await;
     let old = send(&gateway, "rot", "r3", OLD_SECRET).await;
     assert_eq!(old.status, 401, "the old secret was taken away");

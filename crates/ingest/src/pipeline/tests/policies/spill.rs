@@ -9,7 +9,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::*;
 
 /// Returns a gateway that spills, and whose claim store is down.
-fn gateway_with_spill() -> (TestGateway<Weak>, TempDir) {
+fn gateway_with_spill() -> (TestGateway<UnreliableBackend>, TempDir) {
     let mut rig = unreliable_gateway();
     let directory = tempfile::tempdir().unwrap();
     let location = PayloadLocation::Directory(directory.path().into());
@@ -35,7 +35,7 @@ async fn wait_until(is_done: impl Fn() -> bool) {
         .unwrap();
 }
 
-impl TestGateway<Weak> {
+impl TestGateway<UnreliableBackend> {
     async fn spill_after(&self, seconds: u64, body: &'static str) {
         self.clock.advance(Duration::from_secs(seconds));
         assert!(matches!(self.deliver(body).await, Outcome::Accepted(_)));
