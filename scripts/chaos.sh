@@ -1,18 +1,22 @@
-#!/bin/sh
+#!/usr/bin/env bash
 # Runs the crash and fault-injection tests for much longer than the regular suite. At the end, prints `N deliveries, N
 # lost, N duplicated` for the gateway, and the same totals for the events that the worker delivered. Fails if any event
-# was lost, duplicated or out of order, or if any test failed.
-set -u
+# was lost, duplicated or out of order, if any test failed, or if a filter matched no test.
+set -uo pipefail
 
-tally=$(mktemp)
-trap 'rm -f "$tally"' EXIT
-failed=0
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+tally=$work/tally
+: >"$tally"
+failures=()
 
 # run NAME=VALUE… COMMAND…: runs a test command and adds its counts to the totals.
 run() {
-    # CARGO_FLAGS is a list of words.
-    # shellcheck disable=SC2086
-    env CHAOS_TALLY="$tally" "$@" || failed=1
+    if ! env CHAOS_TALLY="$tally" "$@" | tee "$work/output"; then
+        failures+=("failed: $*")
+    elif ! grep -q '^test result: ok\. [1-9]' "$work/output"; then
+        failures+=("no test ran: $*")
+    fi
 }
 
 # Use --workspace so that the features match the regular build and nothing is recompiled.
@@ -59,11 +63,11 @@ run CHAOS_PAYMENTS="${CHAOS_PAYMENTS:-10000}" $e2e worker::postgres::kills -- --
 run STOPPED_SECONDS="${STOPPED_SECONDS:-180}" \
     cargo test ${CARGO_FLAGS:-} --workspace --test it replica_leaves_the_pool -- --nocapture
 
-awk -v failed="$failed" '
+[ ${#failures[@]} = 0 ] || printf '%s\n' "${failures[@]}"
+awk -v failed=${#failures[@]} '
     $1 == "effects" { effects += $2; missing += $3; twice += $4; disordered += $5; next }
     { deliveries += $1; lost += $2; doubled += $3 }
     END {
-        if (failed) print "some tests failed: see the output above"
         if (!deliveries || !effects) print "the gateway tests or the worker tests reported no counts"
         printf "%d deliveries, %d lost, %d duplicated\n", deliveries, lost, doubled
         printf "%d events processed, %d missing, %d duplicated, %d out of order\n", effects, missing, twice, disordered
