@@ -34,7 +34,10 @@ async fn a_late_delivery_of_an_accepted_event_is_one_more_message_if_configured(
             .map(str::to_owned)
     };
     assert_eq!(id_of(0), id_of(1), "one event");
-    assert!(!rig.is_possible_duplicate(1), "somebody asked for it");
+    assert!(
+        !rig.is_possible_duplicate(1),
+        "the redelivery was requested"
+    );
     assert!(matches!(
         rig.deliver_event("e1").await,
         Outcome::Duplicate(_)
@@ -42,7 +45,7 @@ async fn a_late_delivery_of_an_accepted_event_is_one_more_message_if_configured(
     assert_ne!(
         body(&first),
         body(&repeat_outcome),
-        "each has its own first answer"
+        "each redelivery has its own response"
     );
 }
 
@@ -185,7 +188,7 @@ async fn a_new_owner_uses_the_recorded_queue_only_within_the_deduplication_windo
         assert_eq!(
             claim.queue,
             *sent_to.last().unwrap(),
-            "the record says where it is"
+            "the claim records the queue that has the message"
         );
     }
 }
@@ -213,7 +216,7 @@ async fn a_redelivery_goes_to_the_queue_that_is_configured_now() {
     assert_eq!(
         rig.sent_to(),
         ["before", "memory"],
-        "and not into the abandoned one"
+        "the previous queue is not used"
     );
 }
 

@@ -16,7 +16,7 @@ async fn while_the_store_is_unreachable_events_are_rejected_unless_the_source_fo
     );
     assert!(
         rig.is_possible_duplicate(0),
-        "nobody knows whether others sent it"
+        "another gateway may have sent the event"
     );
     assert!(rig.has_metric("hookgate_unclaimed_total{tenant=\"t\",source=\"s\"} 1"));
     // This process still recognizes the event. Once the store recovers, every instance does.
@@ -109,7 +109,7 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
     timeout(Duration::from_secs(10), is_free).await.unwrap();
     assert!(
         rig.has_metric("hookgate_running_deliveries 0"),
-        "what waits to be settled is no event at work"
+        "a pending settlement does not count as a running delivery"
     );
     assert!(
         rig.gateway
@@ -178,7 +178,7 @@ async fn a_failed_settlement_stays_pending_adds_no_load_and_serves_duplicates() 
     let other = rig.deliver("another content").await;
     assert!(
         matches!(other, Outcome::Accepted(_)),
-        "known by its id, and another event: {other:?}"
+        "different content with a known id is a new event: {other:?}"
     );
     rig.gateway
         .backend
