@@ -2,6 +2,21 @@
 
 use super::*;
 
+/// Returns a request to claim the event `e1` with a 4 s lease.
+fn claim_request(queue: &str) -> ClaimRequest {
+    ClaimRequest {
+        key: "t.s.e1".into(),
+        token: ClaimToken::new(),
+        lease: Duration::from_secs(4),
+        group: "e".into(),
+        queue: queue.into(),
+        content: content_of("{}"),
+        any_content: false,
+        ttl: Duration::from_secs(86_400),
+        take_over: None,
+    }
+}
+
 #[tokio::test]
 async fn a_late_delivery_of_an_accepted_event_is_one_more_message_if_configured() {
     let mut rig = unreliable_gateway();
@@ -103,24 +118,8 @@ async fn a_second_clock_counts_towards_a_possible_duplicate() {
         rig.reconfigure(|gateway| {
             gateway.timing.skew = Duration::from_secs(skew);
         });
-        let own_claim = ClaimRequest {
-            key: "t.s.e1".into(),
-            token: ClaimToken::new(),
-            lease: Duration::from_secs(4),
-            group: "e".into(),
-            queue: "memory".into(),
-            content: content_of("{}"),
-            any_content: false,
-            ttl: Duration::from_secs(86_400),
-            take_over: None,
-        };
-        rig.gateway
-            .backend
-            .pair
-            .store
-            .claim(&own_claim)
-            .await
-            .unwrap();
+        let store = &rig.gateway.backend.pair.store;
+        store.claim(&claim_request("memory")).await.unwrap();
         // 280 s plus the remaining lease (4 s) and the enqueue timeout (2 s) is 286 s. Twice the 10 s skew makes it 306
         // s.
         rig.clock.advance(Duration::from_secs(280));
@@ -134,24 +133,8 @@ async fn a_second_clock_counts_towards_a_possible_duplicate() {
 
 /// Claims the event `e1` with a 4 s lease, as an owner that was configured with a different queue would have.
 async fn insert_earlier_claim(rig: &TestGateway<UnreliableBackend>) {
-    let earlier_claim = ClaimRequest {
-        key: "t.s.e1".into(),
-        token: ClaimToken::new(),
-        lease: Duration::from_secs(4),
-        group: "e".into(),
-        queue: "before".into(),
-        content: content_of("{}"),
-        any_content: false,
-        ttl: Duration::from_secs(86_400),
-        take_over: None,
-    };
-    rig.gateway
-        .backend
-        .pair
-        .store
-        .claim(&earlier_claim)
-        .await
-        .unwrap();
+    let store = &rig.gateway.backend.pair.store;
+    store.claim(&claim_request("before")).await.unwrap();
 }
 
 impl TestGateway<UnreliableBackend> {
@@ -255,23 +238,12 @@ async fn one_rejected_message_does_not_block_takeovers_of_other_events() {
     rig.set_result(Ok(Verdict::Accept(event("refused"))));
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     let other_owner_claim = ClaimRequest {
-        key: "t.s.e1".into(),
-        token: ClaimToken::new(),
         lease: Duration::from_secs(30),
         group: "t.s.e1".into(),
-        queue: "scripted".into(),
-        content: content_of("{}"),
-        any_content: false,
-        ttl: Duration::from_secs(86_400),
-        take_over: None,
+        ..claim_request("scripted")
     };
-    rig.gateway
-        .backend
-        .pair
-        .store
-        .claim(&other_owner_claim)
-        .await
-        .unwrap();
+    let store = &rig.gateway.backend.pair.store;
+    store.claim(&other_owner_claim).await.unwrap();
     rig.set_result(Ok(Verdict::Accept(event("e1"))));
     let outcome = rig.deliver("{}").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
