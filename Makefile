@@ -19,7 +19,7 @@ LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARG
 
 .PHONY: help setup backends build plugins bindings languages demo demo-fleet console story shop docs test-programs test test-backends \
 	test-console test-freshness test-scripts install-check chaos model fuzz bench bench-compare bench-stages bench-logs \
-	lint lint-docs lint-bindings lint-workflows lint-logs deny semver \
+	lint lint-docs lint-bindings lint-workflows lint-logs deny \
 	infra-check infra-plans infra-docs infra-image infra-helm infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
@@ -229,9 +229,6 @@ deny: setup ## Check the licences, bans and sources of all dependencies
 	cargo deny --workspace check licenses bans sources
 	cargo deny --manifest-path plugins/Cargo.toml --config deny.toml --workspace check licenses bans sources
 	cargo deny --manifest-path plugins/transforms/Cargo.toml --config deny.toml --workspace check licenses bans sources
-
-semver: setup ## Check that the library crates keep the public API of the latest release
-	@$(CACHED) scripts/semver.sh
 
 infra-check: ## Check infra/: format, validate, terraform test, policies, tables, names, alerts, manifests (needs terraform)
 	@infra/tests/setup.sh

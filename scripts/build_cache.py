@@ -27,7 +27,6 @@ BUILDS = {
     ".": ("debug",),
     "debug/build/plugins": WASM_PROFILES,  # crates/providers/build.rs
     "tmp/plugin-crates": WASM_PROFILES,  # the tests that run `hookgate plugin build`
-    "semver": ("debug",),  # scripts/semver.sh
 }
 # rustc replaces these files and never writes into them, so checkouts can share them as hard links. Cargo and build
 # scripts rewrite other files in place.

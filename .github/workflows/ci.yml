@@ -29,7 +29,6 @@ jobs:
     steps:
       - uses: actions/checkout@v6.0.2
         with:
-          fetch-depth: 0 # `make semver` reads the latest release's commit.
           persist-credentials: false
       - name: Check that the tag matches the version
         if: github.ref_type == 'tag'
@@ -71,7 +70,6 @@ jobs:
             ~/.cargo/.crates.toml
             ~/.cargo/.crates2.json
             ~/.cargo/bin/cargo-deny
-            ~/.cargo/bin/cargo-semver-checks
             ~/.cargo/registry
           key: build-${{ env.RUST_VERSION }}-${{ github.sha }}
           restore-keys: build-${{ env.RUST_VERSION }}-

@@ -14,12 +14,13 @@ import shutil
 import socket
 import subprocess
 import sys
+from itertools import product
 from pathlib import Path
 from urllib.parse import urlsplit
 
 INFRA = Path(__file__).resolve().parent.parent
 RELEASE = INFRA.parent / "tests/compatibility/0.1.0/terraform"
-RELEASE_0_3 = INFRA.parent / "tests/compatibility/75e5b73/terraform"
+LATER_RELEASES = {"0.3.0": INFRA.parent / "tests/compatibility/75e5b73/terraform", "0.4.0": INFRA.parent / "tests/compatibility/2cf7a97/terraform"}
 SERVICE = "module.hookgate.module.service"
 TARGET_GROUP = f"{SERVICE}.aws_lb_target_group.this"
 
@@ -47,7 +48,7 @@ def create_subnet(cidr):
 PUBLIC_CIDRS = ["172.31.100.0/24", "172.31.101.0/24"]
 PUBLIC_SUBNETS = [create_subnet(cidr) for cidr in PUBLIC_CIDRS]
 SUBNETS = {}
-for variables in [*RELEASE.glob("*/terraform.tfvars"), *RELEASE_0_3.glob("*/terraform.tfvars")]:
+for variables in INFRA.parent.glob("tests/compatibility/*/terraform/*/terraform.tfvars"):
     old_subnets = re.search(r"public_subnet_ids *= (.*)", variables.read_text())[1]
     SUBNETS.update(zip(json.loads(old_subnets), PUBLIC_SUBNETS))
 
@@ -126,12 +127,12 @@ for example in ["minimal", "redis", "complete"]:
     assert plan.actions[TARGET_GROUP] == "update"
     print(f"examples/{example}, from the state of 0.1.0: {plan.summary}")
 
-for example in ["redis", "complete"]:
-    plan = Plan(example, release=RELEASE_0_3, old_main=True, old_state=True)
+for (version, release), example in product(LATER_RELEASES.items(), ["redis", "complete"]):
+    plan = Plan(example, release=release, old_main=True, old_state=True)
     plan.says()
     assert plan.deleted() == [], plan.deleted()
     assert plan.change(TARGET_GROUP)["before"], "the plan did not use the state"
-    print(f"{example}, with the main.tf and the state of 0.3.0: {plan.summary}")
+    print(f"{example}, with the main.tf and the state of {version}: {plan.summary}")
 
 plan = Plan("complete", old_main=True, old_state=True)
 plan.says("high_water is 500000, but SQS FIFO looks .* first 120000 only.*hint: use at most 120000")

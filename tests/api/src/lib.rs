@@ -15,7 +15,7 @@ mod af32e6d;
 #[path = "../../compatibility/75e5b73/api/mod.rs"]
 mod release_75e5b73;
 
-/// The API exposes these items of `hookgate-config`, which `make semver` does not see.
+/// The API exposes these items of `hookgate-config`.
 fn problems_of(path: &std::path::Path) {
     let problems = hookgate_consumer::config::load(path).err().unwrap();
     for problem in problems.iter() {

@@ -5,12 +5,13 @@
 //! 0.1.0.
 
 mod deployment;
-mod items;
+mod dynamodb_items;
 pub mod migration;
 mod openapi;
 mod record;
 mod remote_store;
 mod single;
+mod sqs_messages;
 mod surface;
 mod upgrade;
 

@@ -23,15 +23,23 @@ pub const SECRETS: [(&str, &str); 3] = [
     ("SIGNING_SECRET", "the-secret-that-signs-requests"),
 ];
 
-/// Where the worker keeps parked events.
+/// The stores of a set of fixtures. Those that a variant does not name are embedded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ParkingStore {
+pub enum Stores {
     File,
+    /// The parking store.
     DynamoDb,
+    /// The parking store, the history and the control store.
     Postgres,
+    /// Like `Postgres`, and also the claims and the queue.
+    Fleet,
+    /// The claims and the parking store in DynamoDB, and the queue in SQS.
+    Aws,
+    /// The claims.
+    Redis,
 }
 
-impl ParkingStore {
+impl Stores {
     /// Returns the directory of this store's fixtures.
     pub fn fixtures(self, release: &str) -> PathBuf {
         release_directory(release).join(self.name())
@@ -42,6 +50,9 @@ impl ParkingStore {
             Self::File => "file",
             Self::DynamoDb => "dynamodb",
             Self::Postgres => "postgres",
+            Self::Fleet => "fleet",
+            Self::Aws => "aws",
+            Self::Redis => "redis",
         }
     }
 }
@@ -90,14 +101,14 @@ pub struct Deployment {
     /// The second destination, which is called after the ledger and receives signed requests.
     pub mailer: Destination,
     pub remote: RemoteStore,
-    store: ParkingStore,
+    store: Stores,
     fixtures: PathBuf,
     directory: TempDir,
 }
 
 impl Deployment {
     /// Starts the gateway, on a copy of the release's data if that has been recorded. The parking store is empty.
-    pub async fn start(release: &str, store: ParkingStore) -> Self {
+    pub async fn start(release: &str, store: Stores) -> Self {
         let directory = setup::directory();
         let fixtures = store.fixtures(release);
         let remote = RemoteStore::create(store).await;
@@ -186,32 +197,25 @@ impl Deployment {
 
     /// Fills the parking store from the release's fixtures.
     pub async fn load_parking(&self) {
-        match self.store {
-            ParkingStore::File => {
-                let parking = self.directory.path().join("parking");
-                copy(&self.fixtures.join("parking"), &parking);
-            }
-            ParkingStore::DynamoDb => self.remote.load(&self.fixtures).await,
-            ParkingStore::Postgres => {
-                self.remote.load(&self.fixtures).await;
-                self.run("migrate", 0).await;
-            }
+        if self.store == Stores::File {
+            let parking = self.directory.path().join("parking");
+            copy(&self.fixtures.join("parking"), &parking);
+        }
+        self.remote.load(&self.fixtures).await;
+        if self.store == Stores::Postgres {
+            self.run("migrate", 0).await;
         }
     }
 
     /// Writes the parking store into the release's fixtures. No worker may be running.
     pub async fn save_parking(&self) {
-        match self.store {
-            ParkingStore::File => {
-                let parking = self.directory.path().join("parking");
-                // Remove the saved admin address, because its port may later belong to another process.
-                fs::remove_file(parking.join("admin-address")).expect("the address");
-                copy(&parking, &self.fixtures.join("parking"));
-            }
-            ParkingStore::DynamoDb | ParkingStore::Postgres => {
-                self.remote.save(&self.fixtures).await;
-            }
+        if self.store == Stores::File {
+            let parking = self.directory.path().join("parking");
+            // Remove the saved admin address, because its port may later belong to another process.
+            fs::remove_file(parking.join("admin-address")).expect("the address");
+            copy(&parking, &self.fixtures.join("parking"));
         }
+        self.remote.save(&self.fixtures).await;
     }
 
     /// Kills the gateway and writes its data directory into the release's fixtures.

@@ -22,7 +22,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::deployment::{
-    ORDERS_SECRET, ParkingStore, QUEUE_SECRET, SECRETS, read_json, release_directory,
+    ORDERS_SECRET, QUEUE_SECRET, SECRETS, Stores, read_json, release_directory,
 };
 use super::{
     RELEASE_DIRECTORY, assert_intact, copy, copy_release_fixtures, has_fields, output_text, read,
@@ -83,7 +83,7 @@ pub fn create_old_directory(data: &Path, count: u64) -> Result<(), Box<dyn Error
 /// Copies a data directory from release 0.2.0, and makes one message a dead letter and another in flight, in that
 /// release's format. Returns when the visibility timeout expires.
 fn create_consumed_directory(data: &Path) -> Result<u64, Box<dyn Error>> {
-    let fixtures = ParkingStore::File.fixtures(SECOND_RELEASE);
+    let fixtures = Stores::File.fixtures(SECOND_RELEASE);
     copy(&fixtures.join("data"), data);
     let now = UNIX_EPOCH.elapsed()?.as_secs() * 1000;
     let hidden_until = now + 3_600_000;
@@ -191,11 +191,7 @@ async fn a_kill_at_any_step_keeps_the_messages_and_claims_of_the_first_release()
 
 /// Checks that a gateway has everything that [`create_consumed_directory`] left.
 async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
-    let state = read_json(
-        &ParkingStore::File
-            .fixtures(SECOND_RELEASE)
-            .join("state.json"),
-    );
+    let state = read_json(&Stores::File.fixtures(SECOND_RELEASE).join("state.json"));
     let mut provider = Connection::to(gateway.ingress);
     for (id, first_response) in state["answers"].as_object().expect("answers") {
         let (customer, _) = id.split_once('-').expect("a customer");

@@ -3,7 +3,7 @@
 use hookgate_tests::poll::until;
 use serde_json::{Map, json};
 
-use super::deployment::{Deployment, ParkingStore, event, release_directory, write_json};
+use super::deployment::{Deployment, Stores, event, release_directory, write_json};
 use super::{single, surface};
 
 /// The application's function in PostgreSQL. It has no unique key, so a repeated call would show as a second row.
@@ -16,14 +16,14 @@ const APPLICATION_SQL: &str = "
     $$";
 
 /// Leaves one key in each state: `delivered`, `parked` after the first of two destinations, `dropped`, and `queued`.
-async fn record(release: &str, store: ParkingStore) {
+async fn record(release: &str, store: Stores) {
     let state = store.fixtures(release).join("state.json");
     // Existing fixtures are never replaced.
     if state.exists() {
         return;
     }
     let deployment = Deployment::start(release, store).await;
-    if store == ParkingStore::Postgres {
+    if store == Stores::Postgres {
         deployment.run("migrate", 0).await;
         deployment.remote.database().query(APPLICATION_SQL).await;
     }
@@ -46,7 +46,7 @@ async fn record(release: &str, store: ParkingStore) {
     until("the queue is empty", is_empty).await;
     let drop = "parked drop --key acme.orders.dropped --who operator --reason unwanted";
     deployment.run(drop, 0).await;
-    if store == ParkingStore::File {
+    if store == Stores::File {
         let surface = surface::current_surface(&deployment.gateway, &worker).await;
         write_json(
             &release_directory(release).join("surface.json"),
@@ -72,12 +72,16 @@ async fn record(release: &str, store: ParkingStore) {
 #[ignore = "writes the fixtures of the release that RELEASE names"]
 async fn the_fixtures_of_a_new_release_are_recorded() {
     let release = std::env::var("RELEASE").expect("RELEASE names a directory of fixtures");
-    for store in [
-        ParkingStore::File,
-        ParkingStore::DynamoDb,
-        ParkingStore::Postgres,
-    ] {
+    for store in [Stores::File, Stores::DynamoDb, Stores::Postgres] {
         record(&release, store).await;
+    }
+    for store in [
+        Stores::File,
+        Stores::Postgres,
+        Stores::Fleet,
+        Stores::Aws,
+        Stores::Redis,
+    ] {
         single::record(&release, store).await;
     }
 }

@@ -1,39 +1,72 @@
-//! Creates, saves and loads a DynamoDB table or a PostgreSQL database. A store in a file starts no server.
+//! Creates, saves and loads the stores in DynamoDB, SQS, PostgreSQL and Redis. A store in a file starts no server.
 
 use std::fs;
 use std::path::Path;
 
 use hookgate_backends::aws::Aws;
 use hookgate_backends::postgres::{self, Postgres, Sql};
+use hookgate_backends::redis::Redis;
+use serde_json::json;
 use tokio::process::Command;
 
-use super::deployment::{ParkingStore, read_json, write_json};
-use super::items;
+use super::deployment::{Stores, read_json, write_json};
+use super::dynamodb_items;
+use super::sqs_messages::Queue;
 use crate::remote::site::emulator;
 use crate::worker::create_table;
 
-/// A test's own table or database, if its store needs one.
+/// Each table, and the file that has its items.
+const PARKING_TABLE: (&str, &str) = ("parking", "items.json");
+const CLAIMS_TABLE: (&str, &str) = ("claims", "claims.json");
+
+/// Returns a JSON object with the `DUMP` of each key, in hexadecimal.
+const DUMP_KEYS: &str = "
+    local keys = {}
+    for _, key in ipairs(redis.call('KEYS', '*')) do
+        keys[key] = redis.call('DUMP', key):gsub('.', function(byte) return ('%02x'):format(byte:byte()) end)
+    end
+    return cjson.encode(keys)";
+
+/// Stores the result of [`DUMP_KEYS`], with a lifetime of a day.
+const RESTORE_KEYS: &str = "
+    for key, hex in pairs(cjson.decode(ARGV[1])) do
+        local dump = hex:gsub('..', function(digits) return string.char(tonumber(digits, 16)) end)
+        redis.call('RESTORE', key, 86400000, dump)
+    end
+    return 1";
+
+/// A test's own tables, database or server, if its stores need one.
 pub enum RemoteStore {
     None,
     DynamoDb {
         client: aws_sdk_dynamodb::Client,
         /// The account id in the AWS emulator.
         account: String,
+        /// Only together with a table of claims.
+        queue: Option<Box<Queue>>,
     },
     Postgres(Box<Sql>),
+    Redis(Box<Redis>),
 }
 
 impl RemoteStore {
     /// Creates an empty table or database.
-    pub async fn create(store: ParkingStore) -> Self {
+    pub async fn create(store: Stores) -> Self {
         match store {
-            ParkingStore::File => Self::None,
-            ParkingStore::DynamoDb => {
+            Stores::File => Self::None,
+            Stores::DynamoDb | Stores::Aws => {
                 let account = Aws::account();
                 let client = create_table(&emulator().endpoint(), &account).await;
-                Self::DynamoDb { client, account }
+                let queue = (store == Stores::Aws)
+                    .then(|| Queue::new(&emulator().endpoint(), &account).into());
+                Self::DynamoDb {
+                    client,
+                    account,
+                    queue,
+                }
             }
-            ParkingStore::Postgres => {
+            Stores::Redis => Self::Redis(Redis::start(&[]).expect("a server").into()),
+            Stores::Postgres | Stores::Fleet => {
                 let database = Postgres::shared().database().await.expect("a database");
                 Self::Postgres(Box::new(database))
             }
@@ -44,7 +77,10 @@ impl RemoteStore {
     pub fn configure(&self, text: &str) -> String {
         match self {
             Self::None => text.to_owned(),
-            Self::DynamoDb { .. } => text.replace("@DYNAMODB@", &emulator().endpoint()),
+            Self::DynamoDb { queue, .. } => text
+                .replace("@DYNAMODB@", &emulator().endpoint())
+                .replace("@SQS@", queue.as_ref().map_or("", |queue| &queue.url)),
+            Self::Redis(server) => text.replace("@REDIS@", &server.url()),
             Self::Postgres(database) => text.replace("@POSTGRES@", &database.url),
         }
     }
@@ -53,7 +89,7 @@ impl RemoteStore {
     pub fn environment(&self) -> [(&str, &str); 3] {
         let account = match self {
             Self::DynamoDb { account, .. } => account.as_str(),
-            Self::None | Self::Postgres(_) => "unused",
+            Self::None | Self::Postgres(_) | Self::Redis(_) => "unused",
         };
         [
             ("AWS_ACCESS_KEY_ID", account),
@@ -65,7 +101,9 @@ impl RemoteStore {
     pub fn database(&self) -> &Sql {
         match self {
             Self::Postgres(database) => database,
-            Self::None | Self::DynamoDb { .. } => panic!("the store is not in PostgreSQL"),
+            Self::None | Self::DynamoDb { .. } | Self::Redis(_) => {
+                panic!("the store is not in PostgreSQL")
+            }
         }
     }
 
@@ -73,17 +111,33 @@ impl RemoteStore {
     pub async fn load(&self, fixtures: &Path) {
         match self {
             Self::None => {}
-            Self::DynamoDb { client, .. } => {
-                let items = read_json(&fixtures.join("items.json"));
-                for item in items.as_array().expect("items") {
-                    let put = client.put_item().table_name("parking");
-                    let put = put.set_item(Some(items::from_json(item)));
-                    put.send().await.expect("the item is stored");
+            Self::DynamoDb { client, queue, .. } => {
+                load_table(client, PARKING_TABLE, fixtures).await;
+                if let Some(queue) = queue {
+                    load_table(client, CLAIMS_TABLE, fixtures).await;
+                    let messages = read_json(&fixtures.join("messages.json"));
+                    queue
+                        .fill(serde_json::from_value(messages).expect("messages"))
+                        .await;
                 }
+            }
+            Self::Redis(server) => {
+                let keys = read_json(&fixtures.join("keys.json")).to_string();
+                server
+                    .execute(&["EVAL", RESTORE_KEYS, "0", &keys])
+                    .expect("the keys are stored");
             }
             Self::Postgres(database) => {
                 let dump = fs::read_to_string(fixtures.join("dump.sql")).expect("a dump");
                 database.query(&dump).await;
+                if dump.contains("hookgate.queue_messages") {
+                    // The queue's retention would have ended since the recording.
+                    database
+                        .query(
+                            "UPDATE hookgate.queue_messages SET queued_at = hookgate.queue_now()",
+                        )
+                        .await;
+                }
             }
         }
     }
@@ -92,11 +146,19 @@ impl RemoteStore {
     pub async fn save(&self, fixtures: &Path) {
         match self {
             Self::None => {}
-            Self::DynamoDb { client, .. } => {
-                let scan = client.scan().table_name("parking").send().await;
-                let scan = scan.expect("the items");
-                let items_json = scan.items().iter().map(items::to_json).collect();
-                write_json(&fixtures.join("items.json"), &items_json);
+            Self::DynamoDb { client, queue, .. } => {
+                save_table(client, PARKING_TABLE, fixtures).await;
+                if let Some(queue) = queue {
+                    save_table(client, CLAIMS_TABLE, fixtures).await;
+                    write_json(&fixtures.join("messages.json"), &json!(queue.drain().await));
+                }
+            }
+            Self::Redis(server) => {
+                let keys = server.execute(&["EVAL", DUMP_KEYS, "0"]).expect("the keys");
+                write_json(
+                    &fixtures.join("keys.json"),
+                    &serde_json::from_str(&keys).expect("JSON"),
+                );
             }
             Self::Postgres(database) => {
                 let mut dump = Command::new(postgres::program("pg_dump").expect("pg_dump"));
@@ -110,4 +172,31 @@ impl RemoteStore {
             }
         }
     }
+}
+
+async fn load_table(
+    client: &aws_sdk_dynamodb::Client,
+    (table, file): (&str, &str),
+    fixtures: &Path,
+) {
+    for item in read_json(&fixtures.join(file)).as_array().expect("items") {
+        let put = client.put_item().table_name(table);
+        let put = put.set_item(Some(dynamodb_items::from_json(item)));
+        put.send().await.expect("the item is stored");
+    }
+}
+
+async fn save_table(
+    client: &aws_sdk_dynamodb::Client,
+    (table, file): (&str, &str),
+    fixtures: &Path,
+) {
+    let scan = client
+        .scan()
+        .table_name(table)
+        .send()
+        .await
+        .expect("the items");
+    let items = scan.items().iter().map(dynamodb_items::to_json).collect();
+    write_json(&fixtures.join(file), &items);
 }

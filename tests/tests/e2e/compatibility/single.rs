@@ -15,14 +15,14 @@ use serde_json::{Map, Value, json};
 
 use self::installation::{Installation, STORED_SECRET, normalize, run_expecting_success};
 pub use self::record::record;
-use super::deployment::{ParkingStore, SECRETS, describe_request, read_json, release_directory};
+use super::deployment::{SECRETS, Stores, describe_request, read_json, release_directory};
 use super::remote_store::RemoteStore;
 use super::upgrade::assert_superset;
 use super::{copy, files, openapi};
 use crate::setup;
 
 /// The directories of `tests/compatibility` that have fixtures of the single program.
-const RELEASES: [&str; 1] = ["75e5b73"];
+const RELEASES: [&str; 2] = ["75e5b73", "2cf7a97"];
 
 const KILLED_ARCHIVE: &str = "killed.tar.gz";
 const BACKUP_ARCHIVE: &str = "backup.tar.gz";
@@ -45,6 +45,9 @@ const EVENTS_AFTER_RESUME: [(&str, &str); 6] = [
     ("/crm replayed", "replayed-1"),
     ("/ledger delivered", "delivered-1"),
 ];
+
+/// The events of an account that is bound to the tenant `hosted`, which also wait for the operator.
+const EVENTS_OF_BOUND_ACCOUNT: (&str, &str) = ("/crm bound", "bound-1 bound-2 bound-3");
 
 /// The contents of `state.json`.
 #[derive(Serialize, Deserialize)]
@@ -105,7 +108,10 @@ async fn deliver_everything(site: &mut Installation) -> Map<String, Value> {
     fs::remove_dir_all(site.path().join("payloads/large/acme/returns")).unwrap();
     site.set_rate("60000/m");
     site.start("serve").await;
-    assert_delivered(site, &EVENTS_AFTER_START, 4, 4).await;
+    let mut all_events = [&EVENTS_AFTER_START[..], &EVENTS_AFTER_RESUME].concat();
+    all_events.extend(site.has_accounts.then_some(EVENTS_OF_BOUND_ACCOUNT));
+    let waiting = if site.has_accounts { 7 } else { 4 };
+    assert_delivered(site, &EVENTS_AFTER_START, waiting, 4).await;
 
     site.run("parked retry --all").await;
     site.api("POST tenants/hosted/destinations/crm/resume", json!({}))
@@ -114,13 +120,7 @@ async fn deliver_everything(site: &mut Installation) -> Map<String, Value> {
         .await;
     let job = json!({"filter": {"key": "delivered"}, "to": "ledger"});
     site.api("POST tenants/acme/replays", job).await;
-    assert_delivered(
-        site,
-        &[&EVENTS_AFTER_START[..], &EVENTS_AFTER_RESUME].concat(),
-        0,
-        0,
-    )
-    .await;
+    assert_delivered(site, &all_events, 0, 0).await;
 
     let mut requests = Map::new();
     for request in deliveries(site) {
@@ -172,7 +172,7 @@ async fn assert_tokens_keep_their_roles(site: &Installation, state: &RecordedSta
     }
 }
 
-async fn assert_upgrade_keeps_state(release: &str, store: ParkingStore, archive: &str) {
+async fn assert_upgrade_keeps_state(release: &str, store: Stores, archive: &str) {
     let mut site = Installation::restore(release, store, archive).await;
     let state = read_json(&site.fixtures.join("state.json"));
     let state: RecordedState = serde_json::from_value(state).unwrap();
@@ -215,35 +215,48 @@ async fn assert_upgrade_keeps_state(release: &str, store: ParkingStore, archive:
 #[tokio::test]
 async fn embedded_stores_are_taken_over_after_a_kill() {
     for release in RELEASES {
-        assert_upgrade_keeps_state(release, ParkingStore::File, KILLED_ARCHIVE).await;
+        assert_upgrade_keeps_state(release, Stores::File, KILLED_ARCHIVE).await;
     }
 }
 
 #[tokio::test]
 async fn a_backup_is_restored_intact() {
     for release in RELEASES {
-        assert_upgrade_keeps_state(release, ParkingStore::File, BACKUP_ARCHIVE).await;
+        assert_upgrade_keeps_state(release, Stores::File, BACKUP_ARCHIVE).await;
     }
 }
 
 #[tokio::test]
 async fn backlogs_in_dynamodb_are_taken_over() {
-    for release in RELEASES {
-        assert_upgrade_keeps_state(release, ParkingStore::DynamoDb, KILLED_ARCHIVE).await;
-    }
+    assert_upgrade_keeps_state("75e5b73", Stores::DynamoDb, KILLED_ARCHIVE).await;
+}
+
+#[tokio::test]
+async fn claims_and_backlogs_in_dynamodb_and_messages_in_sqs_are_taken_over() {
+    assert_upgrade_keeps_state("2cf7a97", Stores::Aws, KILLED_ARCHIVE).await;
+}
+
+#[tokio::test]
+async fn claims_in_redis_are_taken_over() {
+    assert_upgrade_keeps_state("2cf7a97", Stores::Redis, KILLED_ARCHIVE).await;
+}
+
+#[tokio::test]
+async fn claims_and_a_queue_in_postgres_are_taken_over() {
+    assert_upgrade_keeps_state("2cf7a97", Stores::Fleet, KILLED_ARCHIVE).await;
 }
 
 #[tokio::test]
 async fn backlogs_history_and_tenants_in_postgres_are_taken_over() {
     for release in RELEASES {
-        assert_upgrade_keeps_state(release, ParkingStore::Postgres, KILLED_ARCHIVE).await;
+        assert_upgrade_keeps_state(release, Stores::Postgres, KILLED_ARCHIVE).await;
     }
 }
 
 #[tokio::test]
 async fn the_management_api_has_no_breaking_change() {
     for release in RELEASES {
-        let mut site = Installation::new(release, ParkingStore::File, |_| 200).await;
+        let mut site = Installation::new(release, Stores::File, |_| 200).await;
         site.start("serve --role gateway").await;
         let current_document = site.api("GET openapi.json", json!({})).await;
         let changes = openapi::breaking_changes(&openapi::load(release), &current_document);

@@ -7,11 +7,11 @@ use hookgate_tests::poll::until;
 use hookgate_tests::worker::Destination;
 use serde_json::{Value, json};
 
-use super::deployment::{Deployment, ParkingStore, event, read_json, release_directory};
+use super::deployment::{Deployment, Stores, event, read_json, release_directory};
 use super::surface;
 
 /// The directories of `tests/compatibility` that `record.rs` wrote.
-const RELEASES: [&str; 2] = ["af32e6d", "75e5b73"];
+const RELEASES: [&str; 3] = ["af32e6d", "75e5b73", "2cf7a97"];
 
 /// Returns whether `now` contains everything in `before`. Objects may gain members, and the order of message attributes
 /// is ignored.
@@ -49,7 +49,7 @@ async fn assert_called(destination: &Destination, ids: &[&str]) {
     assert_eq!(received_events, expected);
 }
 
-async fn assert_upgrade_keeps_state(release: &str, store: ParkingStore) -> Deployment {
+async fn assert_upgrade_keeps_state(release: &str, store: Stores) -> Deployment {
     let state = read_json(&store.fixtures(release).join("state.json"));
     let deployment = Deployment::start(release, store).await;
     deployment.load_parking().await;
@@ -73,7 +73,7 @@ async fn assert_upgrade_keeps_state(release: &str, store: ParkingStore) -> Deplo
     let is_empty = || async { deployment.queued().await.is_empty() };
     until("the queue is empty", is_empty).await;
     // With the backlog on, a key is parked only for the destination that failed, and the ledger has got `parked-2`.
-    let has_backlog = release != "af32e6d" && store != ParkingStore::DynamoDb;
+    let has_backlog = release != "af32e6d" && store != Stores::DynamoDb;
     let all_ids = ["parked-1", "parked-2", "parked-3", "queued-1", "queued-2"];
     let (before_replay, after_replay) = if has_backlog {
         (&all_ids[2..], &all_ids[2..])
@@ -100,14 +100,14 @@ async fn assert_upgrade_keeps_state(release: &str, store: ParkingStore) -> Deplo
 #[tokio::test]
 async fn a_queue_and_a_parking_file_are_taken_over_intact() {
     for release in RELEASES {
-        assert_upgrade_keeps_state(release, ParkingStore::File).await;
+        assert_upgrade_keeps_state(release, Stores::File).await;
     }
 }
 
 #[tokio::test]
 async fn a_queue_and_a_parking_table_in_dynamodb_are_taken_over_intact() {
     for release in RELEASES {
-        assert_upgrade_keeps_state(release, ParkingStore::DynamoDb).await;
+        assert_upgrade_keeps_state(release, Stores::DynamoDb).await;
     }
 }
 
@@ -116,7 +116,7 @@ async fn a_queue_and_a_postgres_database_are_taken_over_intact_and_each_event_ha
     const ALL_EVENT_IDS: &str =
         "delivered-1 delivered-2 dropped-1 parked-1 parked-2 parked-3 queued-1 queued-2";
     for release in RELEASES {
-        let deployment = assert_upgrade_keeps_state(release, ParkingStore::Postgres).await;
+        let deployment = assert_upgrade_keeps_state(release, Stores::Postgres).await;
         for ids in [
             "SELECT id FROM public.shipments",
             "SELECT id FROM hookgate.webhook_events",
@@ -142,7 +142,7 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
         let released_surface = read_json(&release_directory(release).join("surface.json"));
         let released_surface: BTreeSet<String> =
             serde_json::from_value(released_surface).expect("names");
-        let deployment = Deployment::start(release, ParkingStore::File).await;
+        let deployment = Deployment::start(release, Stores::File).await;
         let worker = deployment.worker().await;
         // Some metrics appear with the first delivery or failure.
         deployment.mailer.reject(&event("failing-1"), 422);

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::compatibility::deployment::{ORDERS_SECRET, ParkingStore, SECRETS, release_directory};
+use crate::compatibility::deployment::{ORDERS_SECRET, SECRETS, Stores, release_directory};
 use crate::compatibility::remote_store::RemoteStore;
 use crate::setup;
 
@@ -29,6 +29,9 @@ pub struct Installation {
     pub application: MockServer,
     pub remote: RemoteStore,
     pub fixtures: PathBuf,
+    /// Whether the release has shared sources, and so its fixtures have the events of a bound account.
+    pub has_accounts: bool,
+    stores: Stores,
     config: String,
     gateway: Option<Gateway>,
     directory: TempDir,
@@ -36,11 +39,7 @@ pub struct Installation {
 
 impl Installation {
     /// Creates an installation with empty stores. The application responds with `status`.
-    pub async fn new(
-        release: &str,
-        store: ParkingStore,
-        status: fn(&RecordedRequest) -> u16,
-    ) -> Self {
+    pub async fn new(release: &str, store: Stores, status: fn(&RecordedRequest) -> u16) -> Self {
         let common_directory = release_directory(release).join("single");
         let fixtures = common_directory.join(store.name());
         let remote = RemoteStore::create(store).await;
@@ -69,7 +68,9 @@ impl Installation {
         )
         .unwrap();
         let installation = Self {
+            has_accounts: config.contains("\naccount = "),
             config: remote.configure(&config),
+            stores: store,
             application,
             remote,
             fixtures,
@@ -77,11 +78,14 @@ impl Installation {
             directory,
         };
         installation.set_rate("1/h");
+        if store == Stores::Aws {
+            installation.run("dev create-tables").await;
+        }
         installation
     }
 
     /// Creates an installation with the recorded data, and an application that accepts every request.
-    pub async fn restore(release: &str, store: ParkingStore, archive: &str) -> Self {
+    pub async fn restore(release: &str, store: Stores, archive: &str) -> Self {
         let installation = Self::new(release, store, |_| 200).await;
         // `-m` gives the files the current time, because large bodies expire by the age of their file.
         let mut tar = Command::new("tar");
@@ -93,11 +97,14 @@ impl Installation {
             installation.run("restore backup").await;
         } else {
             run_expecting_success(tar.current_dir(installation.path())).await;
-            let report = installation.run("repair").await;
-            assert!(report.ends_with(b"No damage was found.\n"));
+            // `repair` verifies the embedded queue and the parking file.
+            if !matches!(store, Stores::Fleet | Stores::Aws) {
+                let report = installation.run("repair").await;
+                assert!(report.ends_with(b"No damage was found.\n"));
+            }
         }
         installation.remote.load(&installation.fixtures).await;
-        if store == ParkingStore::Postgres {
+        if matches!(store, Stores::Postgres | Stores::Fleet) {
             installation.run("migrate").await;
         }
         installation
@@ -189,8 +196,22 @@ impl Installation {
         })
     }
 
+    /// Returns the queue's messages. SQS and PostgreSQL do not list theirs, so each of those is `null`.
     pub async fn queued(&self) -> Vec<Value> {
-        self.gateway().queued_events().await
+        let count = match (&self.remote, self.stores) {
+            (
+                RemoteStore::DynamoDb {
+                    queue: Some(queue), ..
+                },
+                _,
+            ) => queue.count().await,
+            (RemoteStore::Postgres(database), Stores::Fleet) => {
+                let count = database.query("SELECT count(*) FROM hookgate.queue_messages");
+                count.await.parse().unwrap()
+            }
+            _ => return self.gateway().queued_events().await,
+        };
+        vec![Value::Null; count]
     }
 
     /// Waits until the queue is empty, and these numbers of events are in backlogs and parked.

@@ -11,14 +11,12 @@ use tokio::process::Command;
 
 use super::installation::{Installation, STORED_SECRET, run_expecting_success};
 use super::{BACKUP_ARCHIVE, KILLED_ARCHIVE, RecordedEvent, RecordedState, deliver_everything};
-use crate::compatibility::deployment::{
-    ORDERS_SECRET, ParkingStore, release_directory, write_json,
-};
+use crate::compatibility::deployment::{ORDERS_SECRET, Stores, release_directory, write_json};
 use crate::compatibility::{files, openapi};
 use crate::setup;
 
 /// The commands and requests whose results are recorded, in addition to each event's timeline.
-const QUERIES: [&str; 17] = [
+const QUERIES: [&str; 19] = [
     "parked show --json",
     "parked audit --json",
     "history search --tenant hosted --json",
@@ -33,6 +31,8 @@ const QUERIES: [&str; 17] = [
     "GET tenants/hosted/destinations",
     "GET tenants/hosted/routes",
     "GET tenants/hosted/limits",
+    "GET tenants/hosted/accounts",
+    "GET unbound-accounts",
     "GET plugins",
     "GET tokens",
     "GET audit",
@@ -88,7 +88,7 @@ async fn create_tenants(site: &Installation) {
             "allow_from": ["127.0.0.1"],
         });
         for (path, settings) in [
-            ("", json!({})),
+            ("", json!({"display_name": "Zoë & Co."})),
             ("/destinations/crm", destination),
             ("/routes/all", json!({"to": ["crm"]})),
             ("/sources/orders", source),
@@ -97,6 +97,41 @@ async fn create_tenants(site: &Installation) {
             site.api(&format!("PUT tenants/{tenant}{path}"), settings)
                 .await;
         }
+    }
+    site.api("PUT tenants/hosted/accounts/acme/shop/bound", json!({}))
+        .await;
+}
+
+/// Creates a tenant with settings that the release accepts, and that `check` warns of.
+async fn create_careless_tenant(site: &Installation) {
+    let secrets = json!({"secret": [ORDERS_SECRET]});
+    let options = json!({"header": "X-Orders-Signature"});
+    let hosts = ["sns.eu-west-1.amazonaws.com"];
+    for (path, settings) in [
+        ("", json!({})),
+        (
+            "/limits",
+            json!({"history_retention": "2M", "rate": "600/M"}),
+        ),
+        (
+            "/sources/no-id",
+            json!({"plugin": "hmac", "secrets": secrets, "options": options}),
+        ),
+        (
+            "/sources/months",
+            json!({"plugin": "stripe", "secrets": secrets, "max_age": "1M"}),
+        ),
+        (
+            "/sources/unknown-option",
+            json!({"plugin": "github", "secrets": secrets, "options": {"colour": "red"}}),
+        ),
+        (
+            "/sources/any-topic",
+            json!({"plugin": "aws-sns", "key_hosts": hosts}),
+        ),
+    ] {
+        site.api(&format!("PUT tenants/careless{path}"), settings)
+            .await;
     }
 }
 
@@ -152,10 +187,11 @@ async fn fill_segment(site: &Installation) {
 }
 
 /// Leaves events delivered, filtered, dropped, parked and in backlogs.
-async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEvent> {
+async fn run_worker(site: &Installation, store: Stores) -> Vec<RecordedEvent> {
     let first_batches = [
         ("acme/orders", "delivered-1 filtered-1"),
         ("hosted/orders", "replayed-1"),
+        ("acme/shop", "unbound-1"),
     ];
     let mut events = send(site, &first_batches).await;
     assert!(site.send("acme/orders", "delivered-1").await.duplicate);
@@ -167,11 +203,12 @@ async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEve
         "",
     );
     assert_eq!(site.deliver(&badly_signed_order).await.status, 401);
-    if store == ParkingStore::File {
+    if store == Stores::File {
         fill_segment(site).await;
     }
     site.until_settled(0, 0).await;
     until_listed(site, "GET tenants/hosted/events?state=delivered").await;
+    until_listed(site, "GET unbound-accounts").await;
 
     site.api("POST tenants/hosted/destinations/crm/pause", json!({}))
         .await;
@@ -185,6 +222,7 @@ async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEve
         ("acme/carts", "split-1"),
         ("hosted/orders", "paused-1 paused-2"),
         ("suspended/orders", "suspended-1"),
+        ("acme/shop", "bound-1 bound-2"),
     ];
     events.extend(send(site, &second_batches).await);
     until("the outage is reported", || async {
@@ -194,7 +232,7 @@ async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEve
             .any(|request| request.request_line() == "POST /alerts")
     })
     .await;
-    site.until_settled(5, 4).await;
+    site.until_settled(7, 4).await;
     site.run("parked drop --key acme.orders.dropped --who operator --reason unwanted")
         .await;
     until_listed(site, "GET tenants/acme/events?state=dropped&source=orders").await;
@@ -221,13 +259,14 @@ async fn archive(directory: &Path, file: &Path) {
     run_expecting_success(tar.current_dir(directory)).await;
 }
 
-async fn record_store(release: &str, store: ParkingStore) {
+async fn record_store(release: &str, store: Stores) {
     let mut site = Installation::new(release, store, failing_application).await;
-    if store != ParkingStore::File {
+    if !matches!(store, Stores::File | Stores::Redis) {
         site.run("migrate").await;
     }
     site.start("serve").await;
     create_tenants(&site).await;
+    create_careless_tenant(&site).await;
     let tokens = create_tokens(&site).await;
     let mut events = run_worker(&site, store).await;
     // After a kill, every test would have to wait for the replay job's lease to expire.
@@ -242,6 +281,7 @@ async fn record_store(release: &str, store: ParkingStore) {
     let queued = [
         ("acme/orders", "queued-1 queued-2 parked-3"),
         ("acme/returns", "waiting-3"),
+        ("acme/shop", "bound-3"),
         ("hosted/orders", "paused-3"),
     ];
     events.extend(send(&site, &queued).await);
@@ -260,7 +300,7 @@ async fn record_store(release: &str, store: ParkingStore) {
         queries.insert(query.into(), site.query(query).await);
     }
     let queue = site.queued().await;
-    if store == ParkingStore::File {
+    if store == Stores::File {
         let backup = setup::directory();
         site.run(&format!("backup {}", backup.path().display()))
             .await;
@@ -287,7 +327,7 @@ async fn record_store(release: &str, store: ParkingStore) {
 }
 
 /// Records the fixtures that do not exist yet.
-pub async fn record(release: &str, store: ParkingStore) {
+pub async fn record(release: &str, store: Stores) {
     let fixtures = release_directory(release).join("single");
     if !fixtures.join("envelope.wasm").exists() {
         compile_transform(&fixtures).await;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 type Item = HashMap<String, AttributeValue>;
 
-/// The attribute types that the parking table uses.
+/// The attribute types that the tables use.
 #[derive(Serialize, Deserialize)]
 enum Attribute {
     S(String),

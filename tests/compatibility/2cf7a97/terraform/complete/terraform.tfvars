@@ -1,0 +1,10 @@
+vpc_id             = "vpc-00000001"
+public_subnet_ids  = ["subnet-b99db555c860e0ca1", "subnet-c01d85aead9300b91"]
+private_subnet_ids = ["subnet-7ce9e0f6a2b717ee6", "subnet-bc90dbfa935d63366"]
+image              = "registry.example/hookgate:1.0.0"
+worker_image       = "registry.example/hookgate-worker:1.0.0"
+repository_arns    = ["arn:aws:ecr:eu-central-1:123456789012:repository/hookgate"]
+certificate_arn    = "arn:aws:acm:eu-central-1:123456789012:certificate/11111111-2222-3333-4444-555555555555"
+access_log_bucket  = "access-logs"
+alarm_topic_arn    = "arn:aws:sns:eu-central-1:123456789012:alarms"
+claim_check_bucket = "hookgate-bodies"
