@@ -16,6 +16,7 @@ use std::time::Duration;
 pub use bindings::{AccountRule, Bindings, BoundTenant, TenantAccounts};
 use hookgate_backend::delivery::signatures::KeptSignatures;
 use hookgate_backend::delivery::{EventPart, Name, Ordering};
+use hookgate_plugin_host::manifest::{SignedBody, TypeLocation};
 use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_plugin_host::{Plugin, SourceSetup};
 pub use hookgate_schema::{
@@ -359,6 +360,12 @@ impl ReadySource {
 pub struct IdentityRules {
     /// True if the provider sends a different id with each attempt, so that the id cannot identify the event.
     pub id_per_attempt: bool,
+    /// True if the manifest declares that no two events have the same id.
+    pub has_unique_ids: bool,
+    /// Where the event type is. Without a unique id, it is included in the content digest.
+    pub type_location: TypeLocation,
+    /// The form of a compressed body that the signature covers.
+    pub signed_body: SignedBody,
     /// The parts of an event that the signature does not cover.
     pub unsigned: Vec<EventPart>,
     /// JSON pointers to the body fields that change between attempts. These fields are excluded from the content

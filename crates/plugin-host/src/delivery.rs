@@ -102,6 +102,10 @@ pub struct Verification {
     pub content: Option<[u8; 32]>,
     /// Whether a verified message included the body or a digest of the body.
     pub holds_body: bool,
+    /// Whether a verified message included both the body and, separately, the event id.
+    pub holds_id: bool,
+    /// Whether a verified message included the URL, or its path and query.
+    pub holds_url: bool,
     /// The tokens that authenticated the delivery. They are secrets and must not be forwarded.
     pub tokens: Vec<CarriedSecret>,
     /// The decompressed body, if the request was compressed and could be decompressed. Deduplication compares this

@@ -4,6 +4,7 @@
 //! name, and the keys never leave the host.
 
 mod convert;
+mod coverage;
 mod jws;
 mod verdict;
 mod verify;
@@ -22,7 +23,7 @@ use super::manifest::SignedBody;
 use super::{PluginFault, SourceSetup};
 use crate::crypto::jwt::JwtError;
 use crate::crypto::{Mac, PublicAlgorithm, Sha256};
-use crate::delivery::{CarriedSecret, Delivery, Verification, url};
+use crate::delivery::{CarriedSecret, Delivery, url};
 use crate::encoding::Encoding;
 
 /// Generated from `wit/`.
@@ -122,16 +123,6 @@ impl CallState {
             confirm: None,
             verify_requests: None,
             logged: 0,
-        }
-    }
-
-    /// Returns how the delivery was authenticated.
-    pub(super) fn take_verified(&mut self) -> Verification {
-        Verification {
-            content: self.content.take().map(Sha256::finish),
-            holds_body: self.holds_body || (self.verified && self.body_digested),
-            tokens: std::mem::take(&mut self.tokens),
-            decoded: self.decoded.take().and_then(Result::ok),
         }
     }
 

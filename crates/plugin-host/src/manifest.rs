@@ -7,7 +7,7 @@ mod facts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE_BYTES};
+pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE_BYTES, TypeLocation};
 pub use hookgate_schema::SignedBody;
 use http::HeaderName;
 use serde::Deserialize;
@@ -77,7 +77,7 @@ pub struct Manifest {
     /// Whether every delivery has an id.
     #[serde(default)]
     pub every_delivery_has_id: bool,
-    /// Whether retries carry the same id.
+    /// Whether each event has a unique id, which its retries keep.
     #[serde(default)]
     pub id_stable: bool,
     /// Where the provider documents that each event has a unique id that retries keep.

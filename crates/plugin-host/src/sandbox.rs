@@ -457,8 +457,8 @@ impl WasmPlugin {
         let mut call_state = store.into_data();
         let verdict = host::convert_verdict(verdict, &call_state)?;
         let call_result = CallResult {
+            verified: call_state.take_verified(&verdict),
             verdict,
-            verified: call_state.take_verified(),
             key: call_state.matched.take(),
             confirm: call_state.confirm.take(),
             fuel: self

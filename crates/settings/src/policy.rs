@@ -392,6 +392,9 @@ pub(super) fn identity_rules(
     IdentityRules {
         ordering_key: source.ordering_key.clone(),
         id_per_attempt: manifest.id_per_attempt && !replaces_id,
+        has_unique_ids: manifest.has_unique_ids(options),
+        type_location: manifest.type_location(options),
+        signed_body: source.signed_body.unwrap_or(manifest.signed_body),
         unsigned: unsigned.into_iter().collect(),
         varying: manifest.varying.clone(),
         content_headers: headers.filter_map(|name| name.parse().ok()).collect(),

@@ -6,6 +6,7 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
+use hookgate_tests::site::Site;
 use ring::digest;
 use serde_json::json;
 
@@ -257,6 +258,43 @@ async fn a_retry_with_a_changed_attempt_counter_is_a_duplicate() {
             &delivery_for_attempt(source, 2),
         )
         .await;
+    }
+    gateway.terminate().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_id_that_a_generic_source_locates_leaves_the_type_and_the_url_as_content() {
+    let options = "options = { header = 'X-Sig', id = 'json:/id', type = 'header:X-Event' }";
+    let secret = [("secret", SECRET.as_bytes())];
+    let site = Site::new(&setup::base_config()).source("orders", "hmac", &secret, options);
+    let gateway = site.serve().await;
+    let body = r#"{"id":1001}"#;
+    let signature = HEXLOWER.encode(&hmac_sha256(SECRET.as_bytes(), body));
+    for (target, event_type) in [
+        ("acme/orders", "updated"),
+        ("acme/orders", "deleted"),
+        ("acme/orders?shop=2", "deleted"),
+    ] {
+        let headers = [JSON, ("x-sig", &signature), ("x-event", event_type)];
+        let request = Signed::post(target, &headers, body);
+        assert_second_is_duplicate(&gateway, &request, &request).await;
+    }
+    gateway.terminate().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_signed_url_is_content_even_with_a_unique_id() {
+    let (gateway, _directory) = gateway(&[], &["square"]).await;
+    let body = r#"{"event_id":"e1"}"#;
+    for query in ["?shop=1", "?shop=2"] {
+        let signature = hmac_sha256(SECRET.as_bytes(), &format!("{URL}/square{query}{body}"));
+        let request = signed_body(
+            &format!("square{query}"),
+            "x-square-hmacsha256-signature",
+            &BASE64.encode(&signature),
+            body.into(),
+        );
+        assert_second_is_duplicate(&gateway, &request, &request).await;
     }
     gateway.terminate().await.unwrap();
 }

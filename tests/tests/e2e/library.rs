@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::delivery::EventPart;
 use hookgate_plugin_host::manifest::{SecretKind, SignedTime};
 use hookgate_plugin_host::sample::{self, SampleRequest, SampleValues};
 use hookgate_plugin_host::{
@@ -304,5 +305,86 @@ async fn every_providers_retry_is_a_duplicate_and_a_similar_event_is_not() {
         retried_count >= 150 && new_sibling_count >= 400,
         "{retried_count} retries and {new_sibling_count} siblings"
     );
+    gateway.terminate().await.unwrap();
+}
+
+/// Returns copies of a request with another query, path and method.
+fn with_other_urls(request: &Signed) -> [Signed; 3] {
+    let with = |method: &str, target: String| Signed {
+        method: method.into(),
+        target,
+        ..request.clone()
+    };
+    let (path, query) = request
+        .target
+        .split_once('?')
+        .unwrap_or((&request.target, ""));
+    [
+        with(&request.method, format!("{path}?{query}&n=1")),
+        with(&request.method, format!("{path}/x?{query}")),
+        with("PUT", request.target.clone()),
+    ]
+}
+
+#[tokio::test]
+async fn no_copy_of_a_request_with_a_signed_unique_id_and_body_is_a_new_event() {
+    let mut providers = all_providers();
+    providers.retain(|provider| {
+        let (manifest, options) = (provider.manifest(), &provider.setup.options);
+        let unsigned = manifest.unsigned_parts(options);
+        let is_signed = !unsigned.contains(&EventPart::Id) && !unsigned.contains(&EventPart::Body);
+        // GitLab's manifest describes its plain token, but its sample is signed.
+        (is_signed || manifest.name == "gitlab")
+            && manifest.has_unique_ids(options)
+            && provider.has_distinct_event_ids()
+            && provider.sign("evt_1", 1_700_000_000_000, None).is_some()
+    });
+    assert!(providers.len() >= 80, "{}", providers.len());
+    let (gateway, _directory) = gateway(&providers).await;
+    let mut failures = Vec::new();
+    for provider in &providers {
+        let request = to_signed(provider.sign("evt_1", SystemClock.wall_ms(), None).unwrap());
+        assert!(is_new(&gateway.send(&request).await), "{request:?}");
+        for copy in with_other_urls(&request) {
+            if is_new(&gateway.send(&copy).await) {
+                failures.push(format!("{} {}", copy.method, copy.target));
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    gateway.terminate().await.unwrap();
+}
+
+#[tokio::test]
+async fn another_type_in_a_header_is_another_event_unless_the_provider_has_unique_ids() {
+    let type_header = |provider: &Provider| {
+        let mut locators = provider.setup.options.get("type")?.split('|');
+        locators.find_map(|locator| Some(locator.strip_prefix("header:")?.to_lowercase()))
+    };
+    let mut providers = all_providers();
+    providers.retain(|provider| {
+        type_header(provider).is_some()
+            && !provider.manifest().thin
+            && provider.sign("evt_1", 1_700_000_000_000, None).is_some()
+    });
+    assert!(providers.len() >= 15, "{}", providers.len());
+    let (gateway, _directory) = gateway(&providers).await;
+    for provider in &providers {
+        let header = type_header(provider).unwrap();
+        let mut request = to_signed(provider.sign("evt_1", SystemClock.wall_ms(), None).unwrap());
+        let mut are_new = Vec::new();
+        for event_type in ["opened", "closed", "closed"] {
+            request.headers.retain(|(name, _)| *name != header);
+            request.headers.push((header.clone(), event_type.into()));
+            are_new.push(is_new(&gateway.send(&request).await));
+        }
+        let manifest = provider.manifest();
+        assert_eq!(
+            are_new,
+            [true, !manifest.id_stable, false],
+            "{}",
+            manifest.name
+        );
+    }
     gateway.terminate().await.unwrap();
 }

@@ -5,6 +5,8 @@
 //! therefore treated as different events, unless the source is configured otherwise. This module logs and updates
 //! metrics, but never calls the claim store or the queue.
 
+mod scope;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +27,7 @@ use hookgate_process::clock::{SharedClock, millis};
 use hookgate_telemetry::{SharedTelemetry, target};
 use tokio::time::Instant;
 
+use self::scope::ContentScope;
 use super::event::{PendingEvent, Recipient};
 use super::large::CopyBudget;
 use super::offload::run_blocking;
@@ -436,27 +439,30 @@ fn content_digests(
     verified: &Verification,
     rules: &IdentityRules,
 ) -> (Fingerprint, ContentDigests) {
-    // If the signature covers only selected fields, the rest of the request is not content, because anyone could change
-    // it.
-    let uses_whole_request = verified.content.is_none();
-    let query = delivery.query().filter(|_| uses_whole_request);
+    let scope = ContentScope::of(delivery, event, verified, rules);
+    let query = delivery.query().filter(|_| scope.has_url);
     let query =
         query.map(|received| in_configured_order(rules.public_url_query.as_deref(), received));
     let query = query.map(|query| redact::query(query, &verified.tokens, &rules.hidden_parameters));
     let query = query.filter(|query| !query.is_empty());
-    let rest = Some(delivery.rest.as_str()).filter(|rest| uses_whole_request && !rest.is_empty());
-    let has_more = delivery.method != http::Method::POST || rest.is_some() || query.is_some();
+    let rest = Some(delivery.rest.as_str()).filter(|rest| scope.has_url && !rest.is_empty());
+    let has_method = scope.has_method && delivery.method != http::Method::POST;
+    let has_more = has_method || rest.is_some() || query.is_some() || !scope.types.is_empty();
+    let (wire_body, decoded) = match &verified.decoded {
+        Some(decoded) if !scope.has_encoding => (decoded, None),
+        decoded => (&delivery.body, decoded.as_ref()),
+    };
     let is_body_only = !has_more
-        && uses_whole_request
-        && verified.decoded.is_none()
+        && verified.content.is_none()
+        && decoded.is_none()
         && rules.varying.is_empty()
         && rules.content_headers.is_empty();
-    let body = crypto::sha256(&delivery.body);
+    let body = crypto::sha256(wire_body);
     if is_body_only {
         let (digest, version_1) = match event.extra.as_slice() {
             [] => (body, None),
             extra => (
-                digest_with_extra(&delivery.body, extra),
+                digest_with_extra(wire_body, extra),
                 Some(HEXLOWER.encode(&body)),
             ),
         };
@@ -471,7 +477,7 @@ fn content_digests(
         hash_length_prefixed(&mut digest, &[kind.as_bytes()]);
         hash_length_prefixed(&mut digest, pieces);
     };
-    if delivery.method != http::Method::POST {
+    if has_method {
         hash_part("method", &[delivery.method.as_str().as_bytes()]);
     }
     if let Some(rest) = rest {
@@ -485,6 +491,9 @@ fn content_digests(
             hash_part(name.as_str(), &[value.as_bytes()]);
         }
     }
+    for name in scope.types {
+        hash_part("event type", &[name]);
+    }
     for (name, value) in &event.extra {
         hash_part("extra", &[name.as_bytes()]);
         hash_part("value", &[value.as_bytes()]);
@@ -493,12 +502,12 @@ fn content_digests(
         hash_part("content", &[content]);
     } else {
         // Use the decompressed body, because a retry may be compressed to different bytes.
-        let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
+        let body = decoded.unwrap_or(wire_body);
         hash_part("body", &json::without_values(body, &rules.varying));
     }
     let fingerprint = Fingerprint(digest.finish());
-    // Version 1 records store only the digest of the raw body. If the method, path or query is also content, use an
-    // empty digest, which matches no such record.
+    // Version 1 records store only the digest of the raw body. If the method, path, query or type is also content, use
+    // an empty digest, which matches no such record.
     let version_1 = if has_more {
         String::new()
     } else {

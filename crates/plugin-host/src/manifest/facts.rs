@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use http::HeaderName;
 use serde::Deserialize;
 
 use super::{Manifest, ManifestError, OptionSpec};
@@ -30,7 +31,7 @@ impl Manifest {
                 ),
             });
         }
-        let is_header = |name: &&String| http::HeaderName::try_from(name.as_str()).is_ok();
+        let is_header = |name: &&String| HeaderName::try_from(name.as_str()).is_ok();
         if let Some(name) = self.content_headers.iter().find(|name| !is_header(name)) {
             return Err(FactError {
                 field: "content_headers",
@@ -110,7 +111,66 @@ impl ChallengeSpec {
 /// Maximum length of a challenge that the host signs, in bytes.
 pub const MAX_CHALLENGE_BYTES: usize = 256;
 
+/// Where a source's deliveries name the event type.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum TypeLocation {
+    /// In the body, the query or one of the manifest's `content_headers`, or nowhere.
+    #[default]
+    Content,
+    /// In one of these headers.
+    Headers(Vec<HeaderName>),
+    /// In a place that only the plugin can read, such as a claim of a token.
+    Elsewhere,
+    /// The manifest does not say.
+    Unknown,
+}
+
 impl Manifest {
+    /// Returns whether the manifest declares that the ids found with these options are unique. That does not hold for an
+    /// id that a source locates itself, which may well be that of an object.
+    pub fn has_unique_ids(&self, options: &BTreeMap<String, String>) -> bool {
+        let is_overridden = self
+            .option("id")
+            .is_some_and(|option| option.default.as_ref() != options.get("id"));
+        (self.id_stable || self.every_delivery_has_id) && !self.id_per_attempt && !is_overridden
+    }
+
+    /// Returns where the plugin finds the event type with these options.
+    pub fn type_location(&self, options: &BTreeMap<String, String>) -> TypeLocation {
+        if self.option("type").is_none() {
+            let is_unsigned = |part| self.unsigned.contains(&part);
+            return if is_unsigned(EventPart::Type) && !is_unsigned(EventPart::Body) {
+                TypeLocation::Elsewhere
+            } else {
+                TypeLocation::Unknown
+            };
+        }
+        let locators = || {
+            let all = split_locators(options.get("type").map_or("", String::as_str));
+            all.filter_map(|locator| locator.split_once(':'))
+        };
+        if locators().any(|(kind, _)| ["signature", "element", "claim"].contains(&kind)) {
+            return TypeLocation::Elsewhere;
+        }
+        let is_content = |name: &str| {
+            let mut known = self.content_headers.iter();
+            known.any(|known| known.eq_ignore_ascii_case(name))
+        };
+        let headers: Vec<_> = locators()
+            .filter(|(kind, name)| *kind == "header" && !is_content(name))
+            .filter_map(|(_, name)| name.parse().ok())
+            .collect();
+        if headers.is_empty() {
+            TypeLocation::Content
+        } else {
+            TypeLocation::Headers(headers)
+        }
+    }
+
+    fn option(&self, name: &str) -> Option<&OptionSpec> {
+        self.options.iter().find(|option| option.name == name)
+    }
+
     /// Returns the parts of an event (id, type, ordering key, body) that the signature does not cover with these
     /// options.
     pub fn unsigned_parts(&self, options: &BTreeMap<String, String>) -> BTreeSet<EventPart> {

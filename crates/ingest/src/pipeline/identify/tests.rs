@@ -1,5 +1,6 @@
 use bytes::Bytes;
 use hookgate_backend::delivery::CarriedSecret;
+use hookgate_plugin_host::manifest::{SignedBody, TypeLocation};
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::*;
@@ -244,4 +245,118 @@ fn only_parts_that_can_distinguish_events_count_as_content() {
         &verified,
         &rules
     ));
+}
+
+/// Returns the fingerprint of a delivery whose body is signed, and whose event has the type `paid` and maybe an id.
+fn signed_fingerprint(delivery: &Delivery, id: Option<&str>, rules: &IdentityRules) -> Fingerprint {
+    let event = Event {
+        id: id.map(str::to_owned),
+        event_type: Some("paid".into()),
+        ..Event::default()
+    };
+    let verified = Verification {
+        holds_body: true,
+        ..Verification::default()
+    };
+    content_digests(delivery, &event, &verified, rules).0
+}
+
+fn unique_id_rules() -> IdentityRules {
+    IdentityRules {
+        has_unique_ids: true,
+        ..IdentityRules::default()
+    }
+}
+
+fn put_to_other_url() -> Delivery {
+    Delivery {
+        method: Method::PUT,
+        target: "/in/t/s/x?n=1".into(),
+        rest: "/x".into(),
+        ..delivery("{}")
+    }
+}
+
+#[test]
+fn the_url_and_method_are_no_content_if_a_unique_id_and_the_body_are_signed() {
+    assert_eq!(
+        signed_fingerprint(&put_to_other_url(), Some("1"), &unique_id_rules()),
+        Fingerprint(crypto::sha256(b"{}"))
+    );
+}
+
+/// Stored claims and the applications' idempotency keys depend on this digest.
+#[test]
+fn the_url_and_method_keep_their_digest_without_a_signed_unique_id() {
+    let unsigned_id = IdentityRules {
+        unsigned: vec![EventPart::Id],
+        ..unique_id_rules()
+    };
+    let request = put_to_other_url();
+    let event = Event {
+        id: Some("1".into()),
+        ..Event::default()
+    };
+    let unsigned_body = Verification::default();
+    for fingerprint in [
+        signed_fingerprint(&request, Some("1"), &IdentityRules::default()),
+        signed_fingerprint(&request, Some("1"), &unsigned_id),
+        signed_fingerprint(&request, None, &unique_id_rules()),
+        content_digests(&request, &event, &unsigned_body, &unique_id_rules()).0,
+    ] {
+        assert_eq!(
+            fingerprint.hex(),
+            "14b459ec97025098da897653d740683248211cff7cfd1d5f3b97918f9a2def64"
+        );
+    }
+}
+
+#[test]
+fn compression_is_no_content_if_a_unique_id_and_the_decompressed_body_are_signed() {
+    let rules = IdentityRules {
+        signed_body: SignedBody::Decoded,
+        ..unique_id_rules()
+    };
+    let event = Event {
+        id: Some("1".into()),
+        ..Event::default()
+    };
+    let verified = Verification {
+        holds_body: true,
+        decoded: Some("{}".into()),
+        ..Verification::default()
+    };
+    assert_eq!(
+        content_digests(&delivery("gzip"), &event, &verified, &rules).0,
+        signed_fingerprint(&delivery("{}"), Some("1"), &rules)
+    );
+}
+
+#[test]
+fn a_type_outside_the_body_is_content_only_without_a_unique_id() {
+    let headers = || TypeLocation::Headers(vec!["x-event".parse().unwrap()]);
+    for (type_location, header, has_unique_ids, id, is_content) in [
+        (headers(), Some("paid"), false, Some("1"), true),
+        (headers(), Some("paid"), true, None, true),
+        (headers(), Some("paid"), true, Some("1"), false),
+        (headers(), None, false, None, false),
+        (TypeLocation::Elsewhere, None, false, None, true),
+        (TypeLocation::Unknown, Some("paid"), false, None, true),
+        (TypeLocation::Unknown, Some("other"), false, None, false),
+        (TypeLocation::Content, Some("paid"), false, None, false),
+    ] {
+        let rules = IdentityRules {
+            has_unique_ids,
+            type_location,
+            ..IdentityRules::default()
+        };
+        let mut request = delivery("{}");
+        if let Some(value) = header {
+            request
+                .headers
+                .insert("x-event", HeaderValue::from_static(value));
+        }
+        let is_body_only = signed_fingerprint(&request, id, &rules).0 == crypto::sha256(b"{}");
+        assert_eq!(!is_body_only, is_content, "{rules:?} {header:?} {id:?}");
+    }
 }

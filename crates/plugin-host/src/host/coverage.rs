@@ -1,0 +1,51 @@
+//! Sums up the verifications of a finished plugin call: which parts of the delivery they cover.
+
+use memchr::memmem;
+
+use super::{CallState, wit};
+use crate::crypto::Sha256;
+use crate::delivery::{Verdict, Verification};
+
+impl CallState {
+    /// Returns how the delivery was authenticated.
+    pub(crate) fn take_verified(&mut self, verdict: &Verdict) -> Verification {
+        let holds_body = self.holds_body || (self.verified && self.body_digested);
+        let id = match verdict {
+            Verdict::Accept(event) => event.id.as_deref(),
+            Verdict::Respond(_) | Verdict::Reject(_) => None,
+        };
+        Verification {
+            content: self.content.take().map(Sha256::finish),
+            holds_body,
+            holds_id: holds_body && id.is_some_and(|id| self.is_in_verified_literal(id)),
+            holds_url: self.has_verified_url(),
+            tokens: std::mem::take(&mut self.tokens),
+            decoded: self.decoded.take().and_then(Result::ok),
+        }
+    }
+
+    /// Returns the parts of the verified messages that the plugin has supplied itself.
+    fn verified_literals(&self) -> impl Iterator<Item = &[u8]> {
+        let segments = self.verified_messages.iter().flatten();
+        segments.filter_map(|segment| match segment {
+            wit::Segment::Literal(bytes) => Some(bytes.as_slice()),
+            _ => None,
+        })
+    }
+
+    fn is_in_verified_literal(&self, text: &str) -> bool {
+        self.verified_literals()
+            .any(|literal| memmem::find(literal, text.as_bytes()).is_some())
+    }
+
+    fn has_verified_url(&self) -> bool {
+        let is_url = |segment: &wit::Segment| {
+            matches!(segment, wit::Segment::ExternalUrl | wit::Segment::Target)
+        };
+        // A plugin passes the URL as a literal if it has to try several spellings.
+        let is_literal =
+            |public_url| self.is_in_verified_literal(&self.delivery.external_url(public_url));
+        self.verified_messages.iter().flatten().any(is_url)
+            || self.setup.public_url.as_deref().is_some_and(is_literal)
+    }
+}
