@@ -77,9 +77,8 @@ settings! {
         /// always contains the bytes as sent.
         pub signed_body: Option<SignedBody>,
         api(Tenant, String, "Which bytes of a compressed body are signed: `wire` or `decoded`."),
-        /// Maximum age of a signature's timestamp, inclusive. Default: the plugin's setting, or else `"300s"`. If the
-        /// provider signs the time of the event instead of the time of each attempt, this should be at least as long as the
-        /// provider's retry period.
+        /// Maximum age of a signature's timestamp, inclusive. Default: the plugin's setting. Otherwise `"300s"`, plus the
+        /// provider's retry period if its retries may keep the time of the first attempt and it signs the id and the body.
         pub max_age: Option<Time>,
         api(Tenant, String, "The maximum age of a signature, such as `300s`."),
         /// Maximum time by which a signature's timestamp may be ahead of the gateway's clock, inclusive. Default `"300s"`.

@@ -55,6 +55,8 @@ pub(super) struct ProviderFacts {
     is_thin: bool,
     signed_time: Option<SignedTime>,
     max_age: Option<Duration>,
+    /// Whether the signature covers the body, and the id if there is one, so that a replay is recognized as a duplicate.
+    signs_identity: bool,
     /// Whether the signature appears to cover a timestamp.
     signs_time: bool,
 }
@@ -67,6 +69,7 @@ impl ProviderFacts {
                 .retry_window_s
                 .map(|seconds| MAX_DURATION.min(Duration::from_secs(seconds))),
         };
+        let unsigned = manifest.unsigned_part_names();
         Self {
             timeout: manifest.timeout_ms.map(Duration::from_millis),
             first_retry: manifest.first_retry_ms.map(Duration::from_millis),
@@ -80,6 +83,9 @@ impl ProviderFacts {
             max_age: manifest
                 .max_age_s
                 .map(|seconds| MAX_DURATION.min(Duration::from_secs(seconds))),
+            signs_identity: [EventPart::Id, EventPart::Body]
+                .iter()
+                .all(|part| !unsigned.contains(&part.name())),
             signs_time: manifest.signed_time.is_some()
                 || has_default(manifest, "timestamp")
                 || manifest.sample.as_ref().is_some_and(contains_timestamp),
@@ -128,8 +134,25 @@ impl ProviderFacts {
         }
     }
 
+    /// Returns the age up to which the provider's retries need their signature to be accepted, if they may keep the time
+    /// of the first attempt. Claims last at least as long, because only they stop a replay during that time.
+    fn retry_max_age(&self) -> Option<Duration> {
+        let may_keep_time = self.signs_time && self.signed_time != Some(SignedTime::Attempt);
+        let window = self
+            .retry_window
+            .filter(|_| may_keep_time && self.signs_identity);
+        self.max_age
+            .or(window.map(|window| MAX_DURATION.min(window + DEFAULT_TIME_TOLERANCE)))
+    }
+
+    /// Returns the time for which an event can arrive again, as a retry or with a signature that is still accepted.
+    fn repeat_period(&self) -> Duration {
+        self.retry_period()
+            .max(self.retry_max_age().unwrap_or_default())
+    }
+
     fn claim_ttl(&self) -> Duration {
-        self.retry_window.unwrap_or_default() + Duration::from_secs(DAY)
+        self.repeat_period() + Duration::from_secs(DAY)
     }
 }
 
@@ -167,11 +190,12 @@ pub(super) fn policy(
         RepeatPolicy::Duplicate
     };
     let redelivery_after = DEFAULT_REDELIVERY_AFTER.max(provider.retry_window.unwrap_or_default());
+    let claim_ttl = source.claim_ttl.unwrap_or_else(|| provider.claim_ttl());
     SourcePolicy {
         ordering: source.ordering,
         max_age: source
             .max_age
-            .or(provider.max_age)
+            .or(provider.retry_max_age().map(|age| age.min(claim_ttl)))
             .unwrap_or(DEFAULT_TIME_TOLERANCE),
         max_future: source.max_future,
         no_event_id: (source.no_event_id)
@@ -179,11 +203,11 @@ pub(super) fn policy(
             .unwrap_or(NoEventId::Hash),
         same_id: source.same_id_other_body.unwrap_or(same_id),
         repeat: source.repeat.unwrap_or(repeat),
-        claim_ttl: source.claim_ttl.unwrap_or_else(|| provider.claim_ttl()),
+        claim_ttl,
         claim_ttl_follows_queue: source.claim_ttl.is_none(),
         content_ttl: source
             .content_ttl
-            .unwrap_or_else(|| provider.retry_period().max(min_ttl)),
+            .unwrap_or_else(|| provider.repeat_period().max(min_ttl)),
         lease,
         answer_deadline: provider.response_deadline(),
         in_flight: source

@@ -261,12 +261,48 @@ fn max_age_must_cover_the_retry_period_if_the_event_time_is_signed() {
     // The manifest can provide a sufficient `max_age` itself.
     let long_max_age = r#""signed_time": "event", "retry_window_s": 3600, "max_age_s": 3600"#;
     assert_eq!(problem_messages(&source(), long_max_age), [""; 0]);
-    assert_eq!(problem_messages(&source(), event), ["warning max_age"]);
     assert_eq!(ages(3599 * SECOND, long_max_age), ["warning max_age"]);
     // This manifest does not indicate that any timestamp is signed.
     assert_eq!(ages(SECOND, r#""retry_window_s": 3600"#), [""; 0]);
     let sample = r#""retry_window_s": 3600, "sample": {"method": "POST", "body": "{timestamp}"}"#;
     assert_eq!(ages(300 * SECOND, sample), ["warning max_age"]);
+}
+
+#[test]
+fn the_default_max_age_covers_the_retries_if_the_id_and_the_body_are_signed() {
+    let retries = r#""retry_window_s": 3600, "sample": {"method": "POST", "body": "{timestamp}"}"#;
+    for (facts, max_age) in [
+        ("", 3900),
+        (r#", "signed_time": "event""#, 3900),
+        (r#", "signed_time": "attempt""#, 300),
+        (r#", "unsigned": ["id"]"#, 300),
+        (r#", "unsigned": ["body"]"#, 300),
+        (r#", "unsigned": ["body"], "max_age_s": 200000"#, 200_000),
+    ] {
+        let policy = resolved_policy(&format!("{retries}{facts}"));
+        assert_eq!(policy.max_age, max_age * SECOND, "{facts}");
+        let claims_last = policy.claim_ttl.min(policy.content_ttl);
+        assert!(claims_last >= policy.max_age, "{facts}");
+    }
+    let short_claims = SourceSettings {
+        claim_ttl: Some(3601 * SECOND),
+        ..source()
+    };
+    let policy = policy(&short_claims, &provider(retries), &Timing::default());
+    assert_eq!(policy.max_age, 3601 * SECOND);
+}
+
+#[test]
+fn no_built_in_provider_has_a_problem_with_its_default_policy() {
+    let timing = Timing::default();
+    let manifests = hookgate_providers::registry::Registry::default().manifests();
+    assert!(manifests.len() > 250);
+    for manifest in manifests {
+        let provider = ProviderFacts::from_manifest(&manifest);
+        let policy = policy(&source(), &provider, &timing);
+        let problems = check(&source(), &policy, &provider, &timing);
+        assert!(problems.is_empty(), "{}: {problems:?}", manifest.name);
+    }
 }
 
 #[test]

@@ -125,16 +125,16 @@ async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
 
 /// From PostHog/posthog#101489 and Mailgun's page on retries: a retry carries the first attempt's signed time.
 #[tokio::test]
-async fn check_warns_if_retries_can_exceed_the_maximum_signature_age() {
-    let secret = [("secret", KEY.as_bytes())];
-    let mut site = site();
-    for name in ["mailgun", "calendly"] {
-        site = site.source(name, name, &secret, "");
-    }
-    let (_, output) = site.check().await;
-    for name in ["mailgun", "calendly"] {
-        let warning = format!("warning: tenants.acme.sources.{name}.max_age: ");
-        assert!(output.contains(&warning), "{name}: {output}");
+async fn a_retry_with_the_time_of_the_first_attempt_is_accepted_until_the_retries_end() {
+    let site = site().source("calendly", "calendly", &[("secret", KEY.as_bytes())], "");
+    let gateway = site.serve().await;
+    for (hours, status) in [(2, 202), (23, 200), (25, 401)] {
+        let time = (sign::now() - hours * 3600).to_string();
+        let mac = sign::hmac_sha256_hex(KEY, &[time.as_bytes(), b".{}"]);
+        let signature = format!("t={time},v1={mac}");
+        let headers = [("calendly-webhook-signature", signature.as_str())];
+        let delivery = hookgate_tests::provider::Signed::post("acme/calendly", &headers, "{}");
+        gateway.assert_status(&delivery, status).await;
     }
 }
 
