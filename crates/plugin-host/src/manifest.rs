@@ -218,9 +218,20 @@ pub struct SecretSpec {
     /// needs at least one of them.
     #[serde(default = "yes")]
     pub required: bool,
+    /// The stronger secret that makes this one insufficient in a source that has both.
+    pub superseded_by: Option<StrongerSecret>,
     /// A description of the secret, and of where the provider displays it.
     #[serde(default)]
     pub description: String,
+}
+
+/// A secret that a sender must use if the source has it.
+#[derive(Debug, Clone, Deserialize)]
+pub struct StrongerSecret {
+    /// The secret's name.
+    pub secret: String,
+    /// The option that a source sets to `true` to accept either secret.
+    pub unless: Option<String>,
 }
 
 /// Deserializes a string or a list of strings. Other values are ignored, because version 0.1.0 accepted any value for

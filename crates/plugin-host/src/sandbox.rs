@@ -456,6 +456,7 @@ impl WasmPlugin {
         let remaining_fuel = store.get_fuel().unwrap_or(0);
         let mut call_state = store.into_data();
         let verdict = host::convert_verdict(verdict, &call_state)?;
+        let verdict = call_state.reject_weaker_proof(&self.manifest, verdict);
         let call_result = CallResult {
             verified: call_state.take_verified(&verdict),
             verdict,

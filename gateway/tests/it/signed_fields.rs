@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use hookgate_backend::delivery::{Delivery, Event, EventPart, Verdict};
 use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::{Plugin as _, SourceSetup, sample};
 use http::HeaderValue;
 use serde_json::Value;
 
 use crate::authentic::{Signed, deliveries_from_vectors, jwt_signed_with_test_key};
-use crate::presets::{SHIPPED, delivery, sample_values, setup, shipped_plugin, verdict};
+use crate::presets::{SHIPPED, delivery, sample_values, setup, shipped_plugin};
 
 /// Returns the id, type and ordering key of an event.
 fn identifying_parts(event: &Event) -> [(EventPart, Option<&str>); 3] {
@@ -330,30 +331,22 @@ fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
     assert_eq!((&has, &has), (&forged, &plugin.manifest().unsigned));
 }
 
+/// A token signs nothing, so a sender must never be able to choose it instead of a signature.
 #[test]
-fn a_gitlab_source_that_requires_signatures_rejects_a_token() {
-    let plugin = shipped_plugin("gitlab");
-    let mut strict_setup = Arc::into_inner(setup(plugin)).unwrap();
-    strict_setup
-        .options
-        .insert("plain_token".into(), "false".into());
-    let strict_setup = Arc::new(strict_setup);
-    let mut request = sample::sign(plugin, &strict_setup, &sample_values()).unwrap();
-    for name in ["webhook-signature", "webhook-id", "webhook-timestamp"] {
-        request.headers.remove(name);
+fn no_provider_accepts_a_token_instead_of_a_configured_signature() {
+    for name in SHIPPED.names() {
+        let secrets = &shipped_plugin(name).manifest().secrets;
+        let mut optional_tokens = secrets
+            .iter()
+            .filter(|spec| spec.kind == SecretKind::Token && !spec.required);
+        let has_optional_key = secrets
+            .iter()
+            .any(|spec| spec.kind == SecretKind::Mac && !spec.required);
+        assert!(
+            !has_optional_key || optional_tokens.all(|spec| spec.superseded_by.is_some()),
+            "{name}"
+        );
     }
-    let token = HeaderValue::from_static("00112233445566778899aabbccddeeff");
-    request.headers.insert("x-gitlab-token", token);
-    assert!(matches!(
-        verdict(plugin, &strict_setup, request.clone()),
-        Verdict::Reject(_)
-    ));
-    // The token is valid, so the rejection above is due only to the option.
-    let default_setup = setup(plugin);
-    assert!(matches!(
-        verdict(plugin, &default_setup, request),
-        Verdict::Accept(_)
-    ));
 }
 
 /// Checks the providers that sign with the same keys for all customers. Each must have an option that identifies the

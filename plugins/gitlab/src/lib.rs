@@ -1,8 +1,8 @@
 //! Verifies GitLab webhooks, by either the secret token in `X-Gitlab-Token` or a Standard Webhooks signature if the
 //! hook has a signing token.
 //!
-//! Configure the secret for the method that the hook uses. The plain token does not protect the body, so if a source
-//! has both secrets, set `plain_token = "false"` to make the signature mandatory.
+//! Configure the secret for the method that the hook uses. The plain token does not protect the body, so the manifest
+//! makes the signature mandatory in a source that has a signing token.
 //!
 //! The event id is the signed `webhook-id` for signed deliveries, regardless of other headers, and `Idempotency-Key`
 //! for other deliveries. `X-Gitlab-Event-UUID` is not used, because an event shares it with all events that it

@@ -290,23 +290,39 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
 /// A GitLab webhook that has both a token and a signing key sends both. An attacker who has seen the token only needs
 /// to omit the signature.
 #[tokio::test]
-async fn a_gitlab_source_that_accepts_both_tokens_and_signatures_causes_a_warning() {
+async fn a_gitlab_source_with_a_signing_token_rejects_the_plain_token() {
     let both_secrets: [(&str, &[u8]); 2] = [
         ("secret", KEY.as_bytes()),
         ("signing_token", KEY.as_bytes()),
     ];
-    let forms = "key_forms.signing_token = \"raw\"\n";
-    let message = async |secrets: &[(&str, &[u8])], option: &str| {
-        let site = site().source("gitlab", "gitlab", secrets, &format!("{forms}{option}"));
-        let (is_accepted, output) = site.check().await;
-        assert!(is_accepted, "{output}");
-        output.contains("can leave the signature out and forge events")
-    };
-    assert!(message(&both_secrets, "").await);
-    assert!(!message(&both_secrets[1..], "").await);
-    for choice in ["true", "false"] {
-        let option = format!("options.plain_token = \"{choice}\"\n");
-        assert!(!message(&both_secrets, &option).await, "{choice}");
+    let gateway = site()
+        .source("both", "gitlab", &both_secrets, "")
+        .source("token", "gitlab", &both_secrets[..1], "")
+        .source(
+            "either",
+            "gitlab",
+            &both_secrets,
+            "options.plain_token = 'true'",
+        )
+        .serve()
+        .await;
+    let unsigned = [("x-gitlab-token", KEY)];
+    let timestamp = sign::timestamp();
+    let wrongly_signed = [
+        ("x-gitlab-token", KEY),
+        ("webhook-id", "msg_1"),
+        ("webhook-timestamp", &timestamp),
+        ("webhook-signature", "v1,AAAA"),
+    ];
+    for (source, status) in [
+        ("acme/both", 401),
+        ("acme/token", 202),
+        ("acme/either", 202),
+    ] {
+        for headers in [&unsigned[..], &wrongly_signed] {
+            let delivery = Signed::post(source, headers, "{}");
+            gateway.assert_status(&delivery, status).await;
+        }
     }
 }
 

@@ -1,12 +1,38 @@
-//! Sums up the verifications of a finished plugin call: which parts of the delivery they cover.
+//! Sums up the verifications of a finished plugin call: whether they suffice, and which parts of the delivery they cover.
 
 use memchr::memmem;
 
 use super::{CallState, wit};
+use crate::Manifest;
 use crate::crypto::Sha256;
-use crate::delivery::{Verdict, Verification};
+use crate::delivery::{RejectKind, Rejection, Verdict, Verification};
 
 impl CallState {
+    /// Rejects an event that was authenticated with a secret which another secret of the source supersedes. A plugin cannot
+    /// do that itself, because it does not know which secrets are configured.
+    pub(crate) fn reject_weaker_proof(&self, manifest: &Manifest, verdict: Verdict) -> Verdict {
+        let stronger = self
+            .matched
+            .as_ref()
+            .and_then(|(name, _)| manifest.secret(name)?.superseded_by.as_ref());
+        let Some(stronger) = stronger.filter(|_| matches!(verdict, Verdict::Accept(_))) else {
+            return verdict;
+        };
+        let (name, keys) = (&stronger.secret, &self.setup.keys);
+        let is_configured = keys.get(name).is_some_and(|keys| !keys.is_empty())
+            || keys.public_keys(name).is_some_and(|keys| !keys.is_empty());
+        let choice = stronger
+            .unless
+            .as_ref()
+            .and_then(|option| self.setup.options.get(option));
+        if !is_configured || choice.is_some_and(|value| value == "true") {
+            return verdict;
+        }
+        let reason =
+            format!("the source has the secret {name}, but the request is not signed with it");
+        Verdict::Reject(Rejection::new(RejectKind::BadSignature, reason))
+    }
+
     /// Returns how the delivery was authenticated.
     pub(crate) fn take_verified(&mut self, verdict: &Verdict) -> Verification {
         let holds_body = self.holds_body || (self.verified && self.body_digested);
