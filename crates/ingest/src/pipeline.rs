@@ -31,6 +31,7 @@ mod history;
 mod identify;
 mod large;
 mod message;
+mod nonces;
 mod offload;
 mod outages;
 mod recovered;
@@ -65,6 +66,7 @@ use crate::tenants::{ClaimOutage, ReadySource, SilentSource, Source, Tenants};
 use acceptor::Acceptor;
 use event::PendingEvent;
 use identify::{AuthenticatedDelivery, Identifier};
+use nonces::SignatureUse;
 use spill::Spill;
 
 pub use authenticate::Authenticator;
@@ -283,6 +285,8 @@ impl<B: Backend> Gateway<B> {
             Err(outcome) => return outcome,
         };
 
+        let signature = SignatureUse::of(source, &delivery, &verified);
+
         // 3. Identify its event, and the tenant that it belongs to.
         let is_shared = ready.identity.account.is_some();
         let authenticated = AuthenticatedDelivery {
@@ -306,7 +310,10 @@ impl<B: Backend> Gateway<B> {
             Err(outcome) => return outcome,
         };
         let binding = pending.binding_label();
-        let outcome = self.queue_or_spill(source, pending).await;
+        let outcome = match signature {
+            Some(signature) => Box::pin(self.queue_unless_reused(source, pending, signature)).await,
+            None => self.queue_or_spill(source, pending).await,
+        };
         if is_shared && matches!(outcome, Outcome::Accepted(_)) {
             self.telemetry.count_account_event(&source.metrics, binding);
         }

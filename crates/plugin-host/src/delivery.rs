@@ -108,6 +108,11 @@ pub struct Verification {
     pub holds_url: bool,
     /// The tokens that authenticated the delivery. They are secrets and must not be forwarded.
     pub tokens: Vec<CarriedSecret>,
+    /// The signatures that are in the body but cover neither the body nor its content. Like a token, such a signature
+    /// would also authenticate a forged body.
+    pub reusable_signatures: Vec<CarriedSecret>,
+    /// The digest of the signed message, if the manifest declares that the provider uses each signature for one body.
+    pub nonce: Option<[u8; 32]>,
     /// The decompressed body, if the request was compressed and could be decompressed. Deduplication compares this
     /// form.
     pub decoded: Option<Bytes>,

@@ -83,6 +83,8 @@ pub(super) struct CallState {
     content: Option<Sha256>,
     /// The tokens that matched a secret.
     tokens: Vec<CarriedSecret>,
+    /// The valid signatures of messages that do not include the body, as the plugin passed them.
+    signatures: Vec<CarriedSecret>,
     /// Why the most recent JSON Web Token was invalid. The plugin only learns that verification failed.
     token_refused: Option<JwtError>,
     /// The URL that the gateway must request before it responds to the handshake.
@@ -119,6 +121,7 @@ impl CallState {
             uncharged: 0,
             content: None,
             tokens: Vec::new(),
+            signatures: Vec::new(),
             token_refused: None,
             confirm: None,
             verify_requests: None,

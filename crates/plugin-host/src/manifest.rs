@@ -91,6 +91,10 @@ pub struct Manifest {
     /// derived from the options.
     #[serde(default)]
     pub unsigned: BTreeSet<EventPart>,
+    /// Whether the signature covers a value that the provider never uses for another body. The gateway then rejects a known
+    /// signature with a different body.
+    #[serde(default)]
+    pub signs_nonce: bool,
     /// Whether retries have an identical body, except for the values listed in `varying`.
     #[serde(default)]
     pub body_stable: bool,

@@ -458,7 +458,7 @@ impl WasmPlugin {
         let verdict = host::convert_verdict(verdict, &call_state)?;
         let verdict = call_state.reject_weaker_proof(&self.manifest, verdict);
         let call_result = CallResult {
-            verified: call_state.take_verified(&verdict),
+            verified: call_state.take_verified(&self.manifest, &verdict),
             verdict,
             key: call_state.matched.take(),
             confirm: call_state.confirm.take(),

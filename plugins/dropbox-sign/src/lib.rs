@@ -2,7 +2,8 @@
 //! is the hexadecimal HMAC-SHA256 of `event_time` and `event_type`, keyed with the account's API key.
 //!
 //! Nothing else is signed, so consumers should fetch important data from the API. Two events of the same type in the
-//! same second have the same hash, so the event id also includes the ids of the signature request and the signature.
+//! same second have the same hash, so the event id also includes the ids of the signature request and the signature. It
+//! has the time and the type instead of the hash, which would let a reader forge events.
 //! Dropbox Sign requires a specific text in the response.
 
 use hookgate_sdk::{
@@ -39,7 +40,12 @@ impl Provider for DropboxSign {
         let signature = document.label("/event/event_metadata/related_signature_id");
         let named = |part: &Option<String>| part.clone().unwrap_or_default();
         Event {
-            id: Some(id::joined(&[hash, named(&request), named(&signature)])),
+            id: Some(id::joined(&[
+                &event_time,
+                &event_type,
+                &named(&request),
+                &named(&signature),
+            ])),
             event_type: Some(event_type),
             ordering_key: request,
             occurred_at: time::from_seconds(&event_time),

@@ -2,8 +2,8 @@
 //! `token` fields.
 //!
 //! Current webhooks are JSON. Legacy webhooks and forwarded messages are forms with the same three fields, and are
-//! multipart if they have attachments. The rest of the body is not signed, so anyone who has seen one request can reuse
-//! its signature with another body until the timestamp is too old.
+//! multipart if they have attachments. The rest of the body is not signed, so the manifest sets `signs_nonce`, with
+//! which the gateway accepts each signature for one body only.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict, delivery, time,

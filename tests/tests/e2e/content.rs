@@ -118,10 +118,10 @@ fn braintree_request(ending: &str, before: &str) -> Signed {
     Signed::post("acme/braintree", &[FORM], body)
 }
 
-fn mailgun_request(at: &str, id: &str) -> Signed {
-    let signature = HEXLOWER.encode(&hmac_sha256(SECRET.as_bytes(), &format!("{at}t0ken")));
+fn mailgun_request(at: &str, token: &str, id: &str) -> Signed {
+    let signature = HEXLOWER.encode(&hmac_sha256(SECRET.as_bytes(), &format!("{at}{token}")));
     let body = json!({
-        "signature": {"timestamp": at, "token": "t0ken", "signature": signature},
+        "signature": {"timestamp": at, "token": token, "signature": signature},
         "event-data": {"id": id, "event": "delivered"},
     });
     Signed::post("acme/mailgun", &[JSON], body.to_string())
@@ -170,14 +170,14 @@ async fn events_are_deduplicated_by_body_if_only_a_nonce_is_signed() {
     let timestamp = sign::timestamp();
     assert_second_is_duplicate(
         &gateway,
-        &mailgun_request(&timestamp, "e1"),
-        &mailgun_request(&timestamp, "e1"),
+        &mailgun_request(&timestamp, "t1", "e1"),
+        &mailgun_request(&timestamp, "t1", "e1"),
     )
     .await;
     assert_second_is_duplicate(
         &gateway,
-        &mailgun_request(&timestamp, "e2"),
-        &mailgun_request(&timestamp, "e2"),
+        &mailgun_request(&timestamp, "t2", "e2"),
+        &mailgun_request(&timestamp, "t3", "e2"),
     )
     .await;
     for event in gateway.queued_events().await {
@@ -185,6 +185,42 @@ async fn events_are_deduplicated_by_body_if_only_a_nonce_is_signed() {
         assert_contains(context, r#""unsigned":["id","type""#);
     }
     gateway.terminate().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_signed_nonce_is_rejected_with_another_body_even_after_a_restart() {
+    let secret = [("secret", SECRET.as_bytes())];
+    let site = Site::new(&setup::base_config()).source("mailgun", "mailgun", &secret, "");
+    let gateway = site.serve().await;
+    let time = (sign::now() - 7200).to_string();
+    let genuine = mailgun_request(&time, "t1", "e1");
+    let signed_again = mailgun_request(&time, "t2", "e1");
+    assert_second_is_duplicate(&gateway, &genuine, &signed_again).await;
+    gateway.terminate().await.unwrap();
+
+    let gateway = site.serve().await;
+    for (token, id) in [("t1", "forged"), ("t2", "forged")] {
+        gateway
+            .assert_status(&mailgun_request(&time, token, id), 401)
+            .await;
+    }
+    assert!(gateway.send(&genuine).await.duplicate);
+    gateway.terminate().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_reusable_signature_stays_in_the_body_only_if_the_source_keeps_it() {
+    let secret = [("secret", SECRET.as_bytes())];
+    let request = mailgun_request(&sign::timestamp(), "t1", "e1");
+    let mut body: serde_json::Value = serde_json::from_slice(&request.body).unwrap();
+    let kept = body.to_string();
+    body["signature"]["signature"] = "*".repeat(64).into();
+    for (lines, expected) in [("", body.to_string()), ("keep_signature = true", kept)] {
+        let site = Site::new(&setup::base_config()).source("mailgun", "mailgun", &secret, lines);
+        let gateway = site.serve().await;
+        gateway.assert_status(&request, 200).await;
+        assert_eq!(gateway.queued_events().await[0]["body"], expected);
+    }
 }
 
 /// Returns a delivery with a signature of only the body in the header `header`.

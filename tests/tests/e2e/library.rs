@@ -388,3 +388,45 @@ async fn another_type_in_a_header_is_another_event_unless_the_provider_has_uniqu
     }
     gateway.terminate().await.unwrap();
 }
+
+/// Builds a request from each queued message, as a reader of the queue or the history could, and changes its body.
+#[tokio::test]
+async fn no_providers_message_lets_its_reader_forge_an_event() {
+    let mut providers = all_providers();
+    providers.retain(|provider| provider.sign("evt_1", 1_700_000_000_000, None).is_some());
+    let (gateway, _directory) = gateway(&providers).await;
+    for provider in &providers {
+        let request = provider.sign("evt_1", SystemClock.wall_ms(), None).unwrap();
+        gateway.send(&to_signed(request)).await;
+    }
+    let events = gateway.queued_events().await;
+    assert!(events.len() >= 200, "{}", events.len());
+    for event in &events {
+        let attribute = |name: &str| event["attributes"][name].as_str().unwrap();
+        let context: Value = serde_json::from_str(attribute("hookgate")).unwrap();
+        let text = |name: &str| context[name].as_str().unwrap_or_default();
+        let request = Signed {
+            method: context["method"].as_str().unwrap_or("POST").into(),
+            target: format!("/in{}?{}", attribute("ce-source"), text("query")),
+            headers: serde_json::from_value::<Vec<(String, String)>>(context["headers"].clone())
+                .unwrap()
+                .into_iter()
+                .filter(|(name, _)| name != "content-length")
+                .collect(),
+            body: format!("{} ", event["body"].as_str().unwrap()).into(),
+        };
+        gateway.send(&request).await;
+    }
+    assert_eq!(
+        sources_of(&gateway.queued_events().await),
+        sources_of(&events)
+    );
+    gateway.terminate().await.unwrap();
+}
+
+fn sources_of(events: &[Value]) -> Vec<&str> {
+    let sources = events.iter().map(|event| &event["attributes"]["ce-source"]);
+    let mut sources: Vec<_> = sources.filter_map(Value::as_str).collect();
+    sources.sort_unstable();
+    sources
+}

@@ -54,7 +54,7 @@ impl PendingEvent {
 }
 
 impl<B: Backend> Acceptor<B> {
-    async fn find_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+    pub(super) async fn find_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
         if let Some(claim) = self.unsettled.find(key) {
             return Ok(Some(claim));
         }

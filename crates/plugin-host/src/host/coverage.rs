@@ -5,7 +5,7 @@ use memchr::memmem;
 use super::{CallState, wit};
 use crate::Manifest;
 use crate::crypto::Sha256;
-use crate::delivery::{RejectKind, Rejection, Verdict, Verification};
+use crate::delivery::{RejectKind, Rejection, Verdict, Verification, redact};
 
 impl CallState {
     /// Rejects an event that was authenticated with a secret which another secret of the source supersedes. A plugin cannot
@@ -34,13 +34,20 @@ impl CallState {
     }
 
     /// Returns how the delivery was authenticated.
-    pub(crate) fn take_verified(&mut self, verdict: &Verdict) -> Verification {
+    pub(crate) fn take_verified(&mut self, manifest: &Manifest, verdict: &Verdict) -> Verification {
         let holds_body = self.holds_body || (self.verified && self.body_digested);
         let id = match verdict {
             Verdict::Accept(event) => event.id.as_deref(),
             Verdict::Respond(_) | Verdict::Reject(_) => None,
         };
+        let mut reusable_signatures = std::mem::take(&mut self.signatures);
+        let is_bound = holds_body || self.content.is_some();
+        reusable_signatures.retain(|signature| {
+            !is_bound && redact::body(self.body(), std::slice::from_ref(signature)) != self.body()
+        });
         Verification {
+            reusable_signatures,
+            nonce: manifest.signs_nonce.then(|| self.digest_of_literals()),
             content: self.content.take().map(Sha256::finish),
             holds_body,
             holds_id: holds_body && id.is_some_and(|id| self.is_in_verified_literal(id)),
@@ -57,6 +64,15 @@ impl CallState {
             wit::Segment::Literal(bytes) => Some(bytes.as_slice()),
             _ => None,
         })
+    }
+
+    /// Ignores the boundaries between the literals, because the signature does too.
+    fn digest_of_literals(&self) -> [u8; 32] {
+        let mut digest = Sha256::new();
+        for literal in self.verified_literals() {
+            digest.update(literal);
+        }
+        digest.finish()
     }
 
     fn is_in_verified_literal(&self, text: &str) -> bool {

@@ -51,7 +51,7 @@ pub(super) fn add_to_linker(to: &mut LinkerInstance<'_, CallState>) -> wasmtime:
         |mut cx: CallContext<'_>, request: MacRequest| -> HostResult<_> {
             let (algorithm, secret, message, signature) = request;
             let is_verified = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
-            Ok((record_if_verified(&mut cx, is_verified, message),))
+            Ok((record_signature(&mut cx, is_verified, message, signature),))
         },
     )?;
     to.func_wrap(
@@ -66,7 +66,7 @@ pub(super) fn add_to_linker(to: &mut LinkerInstance<'_, CallState>) -> wasmtime:
         |mut cx: CallContext<'_>, request: SignatureRequest| -> HostResult<_> {
             let (scheme, key, message, signature) = request;
             let is_verified = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
-            Ok((record_if_verified(&mut cx, is_verified, message),))
+            Ok((record_signature(&mut cx, is_verified, message, signature),))
         },
     )?;
     to.func_wrap(
@@ -114,7 +114,7 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
                 other => return Err(unknown_name_error(other)),
             };
             let matches = verify_mac(&mut cx, mac, secret, &message, &signature)?;
-            Ok((record_if_verified(&mut cx, matches, message),))
+            Ok((record_signature(&mut cx, matches, message, signature),))
         },
     )?;
     to.func_wrap(
@@ -126,7 +126,7 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
                 other => return Err(unknown_name_error(other)),
             };
             let matches = verify_signature(&mut cx, scheme, key, &message, &signature)?;
-            Ok((record_if_verified(&mut cx, matches, message),))
+            Ok((record_signature(&mut cx, matches, message, signature),))
         },
     )
 }
@@ -158,6 +158,20 @@ fn is_body(segment: &wit::Segment) -> bool {
     matches!(segment, wit::Segment::Body | wit::Segment::BodyDigest(_))
 }
 
+/// Like [`record_if_verified`], and also records a signature that does not cover the body.
+fn record_signature(
+    context: &mut CallContext<'_>,
+    matches: bool,
+    message: Vec<wit::Segment>,
+    signature: wit::Signature,
+) -> bool {
+    if matches && !message.iter().any(is_body) {
+        let signature = CarriedSecret(signature.text.into());
+        context.data_mut().signatures.push(signature);
+    }
+    record_if_verified(context, matches, message)
+}
+
 /// Records `message` as verified if `matches` is true. Returns `matches`.
 pub(super) fn record_if_verified(
     context: &mut CallContext<'_>,
@@ -183,6 +197,10 @@ pub(super) fn record_signed_token(
     let is_body = |segment: &wit::Segment| matches!(segment, wit::Segment::Literal(text) if text.trim_ascii() == body);
     call.holds_body |= body == token.trim_ascii() || message.iter().any(is_body);
     call.verified_messages.push(message);
+    // The header and the claims may describe the event, and are no credential without the signature.
+    let signature = token.rsplit(|byte| *byte == b'.').next();
+    call.signatures
+        .extend(signature.map(|text| CarriedSecret(text.to_vec().into())));
 }
 
 /// Adds `message` to the content that is used for deduplication. Fails unless every segment has been verified.
