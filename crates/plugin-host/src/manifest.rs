@@ -275,8 +275,7 @@ pub struct OptionSpec {
     /// The risk of omitting the option, worded to follow "without it". Used for options that stop the provider's other
     /// customers from sending events to this source.
     pub guards: Option<String>,
-    /// Limits the `guards` warning to sources that have all of these secrets, for cases in which a weaker proof could
-    /// be accepted in place of a stronger one.
+    /// Limits `guards` to sources that have all of these secrets.
     #[serde(default)]
     pub guards_with: Vec<String>,
     /// Whether the option specifies whose signatures to trust, so that a source that sets it needs no secret.

@@ -617,8 +617,9 @@ fn the_trial_run_of_every_shipped_plugin_passes_or_is_inconclusive() {
                 setup.keys.add_public(&spec.name, key);
             }
         }
-        let is_missing_required =
-            |o: &&OptionSpec| o.required && !setup.options.contains_key(&o.name);
+        let is_missing_required = |o: &&OptionSpec| {
+            (o.required || o.guards.is_some()) && !setup.options.contains_key(&o.name)
+        };
         if plugin
             .manifest()
             .options

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hookgate_backend::delivery::{Delivery, Event, EventPart, Verdict};
-use hookgate_plugin_host::crypto::Key;
-use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_plugin_host::crypto::{Key, KeyForm};
+use hookgate_plugin_host::manifest::{SecretKind, SecretSpec};
 use hookgate_plugin_host::{Plugin as _, SourceSetup, sample};
 use http::HeaderValue;
 use serde_json::Value;
@@ -349,36 +349,96 @@ fn no_provider_accepts_a_token_instead_of_a_configured_signature() {
     }
 }
 
-/// Checks the providers that sign with the same keys for all customers. Each must have an option that identifies the
-/// customer, and that option must either be required or cause a warning when it is missing.
+/// The providers that sign for all customers with the same keys, each with the options that name the customer.
+const SHARED_KEYS: [(&str, &[&str]); 13] = [
+    ("apple-app-store", &["audience"]),
+    ("aws-sns", &["topics"]),
+    ("circle", &["token_parameter"]),
+    ("dyte", &["token_parameter"]),
+    ("fireblocks", &["customer"]),
+    ("fireblocks-jws", &["claims"]),
+    ("google-pubsub", &["audience", "email"]),
+    ("manus", &["token_parameter"]),
+    ("paypal", &["webhook_id"]),
+    ("plaid", &["token_parameter"]),
+    ("travis", &["token_parameter"]),
+    ("truelayer", &["token_parameter"]),
+    ("wise", &["customer"]),
+];
+
+/// The providers that have a key pair for each customer, and eBay, which registers only a URL that answers its challenge.
+const OWN_KEYS: [&str; 10] = [
+    "discord",
+    "ebay",
+    "freshchat",
+    "fusionauth",
+    "paddle-classic",
+    "sendgrid",
+    "telnyx",
+    "token-io",
+    "wechat-pay",
+    "wix",
+];
+
+/// A new provider that needs no shared secret fails this test until it is added to one of the lists above.
 #[test]
-fn no_source_with_fetched_keys_silently_accepts_other_customers_deliveries() {
-    let restricting_options = [
-        ("aws-sns", &["topics"][..]),
-        ("fireblocks-jws", &["claims"]),
-        ("google-pubsub", &["audience", "email"]),
-        ("paypal", &["webhook_id"]),
-        ("truelayer", &["token_parameter"]),
-    ];
-    let with_hosts = SHIPPED
-        .names()
-        .filter(|name| !shipped_plugin(name).manifest().key_hosts.is_empty());
-    let with_hosts: BTreeSet<_> = with_hosts.collect();
-    assert_eq!(
-        with_hosts,
-        restricting_options.iter().map(|(name, _)| *name).collect()
-    );
-    for (name, options) in restricting_options {
+fn every_provider_with_shared_keys_needs_the_option_that_names_the_customer() {
+    let without_secret = SHIPPED.names().filter(|name| {
+        let manifest = shipped_plugin(name).manifest();
+        let is_public = |spec: &SecretSpec| spec.kind == SecretKind::PublicKey;
+        let has_public_keys = manifest.secrets.is_empty() || manifest.secrets.iter().any(is_public);
+        // Standard Webhooks have a secret or a key pair for each endpoint.
+        has_public_keys
+            && !manifest.is_generic()
+            && !manifest
+                .schemes
+                .iter()
+                .any(|scheme| scheme == "standard-webhooks-v1a")
+    });
+    let listed = SHARED_KEYS.iter().map(|(name, _)| *name).chain(OWN_KEYS);
+    assert_eq!(without_secret.collect::<BTreeSet<_>>(), listed.collect());
+    for (name, options) in SHARED_KEYS {
         for option in options {
             let mut option_specs = shipped_plugin(name).manifest().options.iter();
             let spec = option_specs.find(|spec| spec.name == *option).unwrap();
-            let is_reported = spec.required || spec.guards.is_some();
-            assert!(is_reported && spec.default.is_none(), "{name}: {option}");
+            let is_needed = spec.required || spec.guards.is_some();
+            assert!(is_needed && spec.default.is_none(), "{name}: {option}");
         }
     }
 }
 
-/// A hash of the secret followed by the message is open to length extension: anyone who has seen one digest can compute
+#[test]
+fn a_valid_signature_is_rejected_without_the_token_in_the_url() {
+    let mut deliveries = deliveries_from_vectors();
+    let providers = SHARED_KEYS
+        .iter()
+        .filter(|(_, options)| *options == ["token_parameter"]);
+    for (name, _) in providers {
+        let mut signed = deliveries.remove(*name).unwrap();
+        let mut setup = Arc::into_inner(signed.setup).unwrap();
+        let token = Key::decode(KeyForm::Raw, b"the-token-of-this-source", false);
+        setup.keys.add("token", token.unwrap());
+        setup.options.insert("token_parameter".into(), "t".into());
+        signed.setup = Arc::new(setup);
+        let is_accepted = |query: &str| {
+            let mut delivery = signed.delivery.clone();
+            delivery.target = format!("{}{query}", delivery.target.split('?').next().unwrap());
+            matches!(signed.handle(delivery).verdict, Verdict::Accept(_))
+        };
+        assert!(
+            !is_accepted("") && !is_accepted("?t=another-token"),
+            "{name}"
+        );
+        // Manus signs the URL, so its vector is not valid with a query.
+        assert_eq!(
+            is_accepted("?t=the-token-of-this-source"),
+            *name != "manus",
+            "{name}"
+        );
+    }
+}
+
+/// A hash of the secret followed/// A hash of the secret followed by the message is open to length extension: anyone who has seen one digest can compute
 /// the digest of a longer body.
 #[test]
 fn no_preset_hashes_its_secret_as_a_prefix_of_sender_input() {

@@ -2,9 +2,8 @@
 //! and SHA-256 in version 2) over selected field names and values, one per line.
 //!
 //! The public key is in the certificate at `SigningCertURL`, which the host only fetches from SNS hosts. SNS signs
-//! messages for every AWS account, so the option `topics` lists the trusted topics. Without that option, all topics are
-//! accepted and no subscription is confirmed. For a listed topic, the host confirms a subscription by calling
-//! `SubscribeURL`.
+//! messages for every AWS account, so the option `topics` lists the trusted topics. For a listed topic, the host confirms a
+//! subscription by calling `SubscribeURL`.
 //!
 //! Only line breaks separate the signed fields, so control characters are allowed only in the publisher's `Message`.
 //! The timestamp is the event's time and is not checked for age, because retries continue for days.
@@ -12,6 +11,7 @@
 mod topics;
 mod url;
 
+use hookgate_sdk::family::options;
 use hookgate_sdk::{
     Event, Json, Key, Message, Provider, Rejection, Response, Signature, SignatureScheme, Verdict,
     delivery, handshake, source, time,
@@ -49,6 +49,14 @@ impl Provider for Sns {
         if delivery::method() == "HEAD" {
             return Response::empty(200).respond();
         }
+        let topics = options::required("topics")?;
+        if !topics.split_ascii_whitespace().all(topics::names_account) {
+            return Err(options::wrong(
+                "topics",
+                "has a * before the end of the account id, which also matches the topics of other accounts: write \
+                 arn:aws:sns:REGION:ACCOUNT:*",
+            ));
+        }
         if delivery::header("x-amz-sns-rawdelivery")?.as_deref() == Some("true") {
             return Err(Rejection::missing_signature(
                 "raw message delivery is not signed: disable it in the subscription",
@@ -56,24 +64,19 @@ impl Provider for Sns {
         }
         let kind = Json::Body.text("/Type")?;
         match kind.as_deref() {
-            Some("Notification") => notification(),
-            Some("SubscriptionConfirmation") => subscription(),
-            Some("UnsubscribeConfirmation") => unsubscription(),
+            Some("Notification") => notification(&topics),
+            Some("SubscriptionConfirmation") => subscription(&topics),
+            Some("UnsubscribeConfirmation") => unsubscription(&topics),
             _ => Err(Rejection::malformed("Type: not an SNS message type")),
         }
     }
 }
 
-fn notification() -> Result<Verdict, Rejection> {
+fn notification(topics: &str) -> Result<Verdict, Rejection> {
     // Identify the event by its signed fields, so that changing unsigned attributes or formatting cannot create a new
     // event.
     verify(&NOTIFICATION)?.content();
-    if !check_topic()? {
-        source::log(
-            source::Level::Warn,
-            "the option topics is not set: messages from the topics of any AWS account are accepted",
-        );
-    }
+    check_topic(topics)?;
     let occurred_at = Json::Body.label("/Timestamp");
     Event {
         id: Json::Body.id("/MessageId"),
@@ -85,13 +88,9 @@ fn notification() -> Result<Verdict, Rejection> {
     .accept()
 }
 
-fn subscription() -> Result<Verdict, Rejection> {
+fn subscription(topics: &str) -> Result<Verdict, Rejection> {
     verify(&CONFIRMATION)?;
-    if !check_topic()? {
-        return Err(Rejection::malformed(
-            "configuration: topics is required before a subscription is confirmed",
-        ));
-    }
+    check_topic(topics)?;
     let url = Json::Body.required_text("/SubscribeURL")?;
     if !url::is_of_sns(&url) || !handshake::confirm(&url) {
         return Err(Rejection::malformed(
@@ -102,32 +101,23 @@ fn subscription() -> Result<Verdict, Rejection> {
 }
 
 /// Acknowledges an unsubscribe confirmation. Its `SubscribeURL` is not called, because that would subscribe again.
-fn unsubscription() -> Result<Verdict, Rejection> {
+fn unsubscription(topics: &str) -> Result<Verdict, Rejection> {
     verify(&CONFIRMATION)?;
-    check_topic()?;
+    check_topic(topics)?;
     source::log(source::Level::Warn, "the subscription was cancelled");
     Response::empty(200).respond()
 }
 
-/// Rejects a topic that does not match the option `topics`. Returns `false` if that option is not set.
-fn check_topic() -> Result<bool, Rejection> {
-    let topics = source::option("topics").unwrap_or_default();
-    if topics.trim_ascii().is_empty() {
-        return Ok(false);
-    }
+/// Rejects a topic that matches none of the space-separated `topics`.
+fn check_topic(topics: &str) -> Result<(), Rejection> {
     let topic = Json::Body.required_text("/TopicArn")?;
     let mut all = topics.split_ascii_whitespace();
-    let known = all
-        .find(|known| topics::matches(known, &topic))
-        .ok_or_else(|| Rejection::bad_signature("TopicArn: not listed in the option topics"))?;
-    if !topics::names_account(known) {
-        source::log(
-            source::Level::Warn,
-            "the option topics has a * before the end of the account id, so topics of other accounts are accepted: \
-             write arn:aws:sns:REGION:ACCOUNT:*",
-        );
+    if all.any(|known| topics::matches(known, &topic)) {
+        return Ok(());
     }
-    Ok(true)
+    Err(Rejection::bad_signature(
+        "TopicArn: not listed in the option topics",
+    ))
 }
 
 /// Verifies the signature over `fields` and returns the signed message.

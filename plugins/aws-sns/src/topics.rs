@@ -1,6 +1,6 @@
 //! Matches topic ARNs against the option `topics`.
 //!
-//! An ARN must match exactly, including case. A pattern that ends in `*` matches by prefix. The prefix should include
+//! An ARN must match exactly, including case. A pattern that ends in `*` matches by prefix. The prefix must include
 //! the account ID, because a shorter one also matches other people's topics.
 
 /// Number of colons before the topic name in `arn:PARTITION:sns:REGION:ACCOUNT:NAME`.

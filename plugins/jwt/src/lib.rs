@@ -7,12 +7,13 @@
 //! one that includes its own certificates, is not treated as a token with those claims.
 
 use hookgate_sdk::family::challenge::{Challenge, Credential};
+use hookgate_sdk::family::customer;
 use hookgate_sdk::family::locator::{Given, Locator};
 use hookgate_sdk::family::options::{self, Facts, Timestamp, text, wrong};
 use hookgate_sdk::verification::{CertificateChain, JwsKey};
 use hookgate_sdk::{
     DigestAlgorithm, Elements, Json, JsonValue, JwksKey, JwtAlgorithm, Key, Message, Provider,
-    Rejection, Segment, Verdict, delivery, encode, source, verification,
+    Rejection, Segment, Verdict, delivery, encode, verification,
 };
 
 struct Jwt;
@@ -38,7 +39,7 @@ impl Provider for Jwt {
         let claims = options.claims()?;
         check_claims(&claims)?;
         check_body(&claims)?;
-        warn_of_strangers();
+        customer::check_url_token()?;
         if let Some(response) = handshake_response {
             return response.respond();
         }
@@ -81,11 +82,13 @@ impl Options {
             ));
         }
         check_dependent_options()?;
+        let key = match &chain {
+            Some(_) => no_key(&algorithms)?,
+            None => Some(key(&algorithms)?),
+        };
+        check_customer_is_named()?;
         Ok(Self {
-            key: match &chain {
-                Some(_) => no_key(&algorithms)?,
-                None => Some(key(&algorithms)?),
-            },
+            key,
             algorithms,
             chain,
             is_detached: options::flag("detached")?,
@@ -279,17 +282,19 @@ fn key(algorithms: &[String]) -> Result<Key, Rejection> {
     }
 }
 
-/// Warns if no option restricts tokens to one customer. An issuer usually signs the tokens of all its customers with
+/// Fails if no option restricts tokens to one customer. An issuer usually signs the tokens of all its customers with
 /// the same published key set.
-fn warn_of_strangers() {
-    let names_customer = ["audience", "email", "claims"].map(text);
-    if text("jwks").is_some() && names_customer.iter().all(Option::is_none) {
-        source::log(
-            source::Level::Warn,
-            "none of the options audience, email and claims is set: tokens of all customers of the issuer are \
-             accepted",
-        );
+fn check_customer_is_named() -> Result<(), Rejection> {
+    let is_set = |name: &str| text(name).is_some_and(|value| !value.trim_ascii().is_empty());
+    let names = ["audience", "email", "claims", "token_parameter"];
+    if is_set("jwks") && !names.into_iter().any(is_set) {
+        return Err(wrong(
+            "jwks",
+            "needs one of the options audience, email, claims and token_parameter, to tell your tokens from those of \
+             the issuer's other customers",
+        ));
     }
+    Ok(())
 }
 
 fn check_claims(claims: &Json) -> Result<(), Rejection> {

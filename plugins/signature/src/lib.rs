@@ -3,6 +3,8 @@
 //! It works like `hmac`, except that the operator configures the provider's public key. Providers whose keys must be
 //! fetched, or whose signature is a token, use `jwt` or a dedicated plugin.
 
+use hookgate_sdk::family::customer;
+use hookgate_sdk::family::locator::Given;
 use hookgate_sdk::family::options::{required, wrong};
 use hookgate_sdk::family::signed::Signed;
 use hookgate_sdk::{Key, Provider, Rejection, SignatureScheme, Verdict};
@@ -25,7 +27,8 @@ impl Provider for PublicKeySignature {
         }
         let key = Key::Named("public_key".into());
         options.handle(None, |message, signatures| {
-            message.verify_signature(scheme, &key, signatures)
+            message.verify_signature(scheme, &key, signatures)?;
+            customer::check(Given::nothing())
         })
     }
 }

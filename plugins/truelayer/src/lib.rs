@@ -5,7 +5,7 @@
 //! customer. A token in the query therefore proves that an event is meant for this source. The key set always comes
 //! from the source's configuration, and the signature's `jku` is ignored.
 
-use hookgate_sdk::family::options;
+use hookgate_sdk::family::{customer, options};
 use hookgate_sdk::verification::{self, JwsKey};
 use hookgate_sdk::{
     Event, Json, JwksKey, Key, Message, Provider, Rejection, Verdict, delivery, encode, time,
@@ -24,10 +24,7 @@ impl Provider for TrueLayer {
     const MANIFEST: &'static str = include_str!("../manifest.json");
 
     fn handle() -> Result<Verdict, Rejection> {
-        if let Some(name) = options::text("token_parameter") {
-            let location = ["query ", &name].concat();
-            verification::check_token("token", &location, delivery::query(&name)?)?;
-        }
+        customer::check_url_token()?;
         let signature = delivery::signature_header(HEADER)?;
         let (headers, signed_at) = signed_headers(&signature)?;
         verify(&signature, &headers)?;

@@ -2,6 +2,7 @@
 //! repeat any mistake in the preset.
 
 use data_encoding::BASE64URL_NOPAD;
+use hookgate_plugin_host::TrialResult;
 use hookgate_plugin_host::crypto::PublicKey;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 
@@ -184,6 +185,43 @@ fn both_versions_of_fireblocks_have_a_type() {
         );
         let event = expect_accepted(verdict_of("fireblocks", &source, post));
         assert_eq!(event.event_type.as_deref(), Some("T"), "{body}");
+    }
+}
+
+#[test]
+fn wise_and_fireblocks_accept_only_the_listed_customers() {
+    for (name, header, field) in [
+        ("wise", "X-Signature-SHA256", "subscription_id"),
+        ("fireblocks", "Fireblocks-Signature", "workspaceId"),
+        ("fireblocks", "Fireblocks-Signature", "tenantId"),
+    ] {
+        for (body, is_ours) in [
+            (format!(r#"{{"{field}":"ours"}}"#), true),
+            (format!(r#"{{"{field}":"theirs"}}"#), false),
+            ("{}".to_owned(), false),
+        ] {
+            let options = [("algorithm", "ed25519"), ("customer", "also-ours ours")];
+            let (source, signature) = sign_with_ed25519(setup_with(name, &options), &body);
+            let post = delivery(Method::POST, "/", &[(header, &signature)], body.as_bytes());
+            let is_accepted = matches!(verdict_of(name, &source, post), Verdict::Accept(_));
+            assert_eq!(is_accepted, is_ours, "{name}: {body}");
+        }
+    }
+}
+
+#[test]
+fn options_that_would_accept_other_customers_are_a_configuration_error() {
+    let key_set = [("algorithms", "RS256"), ("jwks", "https://keys.test/a")];
+    for (name, options, reason) in [
+        ("aws-sns", &[][..], "topics is required"),
+        ("aws-sns", &[("topics", "arn:aws:sns:*")], "topics has a *"),
+        ("jwt", &key_set, "jwks needs one of the options"),
+    ] {
+        let result = shipped_plugin(name).run_trial(&setup_with(name, options));
+        assert!(
+            matches!(&result, TrialResult::Misconfigured(text) if text.starts_with(reason)),
+            "{name}: {result:?}"
+        );
     }
 }
 
