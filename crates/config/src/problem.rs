@@ -107,6 +107,8 @@ pub struct Problem {
     pub what: String,
     /// Advice on how to fix the problem.
     pub hint: Option<String>,
+    /// Whether an error of a source prevents the start, instead of making only that source unavailable.
+    pub prevents_start: bool,
 }
 
 /// Starts the description of a warning that [`Problem::escalate`] turns into an error.
@@ -126,6 +128,7 @@ impl Problem {
             line: None,
             what: message,
             hint,
+            prevents_start: false,
         }
     }
 
@@ -151,6 +154,14 @@ impl Problem {
         if self.what.starts_with(CERTAIN_FAILURE) {
             self.severity = Severity::Error;
         }
+    }
+
+    /// Marks a source's error that only a change to the file can correct. Like an unknown key, it prevents the start, so that a
+    /// deployment fails while the running gateways still accept events.
+    #[must_use]
+    pub fn preventing_start(mut self) -> Self {
+        self.prevents_start = true;
+        self
     }
 
     /// Sets the hint, replacing any existing one.

@@ -59,36 +59,28 @@ trait Quantity: Sized {
     fn parse(text: &str) -> Option<Self>;
 }
 
-/// Parses a duration such as `5m` or `2 Hours`. Units ignore case, except that `m` is minutes and `M` is months.
+/// Parses a duration such as `5m` or `2 Hours`. Units ignore case, but `M` is rejected as ambiguous.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let lowercase_unit = |word: &[u8]| match word {
-        b"M" => word.to_vec(),
-        _ => word.to_ascii_lowercase(),
-    };
-    let text = String::from_utf8(
-        split_letter_runs(text.trim())
-            .flat_map(lowercase_unit)
-            .collect(),
-    )
-    .ok()?;
+    if ambiguous_unit(text).is_some() {
+        return None;
+    }
+    let text = text.trim().to_ascii_lowercase();
     // humantime panics if a sum of several parts is exactly 2^64 seconds.
     std::panic::catch_unwind(|| humantime::parse_duration(&text).ok()).ok()?
 }
 
 /// Splits text wherever a run of letters starts or ends.
-fn split_letter_runs(text: &str) -> impl Iterator<Item = &[u8]> {
+pub fn split_letter_runs(text: &str) -> impl Iterator<Item = &str> {
     text.as_bytes()
         .chunk_by(|a, b| a.is_ascii_alphabetic() == b.is_ascii_alphabetic())
+        .flat_map(str::from_utf8)
 }
 
-/// Returns a warning, with a hint on its second line, if a valid duration, age or rate has the ambiguous unit `M`.
-pub fn unit_warning(text: &str) -> Option<&'static str> {
-    split_letter_runs(text).find(|word| word == b"M")?;
-    Some(if EventRate::parse(text).is_some() {
-        "`M` means minutes in a rate, but months in a duration\nhint: write `m` for minutes, or `month` for months"
-    } else {
-        "`M` means months, not minutes\nhint: write `m` for minutes, or `months` for months"
-    })
+/// Returns the advice for a duration, age or rate that has the unit `M`.
+pub fn ambiguous_unit(text: &str) -> Option<&'static str> {
+    split_letter_runs(text)
+        .any(|word| word == "M")
+        .then_some("`M` is ambiguous: write `m` for minutes, or `months` for months")
 }
 
 impl Quantity for Time {
@@ -160,11 +152,10 @@ impl<Q: Quantity> Visitor<'_> for QuantityVisitor<Q> {
             return Err(Self::missing_unit_error(text));
         }
         Q::parse(text).ok_or_else(|| {
-            E::custom(format!(
-                "{text:?} is not {}\nhint: write it as {}",
-                Q::EXPECTED,
-                Q::EXAMPLES
-            ))
+            let examples = format!("write it as {}", Q::EXAMPLES);
+            let hint = ambiguous_unit(text).filter(|_| Q::UNIT == Time::UNIT);
+            let hint = hint.unwrap_or(&examples);
+            E::custom(format!("{text:?} is not {}\nhint: {hint}", Q::EXPECTED))
         })
     }
 

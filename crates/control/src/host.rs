@@ -14,7 +14,7 @@ use std::time::Duration;
 use axum::http::HeaderName;
 use delivery::DeliveryHost;
 use hookgate_config::problem::Problem;
-use hookgate_schema::QueueAssignment;
+use hookgate_schema::{QueueAssignment, SourceSettings};
 use hookgate_sql::Location;
 use ingest::IngestHost;
 use ipnet::IpNet;
@@ -129,6 +129,9 @@ pub trait Host:
     /// Returns one of those providers.
     fn provider(&self, name: &str) -> Option<Provider>;
 
+    /// Converts a source from format 1 of the tenants' documents. Returns false if its plugin is unavailable.
+    fn migrate_source(&self, source: &mut SourceSettings) -> bool;
+
     /// Returns the queues that a tenant can use.
     fn queues(&self, tenant: &str) -> QueueChoices;
 
@@ -163,6 +166,9 @@ pub struct Provider {
     pub key_hosts: Vec<String>,
     /// Whether a source must set `public_url`, because the provider signs it.
     pub needs_public_url: bool,
+    /// Whether a source must set `repeat`, unless it has the option `id`.
+    #[serde(default)]
+    pub needs_repeat: bool,
     /// Whether the provider can verify a URL with a handshake that needs `sign_challenges`.
     pub has_signed_handshake: bool,
 }

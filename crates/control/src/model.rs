@@ -3,6 +3,7 @@
 pub(crate) mod brand;
 pub(crate) mod document;
 pub(crate) mod former_accounts;
+pub(crate) mod migration;
 pub(crate) mod partial;
 pub(crate) mod state;
 

@@ -22,16 +22,17 @@ use crate::error::{ControlError, ControlLoss, Result};
 use database::Database;
 
 /// The statements that create each version of the schema from the one before.
-const MIGRATIONS: [&str; 5] = [
+const MIGRATIONS: [&str; 6] = [
     include_str!("store/schema.sql"),
     include_str!("store/plugins.sql"),
     include_str!("store/sessions.sql"),
     include_str!("store/identity.sql"),
     include_str!("store/parking_ids.sql"),
+    include_str!("store/tenant_format.sql"),
 ];
 
 /// The schema version of this release.
-const SCHEMA_VERSION: i64 = 5;
+const SCHEMA_VERSION: i64 = 6;
 
 /// The name of an embedded store's file.
 const FILE_NAME: &str = "control.sqlite";

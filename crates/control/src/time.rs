@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hookgate_config::problem::{KeyPath, Problem};
-use hookgate_config::units::{EventRate, Moment, parse_duration, unit_warning};
+use hookgate_config::units::{EventRate, Moment, ambiguous_unit, parse_duration};
 use hookgate_process::clock::millis;
 use hookgate_schema::api::{Timestamp, typed_text};
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -79,13 +79,16 @@ pub(crate) fn time_after_duration(
     text: &str,
     max_days: u64,
 ) -> Result<Timestamp, String> {
-    let warning_suffix = unit_warning(text)
-        .map(|warning| format!("; {warning}"))
-        .unwrap_or_default();
     match parse_duration(text) {
-        Some(duration) if duration <= Duration::from_hours(24 * max_days) => Ok(Timestamp(now + millis(duration))),
-        Some(_) if max_days == 1 => Err(format!("the value must be at most 24 hours{warning_suffix}")),
-        Some(_) => Err(format!("the value must be at most {max_days} days{warning_suffix}")),
-        None => Err("the value is not a duration\nhint: write a number with a unit, such as \"12h\" or \"7days\"".into()),
+        Some(duration) if duration <= Duration::from_hours(24 * max_days) => {
+            Ok(Timestamp(now + millis(duration)))
+        }
+        Some(_) if max_days == 1 => Err("the value must be at most 24 hours".into()),
+        Some(_) => Err(format!("the value must be at most {max_days} days")),
+        None => {
+            let hint = ambiguous_unit(text)
+                .unwrap_or("write a number with a unit, such as \"12h\" or \"7days\"");
+            Err(format!("the value is not a duration\nhint: {hint}"))
+        }
     }
 }

@@ -159,10 +159,8 @@ impl ProblemPolicy for ServePolicy {
             | StartStage::Api
             | StartStage::Worker
             | StartStage::Keys => true,
-            StartStage::ControlDatabase
-            | StartStage::Plugins
-            | StartStage::Sources
-            | StartStage::Destinations => false,
+            StartStage::Sources => found.iter().any(|problem| problem.prevents_start),
+            StartStage::ControlDatabase | StartStage::Plugins | StartStage::Destinations => false,
         };
         if stops_start && found.has_errors() {
             return Err(ServiceError::Configuration(found));

@@ -4,6 +4,7 @@
 //! sources. Callers that only validate use the returned problems.
 
 mod handshakes;
+mod migration;
 mod options;
 mod payloads;
 mod plugins;
@@ -33,6 +34,8 @@ use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
 use secrets::SourceSecrets;
 
+pub use migration::migrate_source;
+pub use options::must_be_set;
 pub use plugins::PluginCatalog;
 pub use previous::PreviousSources;
 pub use trials::PassedTrials;
@@ -276,10 +279,6 @@ fn ready_source(
         .keep_signature
         .then(|| signatures::kept_signatures(plugin.manifest(), &options));
     let identity = policy::identity_rules(plugin.manifest(), &options, source);
-    let unset_guards = unset_guard_options(source, &options, plugin.manifest());
-    let unset_guards =
-        unset_guards.map(|(option, without)| (option.name.clone(), without.to_owned()));
-    let unset_guards = unset_guards.collect();
     let does_sign = source.sign_challenges && signs_challenges(plugin.manifest(), &options);
     let challenge = plugin.manifest().challenge.clone().filter(|_| does_sign);
     let approved_hosts = source.key_hosts.clone();
@@ -319,7 +318,7 @@ fn ready_source(
         signature_headers,
         kept_signatures,
         identity,
-        unguarded: unset_guards,
+        unguarded: Vec::new(),
         long_until: AtomicU64::default(),
         rejections: RejectionRate::default(),
         secrets_digest: None,
@@ -407,27 +406,24 @@ fn check_manifest(
         let hint = "set `sign_challenges = true` to sign these responses with the source's secret";
         problems.push(Problem::warning(path.then("sign_challenges"), message).hint(hint));
     }
-    problems.extend(options::missing_options(source, manifest, path));
+    problems.extend(options::missing_options(&options, manifest, path));
     problems.extend(options::unknown_options(source, manifest, path));
     problems.extend(options::invalid_options(&options, manifest, policy, path));
     problems.extend(handshakes::check(source, &options, manifest, path));
     if source.keep_signature {
         problems.extend(signatures::check(manifest, &options, path));
     }
-    let has_id = options.get("id").is_some_and(|at| !at.is_empty());
-    if manifest.is_generic() && !has_id && source.repeat.is_none() {
-        let message = "this key is not set and the source has no `options.id`, so equal deliveries count as one event";
-        let hint = "set `repeat` to \"duplicate\" to keep this behaviour, or to \"deliver\" if every delivery is a \
-            separate event (such as a heartbeat); or set `options.id`";
-        problems.push(Problem::warning(path.then("repeat"), message).hint(hint));
+    let id = source.options.get("id").map(String::as_str);
+    if needs_repeat(manifest, id) && source.repeat.is_none() {
+        let message = "this key is required, because without `options.id` a retry looks like a new event with equal content";
+        let hint = "set `options.id` to the location of the event's id, such as \"json:/id\"; or set `repeat` to \"deliver\" if \
+            equal deliveries can be separate events, or to \"duplicate\" if they are always retries";
+        problems.push(
+            Problem::error(path.then("repeat"), message)
+                .hint(hint)
+                .preventing_start(),
+        );
     }
-    problems.extend(
-        unset_guard_options(source, &options, manifest).map(|(option, without)| {
-            let message = format!("this option is missing: without it {without}");
-            Problem::warning(path.then("options").then(&option.name), message)
-                .hint(option.description.as_str())
-        }),
-    );
     problems.extend(missing_secrets(source, manifest, path));
     let known_secrets = || manifest.secrets.iter().map(|secret| secret.name.as_str());
     for name in source
@@ -453,20 +449,11 @@ fn signs_challenges(manifest: &Manifest, options: &BTreeMap<String, String>) -> 
     manifest.challenge.is_some() && (!has_answer_option || answer_template.contains("{mac}"))
 }
 
-/// Returns the unset options that would prevent forged events, such as events from another customer of the same
-/// provider. Each is paired with a description of the risk.
-pub(super) fn unset_guard_options<'a>(
-    source: &'a SourceSettings,
-    options: &'a BTreeMap<String, String>,
-    manifest: &'a Manifest,
-) -> impl Iterator<Item = (&'a OptionSpec, &'a str)> {
-    manifest.options.iter().filter_map(|option| {
-        let is_missing = options.get(&option.name).is_none_or(String::is_empty);
-        let mut guard_options = option.guards_with.iter();
-        let is_missing =
-            is_missing && guard_options.all(|secret| source.secrets.contains_key(secret));
-        Some((option, option.guards.as_deref().filter(|_| is_missing)?))
-    })
+/// Returns whether a source must set `repeat`, because neither the provider nor its option `id` says what an event is.
+pub fn needs_repeat(manifest: &Manifest, id: Option<&str>) -> bool {
+    let option = manifest.options.iter().find(|option| option.name == "id");
+    let id = id.or(option.and_then(|option| option.default.as_deref()));
+    manifest.is_generic() && !manifest.thin && id.is_none_or(|id| id.trim().is_empty())
 }
 
 /// Checks `key_hosts`. Reports hosts that the plugin does not list, and an empty list if the plugin needs to fetch

@@ -14,10 +14,14 @@ use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_providers::registry::Registry;
 use hookgate_settings::Severity;
 use hookgate_settings::secret::Environment;
+use hookgate_settings::sources::{must_be_set, needs_repeat};
 use zeroize::Zeroizing;
 
 use super::report_result;
 use template::{DATABASE_FILE, Template};
+
+/// The advice for a source whose events have no id.
+pub(super) const REPEAT_HINT: &str = "add `--repeat deliver` if equal deliveries can be separate events, or `--repeat duplicate` if they are always retries";
 
 /// The arguments of `init`.
 #[derive(Debug, clap::Args)]
@@ -42,6 +46,9 @@ pub struct InitCommand {
     /// Set an option of the provider's plugin
     #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option)]
     options: Vec<(String, String)>,
+    /// Whether equal deliveries are separate events or retries. Needed for a generic plugin without the option `id`
+    #[arg(long, value_name = "POLICY", value_parser = ["deliver", "duplicate"])]
+    repeat: Option<String>,
     /// The configuration file to write
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     config: PathBuf,
@@ -91,10 +98,23 @@ impl InitCommand {
                 "there is no built-in provider {provider_name:?}\nhint: {hint}"
             ));
         };
-        let is_given = |name: &str| self.options.iter().any(|(key, _)| key == name);
-        let missing_options = manifest.options.iter().filter(|option| {
-            option.required && option.default.is_none() && !is_given(&option.name)
-        });
+        let known_names = || manifest.options.iter().map(|option| option.name.as_str());
+        if let Some((name, _)) = self
+            .options
+            .iter()
+            .find(|(name, _)| !known_names().any(|known| known == name))
+        {
+            let hint = format!("`hookgate plugin inspect {provider_name}` lists its options");
+            return Err(format!(
+                "the provider `{provider_name}` has no option {name:?}\nhint: {hint}"
+            ));
+        }
+        let given = |name: &str| {
+            let (_, value) = self.options.iter().find(|(key, _)| key == name)?;
+            Some(value.as_str()).filter(|value| !value.trim().is_empty())
+        };
+        let missing_options = (manifest.options.iter())
+            .filter(|option| must_be_set(option) && given(&option.name).is_none());
         let mut hints: Vec<_> = missing_options
             .map(|option| {
                 format!(
@@ -103,6 +123,11 @@ impl InitCommand {
                 )
             })
             .collect();
+        if needs_repeat(&manifest, given("id")) && self.repeat.is_none() {
+            hints.push(format!(
+                "add `--option id=json:/POINTER` if events have an id. Otherwise {REPEAT_HINT}"
+            ));
+        }
         if manifest.needs_public_url && self.public_url.is_none() {
             hints.push(format!("add `--public-url https://HOST/in/{}/{provider_name}`, because the provider signs that URL", self.tenant));
         }

@@ -80,6 +80,9 @@ pub enum PluginCommand {
         /// The secret that the request was signed with, as env:NAME or file:PATH
         #[arg(long, value_name = "WHERE", requires = "preset")]
         secret: Option<String>,
+        /// Whether equal deliveries are separate events or retries. Needed if the request has no event id
+        #[arg(long, value_name = "POLICY", value_parser = ["deliver", "duplicate"], requires = "preset")]
+        repeat: Option<String>,
         /// Where to write the crate or preset [default: the directory NAME, or NAME.json for a preset]
         #[arg(long, value_name = "PATH")]
         out: Option<PathBuf>,
@@ -250,11 +253,12 @@ pub fn run(
             name,
             request,
             secret,
+            repeat,
             out: to,
             upon: base,
             ..
         } => preset::create_preset(
-            &preset::PresetRequest::new(name, request, secret, to, base),
+            &preset::PresetRequest::new(name, request, secret, repeat.as_deref(), to, base),
             out,
         ),
         PluginCommand::Build {

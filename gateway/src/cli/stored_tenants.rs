@@ -5,10 +5,12 @@
 use hookgate_control::{ControlSettings, ControlStore, TenantConfig, account_key};
 use hookgate_ingest::tenants::Source;
 use hookgate_message::Name;
+use hookgate_plugin_host::Manifest;
 use hookgate_settings::LoadedConfig;
 use hookgate_settings::accounts::AccountHolder;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::settings::SourceSettings;
+use hookgate_settings::sources::migrate_source;
 
 use super::admin_client::{AdminClientError, Result};
 
@@ -33,6 +35,21 @@ impl StoredTenants {
         Ok(store.map(|store| Self { store, control }))
     }
 
+    /// Returns a tenant's settings. The sources can be built only with the manifest of their plugin.
+    pub fn config(
+        &self,
+        tenant: &str,
+        manifest: Option<&Manifest>,
+    ) -> Result<Option<TenantConfig>> {
+        Ok(self
+            .store
+            .tenant_config(tenant, &self.control.keys, |source| {
+                manifest
+                    .inspect(|manifest| migrate_source(source, manifest))
+                    .is_some()
+            })?)
+    }
+
     /// Reads a tenant, unless the file defines it.
     pub fn with_tenant(loaded: &LoadedConfig, name: &str) -> Result<Option<(Self, TenantConfig)>> {
         let mut in_file = loaded.settings.sources.iter();
@@ -42,7 +59,7 @@ impl StoredTenants {
         let Some(tenants) = Self::open(loaded)? else {
             return Ok(None);
         };
-        let config = tenants.store.tenant_config(name, &tenants.control.keys)?;
+        let config = tenants.config(name, None)?;
         Ok(config.map(|config| (tenants, config)))
     }
 }
@@ -58,9 +75,9 @@ pub(super) fn sources_of(loaded: &LoadedConfig, tenant: &str) -> Result<Vec<Sour
 /// Returns the sources of all tenants of the API.
 pub(super) fn all_sources(loaded: &LoadedConfig) -> Result<Vec<SourceSettings>> {
     let mut sources = Vec::new();
-    if let Some(StoredTenants { store, control }) = StoredTenants::open(loaded)? {
-        for name in store.tenant_names()? {
-            if let Some(config) = store.tenant_config(&name, &control.keys)? {
+    if let Some(tenants) = StoredTenants::open(loaded)? {
+        for name in tenants.store.tenant_names()? {
+            if let Some(config) = tenants.config(&name, None)? {
                 sources.extend(loaded.api_tenant(&config).sources);
             }
         }
@@ -84,13 +101,13 @@ pub(super) fn account_holder(
     if let Some(holder) = loaded.settings.accounts.iter().find(has_account) {
         return Ok(Some(holder.clone()));
     }
-    let Some(StoredTenants { store, control }) = StoredTenants::open(loaded)? else {
+    let Some(tenants) = StoredTenants::open(loaded)? else {
         return Ok(None);
     };
     let key = account_key(&format!("{}/{}", source.tenant, source.name), account);
-    let Some(tenant) = store.tenant_of_account(&key)? else {
+    let Some(tenant) = tenants.store.tenant_of_account(&key)? else {
         return Ok(None);
     };
-    let config = store.tenant_config(&tenant, &control.keys)?;
+    let config = tenants.config(&tenant, None)?;
     Ok(config.and_then(|config| loaded.api_tenant(&config).accounts))
 }

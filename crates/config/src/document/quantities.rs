@@ -1,4 +1,4 @@
-//! Warns of durations and rates that are valid, but probably not what their author meant.
+//! Warns of a retention in minutes, whose author probably meant months.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use toml::de::{DeTable, DeValue};
 use toml::{Table, Value};
 
 use crate::problem::{KeyPath, Problem, Problems};
-use crate::units::{EventRate, parse_duration, unit_warning};
+use crate::units::parse_duration;
 
 /// One step on the path to a value.
 pub(super) enum Step<'a> {
@@ -67,11 +67,10 @@ fn quantity_warning(path: &[Step<'_>], text: &str) -> Option<&'static str> {
              hint: `m` means minutes; write a longer time as \"30days\" or \"3months\"",
         );
     }
-    unit_warning(text)
-        .filter(|_| parse_duration(text).is_some() || EventRate::parse(text).is_some())
+    None
 }
 
-/// Returns whether `T` has a duration or a rate at `path`, since `"1M"` may also be a size or plain text. Serde reveals a
+/// Returns whether `T` has a duration at `path`, since `"1m"` may also be plain text. Serde reveals a
 /// key's type only in an error, so this deserializes a file that has nothing but an invalid value there.
 fn is_quantity<T: DeserializeOwned>(path: &[Step<'_>]) -> bool {
     let file = path
@@ -80,32 +79,26 @@ fn is_quantity<T: DeserializeOwned>(path: &[Step<'_>]) -> bool {
             Step::Key(key) => Table::from_iter([((*key).to_owned(), value)]).into(),
             Step::Index(_) => Value::Array(vec![value]),
         });
-    T::deserialize(file).is_err_and(|error| {
-        ["is not a duration", "is not a rate"]
-            .iter()
-            .any(|kind| error.message().contains(kind))
-    })
+    T::deserialize(file).is_err_and(|error| error.message().contains("is not a duration"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::units::{Size, Time};
+    use crate::units::Time;
 
     #[derive(serde::Deserialize)]
     #[expect(dead_code, reason = "only the types of the fields matter")]
     struct Keys {
         time: Time,
-        rate: EventRate,
-        size: Size,
-        name: String,
+        name_of_retention: String,
         list: Vec<Self>,
         retention: Time,
     }
 
     #[test]
     fn the_type_of_a_key_decides_whether_it_gets_a_warning() {
-        let text = "time = '1M'\nsize = '1M'\nname = '1M'\nretention = '1h'\nlist = [{ rate = '6/M' }, { retention = '59m' }]";
+        let text = "time = '1m'\nname_of_retention = '1m'\nretention = '1h'\nlist = [{}, { retention = '59m' }]";
         let mut problems = Problems::of("file".as_ref());
         check::<Keys>(
             DeTable::parse(text).unwrap().get_ref(),
@@ -117,6 +110,6 @@ mod tests {
             .map(|problem| problem.path.to_string())
             .collect();
         paths.sort();
-        assert_eq!(paths, ["list[0].rate", "list[1].retention", "time"]);
+        assert_eq!(paths, ["list[1].retention"]);
     }
 }

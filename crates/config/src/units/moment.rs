@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::{parse_duration, unit_warning};
+use super::{ambiguous_unit, parse_duration};
 
 const MINUTE: u64 = 60_000;
 const DAY: u64 = 24 * 60 * MINUTE;
@@ -22,6 +22,9 @@ impl Moment {
 
     /// Parses an [absolute](Self::parse_absolute) time, or one relative to `now`, such as `today`, `7d` or `2 hours ago`.
     pub fn parse(text: &str, now: u64) -> Result<Self, &'static str> {
+        if let Some(advice) = ambiguous_unit(text) {
+            return Err(advice);
+        }
         let text = text.trim();
         let start_of_today = now - now % DAY;
         match text.to_ascii_lowercase().as_str() {
@@ -30,8 +33,7 @@ impl Moment {
             "today" => Some(Self::day(start_of_today)),
             "tomorrow" => Some(Self::day(start_of_today + DAY)),
             lower => {
-                // The unit of an age keeps its case.
-                let age = &text[..lower.strip_suffix(" ago").unwrap_or(lower).len()];
+                let age = lower.strip_suffix(" ago").unwrap_or(lower);
                 parse_duration(age).map(|age| Self::exact(now.saturating_sub(millis(age))))
             }
         }
@@ -49,12 +51,7 @@ impl Moment {
 
     /// Returns a warning, with a hint on its second line, if a valid time may not mean what was intended.
     pub fn warning(text: &str) -> Option<&'static str> {
-        match text.trim() {
-            "0" => Some(
-                "`0` is an age, so it means now\nhint: leave the value out for no limit, or write `now`",
-            ),
-            _ => unit_warning(text),
-        }
+        (text.trim() == "0").then_some("`0` is an age, so it means now\nhint: leave the value out for no limit, or write `now`")
     }
 
     fn day(millis: u64) -> Self {

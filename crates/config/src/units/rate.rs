@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
 
-use super::{parse_duration, unit_warning};
+use super::{ambiguous_unit, parse_duration};
 
 /// A smaller difference between two rates is an error of floating-point arithmetic.
 const RATE_EPSILON: f64 = 1e-9;
@@ -21,9 +21,7 @@ pub struct EventRate {
 
 impl EventRate {
     /// Parses a number of events per second, or a number with a period, such as `600/m` or `30 per 10 minutes`.
-    ///
-    /// The period ignores case, so `M` means minutes here, unlike in a duration. Released configurations rely on that.
-    pub fn parse(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         let text = text.to_ascii_lowercase().replace(" per ", "/");
         let (events, period) = text.split_once('/').unwrap_or((&text, "s"));
         let events = events.trim().parse().ok()?;
@@ -49,13 +47,12 @@ impl EventRate {
         }
     }
 
-    /// Returns a warning, with a hint on its second line, if [`Self::parse_whole`] changes the rate or its unit is ambiguous.
+    /// Returns a warning, with a hint on its second line, if [`Self::parse_whole`] changes the rate.
     pub fn whole_warning(text: &str) -> Option<&'static str> {
         let rounding_loss =
             Self::parse(text)?.per_second() - f64::from(Self::parse_whole(text).ok()?);
         (rounding_loss > RATE_EPSILON)
             .then_some("the rate is rounded down to a whole number per second\nhint: for example, 100/m becomes 60/m")
-            .or_else(|| unit_warning(text))
     }
 
     /// Returns the average number of events per second.
@@ -68,6 +65,9 @@ impl FromStr for EventRate {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if let Some(advice) = ambiguous_unit(text) {
+            return Err(advice);
+        }
         Self::parse(text)
             .ok_or("write a number of events per second, such as 100, or a rate such as \"600/m\"")
     }

@@ -67,21 +67,23 @@ fn a_period_with_the_same_date_at_both_ends_covers_that_whole_day() {
 }
 
 #[test]
-fn the_unit_capital_m_is_still_parsed_but_gets_a_warning() {
-    assert_eq!(parse_duration("30M"), parse_duration("30 Months"));
-    assert_eq!(parse_duration("5 MIN"), Some(Duration::from_mins(5)));
-    assert_eq!(EventRate::parse_whole("600/M"), Ok(10));
-    for (text, meaning) in [
-        ("1h30M", "means months"),
-        ("1 M ago", "means months"),
-        ("600/M", "means minutes"),
-    ] {
-        assert!(unit_warning(text).unwrap().contains(meaning), "{text}");
+fn the_unit_capital_m_is_rejected_with_both_meanings() {
+    let advice = "write `m` for minutes, or `months` for months";
+    for text in ["5M", "1h30M", "5 M"] {
+        assert_eq!(parse_duration(text), None);
+        let error = Time::deserialize(toml::Value::from(text)).unwrap_err();
+        assert!(error.message().contains(advice), "{error}");
     }
-    assert_eq!(
-        ["30m", "5 Minutes", "5MS", "1Month", "600/Min"].map(unit_warning),
-        [None; 5]
+    assert!(Moment::parse("1 M ago", 0).unwrap_err().contains(advice));
+    assert!(
+        EventRate::parse_whole("600/M")
+            .unwrap_err()
+            .contains(advice)
     );
+    for text in ["30m", "5 MIN", "5MS", "1Month"] {
+        assert!(parse_duration(text).is_some(), "{text}");
+    }
+    assert_eq!(Size::parse("1M"), Some(Size(1_000_000)));
 }
 
 #[test]
@@ -100,11 +102,7 @@ fn a_slow_rate_never_becomes_unlimited() {
 
 #[test]
 fn a_rounded_rate_and_the_time_zero_get_warnings() {
-    for (text, part) in [
-        ("100/m", "rounded"),
-        ("1.5", "rounded"),
-        ("600/M", "minutes"),
-    ] {
+    for (text, part) in [("100/m", "rounded"), ("1.5", "rounded")] {
         assert!(
             EventRate::whole_warning(text).unwrap().contains(part),
             "{text}"

@@ -132,6 +132,10 @@ fn option_input(option: &ProviderOption) -> Input {
     .required(option.required)
 }
 
+fn is_asked_first(provider: &Provider, option: &ProviderOption) -> bool {
+    option.required || (provider.needs_repeat && option.name == "id")
+}
+
 fn required_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
     // An existing source's secrets are rotated instead.
     let secrets = provider.secrets.iter().filter(|_| is_new);
@@ -142,9 +146,13 @@ fn required_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
         provider
             .options
             .iter()
-            .filter(|option| option.required)
+            .filter(|option| is_asked_first(provider, option))
             .map(option_input),
     );
+    if provider.needs_repeat {
+        let help = "Required without an id. Choose deliver if equal deliveries can be separate events, or duplicate if they are always retries.";
+        inputs.push(select("repeat", "Equal deliveries", &["deliver", "duplicate"]).help(help));
+    }
     if provider.needs_public_url {
         let help = "The provider signs this URL, so enter it exactly as you register it there. It ends with /in/TENANT/SOURCE, unless a proxy changes the path.";
         inputs.push(input("public_url", "Public URL").help(help).required(true));
@@ -261,7 +269,7 @@ impl ObjectForm for SourceForm {
         let optional_inputs: Vec<_> = provider
             .options
             .iter()
-            .filter(|option| !option.required)
+            .filter(|option| !is_asked_first(&provider, option))
             .map(option_input)
             .collect();
         let suggestion = if draft.is_new() {

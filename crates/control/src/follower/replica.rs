@@ -341,7 +341,7 @@ impl Replica {
         {
             self.shadowed.insert(name.to_owned());
         }
-        let mut document = match row.map(|row| row.decrypt(&self.settings.keys)) {
+        let mut document = match row.map(|row| row.open(&self.settings.keys, &*self.host)) {
             Some(Ok(document)) => document,
             Some(Err(error)) => {
                 return drop(self.unreadable.insert(name.to_owned(), error.to_string()));
@@ -353,7 +353,7 @@ impl Replica {
             users.insert(name.to_owned());
         }
         let deferred = self.deferred.remove(name);
-        let decrypt = |row: TenantRow| row.decrypt(&self.settings.keys).ok();
+        let decrypt = |row: TenantRow| row.open(&self.settings.keys, &*self.host).ok();
         let mut replaced = self
             .replaced
             .remove(name)

@@ -36,6 +36,9 @@ pub struct TenantDocument {
     /// Only for a tenant of the file. The store keeps display names outside the document.
     #[serde(skip)]
     pub(crate) display_name: Option<String>,
+    /// Whether the document was read in format 1, and [`Self::migrate_sources`] has yet to convert a source.
+    #[serde(skip)]
+    pub(crate) has_unmigrated_sources: bool,
 }
 
 /// The values of a tenant's secrets, by id.
@@ -125,6 +128,7 @@ impl TenantDocument {
                 .map(parse_bound_accounts)
                 .unwrap_or_default(),
             secrets: SecretValues::default(),
+            has_unmigrated_sources: false,
             display_name: tenant
                 .get("display_name")
                 .and_then(|value| parse_display_name(value.as_str()?).ok()?)

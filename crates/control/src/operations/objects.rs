@@ -1,7 +1,6 @@
 //! Reads, replaces and deletes the sources, destinations and routes of a tenant.
 
 use hookgate_config::problem::KeyPath;
-use hookgate_config::units::unit_warning;
 use hookgate_schema::SourceSettings;
 use serde_json::Value;
 
@@ -16,7 +15,6 @@ use crate::model::document::TenantDocument;
 use crate::model::{changed_fields, to_json};
 use crate::problem::{ApiError, ApiResult};
 use crate::store::audit::AuditRecord;
-use crate::time;
 
 /// The maximum number of a tenant's objects of one kind.
 const MAX_OBJECTS: usize = 100;
@@ -184,17 +182,14 @@ impl Control {
         [tenant, name, secret]: [&str; 3],
         rotation: &Rotation,
     ) -> ApiResult<Outcome<SourceSettings>> {
-        let mut outcome = self.edit(call, tenant, |document| {
+        self.edit(call, tenant, |document| {
             let old_source: SourceSettings = find_changeable_object(call, document, name)?
                 .ok_or_else(|| ApiError::not_found("source"))?;
             let mut source = old_source.clone();
             let audit = self.audit_object::<SourceSettings>(call, "rotate", tenant, name);
             rotation.apply(&mut source, secret, &document.secrets, audit.at.0)?;
             replace(call, document, name, (Some(old_source), source), audit)
-        })?;
-        let warning = time::field_warning("overlap", unit_warning(&rotation.overlap));
-        outcome.warnings.extend(warning);
-        Ok(outcome)
+        })
     }
 
     pub fn delete_object<T: TenantObject>(

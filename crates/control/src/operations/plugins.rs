@@ -186,7 +186,7 @@ impl Control {
         let settings = self.host.settings();
         let mut findings = Vec::new();
         for row in self.with_store(|store| store.changes(0))?.1 {
-            let mut document = row.decrypt(&settings.keys).unwrap_or_default();
+            let mut document = row.open(&settings.keys, &*self.host).unwrap_or_default();
             document.sources.retain(|_, source| {
                 plugins.contains(&source.plugin.as_deref().unwrap_or_default())
             });

@@ -243,7 +243,7 @@ impl Control {
         if row.state.is_deleted() {
             return Err(ApiError::not_found("tenant"));
         }
-        let mut document = row.decrypt(&self.host.settings().keys)?;
+        let mut document = row.open(&self.host.settings().keys, &*self.host)?;
         document.prune_secrets(self.clock.wall_ms());
         Ok(document)
     }

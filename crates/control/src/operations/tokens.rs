@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use axum::http::StatusCode;
-use hookgate_config::units::unit_warning;
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -158,8 +157,6 @@ impl Control {
         }
         let id = random_hex::<8>()?;
         let now = self.clock.wall_ms();
-        let warning = expires_in.as_deref().and_then(unit_warning);
-        let warnings = Vec::from_iter(time::field_warning("expires_in", warning));
         let expires_at = expires_in
             .map(|text| time::time_after_duration(now, &text, MAX_LIFETIME_DAYS))
             .transpose();
@@ -182,7 +179,7 @@ impl Control {
             return Ok(NewToken {
                 secret: None,
                 token,
-                warnings,
+                warnings: Vec::new(),
             });
         }
         let secret = format!("{TOKEN_PREFIX}{}", random_hex::<RANDOM_BYTES>()?);
@@ -192,7 +189,7 @@ impl Control {
         Ok(NewToken {
             secret: Some(secret),
             token,
-            warnings,
+            warnings: Vec::new(),
         })
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use hookgate_schema::SourceSettings;
 use hookgate_sql::{Row, row};
 use zeroize::Zeroizing;
 
@@ -12,20 +13,22 @@ use super::ControlStore;
 use super::accounts::AccountChanges;
 use super::audit::AuditRecord;
 use crate::error::{ControlError, Result};
+use crate::host::Host;
 use crate::keys::Keyring;
 use crate::model::document::{TenantConfig, TenantDocument};
 use crate::model::former_accounts::FormerAccounts;
 use crate::model::state::TenantState;
-use crate::model::to_json;
+use crate::model::{migration, to_json};
 
-const COLUMNS: &str = "t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id";
+/// The schema version that adds the column `format`.
+const FORMAT_SINCE_VERSION: i64 = 6;
 
 /// The field of an audit record that shows that a new tenant has taken over from a tenant of the file.
 pub(crate) const INHERIT_FIELD: &str = "inherit";
 
 const UPSERT_SQL: &str = "
-    INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (name) DO UPDATE
-    SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7";
+    INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (name) DO UPDATE
+    SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7, format = $8";
 
 /// A summary of all tenants, which changes with each of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -62,6 +65,8 @@ pub(crate) struct TenantRow {
     pub reserved_until: u64,
     pub key_id: String,
     pub document: Vec<u8>,
+    /// The format of the document.
+    format: i64,
     /// The display name to store together with this row. An empty one removes it. Reading a row does not set this field.
     pub new_display_name: Option<String>,
     /// The changes to the index of accounts, which are stored likewise.
@@ -87,6 +92,7 @@ impl TenantRow {
             reserved_until: 0,
             key_id: String::new(),
             document: Vec::new(),
+            format: migration::FORMAT,
             new_display_name: None,
             account_changes: AccountChanges::default(),
         }
@@ -100,7 +106,8 @@ impl TenantRow {
             updated_at: row.unsigned(3)?,
             reserved_until: row.unsigned(4)?,
             key_id: row.text(5)?.to_owned(),
-            document: row.bytes(6).unwrap_or_default().to_vec(),
+            format: row.int(6)?,
+            document: row.bytes(7).unwrap_or_default().to_vec(),
             new_display_name: None,
             account_changes: AccountChanges::default(),
         })
@@ -111,10 +118,25 @@ impl TenantRow {
             return Ok(TenantDocument::default());
         }
         let plaintext = keys.decrypt(&self.key_id, &self.name, &self.document)?;
-        serde_json::from_slice(&plaintext).map_err(|_| ControlError::Damaged)
+        let document = match self.format {
+            1 => migration::parse_format_1(&plaintext),
+            _ => serde_json::from_slice(&plaintext),
+        };
+        document.map_err(|_| ControlError::Damaged)
+    }
+
+    /// Like [`Self::decrypt`], with the sources in the current format.
+    pub fn open(&self, keys: &Keyring, host: &dyn Host) -> Result<TenantDocument> {
+        let document = self.decrypt(keys)?;
+        Ok(document.migrate_sources(|source| host.migrate_source(source)))
     }
 
     pub fn encrypt(&mut self, keys: &Keyring, document: &TenantDocument) -> Result<()> {
+        self.format = if document.has_unmigrated_sources {
+            1
+        } else {
+            migration::FORMAT
+        };
         self.encrypt_bytes(
             keys,
             Zeroizing::new(to_json(document).to_string()).as_bytes(),
@@ -135,6 +157,16 @@ impl TenantRow {
 }
 
 impl ControlStore {
+    /// Returns the columns that [`TenantRow::from_row`] reads before the document.
+    fn tenant_columns(&self) -> String {
+        let format = if self.version < FORMAT_SINCE_VERSION {
+            "CAST(1 AS BIGINT)"
+        } else {
+            "t.format"
+        };
+        format!("t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id, {format}")
+    }
+
     /// Returns the head, and a number that changes with the plugins.
     pub(crate) fn head(&self) -> Result<(Head, u64)> {
         self.header().map(|header| (header.head, header.plugins))
@@ -151,10 +183,11 @@ impl ControlStore {
     /// head is that of an empty store.
     pub(crate) fn changes(&self, after: u64) -> Result<(Head, Vec<TenantRow>)> {
         let sql = format!(
-            "SELECT {COLUMNS}, t.document, h.version, h.checksum FROM {{tenants}} t, {{head}} h WHERE t.version > $1"
+            "SELECT {}, t.document, h.version, h.checksum FROM {{tenants}} t, {{head}} h WHERE t.version > $1",
+            self.tenant_columns()
         );
         let rows = self.database.query(&sql, &[after.into()])?;
-        let head = rows.first().map(|row| Head::from_row(row, 7)).transpose()?;
+        let head = rows.first().map(|row| Head::from_row(row, 8)).transpose()?;
         Ok((
             head.unwrap_or_default(),
             rows.iter()
@@ -164,9 +197,10 @@ impl ControlStore {
     }
 
     fn select_tenants(&self, rest: &str, parameters: &Row) -> Result<Vec<TenantRow>> {
-        let rows = self
-            .database
-            .query(&format!("SELECT {COLUMNS}{rest}"), &parameters.0)?;
+        let rows = self.database.query(
+            &format!("SELECT {}{rest}", self.tenant_columns()),
+            &parameters.0,
+        )?;
         rows.iter().map(TenantRow::from_row).collect()
     }
 
@@ -177,13 +211,23 @@ impl ControlStore {
         Ok(tenant_row.unwrap_or_else(|| TenantRow::for_unused_name(name)))
     }
 
-    /// Returns the settings of a tenant, unless it does not exist or has been deleted.
-    pub fn tenant_config(&self, name: &str, keys: &Keyring) -> Result<Option<TenantConfig>> {
+    /// Returns the settings of a tenant, unless it does not exist or has been deleted. `migrate_source` is as in
+    /// [`crate::Host`].
+    pub fn tenant_config(
+        &self,
+        name: &str,
+        keys: &Keyring,
+        migrate_source: impl Fn(&mut SourceSettings) -> bool,
+    ) -> Result<Option<TenantConfig>> {
         let row = self.tenant(name)?;
         if row.state.is_deleted() {
             return Ok(None);
         }
-        Ok(Some(row.decrypt(keys)?.to_config(name)))
+        Ok(Some(
+            row.decrypt(keys)?
+                .migrate_sources(migrate_source)
+                .to_config(name),
+        ))
     }
 
     /// Lists tenants by name, without their documents and without those that have been deleted completely.
@@ -306,7 +350,8 @@ impl ControlStore {
             row.updated_at,
             row.reserved_until,
             &*row.key_id,
-            row.document.clone()
+            row.document.clone(),
+            row.format
         ];
         self.database.query(UPSERT_SQL, &values.0).map(drop)
     }

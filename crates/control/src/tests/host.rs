@@ -27,6 +27,10 @@ pub(super) struct TestHost {
 }
 
 impl Host for TestHost {
+    fn migrate_source(&self, _: &mut hookgate_schema::SourceSettings) -> bool {
+        true
+    }
+
     fn settings(&self) -> Arc<ControlSettings> {
         Arc::clone(&self.settings.lock().unwrap())
     }

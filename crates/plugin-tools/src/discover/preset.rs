@@ -47,6 +47,8 @@ struct PresetFile<'a> {
     version: &'a str,
     of: &'a str,
     evidence: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    thin: Option<bool>,
     secrets: Value,
     options: BTreeMap<&'a str, String>,
     sample: PresetSample,
@@ -74,9 +76,18 @@ impl FieldLocation {
     }
 }
 
-/// Returns the JSON of a preset called `name` that verifies requests like `request`.
-pub fn render_preset(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
+/// Returns the JSON of a preset called `name` that verifies requests like `request`. `thin` is as in a manifest. Returns
+/// `None` if it is needed, because the request has no event id.
+pub fn render_preset(
+    name: &str,
+    request: &CapturedRequest,
+    proof: &Proof,
+    thin: Option<bool>,
+) -> Option<String> {
     let id = find_field(request, &ID_FIELDS, &ID_HEADERS);
+    if id.is_none() && thin.is_none() {
+        return None;
+    }
     let kind = find_field(request, &TYPE_FIELDS, &TYPE_HEADERS);
     let mut options = BTreeMap::new();
     for (option, location) in [("id", &id), ("type", &kind)] {
@@ -106,13 +117,14 @@ pub fn render_preset(name: &str, request: &CapturedRequest, proof: &Proof) -> St
         version: "0.1.0",
         of,
         evidence: "reported",
+        thin,
         secrets: json!([{ "name": "secret", "kind": kind_of_secret, "form": form, "required": true }]),
         options,
         sample: sample(request, proof, id.as_ref(), kind.as_ref()),
     };
     let mut text = serde_json::to_string_pretty(&preset).unwrap_or_default();
     text.push('\n');
-    text
+    Some(text)
 }
 
 fn signature_options(scheme: &MacScheme) -> Vec<(&'static str, String)> {

@@ -180,12 +180,15 @@ fn a_generated_preset_contains_the_requests_field_names_but_no_values() {
     let signature = encode_bytes(Encoding::Hex, &hmac(Hash::Sha256, SECRET.as_bytes(), BODY));
     let request = request(&[("X-Acme-Signature", &signature)]);
     let proof = discover_proof(&request, SECRET.as_bytes()).unwrap();
-    let preset = render_preset("acme", &request, &proof);
+    let preset = render_preset("acme", &request, &proof, None).unwrap();
     let request_with_bom = CapturedRequest {
         body: format!("\u{feff}{BODY}").into(),
         ..request
     };
-    assert_eq!(render_preset("acme", &request_with_bom, &proof), preset);
+    assert_eq!(
+        render_preset("acme", &request_with_bom, &proof, None).unwrap(),
+        preset
+    );
     for secret in [SECRET, &signature, "ann@example.com", "evt_1", "order.paid"] {
         assert!(!preset.contains(secret), "{secret}: {preset}");
     }
@@ -258,7 +261,16 @@ fn signatures_timestamps_and_tokens_in_the_query_are_discovered_and_used_in_the_
             ..request(&[])
         };
         let proof = discover_proof(&request, secret.as_bytes()).unwrap();
-        let preset: serde_json::Value = render_preset("acme", &request, &proof).parse().unwrap();
+        assert_eq!(
+            render_preset("acme", &request, &proof, None),
+            None,
+            "the request has no id"
+        );
+        let preset: serde_json::Value = render_preset("acme", &request, &proof, Some(true))
+            .unwrap()
+            .parse()
+            .unwrap();
+        assert_eq!(preset["thin"], true);
         assert_eq!(preset["options"][option], "query:s");
         let sample_headers = preset["sample"]["headers"].as_array().unwrap();
         assert_eq!(sample_headers.last(), Some(&last.into()));

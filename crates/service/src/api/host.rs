@@ -28,6 +28,7 @@ use hookgate_providers::uploads::{Upload, Uploads};
 use hookgate_schema::QueueAssignment;
 use hookgate_settings::api::ApiSettings;
 use hookgate_settings::sources::PassedTrials;
+use hookgate_settings::sources::migrate_source;
 use hookgate_settings::{Role, Severity};
 use hookgate_telemetry::{Telemetry, target};
 use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
@@ -283,6 +284,18 @@ impl Host for TenantHost {
                 _ => context.active.registry.manifest(name)?,
             },
         ))
+    }
+
+    fn migrate_source(&self, source: &mut hookgate_schema::SourceSettings) -> bool {
+        let TenantPlugins { context, uploads } = self.plugins();
+        let name = source.plugin.as_deref().unwrap_or_default();
+        let manifest = match uploads.provider(name, &*context) {
+            Some(plugin) => plugin.ok().map(|plugin| plugin.manifest().clone()),
+            None => context.active.registry.manifest(name),
+        };
+        manifest
+            .inspect(|manifest| migrate_source(source, manifest))
+            .is_some()
     }
 
     fn history(&self) -> (u64, Option<Location>) {

@@ -4,12 +4,14 @@ use hookgate_control::{Provider, ProviderOption, ProviderSecret};
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_providers::registry::Registry;
+use hookgate_settings::sources::{must_be_set, needs_repeat};
 
 pub(super) fn describe_all(registry: &Registry) -> Vec<Provider> {
     registry.manifests().into_iter().map(describe).collect()
 }
 
 pub(super) fn describe(manifest: Manifest) -> Provider {
+    let needs_repeat = needs_repeat(&manifest, None);
     let secrets = manifest.secrets.into_iter().map(|secret| ProviderSecret {
         name: secret.name,
         kind: match secret.kind {
@@ -26,8 +28,8 @@ pub(super) fn describe(manifest: Manifest) -> Provider {
         .into_iter()
         .filter(|option| option.names_of.is_none());
     let options = options.map(|option| ProviderOption {
+        required: must_be_set(&option),
         name: option.name,
-        required: option.required && option.default.is_none(),
         default: option.default,
         description: option.description,
     });
@@ -40,6 +42,7 @@ pub(super) fn describe(manifest: Manifest) -> Provider {
         options: options.collect(),
         key_hosts: manifest.key_hosts,
         needs_public_url: manifest.needs_public_url,
+        needs_repeat,
         has_signed_handshake: manifest.challenge.is_some(),
     }
 }

@@ -1,12 +1,13 @@
 //! Validates a source's plugin options: each against its grammar, and all together by running a sample delivery.
 //!
-//! A problem is an error only if it would make every delivery fail. Other problems are warnings, because the source may
-//! still work.
+//! A problem is an error if it would make every delivery fail, or could let forged events in. Other problems are warnings,
+//! because the source may still work.
 
 use std::collections::BTreeMap;
 
 use hookgate_ingest::tenants::{ReadySource, SourcePolicy};
 use hookgate_plugin_host::grammar::Grammar;
+use hookgate_plugin_host::manifest::OptionSpec;
 use hookgate_plugin_host::{Manifest, TrialResult};
 use hookgate_schema::{NoEventId, RepeatPolicy};
 
@@ -15,19 +16,30 @@ use super::trials::PassedTrials;
 use crate::problem::{KeyPath, Problem, Severity, nearest_name_hint};
 use crate::settings::SourceSettings;
 
-/// Reports required options that the source does not set.
+/// Returns whether every source must set an option, because the plugin needs it or would accept other customers' events.
+pub fn must_be_set(option: &OptionSpec) -> bool {
+    (option.required || option.guards.is_some()) && option.default.is_none()
+}
+
+/// Reports the options that must be set, and are not. `options` includes the defaults.
 pub(super) fn missing_options(
-    source: &SourceSettings,
+    options: &BTreeMap<String, String>,
     manifest: &Manifest,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
-    let unset_options = manifest.options.iter().filter(|option| {
-        option.required && option.default.is_none() && !source.options.contains_key(&option.name)
-    });
-    unset_options.map(|option| {
+    manifest.options.iter().filter_map(|option| {
         let path = path.then("options").then(&option.name);
         let example = format!("options.{} = \"…\"", option.name);
-        missing_setting_error(path, &manifest.name, &option.description, &example)
+        let mut problem =
+            missing_setting_error(path, &manifest.name, &option.description, &example);
+        match (options.get(&option.name), &option.guards) {
+            (value, Some(risk)) if value.is_none_or(|value| value.trim().is_empty()) => {
+                problem.what = format!("{}: without it {risk}", problem.what);
+                Some(problem.preventing_start())
+            }
+            (None, _) if option.required => Some(problem),
+            _ => None,
+        }
     })
 }
 
@@ -44,7 +56,7 @@ pub(super) fn unknown_options(
         .filter(move |name| !known_options().any(|k| k == *name));
     unknown_names.map(move |name| {
         let message = format!("the plugin `{}` has no option of that name", manifest.name);
-        let problem = Problem::warning(path.then("options").then(name), message);
+        let problem = Problem::error(path.then("options").then(name), message).preventing_start();
         problem.hint(if name == "ordering_key" {
             "set `ordering_key` on the source itself, not among its options".to_owned()
         } else if manifest.options.is_empty() {
@@ -71,7 +83,10 @@ pub(super) fn invalid_options(
         let value = options.get(&option.name)?;
         let path = path.then("options").then(&option.name);
         let is_list = matches!(option.grammar, Grammar::List { .. });
-        if option.required && (value.is_empty() || is_list && value.trim().is_empty()) {
+        if option.required
+            && option.guards.is_none()
+            && (value.is_empty() || is_list && value.trim().is_empty())
+        {
             let message = format!(
                 "this option is empty, but the plugin `{}` requires a value",
                 manifest.name
@@ -85,7 +100,10 @@ pub(super) fn invalid_options(
             }
             None => option.description.clone(),
         };
-        let is_needed = option.required || option.essential || (option.name == "id" && needs_id);
+        let is_needed = option.required
+            || option.essential
+            || option.guards.is_some()
+            || (option.name == "id" && needs_id);
         let problem = if is_needed && !option.grammar.has_valid_alternative(value) {
             Problem::error(path, grammar_error.to_string())
         } else {

@@ -137,6 +137,9 @@ impl Template<'_> {
         for (name, value) in &self.init.options {
             write_setting(&["options", name], value.as_str().into());
         }
+        if let Some(repeat) = &self.init.repeat {
+            write_setting(&["repeat"], repeat.as_str().into());
+        }
         if let Some(url) = &self.init.public_url {
             write_setting(&["public_url"], url.trim().into());
         }

@@ -12,6 +12,8 @@ use hookgate_providers::registry::{LoadError, PresetError};
 
 use super::super::source::SourceError;
 
+use crate::cli::init::REPEAT_HINT;
+
 /// An error from a `plugin` command. Messages name the operation and its target, and may end with a hint.
 #[derive(Debug, thiserror::Error)]
 pub enum PluginCommandError {
@@ -124,6 +126,11 @@ pub enum PresetCommandError {
          docs/guides/plugins.md", _0.display()
     )]
     NoMatch(PathBuf),
+    /// The request has no event id, and the user has not said what equal deliveries are.
+    #[error(
+        "the request has no event id, so a retry looks like a new event with equal content\nhint: {REPEAT_HINT}"
+    )]
+    NoEventId,
     /// The preset was written, but the plugin does not accept the request with it.
     #[error(
         "{} was written, but its plugin does not accept the request with this preset: {reason}\n\

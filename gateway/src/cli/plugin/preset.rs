@@ -25,6 +25,8 @@ pub(super) struct PresetRequest {
     pub(super) request: PathBuf,
     /// A reference to the secret that the request was signed with.
     pub(super) secret: String,
+    /// Whether equal deliveries are separate events, if the user has said so.
+    pub(super) is_thin: Option<bool>,
     /// The preset file to write.
     pub(super) to: PathBuf,
     /// The location of the plugin on which the preset is based.
@@ -37,6 +39,7 @@ impl PresetRequest {
         name: String,
         request: Option<PathBuf>,
         secret: Option<String>,
+        repeat: Option<&str>,
         to: Option<PathBuf>,
         base: BasePluginArgs,
     ) -> Self {
@@ -44,6 +47,7 @@ impl PresetRequest {
             to: to.unwrap_or_else(|| PathBuf::from(format!("{name}.json"))),
             request: request.unwrap_or_default(),
             secret: secret.unwrap_or_default(),
+            is_thin: repeat.map(|repeat| repeat == "deliver"),
             name,
             base,
         }
@@ -99,10 +103,8 @@ pub(super) fn create_preset(
             "the file's trailing line break is not part of the body"
         )?;
     }
-    write(
-        &requested.to,
-        &discover::render_preset(&requested.name, &request, &proof),
-    )?;
+    let preset = discover::render_preset(&requested.name, &request, &proof, requested.is_thin);
+    write(&requested.to, &preset.ok_or(PresetCommandError::NoEventId)?)?;
     let event_summary = verify_with_preset(requested, &request, secret.expose())?;
     writeln!(
         out,

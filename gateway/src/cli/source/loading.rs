@@ -152,14 +152,19 @@ impl<'a> ConfiguredSources<'a> {
         let Some((tenants, config)) = stored_tenant else {
             return Ok(None);
         };
-        let tenant_sources = self.loaded.api_tenant(&config).sources;
-        let Some(settings) = tenant_sources
-            .iter()
-            .find(|source| source.name.as_str() == name)
-        else {
+        let find_source = |config: &_| {
+            let mut sources = self.loaded.api_tenant(config).sources.into_iter();
+            sources.find(|source| source.name.as_str() == name)
+        };
+        let Some(settings) = find_source(&config) else {
             return Ok(None);
         };
         let plugin = OnePlugin(self.api_plugin(&tenants, &settings.plugin)?);
+        let migrated_config = tenants.config(tenant, Some(plugin.0.manifest()));
+        let config = migrated_config
+            .map_err(SourceError::control_store)?
+            .unwrap_or(config);
+        let settings = &find_source(&config).unwrap_or(settings);
         let context = SourceContext {
             keys: self.keys.as_ref(),
             telemetry: &Telemetry::default(),
