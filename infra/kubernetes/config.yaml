@@ -50,7 +50,6 @@ data:
     dead_letters = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events-dead.fifo"
     visibility = "60s"
     drain = "25s"
-    unmatched = "skip"
 
     [parking]
     # For the variants `worker` and `worker-ebs`.

@@ -112,16 +112,14 @@ scenario('a route takes several types, and its form decides what becomes of the 
   await open('/tenants/acme/routes/all/edit');
   await fill('Event type', 'hmac.paid, hmac.sent');
   await press('Save');
-  await sees('has routes for only some event types');
-  await open('/tenants/acme/routes');
-  await sees('has routes for only some event types');
+  await sees('it is skipped');
 
   await open('/tenants/acme/routes/all/edit');
-  await page.getByLabel('Unmatched types').selectOption('skip');
+  await page.getByLabel('Unmatched types').selectOption('park');
   await press('Save');
-  await sees('it is skipped');
+  await sees('If none matches, its key is parked');
   assert.deepEqual(await settings('routes/all'), { type: ['hmac.paid', 'hmac.sent'], to: ['app'] });
-  assert.deepEqual(await settings('routing'), { unmatched: 'skip' });
+  assert.deepEqual(await settings('routing'), { unmatched: 'park' });
 });
 
 scenario('a filter and a template are tried and set, as is a subscription, and an event is previewed', { statuses: [422] }, async ({ sample, page, signInAs, open, sees, finds, follow, fill, press }) => {

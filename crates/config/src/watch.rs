@@ -7,19 +7,15 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use zeroize::Zeroizing;
-
-/// How long files must stay unchanged before they are reloaded, so that a file is not read while it is being written.
-pub const SETTLE_TIME: Duration = Duration::from_millis(500);
 
 type FileDigest = [u8; 32];
 
 /// The metadata that changes when a file's content changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FileStamp {
+struct FileStamp {
     device: u64,
     inode: u64,
     size: u64,
@@ -29,7 +25,7 @@ pub struct FileStamp {
 
 impl FileStamp {
     /// Reads the metadata of a file, following symbolic links.
-    pub fn read(path: &Path) -> Option<Self> {
+    fn read(path: &Path) -> Option<Self> {
         let metadata = std::fs::metadata(path).ok()?;
         Some(Self {
             device: metadata.dev(),
@@ -97,6 +93,16 @@ impl WatchedFiles {
             content.digest = sha256(text);
         }
         self
+    }
+
+    /// Reads a watched file again if its metadata has changed. Returns whether it has.
+    pub fn refresh(&mut self, path: &Path) -> bool {
+        let is_stale = (self.0.get(path)).is_some_and(|known| known.stamp != FileStamp::read(path));
+        if is_stale {
+            self.0.remove(path);
+            *self = std::mem::take(self).with([path.to_owned()], &Self::default(), read_regular);
+        }
+        is_stale
     }
 
     /// Returns the watched paths.

@@ -70,9 +70,9 @@ impl Patterns {
 #[serde(rename_all = "lowercase")]
 pub enum Unmatched {
     /// The event parks its key.
-    #[default]
     Park,
     /// The event is recorded as filtered.
+    #[default]
     Skip,
 }
 

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use hookgate_config::watch::SETTLE_TIME;
 use hookgate_process::clock::SharedClock;
 use hookgate_settings::Settings;
 use hookgate_settings::secret::Environment;
@@ -13,6 +13,9 @@ use hookgate_settings::tls::{CertificateSettings, TlsListener};
 use hookgate_telemetry::SharedTelemetry;
 use hookgate_tls::acme::AcmeRenewer;
 use hookgate_tls::{CertificateFiles, LOG_TARGET, ListenerTls, ServerCertificate};
+
+/// The delay before a changed certificate is read again, so that it is not used while its files are being written.
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 
 /// The interval between warnings about one certificate, in seconds.
 const WARNING_INTERVAL: u64 = 24 * 60 * 60;

@@ -102,7 +102,11 @@ impl Reloader {
             settings: live.load().loaded.settings.clone(),
             remote: AwsRefresher::new(fetched, file),
         };
-        attempt.applied = attempt.scan_files(file);
+        // The configuration may have changed while the gateway was starting.
+        let config_files = live.load().loaded.snapshot.clone();
+        attempt.applied =
+            files::with_referenced_files(config_files, &attempt.settings, &attempt.files)
+                .with_object(file, attempt.remote.fetched.text());
         // If the gateway started with the last good copy, record no files. The first poll then retries the S3 object
         // even if it has not changed.
         if readiness.reload_error().is_none() {
@@ -110,7 +114,7 @@ impl Reloader {
         }
         let reloader = Self {
             file: file.to_owned(),
-            pending: worker.wait_for_reloads_of(file),
+            pending: worker.wait_for_reloads_of(file, &attempt.applied),
             sandbox,
             live,
             gateway,
@@ -254,7 +258,9 @@ impl Reload for Reloader {
     fn changed_files(&self) -> Option<WatchedFiles> {
         let mut attempt = self.last_attempt();
         attempt.remote.fetched.fetch_text(&self.file);
-        Some(attempt.scan_files(&self.file)).filter(|now| *now != attempt.files)
+        let files = attempt.scan_files(&self.file);
+        self.pending.record_poll(&files);
+        (files != attempt.files).then_some(files)
     }
 
     fn on_hangup(&self) {
@@ -310,6 +316,7 @@ impl Reload for Reloader {
         attempt.files =
             files::with_referenced_files(config_files, &attempt.settings, &attempt.files)
                 .with_object(&self.file, attempt.remote.fetched.text());
+        self.pending.record_poll(&attempt.files);
         let remote = &mut attempt.remote;
         let outcome = match read_result {
             Ok(loaded) => compile(|| self.validate_and_apply(loaded, &mut remote.fetched)),
@@ -324,6 +331,7 @@ impl Reload for Reloader {
         if outcome.is_ok() {
             log_rotated_files(settings, &attempt.files, &attempt.applied);
             attempt.applied.clone_from(&attempt.files);
+            self.pending.record_applied(&attempt.files);
         }
         remote
             .fetched

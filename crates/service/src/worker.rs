@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use broker::LocalBroker;
 use hookgate_backend::queue::consume::QueueId;
 use hookgate_backend::queue::{Browse, LimitsStatus};
+use hookgate_config::watch::WatchedFiles;
 use hookgate_control::Follower;
 use hookgate_embedded::Embedded;
 use hookgate_engine::pending_reload::PendingReload;
@@ -153,10 +154,10 @@ impl WorkerHost {
     }
 
     /// Makes the worker wait for reloads of the configuration at `path`. Call this before [`Self::start`].
-    pub fn wait_for_reloads_of(&self, path: &Path) -> Arc<PendingReload> {
+    pub fn wait_for_reloads_of(&self, path: &Path, applied: &WatchedFiles) -> Arc<PendingReload> {
         Arc::clone(
             self.pending_reload
-                .get_or_init(|| PendingReload::new(path).into()),
+                .get_or_init(|| PendingReload::new(path, applied).into()),
         )
     }
 

@@ -54,6 +54,7 @@ pub(crate) use file::Config;
 use hookgate_config::document::{Document, in_s3};
 pub use hookgate_config::problem;
 use hookgate_config::units;
+use hookgate_config::watch::{WatchedFiles, config_path, read_regular};
 pub use policy::describe_identity_rule;
 pub use problem::{Problem, Problems, Severity};
 use secret::{Environment, SecretRefs};
@@ -66,6 +67,8 @@ pub struct LoadedConfig {
     pub settings: Settings,
     /// The problems found in the configuration. After a successful [`load`], none of them is an error.
     pub problems: Problems,
+    /// The configuration file just before it was read, so that a later poll detects any change since.
+    pub snapshot: WatchedFiles,
     document: Document,
     /// The limits that need the parking store's figures, for the checks that depend on the role.
     parking_limits: Vec<problem::KeyPath>,
@@ -117,6 +120,8 @@ pub fn load(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
 /// `./env:NAME`.
 pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
     let mut problems = Problems::of(file);
+    let snapshot =
+        WatchedFiles::default().with(config_path(file), &WatchedFiles::default(), read_regular);
     let Some((document, config)) = Document::read::<Config>(file, environment, &mut problems)
     else {
         return Err(problems);
@@ -150,6 +155,7 @@ pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
     Ok(LoadedConfig {
         settings,
         problems,
+        snapshot,
         document,
         parking_limits,
     })

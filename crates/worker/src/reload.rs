@@ -48,6 +48,7 @@ struct Reloader {
     file: Mutex<ReloadableFile>,
     fixed: FixedSettings,
     worker: Arc<WorkerInstance>,
+    pending: Arc<PendingReload>,
     /// The failures of the previous refresh, which are not logged again.
     failures: Mutex<Vec<String>>,
 }
@@ -59,12 +60,13 @@ pub(crate) async fn watch(
     worker: Arc<WorkerInstance>,
     hangup: Signal,
 ) {
-    let pending = Arc::new(PendingReload::new(&file.path));
+    let pending = Arc::new(PendingReload::new(&file.path, &file.files));
     worker.wait_for_reloads(&pending);
     let reloader = Reloader {
         file: file.into(),
         fixed,
         worker,
+        pending: Arc::clone(&pending),
         failures: Mutex::default(),
     };
     watcher::watch(Arc::new(reloader), pending, hangup).await;
@@ -121,6 +123,7 @@ impl Reload for Reloader {
             }
         }
         self.worker.reload(loaded.settings.plan);
+        self.pending.record_applied(&lock(&self.file).files);
         self.worker.history().configure(loaded.settings.history);
         Ok(())
     }

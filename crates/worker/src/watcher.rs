@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_config::watch::{SETTLE_TIME, WatchedFiles};
-use hookgate_engine::pending_reload::PendingReload;
+use hookgate_config::watch::WatchedFiles;
+use hookgate_engine::pending_reload::{PendingReload, settle_time};
 use hookgate_process::clock::after;
 use tokio::signal::unix::Signal;
 use tokio::task::{JoinError, spawn_blocking};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
+
+/// The minimum number of polls while a change settles.
+const SETTLING_POLLS: u32 = 8;
 
 /// The intervals of the periodic steps. `None` disables a step.
 pub struct ReloadIntervals {
@@ -49,30 +52,35 @@ pub trait Reload: Send + Sync + 'static {
 
 /// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP. Never returns.
 pub async fn watch<R: Reload>(program: Arc<R>, pending: Arc<PendingReload>, mut hangup: Signal) {
-    let mut changed_files = None;
-    let mut stamp = None;
+    // The changed files, and the time since which they have had this content.
+    let mut change: Option<(WatchedFiles, Instant)> = None;
     let mut polled_at = Instant::now();
     let mut refreshed_at = Instant::now();
     loop {
-        let mut intervals = program.intervals();
-        if changed_files.is_some() {
-            intervals.poll = intervals.poll.map(|interval| interval.min(SETTLE_TIME));
-        } else {
-            pending.finish(stamp);
-        }
+        let intervals = program.intervals();
+        let is_settling = change.is_some();
+        let next_poll = async {
+            match intervals.poll {
+                Some(interval) if is_settling => {
+                    sleep_until(polled_at + interval.min(settle_time() / SETTLING_POLLS)).await;
+                }
+                interval => tokio::select! {
+                    () = after(interval, polled_at) => {}
+                    () = pending.requested(), if interval.is_some() => {}
+                },
+            }
+        };
         tokio::select! {
             _ = hangup.recv() => {
-                changed_files = None;
+                change = None;
                 let _ = run_step(&program, R::on_hangup).await;
                 reload(&program).await;
             }
-            current = pending.next_poll(intervals.poll, polled_at, changed_files.is_some()) => {
-                stamp = current;
+            () = next_poll => {
                 let files = run_step(&program, R::changed_files).await.unwrap_or_default();
-                // If two consecutive polls see the same content, the files are no longer being written.
-                let is_settled = files.is_some() && files == changed_files;
-                changed_files = files.filter(|_| !is_settled);
-                if is_settled {
+                let unchanged = change.filter(|(before, _)| Some(before) == files.as_ref());
+                change = unchanged.or(files.map(|files| (files, Instant::now())));
+                if change.take_if(|(_, since)| since.elapsed() >= settle_time()).is_some() {
                     reload(&program).await;
                 }
                 polled_at = Instant::now();

@@ -78,8 +78,6 @@ module "hookgate" {
       builds  = { url = "https://builds.example.com/hooks", max_per_second = 50 }
     }
 
-    queue = { unmatched = "skip" }
-
     routes = [
       { source = "stripe", to = ["billing"] },
       { tenant = "acme", source = "github", types = ["github.push", "github.release*"], to = ["builds"] },

@@ -21,8 +21,10 @@ pub const PLUGIN_CRATES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/plugin-cr
 pub const PLUGIN_CACHE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/compiled-plugins");
 
 /// Shortens the timers that tests would otherwise wait for, such as the leases of a killed worker.
-pub const SHORT_TIMERS: (&str, &str) =
-    ("FAILPOINT_TIMERS", "key-lease=5000;replay-time-slice=3000");
+pub const SHORT_TIMERS: (&str, &str) = (
+    "FAILPOINT_TIMERS",
+    "key-lease=5000;replay-time-slice=3000;reload-settle=100",
+);
 
 /// Creates a temporary directory for a test.
 pub fn directory() -> TempDir {

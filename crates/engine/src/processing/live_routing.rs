@@ -3,7 +3,8 @@
 //! A gateway may know a tenant's settings before this worker does. The worker therefore refreshes its copy if the event was
 //! accepted with a later version, or if the copy has no route for the event. If it cannot, or the tenant is paused or
 //! unknown, the event moves to the tenant's [`held_backlog`]. The later events of its key follow it until that is empty.
-//! The same happens to the events in a tenant's new queue while its previous queue may still have earlier ones.
+//! The same happens to the events in a tenant's new queue while its previous queue may still have earlier ones, and to an
+//! event without a route while the configuration file has a change that is not applied.
 
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
@@ -105,7 +106,10 @@ impl<D: Deliver> LiveRouting<D> {
         event: &Event,
         backlog: Option<&str>,
     ) -> Option<TenantMode> {
+        let (tenant, source) = source_of(event);
+        let is_unrouted = backlog.is_none_or(|name| is_held_backlog(name, tenant));
         if let Some(pending) = self.pending_reload.get()
+            && is_unrouted
             && !self.has_route(event)
             && !Box::pin(pending.wait()).await
         {
@@ -114,7 +118,6 @@ impl<D: Deliver> LiveRouting<D> {
         let Some(refresh) = self.refresh.get() else {
             return Some(TenantMode::Deliver);
         };
-        let (tenant, source) = source_of(event);
         let version = tenant_version(&event.message);
         let routes_may_be_stale = version.is_some_and(|version| {
             let routing = self.load();
@@ -130,8 +133,7 @@ impl<D: Deliver> LiveRouting<D> {
         // An outage of the control store must not block keys. The routes with which the event was accepted then suffice to skip it.
         if routes_may_be_stale
             && !refresh(tenant.to_owned()).await
-            && !(backlog.is_none_or(|name| name == held_backlog(tenant))
-                && self.should_skip(event, &[]))
+            && !(is_unrouted && self.should_skip(event, &[]))
         {
             return None;
         }
@@ -200,6 +202,17 @@ impl<D: Deliver> LiveRouting<D> {
         };
         is_held(self.load().owning_tenant(destination))
             || destination.split_once('/').is_some_and(awaits_move)
+    }
+
+    /// Returns whether a backlog belongs to a known destination, or has the held events of a tenant that needs no settings
+    /// from the management API.
+    pub(crate) fn is_known_backlog(&self, name: &str) -> bool {
+        let routing = self.load();
+        routing.is_known_destination(name)
+            || name.split_once('/').is_some_and(|(tenant, _)| {
+                is_held_backlog(name, tenant)
+                    && (self.refresh.get().is_none() || routing.file_tenants.contains(tenant))
+            })
     }
 
     /// Returns whether this worker has the current routes of the API's tenants.

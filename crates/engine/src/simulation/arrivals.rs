@@ -111,7 +111,7 @@ fn delays_all(action: &Action) -> bool {
         || action.forgets_routes()
         || matches!(
             action,
-            Action::SetTenant(_) | Action::StepClock(_) | Action::MoveQueue
+            Action::SetTenant(_) | Action::StepClock(_) | Action::MoveQueue | Action::SaveFile
         )
 }
 

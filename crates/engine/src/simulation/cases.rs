@@ -136,3 +136,19 @@ fn a_backlog_keeps_its_order_when_the_control_store_forgets_a_move() {
     }
     assert_eq!(scenario.arrival_times().len(), 6);
 }
+
+#[test]
+fn unmatched_events_wait_for_the_routes_of_a_changed_file() {
+    for (workers, has_api) in [(1, false), (3, false), (3, true)] {
+        let mut scenario = scenario(workers, 20);
+        scenario.setup.has_api = has_api;
+        scenario.setup.has_second_queue = false;
+        scenario.setup.table.skips = true;
+        let complete_table = scenario.setup.table;
+        scenario.setup.table.movable[0] = Rule::Types("y", None);
+        scenario.add_action(Action::SaveFile, 0);
+        scenario.send(20, 3, Duration::from_secs(1));
+        scenario.add_action(Action::Route(complete_table), 0);
+        assert_eq!(scenario.arrival_times().len(), 20);
+    }
+}

@@ -173,6 +173,7 @@ impl Fleet<'_> {
                 self.table = table;
                 self.workers[worker].load(&self.environment, table, self.mode);
             }
+            Action::SaveFile => self.workers.iter().for_each(Worker::notice_changed_file),
             Action::Restart(worker) => self.workers[worker].work.stop.cancel(),
             Action::Kill(worker, None) => faults(worker).is_killed = true,
             Action::Kill(worker, Some(writes)) => faults(worker).countdown = Some((writes, None)),

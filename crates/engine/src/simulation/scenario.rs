@@ -43,6 +43,8 @@ pub enum Action {
     Route(Table),
     /// Changes the routes of one worker, and of those that start later.
     RouteOne(usize, Table),
+    /// Saves a configuration file that is not applied. The next change of the routes, or a start, replaces it.
+    SaveFile,
     /// Stops a worker gracefully, and starts it again.
     Restart(usize),
     /// Kills a worker now, or after a number of writes. It then starts again.
@@ -267,6 +269,12 @@ impl Scenario {
                     .actions
                     .insert(insert_index, (Action::MoveQueue, Duration::ZERO));
             }
+        }
+        if seed % 10 == 5 {
+            let insert_index = generator.random.usize(..=scenario.actions.len());
+            scenario
+                .actions
+                .insert(insert_index, (Action::SaveFile, Duration::ZERO));
         }
         scenario
     }

@@ -1,9 +1,11 @@
 //! Assembles and runs one worker process.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hookgate_config::watch::WatchedFiles;
 use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::breaker;
 use hookgate_delivery::breaker::Breaker;
@@ -23,6 +25,7 @@ use super::scenario::{Setup, item_count};
 use super::services::{Application, Bucket, HealthByName, HistoryBuffer, payload_store};
 use super::trace::{Fact, event_number};
 use crate::limits::Limits;
+use crate::pending_reload::PendingReload;
 use crate::processing::large::LargeBodies;
 use crate::processing::{Processor, Work};
 use crate::queue::Engine;
@@ -41,6 +44,14 @@ const BACKOFF: Backoff = Backoff {
 };
 
 pub const SEPARATE_QUEUE: &str = "large";
+
+/// The configuration's location. It is not a local file, so only polls reveal its content.
+const CONFIG_PATH: &str = "s3://simulated/hookgate.toml";
+
+fn config_file(text: &str) -> WatchedFiles {
+    let read = |_: &Path| Some(text.into());
+    WatchedFiles::default().with([CONFIG_PATH.into()], &WatchedFiles::default(), read)
+}
 
 /// The parts that outlive the workers.
 pub struct Environment {
@@ -99,6 +110,7 @@ pub struct Worker {
     pub work: Arc<Processor<Application, MemoryParking>>,
     pub task: AbortOnDropHandle<()>,
     pub table: Table,
+    pending: Arc<PendingReload>,
 }
 
 impl Worker {
@@ -144,6 +156,13 @@ impl Worker {
                 .refresh
                 .get_or_init(|| Box::new(|_| Box::pin(async { true })));
         }
+        let pending = Arc::new(PendingReload::new(
+            Path::new(CONFIG_PATH),
+            &config_file("applied"),
+        ));
+        work.routing
+            .pending_reload
+            .get_or_init(|| Arc::clone(&pending));
         let work = Arc::new(work);
         let client = |queue| QueueClient(Arc::clone(queue), link.clone());
         let engine = Engine::with_processor(
@@ -162,13 +181,19 @@ impl Worker {
             history,
             work,
             table,
+            pending,
         };
         worker.load(environment, table, mode);
         worker
     }
 
+    pub fn notice_changed_file(&self) {
+        self.pending.record_poll(&config_file("changed"));
+    }
+
     pub fn load(&mut self, environment: &Environment, table: Table, mode: Option<TenantMode>) {
         self.table = table;
+        self.pending.record_applied(&config_file("applied"));
         if mode.is_some() {
             self.link.observe(Fact::Loaded(table));
         }
@@ -247,8 +272,8 @@ fn configure(
     };
     let declarations = [(full_name("parts"), splitting_declaration)].into();
     let mut index = RouteIndex::with_filters(routes);
-    if table.skips {
-        index.unmatched.default = Unmatched::Skip;
+    if !table.skips {
+        index.unmatched.default = Unmatched::Park;
     }
     (destinations, declarations, index)
 }

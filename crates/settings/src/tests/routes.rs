@@ -225,26 +225,25 @@ fn a_route_for_one_type_of_a_source_without_types_is_a_warning() {
 }
 
 #[test]
-fn a_source_whose_other_types_would_be_parked_is_a_warning() {
-    const SKIP_UNMATCHED: &str = "[worker]\nunmatched = 'skip'\n";
+fn a_source_whose_other_types_would_be_parked_unasked_is_a_warning() {
     const TENANT_ROUTE: &str = "[[tenants.new.routes]]\ntype = 'github.push'\nto = ['audit']\n";
     const GLOBAL_ROUTE: &str = "[[routes]]\ntype = 'github.push'\nto = ['audit']\n";
     const ALERTS_CONFIG: &str = "[tenants.new.destinations.alerts]\nurl = 'https://new.example'\n\
         [[tenants.new.routes]]\ntype = 'hookgate.*'\nto = ['alerts']\n";
     for (sections, is_parked) in [
-        (&[TENANT_ROUTE][..], true),
+        (&[TENANT_ROUTE][..], false),
+        (&["unmatched = 'park'\n", TENANT_ROUTE], false),
+        (&[GLOBAL_ROUTE], false),
+        (&[GLOBAL_ROUTE, ALERTS_CONFIG], true),
+        (&[GLOBAL_ROUTE, ALERTS_CONFIG, TENANT_ROUTE], false),
         (
-            &[TENANT_ROUTE, "[[routes]]\ntype = 'github.*'\nto = []\n"],
+            &[
+                GLOBAL_ROUTE,
+                ALERTS_CONFIG,
+                "[[routes]]\ntype = 'github.*'\nto = []\n",
+            ],
             false,
         ),
-        (&[SKIP_UNMATCHED, TENANT_ROUTE], false),
-        (&["unmatched = 'skip'\n", TENANT_ROUTE], false),
-        (
-            &["unmatched = 'park'\n", SKIP_UNMATCHED, TENANT_ROUTE],
-            true,
-        ),
-        (&[SKIP_UNMATCHED, GLOBAL_ROUTE], false),
-        (&[SKIP_UNMATCHED, GLOBAL_ROUTE, ALERTS_CONFIG], true),
     ] {
         let text = format!(
             "[tenants.new]\nsources.code.plugin = 'github'\n{}",

@@ -79,7 +79,7 @@ pub(super) fn check(
                 format!("add [[tenants.{}.routes]] with `to = [\"NAME\"]`, or with `to = []` to drop them", source.tenant)
             }));
         }
-        problems.extend(partial_routes_warning(&index, source, file.is_api_tenant));
+        problems.extend(partial_routes_warning(&index, source));
         if let Some(name) = original_destination.filter(|_| source.name.contains('_')) {
             let message = format!(
                 "the destination `{name}` has `request = \"original\"`, but the events of a bound account never have the \
@@ -124,11 +124,11 @@ fn routes_of<'a>(
         .filter(|(_, route)| route.names_source(source.name))
 }
 
-/// Returns a warning if a source has routes for only some types, and the others would park their keys.
+/// Returns a warning if only global routes select some of a source's types, and the others would park their keys although
+/// `unmatched` is `skip`.
 pub(super) fn partial_routes_warning(
     index: &RouteIndex,
     source: &RoutedSource<'_>,
-    is_for_api: bool,
 ) -> Option<Problem> {
     let RoutedSource {
         tenant,
@@ -141,6 +141,7 @@ pub(super) fn partial_routes_warning(
     let every_type = format!("{plugin}.*");
     if !kinds().any(|kind| can_match(kind, plugin))
         || kinds().any(|kind| matches_pattern(kind, &every_type))
+        || index.unmatched_for(None, tenant) == Unmatched::Park
         || index.skips_unmatched(None, tenant, name, plugin)
     {
         return None;
@@ -149,11 +150,7 @@ pub(super) fn partial_routes_warning(
         "the source `{name}` has routes for only some event types, so an event of any other type will park its key and \
          block the later ones"
     );
-    let hint = match index.unmatched_for(None, tenant) {
-        Unmatched::Skip => "add a route of the tenant for this source: global routes skip nothing for a tenant that has destinations".into(),
-        Unmatched::Park if is_for_api => "set `unmatched` to `skip` in the tenant's routing settings or in a route's form, or add a route for all types".into(),
-        Unmatched::Park => format!("set `unmatched = \"skip\"` in [worker] or in [tenants.{tenant}], or add a route without `type`"),
-    };
+    let hint = "add a route of the tenant for this source: global routes skip nothing for a tenant that has destinations";
     Some(Problem::warning(source.at.clone(), message).hint(hint))
 }
 

@@ -230,9 +230,9 @@ pub struct Tenant {
 pub struct WorkerTable {
     /// The handling of an event whose source has a route, but whose type has none. `"skip"` records it as `filtered`, and
     /// `"park"` parks its key. Routes for notifications or for another provider's types do not count, nor do global routes
-    /// for a tenant that has destinations. An event that was routed to a destination is never skipped. Before it skips, the
-    /// worker applies changes to a watched local file and to the tenant in the control store. It skips an API
-    /// tenant's event only if it has at least the settings with which the event was accepted. Default `"park"`.
+    /// for a tenant that has destinations. An event that was routed to a destination is never skipped. Such an event
+    /// waits while the configuration file differs from the applied one. An API tenant's event is skipped only if the worker
+    /// has at least the settings with which the event was accepted. Default `"skip"`.
     pub unmatched: Unmatched,
     /// The visibility timeout of received messages, from 3 seconds to 12 hours. While an event is in flight, the worker
     /// renews the timeout each time a third of it has passed. After a crash, the events that were in flight wait
@@ -320,7 +320,7 @@ pub(super) struct Queue {
     /// As `worker.drain`. Default `"25s"`.
     #[serde(deserialize_with = "time")]
     pub drain: Duration,
-    /// As `worker.unmatched`. Default `"park"`.
+    /// As `worker.unmatched`. Default `"skip"`.
     pub unmatched: Unmatched,
     /// Further queues, by name. Default: none.
     pub separate: BTreeMap<String, SeparateQueue>,

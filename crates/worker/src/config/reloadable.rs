@@ -25,7 +25,7 @@ const DEFAULT_SECRET_REFRESH: Duration = Duration::from_mins(1);
 pub(crate) struct ReloadableFile {
     pub path: PathBuf,
     /// The files as they were just before the last load, whether it succeeded or not.
-    files: WatchedFiles,
+    pub files: WatchedFiles,
     secrets: SecretCache,
     /// The sections of the last successful load.
     active: Option<WorkerSections>,

@@ -83,7 +83,7 @@ impl WorkerSections {
         let index = self.unfiltered_routes(name, tenant);
         sources
             .iter()
-            .filter_map(|source| coverage::partial_routes_warning(&index, source, true))
+            .filter_map(|source| coverage::partial_routes_warning(&index, source))
             .collect()
     }
 

@@ -211,7 +211,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     async fn schedule(&self, name: &str, drain: &Arc<DestinationDrain>) {
         let started = Instant::now();
         while self.runtime.backlog.store.is_shared()
-            && !self.work.routing.load().is_known_destination(name)
+            && !self.work.routing.is_known_backlog(name)
             && started.elapsed() < UNKNOWN_DESTINATION_GRACE
         {
             sleep(RETRY_DELAY).await;

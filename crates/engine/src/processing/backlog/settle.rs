@@ -150,7 +150,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 event,
                 StepKind::Rerouted,
                 destination,
-                "the tenant is active again",
+                "the event is no longer held",
             ),
             RemovalReason::DroppedByRoutes => history.dropped_at(event, destination),
         }

@@ -28,7 +28,7 @@ async fn onboard(client: Client, application: &Application, alerts: &Application
 }
 
 #[tokio::test]
-async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_keys() {
+async fn a_tenant_that_parks_unrouted_types_is_notified_and_repairs_their_keys() {
     let application = Application::start().await;
     let alerts = Application::start().await;
     let operator = Application::start().await;
@@ -61,10 +61,8 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
         json!({ "type": ["hmac.paid", "hmac.sent"], "to": ["app"] }),
     )
     .await;
-    assert_contains(
-        &route["warnings"].to_string(),
-        "`orders` has routes for only some",
-    );
+    assert_eq!(route["warnings"], json!([]));
+    call_as_tenant("PUT routing", json!({ "unmatched": "park" })).await;
     send_typed(&gateway, "ping").await;
     send_typed(&gateway, "paid").await;
     until(
@@ -84,7 +82,8 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
         );
     }
 
-    let routing = call_as_tenant("PUT routing", json!({ "unmatched": "skip" })).await;
+    let routing = call_as_tenant("PUT routing", json!({})).await;
+    assert_eq!(routing["defaults"]["unmatched"], "skip");
     assert_eq!(routing["warnings"], json!([]));
     apply_to_parked("retry").await;
     application.assert_receives(&["acme paid"]).await;
@@ -170,8 +169,7 @@ async fn a_route_that_has_just_been_saved_applies_before_an_event_is_skipped() {
     let tenant = application
         .tenant("acme", "")
         .replace("options.id", "options.type = 'json:/note'\noptions.id");
-    let sections =
-        |types: &str| format!("[worker]\nunmatched = 'skip'\n{tenant}type = [{types}]\n");
+    let sections = |types: &str| format!("{tenant}type = [{types}]\n");
     let mut site = SingleSite::new("");
     site.head = site.head.replace("watch = '0s'", "watch = '1h'");
     site.configure(&sections("'hmac.paid'"));
@@ -183,5 +181,41 @@ async fn a_route_that_has_just_been_saved_applies_before_an_event_is_skipped() {
     send_typed(&gateway, "sent").await;
     application
         .assert_receives(&["acme paid", "acme sent"])
+        .await;
+}
+
+#[tokio::test]
+async fn an_unmatched_event_waits_while_the_file_is_invalid_or_partly_written() {
+    let application = Application::start().await;
+    let tenant = application
+        .tenant("acme", "")
+        .replace("options.id", "options.type = 'json:/note'\noptions.id");
+    let paid_route = format!("{tenant}type = 'hmac.paid'\n");
+    let mut site = SingleSite::new("");
+    site.head = site.head.replace("watch = '0s'", "watch = '50ms'");
+    site.configure(&paid_route);
+    // No change settles, so only SIGHUP applies one.
+    let timers = ("FAILPOINT_TIMERS", "reload-settle=3600000");
+    let gateway = Gateway::serve(site.path(), &[ENVIRONMENT[0], timers]).await;
+    let with_route = |kind: &str| {
+        format!("{paid_route}[[tenants.acme.routes]]\ntype = 'hmac.{kind}'\nto = ['app']\n")
+    };
+    site.configure(&format!("{paid_route}# More routes follow.\n"));
+    send_typed(&gateway, "sent").await;
+    gateway.until_metric("hookgate_worker_in_flight", 1).await;
+    assert!(site.reload(&gateway, &with_route("sent")).await);
+    application.assert_receives(&["acme sent"]).await;
+    assert_eq!(gateway.reload_count("taken").await, 1);
+    gateway.stop().await;
+
+    let gateway = site.serve().await;
+    assert!(!site.reload(&gateway, &(with_route("viewed") + "[")).await);
+    for id in ["viewed", "ping", "paid"] {
+        send_typed(&gateway, id).await;
+    }
+    gateway.until_dequeued().await;
+    site.configure(&with_route("viewed"));
+    application
+        .assert_receives(&["acme sent", "acme viewed", "acme paid"])
         .await;
 }

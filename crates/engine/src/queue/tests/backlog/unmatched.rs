@@ -128,7 +128,6 @@ async fn without_the_control_store_an_event_is_skipped_only_by_the_settings_it_a
 #[test]
 fn a_deleted_api_tenant_does_not_override_a_file_tenant_with_the_same_name() {
     let mut index = RouteIndex::new(routes_for_type("hmac.sent"));
-    index.unmatched.default = Unmatched::Skip;
     index
         .unmatched
         .tenants
