@@ -103,9 +103,9 @@ settings! {
         /// secret reference to the URL. Default: none.
         pub proxy: Option<String>,
         api(Admin, Secret, "Admin only. The forward proxy: `environment` or an `http://` URL."),
-        /// With `url`: statuses that are retried instead of parking the key, such as `[409]` or `["4xx"]`. Default: none.
+        /// With `url`: statuses that are retried instead of parking the key, such as `[422]` or `["4xx"]`. Default: none.
         pub retry_statuses: Vec<StatusEntry>,
-        api(Tenant, Vec<NumberOrText>, "Statuses that are retried instead of parking the key, such as 409 or `4xx`."),
+        api(Tenant, Vec<NumberOrText>, "Statuses that are retried instead of parking the key, such as 422 or `4xx`."),
         /// With `url`: statuses that park the key immediately, such as `[404]` or `["3xx"]`. In both lists, a status takes
         /// precedence over a class. Default: none.
         pub park_statuses: Vec<StatusEntry>,

@@ -2,6 +2,7 @@
 
 mod api;
 mod commands;
+mod failures;
 mod first_run;
 mod history;
 mod identity;

@@ -101,7 +101,7 @@ fn delivery_section(visit: &Visit, is_http: bool) -> Section {
     if is_http {
         inputs.extend([
             input("retry_statuses", "Statuses to retry")
-                .example("409, 4xx")
+                .example("422, 4xx")
                 .help("These are retried instead of parking the key."),
             input("park_statuses", "Statuses to park")
                 .example("501")

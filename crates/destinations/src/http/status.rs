@@ -7,8 +7,9 @@ use std::time::Duration;
 use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause};
 use http::StatusCode;
 
-/// The client errors that a deployment or a wrong setting causes for all events, and not only for a faulty one.
-const AMBIGUOUS_STATUSES: [u16; 6] = [401, 403, 404, 405, 408, 425];
+/// The client errors that do not prove the event faulty. A deployment or a wrong setting causes most of them for all events,
+/// and 409 may mean that an earlier attempt is still being processed.
+const AMBIGUOUS_STATUSES: [u16; 7] = [401, 403, 404, 405, 408, 409, 425];
 
 /// A status code, or all codes of a class such as `4xx`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,6 +76,8 @@ impl StatusRules {
             _ if is_limited => (Failure::Transient { reason, after }, Counting::Always),
             // Only a proxy responds with 407, so the request has not reached the destination.
             407 | 429 | 502 | 503 => (Failure::Unavailable { reason, after }, Counting::Never),
+            // The destination asks for the event again, so it is still working on an earlier attempt.
+            409 if after.is_some() => (Failure::Transient { reason, after }, Counting::Never),
             _ if status.is_client_error()
                 && !AMBIGUOUS_STATUSES.contains(&code)
                 && listed_pattern.is_none() =>
@@ -134,14 +137,24 @@ mod tests {
         for (statuses, expected) in [
             ("407 429 502 503", "Never"),
             (
-                "301 302 307 401 403 404 405 408 425 500 501 504 599",
+                "301 302 307 401 403 404 405 408 409 425 500 501 504 599",
                 "WhileOthersSucceed",
             ),
             ("410", "pause"),
-            ("400 402 406 409 413 415 422 431 499", "park"),
+            ("400 402 406 413 415 422 431 499", "park"),
         ] {
             assert_eq!(actions(&StatusRules::default(), statuses), [expected]);
         }
+    }
+
+    #[test]
+    fn a_conflict_with_retry_after_uses_up_no_attempts() {
+        let after = Some(Duration::from_secs(1));
+        let failed = StatusRules::default().classify(StatusCode::CONFLICT, String::new(), after);
+        assert_eq!(
+            (failed.failure.after(), failed.counting),
+            (after, Counting::Never)
+        );
     }
 
     #[test]
