@@ -192,24 +192,16 @@ def a_destination_is_down_for_a_day():
 
 
 def a_destination_is_paused():
-    shop.answer = lambda event: 410
-    eve = orders("eve", 3)
+    book.type("pause", NAME="shop")
     until_paused()
+    eve = orders("eve", 3)
     workers.stop()
-    shop.repair()
     workers.start()
     until_paused()
     until_backlog(3)
     book.type("resume", NAME="shop")
     shop.expect("eve", eve)
-
-    book.type("pause", NAME="shop")
-    until_paused()
-    eve += orders("eve", 3, first=3)
-    until_backlog(3)
-    book.type("resume", NAME="shop")
-    shop.expect("eve", eve)
-    return "a pause by 410 outlasts a restart; after it and after an operator's pause, events drain in order"
+    return "a pause outlasts a restart, and then events drain in order"
 
 
 def the_dead_letter_queue_fills():

@@ -4,6 +4,7 @@
 //! While the circuit is open, events wait without using up their attempts. A paused circuit stays open until an
 //! operator resumes it. Independently of the circuit, a 429 response with `Retry-After` holds all attempts.
 
+mod gone;
 mod probe_queue;
 pub mod throttle;
 
@@ -79,6 +80,8 @@ struct Interruptions {
     paused_at: Option<Instant>,
     /// The latest time at which an attempt failed while the circuit was still closed.
     opened_at: Option<Instant>,
+    /// The key that got the first of consecutive 410 responses, and the number of deliveries at that time.
+    first_gone: Option<(KeyDigest, u64)>,
 }
 
 /// Permit for one attempt. Dropping it without reporting a result counts as neither success nor failure.
@@ -195,6 +198,7 @@ impl Breaker {
     /// Closes the circuit, whether it was open or paused, and stops waiting for the destination's `Retry-After`.
     pub fn resume(&self) {
         self.throttle.end_hold();
+        self.interruptions().first_gone = None;
         self.close_circuit();
     }
 

@@ -165,7 +165,7 @@ impl<D: Deliver> Destination<D> {
         outcome.map_err(FailedAttempt::with_urls_masked)
     }
 
-    /// Makes one attempt and reports its result to the circuit breaker.
+    /// Makes one attempt for a sender with one tenant, and reports its result to the circuit breaker.
     #[doc(hidden)]
     pub async fn attempt(
         &self,
@@ -173,7 +173,8 @@ impl<D: Deliver> Destination<D> {
         (permit, _slot): Turn<'_>,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        let outcome = self.send(event, &TemplatedHead::default(), response).await;
+        let mut outcome = self.send(event, &TemplatedHead::default(), response).await;
+        permit.confirm_gone(&mut outcome, || false);
         report(permit, &outcome);
         outcome
     }

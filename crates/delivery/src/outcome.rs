@@ -36,7 +36,8 @@ pub enum Failure {
         /// The delay that the destination requested before the next attempt, for example with `Retry-After`.
         after: Option<Duration>,
     },
-    /// The destination wants no more events (HTTP 410). It is paused, and its events wait until an operator resumes it.
+    /// The destination may want no more events (HTTP 410). The event's key is parked. If other keys or tenants get this
+    /// failure too, the destination is paused instead, and its events wait until an operator resumes it.
     #[error("{0}")]
     Gone(String),
 }

@@ -21,6 +21,7 @@ use changes::RouteHistory;
 use hookgate_config::problem::KeyPath;
 use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::destination::{Deliver, Destination, Destinations};
+use hookgate_delivery::pattern::matches_pattern;
 use hookgate_message::{MAX_MESSAGE, Received};
 use hookgate_rates::SharedRates;
 use rpds::HashTrieMapSync;
@@ -374,6 +375,30 @@ impl<D: Deliver> Routing<D> {
     /// Returns whether the configuration file names more than one tenant.
     pub fn names_several_tenants(&self) -> bool {
         self.file_tenants.len() > 1 || self.routes.named_tenant_count() > 1
+    }
+
+    /// Returns whether routes may send the events of other tenants than `tenant` to a destination.
+    pub(crate) fn may_have_other_tenants(&self, destination: &str, tenant: &str) -> bool {
+        let leads_there = |route: &&Route| route.to.iter().any(|name| name == destination);
+        let api_tenants = || {
+            (self.tenants.iter())
+                .filter(|(name, own)| *name != tenant && own.mode != TenantMode::Discard)
+        };
+        // A worker with a file of its own does not know which tenants exist.
+        let knows_tenants = self.file_tenants.contains(tenant) || self.tenant(tenant).is_some();
+        let matches_others = |pattern: &str| {
+            let mut names = self
+                .file_tenants
+                .iter()
+                .chain(api_tenants().map(|(name, _)| name));
+            pattern != tenant
+                && (!knows_tenants
+                    || names.any(|name| name != tenant && matches_pattern(pattern, name)))
+        };
+        let mut file_routes = self.routes.routes().iter().filter(leads_there);
+        let mut api_routes = api_tenants().flat_map(|(_, own)| own.routes.routes());
+        file_routes.any(|route| matches_others(&route.tenant))
+            || api_routes.any(|route| leads_there(&route))
     }
 
     /// Returns whether any route can match notifications.

@@ -113,8 +113,7 @@ fn explain_failure(attempt: &FailedAttempt, http: &Http) -> SampleFailure {
             hint
         },
         consequence: match attempt.failure {
-            Failure::Permanent(_) => "park the event's key",
-            Failure::Gone(_) => "pause the destination",
+            Failure::Permanent(_) | Failure::Gone(_) => "park the event's key",
             _ => "retry the event",
         },
     }

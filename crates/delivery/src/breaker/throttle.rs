@@ -36,8 +36,8 @@ const MAX_POSTPONEMENT: Duration = Duration::from_secs(30);
 /// Identifies an ordering key and its tenant without an allocation. A collision can only delay an event.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KeyDigest {
-    tenant: u64,
-    key: u64,
+    pub(super) tenant: u64,
+    pub(super) key: u64,
 }
 
 fn digest(text: &str) -> u64 {
@@ -150,7 +150,7 @@ pub struct Throttle {
 #[derive(Debug)]
 pub struct ThrottlePermit<'a> {
     throttle: &'a Throttle,
-    key: KeyDigest,
+    pub(super) key: KeyDigest,
     probe: Option<u64>,
     has_ended: AtomicBool,
 }

@@ -153,6 +153,11 @@ impl RouteIndex {
         self.by_tenant.len() - usize::from(self.by_tenant.contains_key(SYSTEM_NAME))
     }
 
+    /// Returns all routes.
+    pub(crate) fn routes(&self) -> &[Route] {
+        &self.routes
+    }
+
     /// Indexes routes that have no filters.
     pub fn new(routes: Vec<Route>) -> Self {
         let mut index = Self::default();

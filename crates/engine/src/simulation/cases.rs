@@ -18,6 +18,7 @@ fn scenario(workers: usize, max_in_flight: usize) -> Scenario {
         latency: 10,
         interval: Duration::ZERO,
         has_second_queue: true,
+        uses_410: false,
         table: Table {
             movable: [Rule::ALL, Rule::Unrouted, Rule::Unrouted],
             has_fixed: [false; 3],

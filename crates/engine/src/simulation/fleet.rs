@@ -293,11 +293,15 @@ impl Fleet<'_> {
         }
     }
 
-    async fn repair(&mut self) {
-        self.environment.health.lock().unwrap().clear();
+    async fn resume_destinations(&self) {
         for name in MOVABLE_DESTINATIONS.into_iter().chain(FIXED_DESTINATIONS) {
             self.set_paused(name, false).await;
         }
+    }
+
+    async fn repair(&mut self) {
+        self.environment.health.lock().unwrap().clear();
+        self.resume_destinations().await;
         if self.mode != Some(TenantMode::Deliver) {
             self.perform(Action::SetTenant(Some(TenantMode::Deliver)))
                 .await;
@@ -359,6 +363,10 @@ impl Fleet<'_> {
                 }
             }
             self.wait(Duration::from_secs(2)).await;
+            // A worker may store the pause for a 410 response after the repair.
+            if self.scenario.setup.uses_410 {
+                self.resume_destinations().await;
+            }
             for retry in self.operator_retries() {
                 self.perform(retry).await;
             }

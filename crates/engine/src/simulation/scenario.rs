@@ -32,6 +32,8 @@ pub enum Health {
     Limiting(usize),
     /// Rejects some of the events.
     Rejecting,
+    /// Responds with 410 to some of the events.
+    Gone,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -97,6 +99,8 @@ pub struct Setup {
     pub interval: Duration,
     /// Whether there is a separate queue.
     pub has_second_queue: bool,
+    /// Whether destinations reject events with 410, which can pause them.
+    pub uses_410: bool,
     pub table: Table,
 }
 
@@ -171,10 +175,11 @@ impl Generator {
     }
 
     fn random_health_action(&mut self) -> Action {
-        use Health::{Down, Limiting, Overloaded, Rejecting, Slow, Up};
+        use Health::{Down, Gone, Limiting, Overloaded, Rejecting, Slow, Up};
         let limiting = Limiting(self.pick([1, 3]));
+        let rejecting = if self.setup.uses_410 { Gone } else { Rejecting };
         let health = self.pick([
-            Up, Up, Slow, Down, Down, Overloaded, limiting, limiting, Rejecting,
+            Up, Up, Slow, Down, Down, Overloaded, limiting, limiting, rejecting,
         ]);
         Action::SetHealth(self.random_destination(), health)
     }
@@ -247,6 +252,7 @@ impl Scenario {
             latency: random.choice([2, 10, 60]).unwrap(),
             interval: Duration::from_millis(if seed % 7 == 3 { 20 } else { 0 }),
             has_second_queue: false,
+            uses_410: matches!(seed % 10, 0 | 6),
             table,
         };
         setup.has_second_queue = setup.has_api && seed.is_multiple_of(3);

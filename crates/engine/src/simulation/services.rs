@@ -59,7 +59,10 @@ impl Deliver for Application {
             Health::Rejecting if (event + item) % 3 != 1 => {
                 Err(Failure::Permanent("422".into()).into())
             }
-            Health::Up | Health::Slow | Health::Limiting(_) | Health::Rejecting => Ok(()),
+            Health::Gone if (event + item) % 3 != 1 => Err(Failure::Gone("410".into()).into()),
+            Health::Up | Health::Slow | Health::Limiting(_) | Health::Rejecting | Health::Gone => {
+                Ok(())
+            }
         };
         if *request.body != *event.to_string().as_bytes() {
             let problem = format!("{} got a wrong body", self.name);

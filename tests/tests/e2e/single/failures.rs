@@ -15,3 +15,34 @@ async fn a_409_is_retried() {
     application.mock.recover();
     application.assert_receives(&["acme a1", "acme a2"]).await;
 }
+
+#[tokio::test]
+async fn a_global_destination_is_paused_only_by_410s_for_several_tenants() {
+    let application = Application::start().await;
+    let site = SingleSite::new(&format!(
+        "{}{}[destinations.app]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['app']\n",
+        setup::orders_source("acme", "orders", "SECRET"),
+        setup::orders_source("beta", "orders", "SECRET"),
+        application.url
+    ));
+    let gateway = site.serve().await;
+    let send_gone = async |tenant: &str, id: &str| {
+        application
+            .mock
+            .reject(&format!("/{tenant}/orders {id}"), 410);
+        send(&gateway, tenant, id).await;
+    };
+    for id in ["a1", "b1", "c1"] {
+        send_gone("acme", id).await;
+    }
+    gateway.until_metric("hookgate_worker_parked_keys", 3).await;
+    send(&gateway, "beta", "d1").await;
+    gateway
+        .until_metric("hookgate_worker_events_total{outcome=\"done\"}", 1)
+        .await;
+
+    send_gone("beta", "e1").await;
+    gateway.until_metric("hookgate_worker_parked_keys", 4).await;
+    send_gone("acme", "f1").await;
+    site.until_logged("a destination is paused").await;
+}

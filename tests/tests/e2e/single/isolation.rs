@@ -49,10 +49,12 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
         send(&gateway, "beta", "b1").await;
         healthy_application.assert_receives(&["beta b1"]).await;
         gateway.until_dequeued().await;
+        // The first 410 parks its key.
+        let waiting_events = EVENTS - usize::from(status == Some(410));
         site.expect(
             "destinations list",
             0,
-            &format!("  {EVENTS} in the backlog"),
+            &format!("  {waiting_events} in the backlog"),
         )
         .await;
 
@@ -63,6 +65,7 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
         let gateway = site.serve().await;
         if status == Some(410) {
             site.run("destinations resume acme/app", 0).await;
+            site.run("parked retry --all --wait", 0).await;
         }
         until_drained(&gateway).await;
         assert_eq!(
@@ -77,7 +80,6 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
 async fn a_changed_route_moves_the_backlog_in_order() {
     let old_application = Application::start().await;
     let new_application = Application::start().await;
-    old_application.mock.reject("/acme/orders a1", 410);
     let two_destinations = format!(
         "{}[tenants.acme.destinations.new]\nurl = '{}'\nallow_private = true\n\
          [[tenants.acme.routes]]\ntype = 'unused'\nto = ['app', 'new']\n",
@@ -86,6 +88,7 @@ async fn a_changed_route_moves_the_backlog_in_order() {
     );
     let site = SingleSite::new(&two_destinations);
     let gateway = site.serve().await;
+    site.run("destinations pause acme/app", 0).await;
     for id in ["a1", "a2", "a3"] {
         send(&gateway, "acme", id).await;
     }

@@ -166,9 +166,12 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
 async fn a_paused_destination_stays_paused_when_its_settings_change() {
     let gone_app = Application::start().await;
     let successor_app = Application::start().await;
+    gone_app.mock.reject("/acme/orders z1", 410);
     gone_app.mock.reject("/acme/orders a1", 410);
     let site = SingleSite::new(&gone_app.tenant("acme", ""));
     let gateway = site.serve().await;
+    send(&gateway, "acme", "z1").await;
+    site.until_logged("its key is parked").await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
     }
@@ -310,7 +313,6 @@ async fn a_corrected_route_moves_waiting_events_away_from_the_wrong_tenants_dest
         Application::start().await,
         Application::start().await,
     ];
-    wrong.mock.reject("/beta/orders b1", 410);
     let global = |tenant| {
         format!(
             "{}[destinations.audit]\nurl = '{}'\nallow_private = true\n[destinations.app]\nurl = '{}'\nallow_private = true\n\
@@ -322,10 +324,11 @@ async fn a_corrected_route_moves_waiting_events_away_from_the_wrong_tenants_dest
     };
     let site = SingleSite::new(&(global("*") + &setup::orders_source("beta", "orders", "SECRET")));
     let gateway = site.serve().await;
+    site.run("destinations pause app", 0).await;
     for id in ["b1", "b2"] {
         send(&gateway, "beta", id).await;
     }
-    site.until_logged("a destination is paused").await;
+    gateway.until_dequeued().await;
     assert!(
         site.reload(&gateway, &(global("acme") + &right.tenant("beta", "")))
             .await

@@ -3,12 +3,17 @@
 use super::*;
 
 #[tokio::test]
-async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
+async fn a_410_for_a_second_key_pauses_the_destination_across_restarts_until_it_is_resumed() {
     for consumed in [QueueSite::start("").await, QueueSite::on_sqs("").await] {
         let site = WorkerSite::for_queue(consumed, Parking::File).await;
+        site.edit("[[routes]]", "[[routes]]\ntenant = 'acme'");
+        site.reject("z0", 410);
         site.reject("a0", 410);
-        site.consumed.accept(&["a0", "a1"]).await;
+        site.consumed.accept(&["z0"]).await;
         let worker = site.worker("").await;
+        site.until_logged("its key is parked").await;
+        site.run("parked drop --all", 0).await;
+        site.consumed.accept(&["a0", "a1"]).await;
         site.until_logged("a destination is paused").await;
         site.until_dequeued().await;
         site.destinations().await;

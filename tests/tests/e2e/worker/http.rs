@@ -80,7 +80,7 @@ async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
         (401, "authentication failed: 401"),
         (301, "redirects are not followed"),
         (404, "check the path"),
-        (410, "would pause the destination"),
+        (410, "would park the event's key"),
         (422, "would park the event's key"),
         (503, "would retry the event"),
     ] {
@@ -201,10 +201,14 @@ async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_report
 async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it() {
     let queue = "[queue.embedded]\nretention = '1m'\n";
     let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, queue).await;
+    site.edit("[[routes]]", "[[routes]]\ntenant = 'acme'");
+    site.reject("z0", 410);
     site.reject("a0", 410);
     let _worker = site.worker("").await;
     site.expect("check", 0, "the queue deletes messages after 1m")
         .await;
+    site.consumed.accept(&["z0"]).await;
+    site.until_logged("its key is parked").await;
     site.consumed.accept(&["a0"]).await;
     let is_parked = async || {
         site.log()

@@ -38,6 +38,11 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             .probe_order(self.event.tenant, self.event.group)
     }
 
+    fn may_have_other_tenants(&self) -> bool {
+        let routing = self.work.routing.load();
+        routing.may_have_other_tenants(self.name, self.event.tenant)
+    }
+
     /// Waits while the refetched API is held. An event that waited with its turn would occupy a place at the destination.
     async fn wait_for_refetch(&self) {
         if let Some(reshaper) = &self.active.declaration.reshaper
@@ -171,7 +176,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let span = (telemetry.start_span)(event, name);
         let traced_event = span.as_ref().map(|span| span.propagate(event));
         let event = traced_event.as_deref().unwrap_or(event);
-        let outcome = match items {
+        let mut outcome = match items {
             Err(failed) => Err(failed),
             Ok(ref items) if active.declaration.reshaper.is_some() => {
                 let batch = ItemBatch {
@@ -198,6 +203,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         if response.is_unsent {
             return Ok(TurnResult::Done);
         }
+        permit.confirm_gone(&mut outcome, || self.may_have_other_tenants());
         report(permit, &outcome);
         if let Some(span) = span {
             span.end(&outcome);

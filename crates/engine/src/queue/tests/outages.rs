@@ -304,9 +304,8 @@ async fn max_age_spans_receives_and_excludes_a_pause() {
     let scenario = Scenario::start(|_| 503);
     scenario.send("a1");
     scenario.pass_half_days(2).await;
-    scenario.respond(|_| 410);
+    scenario.destination().breaker.pause();
     scenario.pass_half_days(5).await;
-    scenario.respond(|_| 503);
     scenario.destination().breaker.resume();
     scenario.pass_half_days(3).await;
     sleep(Duration::from_hours(11)).await;
@@ -379,13 +378,13 @@ async fn max_age_in_the_backlog_excludes_a_pause_and_ignores_the_queues_limits()
     scenario.queue.state().retention = Some(Duration::from_hours(1));
     scenario.send("a1");
     sleep(Duration::from_mins(1)).await;
-    scenario.respond(|_| 410);
-    sleep(Duration::from_hours(100)).await;
     let runtime = scenario.engine.work.backlog.as_ref().unwrap();
     let pause = (
         &scenario.application.stored_pause,
         &scenario.destination().breaker,
     );
+    runtime.set_paused("app", true, pause).await.unwrap();
+    sleep(Duration::from_hours(100)).await;
     assert!(pause.0.is_paused() && scenario.queue.is_empty());
     // This `Retry-After` is huge. Its cap of 10 minutes keeps the number of attempts, and so of writes, low.
     scenario.respond(|_| 429);

@@ -223,14 +223,20 @@ async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
     );
 
     shop.destination.recover();
-    shop.destination.reject("/hookgate/outbox b2", 410);
-    shop.sql
-        .query(guide_sql_block("UPDATE hookgate.outbox"))
-        .await;
+    shop.destination.reject("/hookgate/outbox a1", 410);
+    shop.destination.reject("/hookgate/outbox b0", 410);
+    let retry_parked_rows = guide_sql_block("UPDATE hookgate.outbox");
+    shop.sql.query(retry_parked_rows).await;
     relay
         .until_page("/metrics", "destination_paused{destination=\"mail\"} 1\n")
         .await;
+    shop.until_query(
+        "SELECT count(*) FROM hookgate.outbox WHERE due_at IS NULL",
+        "1",
+    )
+    .await;
     shop.destination.recover();
+    shop.sql.query(retry_parked_rows).await;
     run_cli(
         shop.path(),
         "destinations resume mail --config relay.toml",
