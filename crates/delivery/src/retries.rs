@@ -15,7 +15,14 @@ use crate::breaker::{Breaker, FIRST_COOLDOWN, ProbeOrder};
 use crate::clock::{milliseconds, wall_ms};
 use crate::destination::{Deliver, Destination};
 use crate::outcome::{Counting, FailedAttempt, Failure};
+use crate::parking::FailureRecord;
 use crate::parking::backlog::record::SavedRetries;
+
+/// The start of the error of an event that has reached `retry.max_age`.
+const MAX_AGE_PREFIX: &str = "still failing after ";
+
+/// The start of the error of an event that was parked because the queue would soon have deleted it.
+pub const RETENTION_PREFIX: &str = "not delivered before the end of the queue's retention period: ";
 
 /// The next step after a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
@@ -99,6 +106,11 @@ impl Retries {
             clock: None,
             is_replay,
         }
+    }
+
+    /// Makes the event wait for an open circuit like one that has just failed, so that it does not always go first.
+    pub fn yield_probe(&mut self) {
+        self.last_failure = Some(Instant::now());
     }
 
     /// Forgets the failures, because they were those of an item that has been delivered since.
@@ -224,5 +236,13 @@ impl Retries {
 /// Returns the error message for an event that has reached `retry.max_age`.
 pub fn expiry_message(destination: &Destination<impl Deliver>, error: &str) -> String {
     let max_age = humantime::format_duration(destination.call.max_age().unwrap_or_default());
-    format!("still failing after {max_age} (`retry.max_age`): {error}")
+    format!("{MAX_AGE_PREFIX}{max_age} (`retry.max_age`): {error}")
+}
+
+impl FailureRecord {
+    /// Returns whether the event ran out of time, and was neither rejected nor out of attempts.
+    #[doc(hidden)]
+    pub fn is_expiry(&self) -> bool {
+        self.error.starts_with(MAX_AGE_PREFIX) || self.error.starts_with(RETENTION_PREFIX)
+    }
 }

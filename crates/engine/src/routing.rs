@@ -28,6 +28,7 @@ use rpds::HashTrieMapSync;
 use state::{DestinationLoad, StoredPause};
 use tenant::{TenantMode, TenantRouting};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
@@ -73,6 +74,8 @@ pub struct ActiveDestination<D> {
     last_failure: Mutex<Option<(u64, String)>>,
     pub(crate) load: DestinationLoad,
     pub(crate) health: health::Health,
+    /// The earliest time at which an expired key may probe the destination. It is locked during a probe.
+    pub(crate) next_probe: tokio::sync::Mutex<Option<Instant>>,
     /// Whether the parking store records a pause.
     pub stored_pause: StoredPause,
     /// Its share of the memory for large bodies, with one permit for each byte.
@@ -182,6 +185,7 @@ pub fn activate<D>(
             last_failure: Mutex::default(),
             load: DestinationLoad::default(),
             health: health::Health::default(),
+            next_probe: tokio::sync::Mutex::default(),
             stored_pause: StoredPause::default(),
             large_memory: OnceLock::new(),
         };

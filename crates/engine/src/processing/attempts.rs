@@ -13,7 +13,7 @@ use hookgate_delivery::history::loggable_part;
 use hookgate_delivery::outcome::{Failure, FailureCause};
 use hookgate_delivery::parking::backlog::record::FailureHistory;
 use hookgate_delivery::parking::{FailureRecord, Parking};
-use hookgate_delivery::retries::{NextStep, Retries, expiry_message};
+use hookgate_delivery::retries::{NextStep, RETENTION_PREFIX, Retries, expiry_message};
 use hookgate_delivery::{clock, program};
 use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
@@ -47,6 +47,8 @@ pub(crate) enum Origin {
     Backlog,
     /// The retry of a parked key.
     Replay,
+    /// A single attempt for an expired key, which shows whether the outage has ended.
+    Probe,
 }
 
 /// The reason why an event was not delivered to a destination.
@@ -102,6 +104,9 @@ struct AttemptSeries<'a, D, P> {
     retries: Retries,
     /// Whether the event has no entry yet, and gets one if it keeps failing.
     is_from_queue: bool,
+    origin: Origin,
+    /// Whether an outage had parked the event before.
+    has_expired: bool,
     cache: &'a InputCache,
     /// The filters that could not be decided at once.
     filters: Vec<Script>,
@@ -184,11 +189,16 @@ impl Selection<'_> {
             filters_digest,
             retries: Retries::new(&destination.breaker, origin == Origin::Replay),
             is_from_queue: is_from_queue && work.is_backlog_enabled(),
+            origin,
+            has_expired: history.is_some_and(|history| history.latest.is_expiry()),
             first_at: clock::wall_ms(),
             error: String::new(),
             record: has_record
                 .then(|| AgeRecord::new(&*work.parking, &work.telemetry, event, name)),
         };
+        if origin == Origin::Probe {
+            series.retries.yield_probe();
+        }
         if origin == Origin::Redelivery
             && let Some(record) = &mut series.record
             && let Some((first_at, age)) = Box::pin(record.load()).await
@@ -283,6 +293,9 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 self.report_pause(loggable_error);
                 continue;
             }
+            if self.origin == Origin::Probe && failed.failure.may_pass() {
+                return Err(self.defer(Duration::ZERO, error));
+            }
             // If the backlog has stored this conflict as a failure, its quick retries were used up before the event moved.
             let is_new_conflict =
                 matches!(failed.failure, Failure::Conflict(_)) && error != self.error;
@@ -305,7 +318,11 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             );
             let is_stuck = matches!(failed.failure, Failure::OutOfOrder(_))
                 && destination.call.guards_sequence();
+            // An operator's retry during the outage must not keep the key from continuing after it.
+            let is_still_expired =
+                self.has_expired && self.origin == Origin::Replay && failed.failure.may_pass();
             match next_step {
+                NextStep::Park if is_still_expired => return Err(self.expire(&error)),
                 NextStep::Retry(wait) if !is_stuck => delay = wait,
                 NextStep::Retry(_) | NextStep::Park => return Err(self.end_with_failure(error)),
                 NextStep::Expire => return Err(self.expire(&error)),
@@ -408,9 +425,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         } else {
             error
         };
-        self.end_with_failure(format!(
-            "not delivered before the end of the queue's retention period: {error}"
-        ))
+        self.end_with_failure(format!("{RETENTION_PREFIX}{error}"))
     }
 
     /// Returns whether to save the age now, so that it survives a crash. Brief failures cost no write.

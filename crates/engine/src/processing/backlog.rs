@@ -9,6 +9,7 @@
 //! | `drain` | Delivers the entries of one key |
 //! | `turn`, `settle` | Attempt one entry, and store the result |
 //! | `held` | Routes the events of a tenant that was paused or unknown |
+//! | `expired` | Resumes the keys that an outage has parked |
 //! | `route_rules` | Decides what a change of the routes means for stored entries |
 //! | `handover` | Moves entries to the destinations that replace theirs |
 //! | `clearance` | Makes those destinations wait for them |
@@ -21,6 +22,7 @@ mod clearance;
 pub(crate) mod dispatch;
 mod drain;
 pub(crate) mod entry;
+pub(crate) mod expired;
 mod handover;
 mod held;
 mod lease;

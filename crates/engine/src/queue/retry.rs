@@ -28,10 +28,11 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::Engine;
+use crate::processing::backlog::expired::ProbeChoice;
 use crate::processing::backlog::scheduler::DrainReason;
 use crate::processing::rate::RateSchedule;
 use crate::processing::unpark::ParkedRetry;
-use crate::processing::without_backlog::unrouted::{ParkingCauses, resume_unrouted};
+use crate::processing::without_backlog::unrouted::{ParkingCauses, resume_keys};
 use crate::processing::{WorkError, WorkLease};
 use crate::telemetry::Telemetry;
 
@@ -154,6 +155,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let backlog = backlog.as_ref();
         let stopped_keys = &Mutex::new(Vec::new());
         let operator_keys = &Mutex::new(OperatorKeys::default());
+        let probes = &Mutex::new(ProbeChoice::default());
         let has_found = &AtomicBool::new(false);
         let send_for_retry = &|id| {
             has_found.store(true, Relaxed);
@@ -169,18 +171,28 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             }
             for record in &parts.records {
                 if record.state == BacklogState::Retry
-                    || backlog.is_some_and(|backlog| backlog.may_resume(record, &parts.records))
+                    || backlog.is_some_and(|backlog| {
+                        backlog.may_resume(record, &parts.records)
+                            || backlog.has_outage_ended(record)
+                    })
                 {
                     let _ = send_for_retry(record.id.clone()).await;
+                } else if backlog.is_some_and(|backlog| backlog.may_probe(record)) {
+                    probes.lock().await.offer(&record.id);
                 }
             }
             let mut operator_keys = operator_keys.lock().await;
             operator_keys.add(group, parts, &self.work.routing.load());
         });
         let totals = totals.await?;
+        // Probes can go on indefinitely, so they do not count as work that speeds up the scans.
+        let probes = std::mem::take(&mut *probes.lock().await);
+        for id in probes.into_keys() {
+            let _ = found.send(id).await;
+        }
         self.work.telemetry.parked(totals, wall_ms());
         let stopped_keys = std::mem::take(&mut *stopped_keys.lock().await);
-        let has_more = Box::pin(resume_unrouted(&self.work, stopped_keys, causes)).await;
+        let has_more = Box::pin(resume_keys(&self.work, stopped_keys, causes)).await;
         let operator_keys = std::mem::take(&mut *operator_keys.lock().await);
         let operator_totals = operator_keys.totals(causes, has_more.is_err());
         self.work

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use hookgate_interfaces::history::State;
+
 use super::routes::{MOVABLE_DESTINATIONS, Rule, Sample, Table};
 use super::scenario::{Action, Health, Scenario, Setup};
-use super::trace::Fact;
+use super::trace::{Fact, actions};
 use super::{arrivals, debts, simulate};
 
 /// Returns a scenario without actions, in which the API's tenant has one destination.
@@ -19,6 +21,7 @@ fn scenario(workers: usize, max_in_flight: usize) -> Scenario {
         interval: Duration::ZERO,
         has_second_queue: true,
         uses_410: false,
+        max_age: None,
         table: Table {
             movable: [Rule::ALL, Rule::Unrouted, Rule::Unrouted],
             has_fixed: [false; 3],
@@ -151,5 +154,23 @@ fn unmatched_events_wait_for_the_routes_of_a_changed_file() {
         scenario.send(20, 3, Duration::from_secs(1));
         scenario.add_action(Action::Route(complete_table), 0);
         assert_eq!(scenario.arrival_times().len(), 20);
+    }
+}
+
+#[test]
+fn keys_that_an_outage_has_parked_continue_without_an_operator_or_a_new_event() {
+    for (workers, keys) in [(1, 1), (1, 10), (3, 10)] {
+        let mut scenario = scenario(workers, 20);
+        scenario.setup.max_age = Some(Duration::from_secs(10));
+        scenario.add_action(Action::SetHealth(MOVABLE_DESTINATIONS[0], Health::Down), 0);
+        scenario.send(20, keys, Duration::from_secs(1));
+        scenario.add_action(Action::Restart(0), 600);
+        assert_eq!(scenario.arrival_times().len(), 20);
+        let trace = simulate(&scenario);
+        let parked_keys = trace
+            .iter()
+            .filter(|seen| matches!(seen.fact, Fact::Recorded(_, _, State::Parked)));
+        assert_eq!(parked_keys.count(), keys);
+        assert!(!actions(&trace).any(|action| matches!(action, Action::Command(..))));
     }
 }

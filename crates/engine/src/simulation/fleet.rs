@@ -325,6 +325,7 @@ impl Fleet<'_> {
             contents.records.values().any(|record| {
                 record.state == BacklogState::Parked
                     && !record.is_suspended()
+                    && !record.is_expired()
                     && record.id.destination == full_name(name)
             })
         };

@@ -101,6 +101,8 @@ pub struct Setup {
     pub has_second_queue: bool,
     /// Whether destinations reject events with 410, which can pause them.
     pub uses_410: bool,
+    /// The time after which a failing event is parked, until its destination recovers.
+    pub max_age: Option<Duration>,
     pub table: Table,
 }
 
@@ -253,6 +255,7 @@ impl Scenario {
             interval: Duration::from_millis(if seed % 7 == 3 { 20 } else { 0 }),
             has_second_queue: false,
             uses_410: matches!(seed % 10, 0 | 6),
+            max_age: (seed % 11 == 4).then_some(Duration::from_secs(4)),
             table,
         };
         setup.has_second_queue = setup.has_api && seed.is_multiple_of(3);

@@ -27,11 +27,16 @@ pub struct Application {
     pub health: HealthByName,
     pub link: Link,
     pub pace: Option<Pace>,
+    pub max_age: Option<Duration>,
 }
 
 impl Deliver for Application {
     fn pace(&self) -> Option<&Pace> {
         self.pace.as_ref()
+    }
+
+    fn max_age(&self) -> Option<Duration> {
+        self.max_age
     }
 
     async fn deliver(&self, request: &Received<'_>) -> Result<(), Failure> {

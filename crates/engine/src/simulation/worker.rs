@@ -228,7 +228,10 @@ fn configure(
     RouteIndex,
 ) {
     let Setup {
-        has_api, interval, ..
+        has_api,
+        interval,
+        max_age,
+        ..
     } = environment.setup;
     let mut destinations = Destinations::new();
     let mut routes = Vec::new();
@@ -242,6 +245,7 @@ fn configure(
                 health: Arc::clone(&environment.health),
                 link: link.clone(),
                 pace: (!interval.is_zero()).then(|| Pace::new(32, 0).with_interval(interval)),
+                max_age,
             },
             breaker: Breaker::new(breaker::Limits {
                 failures: 3,

@@ -448,7 +448,8 @@ pub struct Retry {
     /// count only while other events succeed there, but if this key is set, timeouts and 5xx responses also count
     /// during an outage. Default 8.
     pub attempts: Option<u32>,
-    /// For HTTP destinations: the time after an event's first failed attempt at which its key is parked. Time during
+    /// For HTTP destinations: the time after an event's first failed attempt at which its key is parked, until
+    /// the destination accepts events again. Time during
     /// which the destination is paused does not count. Default `"3days"`.
     #[serde(deserialize_with = "optional_time")]
     pub max_age: Option<Duration>,

@@ -46,3 +46,22 @@ async fn a_global_destination_is_paused_only_by_410s_for_several_tenants() {
     send_gone("acme", "f1").await;
     site.until_logged("a destination is paused").await;
 }
+
+#[tokio::test]
+async fn a_key_that_an_outage_has_parked_continues_after_it() {
+    let application = Application::start().await;
+    application.mock.reject("/acme/orders a1", 503);
+    let site = SingleSite::new(&format!(
+        "max_age = '1s'\n{}",
+        application.tenant("acme", "")
+    ));
+    let gateway = site.serve().await;
+    send(&gateway, "acme", "a1").await;
+    site.until_logged("its key is parked").await;
+    send(&gateway, "acme", "a2").await;
+    gateway.until_dequeued().await;
+    gateway.stop().await;
+    application.mock.recover();
+    let _gateway = site.serve().await;
+    application.assert_receives(&["acme a1", "acme a2"]).await;
+}

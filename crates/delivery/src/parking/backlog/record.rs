@@ -266,6 +266,12 @@ impl KeyRecord {
             })
     }
 
+    /// Returns whether the key is parked because an outage outlasted its retries. It continues when the outage ends.
+    pub fn is_expired(&self) -> bool {
+        self.state == BacklogState::Parked
+            && (self.failure.as_ref()).is_some_and(|(_, history)| history.latest.is_expiry())
+    }
+
     /// Returns whether the entries have yet to be routed, because their tenant was paused or unknown.
     pub fn is_held(&self) -> bool {
         is_held_backlog(&self.id.destination, &self.route.tenant)

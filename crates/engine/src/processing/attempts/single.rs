@@ -14,7 +14,7 @@ use hookgate_interfaces::payloads::PayloadError;
 use hookgate_message::Received;
 use tokio::time::{Instant, sleep};
 
-use super::{AttemptSeries, CANCELLED, SeriesEnd, Undelivered};
+use super::{AttemptSeries, CANCELLED, Origin, SeriesEnd, Undelivered};
 use crate::processing::items::ItemBatch;
 use crate::processing::large::FetchedMessage;
 use crate::processing::{Processor, Waiting, WorkLease};
@@ -227,7 +227,8 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             response,
             latency,
             (breaker, active.declaration.is_owned),
-            self.is_from_queue,
+            // A failed probe leaves the event parked.
+            self.is_from_queue || self.origin == Origin::Probe,
         );
         let result = telemetry.attempted(self.name, &outcome);
         let Err(failed) = outcome else {

@@ -198,9 +198,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         !self.is_outdated(&rules, record) && rules.may_resume(record, records)
     }
 
-    /// Ends a key's suspension, if it has one.
+    /// Lets a key wait for its destination again, if it is suspended or has expired.
     pub(super) async fn resume(&self, key: &mut KeyBacklog) -> Result<(), ParkingError> {
-        if key.record().is_some_and(KeyRecord::is_suspended)
+        if (key.record()).is_some_and(|record| record.is_suspended() || record.is_expired())
             && let Some(first) = key.first().await?
         {
             let history = &self.work.telemetry.history;

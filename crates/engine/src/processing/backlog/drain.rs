@@ -55,6 +55,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if key.record().is_some_and(KeyRecord::is_suspended) {
             return Box::pin(self.end_suspension_if_routed(key)).await;
         }
+        if key.record().is_some_and(KeyRecord::is_expired) {
+            return Box::pin(self.resume_or_probe(key, clearance)).await;
+        }
         let now = wall_ms();
         let state = reason.state();
         let record = key
@@ -85,12 +88,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 };
                 Some(reservation)
             }
-            DrainReason::Retry(_) => None,
+            DrainReason::Retry(_) | DrainReason::Probe => None,
         };
         Box::pin(self.drain_entries(key, reason, clearance)).await
     }
 
-    async fn drain_entries(
+    pub(super) async fn drain_entries(
         &self,
         key: &mut KeyBacklog,
         reason: DrainReason<'_>,
@@ -144,6 +147,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                         .and(Err(error));
                 }
             };
+            if matches!(reason, DrainReason::Probe) {
+                return Box::pin(self.store_probe_result(key, &entry, result)).await;
+            }
             let mut should_continue = !work.stop.is_cancelled();
             if let DrainReason::Due(drain) = reason {
                 should_continue &=

@@ -47,6 +47,8 @@ pub(crate) enum DrainReason<'a> {
     Due(&'a DestinationDrain),
     /// An operator is retrying the key. Keys with a shared rate limit use this schedule.
     Retry(&'a RateSchedule),
+    /// The key has expired, and its first entry tests whether the outage has ended.
+    Probe,
 }
 
 impl DrainReason<'_> {
@@ -54,6 +56,7 @@ impl DrainReason<'_> {
         match self {
             Self::Due(_) => BacklogState::Waiting,
             Self::Retry(_) => BacklogState::Retry,
+            Self::Probe => BacklogState::Parked,
         }
     }
 }

@@ -52,7 +52,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     /// Logs a failure and waits. Returns the error if the worker stops.
-    async fn back_off(&self, id: &BacklogId, error: ParkingError) -> Result<(), ParkingError> {
+    pub(super) async fn back_off(
+        &self,
+        id: &BacklogId,
+        error: ParkingError,
+    ) -> Result<(), ParkingError> {
         self.log_failure(id, &error);
         self.work.sleep(RETRY_DELAY).await.ok_or(error)
     }

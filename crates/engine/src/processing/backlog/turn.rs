@@ -77,7 +77,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
                     .acquire_lease_for(self.parked_result(unattempted_failure(error.to_string())))
                     .await;
             }
-            (_, Some(failed)) if record.is_waiting() => {
+            (_, Some(failed)) if record.is_waiting() && !failed.is_expiry() => {
                 return self
                     .acquire_lease_for(self.parked_result(failed.clone()))
                     .await;
@@ -151,6 +151,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let origin = match self.reason {
             DrainReason::Due(_) if is_eager && !lease.is_valid().await => return Ok(UNCHANGED),
             DrainReason::Due(_) => Origin::Backlog,
+            DrainReason::Probe => Origin::Probe,
             DrainReason::Retry(shared) => {
                 let schedule = if record.rate.is_shared {
                     shared

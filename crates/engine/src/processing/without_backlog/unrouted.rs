@@ -1,5 +1,6 @@
 //! Keeps an event owed to the destinations whose routes were deleted while it waited in a worker without a backlog.
-//! Its key is parked for all destinations until a route returns.
+//! Its key is parked for all destinations until a route returns. A key that an outage has parked there continues likewise,
+//! when the destination accepts another event.
 
 use std::collections::HashMap;
 
@@ -8,7 +9,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::record::{EntryRoute, RetryRate};
 use hookgate_delivery::parking::command::Change;
 use hookgate_delivery::parking::view::ParkedView;
-use hookgate_delivery::parking::{ParkedEvent, Parking, ParkingError};
+use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, ParkingError};
 use hookgate_message::Received;
 
 use crate::processing::Processor;
@@ -57,6 +58,8 @@ impl AwaitedRoutes {
 /// The reason why a key is parked for all destinations.
 struct ParkingCause {
     awaited: Option<AwaitedRoutes>,
+    /// The failure, if an outage has outlasted the retries.
+    expiry: Option<FailureRecord>,
     /// Whether a tenant of the management API can see and retry the key.
     is_visible_to_tenant: bool,
 }
@@ -66,11 +69,22 @@ impl ParkingCause {
         let tenant = routing.tenant(source_of(&parked.event).0);
         Self {
             awaited: AwaitedRoutes::from_parked(parked),
+            expiry: parked.failed.clone().filter(FailureRecord::is_expiry),
             is_visible_to_tenant: tenant.is_some_and(|tenant| {
                 let destinations: Vec<_> = tenant.destinations.keys().cloned().collect();
                 parked.concerns_only(&destinations)
             }),
         }
+    }
+
+    /// Returns the reason why the key can continue, if it can.
+    fn end<D: Deliver>(&self, routing: &Routing<D>) -> Option<&'static str> {
+        if (self.awaited.as_ref()).is_some_and(|awaited| awaited.have_returned(routing)) {
+            return Some("a route has returned");
+        }
+        let expiry = self.expiry.as_ref()?;
+        (routing.get(&expiry.destination)?.health.delivered_at() > expiry.last_at)
+            .then_some("the destination accepts events again")
     }
 }
 
@@ -112,25 +126,20 @@ pub(crate) fn required_destinations<D: Deliver, P: Parking>(
     owed_destinations.into_iter().map(str::to_owned).collect()
 }
 
-/// Marks the keys whose route has returned for retry. `keys` are those that are parked for all destinations.
+/// Marks the keys whose route or destination has returned for retry. `keys` are those that are parked for all destinations.
 /// Returns whether some are left for the next round.
-pub(crate) async fn resume_unrouted<D: Deliver, P: Parking>(
+pub(crate) async fn resume_keys<D: Deliver, P: Parking>(
     work: &Processor<D, P>,
     keys: Vec<(String, u64)>,
     causes: &mut ParkingCauses,
 ) -> Result<bool, ParkingError> {
     let view = ParkedView::for_all(&*work.parking);
-    let has_returned = |cause: &ParkingCause| {
-        cause
-            .awaited
-            .as_ref()
-            .is_some_and(|awaited| awaited.have_returned(&work.routing.load()))
-    };
+    let end_of = |cause: &ParkingCause| cause.end(&work.routing.load());
     let mut known_causes = std::mem::take(&mut causes.0);
     let mut unread_keys = Vec::new();
     for key in keys {
         match known_causes.remove(&key) {
-            Some(cause) if !has_returned(&cause) => drop(causes.0.insert(key, cause)),
+            Some(cause) if end_of(&cause).is_none() => drop(causes.0.insert(key, cause)),
             _ => unread_keys.push(key),
         }
     }
@@ -142,10 +151,10 @@ pub(crate) async fn resume_unrouted<D: Deliver, P: Parking>(
             continue;
         };
         let cause = ParkingCause::new(&first, &work.routing.load());
-        if has_returned(&cause) {
+        if let Some(reason) = end_of(&cause) {
             let mut change = Change::retry_for(&first.event, wall_ms());
             change.audit.rate = AUTOMATIC_RETRY_RATE;
-            change.audit.reason = "a route has returned".into();
+            change.audit.reason = reason.into();
             view.change(&change).await?;
         } else {
             causes.0.insert(key, cause);

@@ -403,3 +403,52 @@ async fn max_age_in_the_backlog_excludes_a_pause_and_ignores_the_queues_limits()
         "still failing after 3days (`retry.max_age`): 429"
     );
 }
+
+/// Starts a scenario in which these events have been failing for `retry.max_age`.
+async fn with_expired(ids: &[&str], has_backlog: bool) -> Scenario {
+    let scenario = Scenario::with_backlog(|_| 429, has_backlog);
+    for id in ids {
+        scenario.send(id);
+    }
+    sleep(Duration::from_hours(74)).await;
+    scenario
+}
+
+impl Scenario {
+    async fn retry_keys_for(&self, minutes: u64) {
+        let retries = self.engine.retry_parked_keys();
+        timeout(Duration::from_mins(minutes), retries)
+            .await
+            .unwrap_err();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delivery_resumes_expired_keys_in_order_but_not_rejected_ones() {
+    for has_backlog in [false, true] {
+        let scenario = with_expired(&["a1", "a2"], has_backlog).await;
+        assert!(scenario.first_parked_event("a").await.is_some());
+        scenario.respond(|id| if id == "r3" { 400 } else { 200 });
+        for id in ["r3", "b4"] {
+            scenario.send(id);
+        }
+        sleep(Duration::from_mins(15)).await;
+        scenario.retry_keys_for(1).await;
+        assert_eq!(scenario.attempts(200), ["b4", "a1", "a2"], "{has_backlog}");
+        assert_eq!(scenario.attempts(400), ["r3"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_key_continues_after_a_retry_during_the_outage_and_beside_a_poison_event() {
+    let scenario = with_expired(&["a1", "a2", "p3"], true).await;
+    scenario.respond(|_| 503);
+    run_command(&*scenario.engine.work.parking, CommandKind::Retry, None).await;
+    scenario.retry_keys_for(30).await;
+    let parked_key = scenario.engine.work.parking.key("a").await.unwrap();
+    assert_eq!(parked_key.unwrap().state, parking::KeyState::Parked);
+    scenario.respond(|id| if id == "p3" { 500 } else { 200 });
+    // Each probe chooses one of the two keys at random.
+    scenario.retry_keys_for(60).await;
+    assert_eq!(scenario.attempts(200), ["a1", "a2"]);
+}

@@ -36,16 +36,18 @@ impl KeyBacklog {
         self.update(|_, _| ()).await.map(drop)
     }
 
-    /// Lets a suspended key wait for its destination again.
+    /// Lets a suspended or expired key wait for its destination again.
     pub async fn resume(&mut self) -> Result<(), ParkingError> {
-        let clear_suspension = |_: &Self, record: &mut KeyRecord| {
+        let resume = |_: &Self, record: &mut KeyRecord| {
             if record.is_suspended() {
-                record.state = BacklogState::Waiting;
-                record.due = wall_ms();
                 record.failure = None;
+            } else if !record.is_expired() {
+                return;
             }
+            record.state = BacklogState::Waiting;
+            record.due = wall_ms();
         };
-        self.update(clear_suspension).await.map(drop)
+        self.update(resume).await.map(drop)
     }
 
     /// Delays a key without leasing it, because a lease would obstruct the handover for which it waits.

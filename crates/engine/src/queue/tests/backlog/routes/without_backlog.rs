@@ -1,7 +1,7 @@
 //! Tests routes that are deleted while an event waits in a worker without a backlog.
 
 use super::*;
-use crate::processing::without_backlog::unrouted::{ParkingCauses, resume_unrouted};
+use crate::processing::without_backlog::unrouted::{ParkingCauses, resume_keys};
 
 fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
     work.routing
@@ -46,7 +46,7 @@ async fn run_steps(steps: &str) -> ([String; 3], u64) {
                         "returns" => {
                             fleet.reload(work, route_all_to("a+b"));
                             let keys = vec![("e".to_owned(), 0)];
-                            resume_unrouted(work, keys, &mut ParkingCauses::default())
+                            resume_keys(work, keys, &mut ParkingCauses::default())
                                 .await
                                 .unwrap();
                             continue;
