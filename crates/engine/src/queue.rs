@@ -234,6 +234,20 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Processes the messages of the queue and its dead-letter queue until the worker stops.
     async fn consume(self: &Arc<Self>) {
+        if !self.work.routing.may_receive() {
+            tracing::info!(target: LOG_TARGET, "the worker leaves the queue to other consumers until a route exists");
+            self.work.telemetry.set_ready();
+            let first_route = self.work.routing.wait_until_may_receive();
+            if self
+                .work
+                .stop
+                .run_until_cancelled(first_route)
+                .await
+                .is_none()
+            {
+                return;
+            }
+        }
         let queue = async {
             let mut keys = KeyTasks::start();
             self.work

@@ -405,6 +405,13 @@ impl<D: Deliver> Routing<D> {
             || api_routes.any(|route| leads_there(&route))
     }
 
+    /// Returns whether any route can match an event of a provider.
+    pub(crate) fn has_provider_routes(&self) -> bool {
+        let tenant_routes = self.tenants.values().flat_map(|own| own.routes.routes());
+        let mut routes = self.routes.routes().iter().chain(tenant_routes);
+        routes.any(|route| route.provider_kinds().next().is_some())
+    }
+
     /// Returns whether any route can match notifications.
     pub fn has_subscribers(&self) -> bool {
         self.routes.has_notification_routes

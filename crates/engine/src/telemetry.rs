@@ -269,6 +269,11 @@ impl Telemetry {
         self.is_ready.store(succeeded, Ordering::Relaxed);
     }
 
+    /// Marks a worker as ready although it has not tried to receive messages.
+    pub(crate) fn set_ready(&self) {
+        self.is_ready.store(true, Ordering::Relaxed);
+    }
+
     /// Returns whether the last request to receive messages succeeded.
     pub fn is_ready(&self) -> bool {
         self.is_ready.load(Ordering::Relaxed)

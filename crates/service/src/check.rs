@@ -291,6 +291,7 @@ fn inspect_worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Probl
         plan,
         queues,
         database_queue,
+        ..
     } = worker;
     let mut problems = loaded.problems.none();
     let queue_policy = database_queue

@@ -83,6 +83,7 @@ impl WorkerHost {
             plan,
             queues,
             database_queue,
+            shares_queue,
         } = parts;
         if let Some(worker) = self.slot.get() {
             let (limits, parking) = worker.fixed_changes(&plan);
@@ -115,6 +116,9 @@ impl WorkerHost {
         self.runtime
             .block_on(attach_future)
             .map_err(|error| error.to_string())?;
+        if shares_queue {
+            worker.share_queue();
+        }
         let _ = self.slot.set(worker);
         if let Some(queues) = queues {
             self.remote.get_or_init(|| queues);

@@ -273,6 +273,8 @@ pub struct WorkerParts {
     pub queues: Option<RemoteQueues>,
     /// The queue, if it is in PostgreSQL.
     pub database_queue: Option<WorkerDatabaseQueue>,
+    /// Whether `[queue.listen]` opens the queue to other consumers.
+    pub shares_queue: bool,
 }
 
 /// A worker's queue in PostgreSQL, with the secrets of its database.
@@ -330,6 +332,8 @@ impl LoadedConfig {
                     .ok()?,
                 plan: plan.with_payloads(self.settings.payloads.clone()),
                 queues,
+                shares_queue: self.settings.consumers.is_some()
+                    || matches!(self.settings.worker_queue, WorkerQueue::Listener { .. }),
             })
         });
         (worker_parts, self.with_line_numbers(problems))

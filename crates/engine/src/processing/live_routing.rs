@@ -7,6 +7,8 @@
 //! event without a route while the configuration file has a change that is not applied.
 
 use std::borrow::Cow;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, Guard};
@@ -58,6 +60,8 @@ pub struct LiveRouting<D> {
     pub(crate) switches: QueueSwitches,
     /// Set if the configuration is reloaded.
     pub pending_reload: OnceLock<Arc<PendingReload>>,
+    /// Whether other consumers may read the queue. The worker then leaves it to them until a route exists.
+    pub shares_queue: AtomicBool,
 }
 
 impl<D> LiveRouting<D> {
@@ -71,6 +75,7 @@ impl<D> LiveRouting<D> {
             moves: QueueMoves::default(),
             switches: QueueSwitches::default(),
             pending_reload: OnceLock::new(),
+            shares_queue: AtomicBool::new(false),
         }
     }
 
@@ -220,6 +225,22 @@ impl<D: Deliver> LiveRouting<D> {
         match self.refresh.get() {
             Some(refresh) => refresh(String::new()).await,
             None => true,
+        }
+    }
+
+    /// Returns whether the worker may start to receive messages.
+    pub(crate) fn may_receive(&self) -> bool {
+        !self.shares_queue.load(Relaxed) || self.load().has_provider_routes()
+    }
+
+    /// Completes when [`Self::may_receive`] is true.
+    pub(crate) async fn wait_until_may_receive(&self) {
+        loop {
+            let reloaded = self.reloaded.notified();
+            if self.may_receive() {
+                return;
+            }
+            reloaded.await;
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hookgate_delivery::broker::Broker;
@@ -95,6 +96,11 @@ impl<D: Deliver> WorkerInstance<D> {
             .routing
             .pending_reload
             .get_or_init(|| Arc::clone(pending));
+    }
+
+    /// Leaves the queue to its other consumers until a route exists. Call this before the worker runs.
+    pub fn share_queue(&self) {
+        self.work.routing.shares_queue.store(true, Relaxed);
     }
 
     /// Returns the limits on in-flight messages.

@@ -4,6 +4,7 @@ mod accounts;
 mod commands;
 mod configuration;
 mod console;
+mod consumers;
 mod develop;
 mod fleet;
 mod loops;
