@@ -31,7 +31,8 @@ scenario('no page has a serious accessibility violation, in either theme or on a
   await signInAs();
   await finds('', 'initech/app');
   const [{ delivery, tenant }] = (await sample.api('GET', 'events?state=parked')).items;
-  const replay = await sample.api('POST', 'tenants/acme/replays', { filter: { state: 'parked' } });
+  sample.respond = () => [422, 'rejected'];
+  const replay = await sample.api('POST', 'tenants/acme/replays', { filter: {} });
   await finds('/tenants/acme/replays', 'failed');
   await sample.api('PUT', 'tenants/new', {});
   await sample.api('PUT', 'plugins/shop', { v: 1, name: 'shop', version: '1', of: 'hmac', options: { header: 'X-Signature' } });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 import { GLOBAL, scenario, until } from './scenario.mjs';
 
-scenario('a failed event is found, explained and replayed, and its key is retried', {}, async ({ sample, page, signInAs, finds, sees, follow, press }) => {
+scenario('a failed event is found and explained, a replay leaves it out, and its key is retried', {}, async ({ sample, page, signInAs, finds, sees, follow, press }) => {
   await sample.populate();
   await signInAs();
   await finds('/events?state=parked', 'refund.created');
@@ -16,16 +16,17 @@ scenario('a failed event is found, explained and replayed, and its key is retrie
 
   sample.respond = () => [200, 'ok'];
   await follow('Replay…');
-  await sees('A replay leaves parked events parked');
+  await sees('leaves out 1 event that is still waiting or parked');
   await page.getByLabel('Reason').fill('fixed');
-  await press('Replay 1 event');
+  await press('Replay what is not waiting or parked');
   await sees('completed');
-  assert.equal(sample.accepted.length, 1);
-  await finds(event.split('/console')[1], 'replayed');
+  await sees('leaves out 1 event');
+  assert.equal(sample.accepted.length, 0);
+  await page.goto(event);
 
   await press('Retry');
   await sees('This key is not parked');
-  assert.deepEqual(sample.accepted.map((request) => request.match(/"currency":"(\w+)"/)[1]), ['XXX', 'XXX', 'EUR']);
+  assert.deepEqual(sample.accepted.map((request) => request.match(/"currency":"(\w+)"/)[1]), ['XXX', 'EUR']);
 });
 
 scenario("one search leads from an application's webhook-id to its event", {}, async ({ sample, page, signInAs, finds, sees, follow, press, fill }) => {

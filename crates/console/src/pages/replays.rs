@@ -58,7 +58,7 @@ fn replay_form(
     visit: &Visit,
     filter: &BTreeMap<&str, String>,
     destinations: &[&str],
-    events: u64,
+    preview: &ReplayPreview,
 ) -> Markup {
     let filter_destination = filter.get("destination").map(String::as_str);
     let selected_name = filter_destination.map(|name| {
@@ -90,7 +90,10 @@ fn replay_form(
                 input type="checkbox" name="new_key" value="1";
                 span { "Use new idempotency keys, so that the application processes the events again" }
             }
-            div.actions { button.button.primary { "Replay " (count(events, "event")) } }
+            div.actions { button.button.primary {
+                // The destination that is chosen here decides how many of the pending events are left out.
+                @if preview.pending > 0 { "Replay what is not waiting or parked" } @else { "Replay " (count(preview.events - preview.without_body, "event")) }
+            } }
         }
     }
 }
@@ -113,10 +116,13 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
         .iter()
         .map(|destination| destination.name.as_str())
         .collect();
+    // A tenant token must name a destination.
+    let to =
+        (names.first()).filter(|_| !visit.is_operator() && !filter.contains_key("destination"));
     let preview: ReplayPreview = visit
         .post(
             "/replays?dry_run=true",
-            &json!({ "filter": filter, "to": names.first() }),
+            &json!({ "filter": filter, "to": to }),
         )
         .await?;
     // The job must select the previewed events: an age must not move, and later events must not be included.
@@ -140,7 +146,7 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
         @if preview.events == 0 {
             div.card.flush { (empty_state("No event matches", html! { a href=(visit.link("/events")) { "Search again" } "." })) }
         } @else {
-            (replay_form(&visit, &filter, &names, preview.events - preview.without_body))
+            (replay_form(&visit, &filter, &names, &preview))
         }
     };
     Page::new("New replay", body).into()

@@ -64,7 +64,10 @@ pub struct ReplayPreview {
     pub events: u64,
     /// The number of them that cannot be sent, because their bodies are not stored.
     pub without_body: u64,
-    /// The number of them that are still queued, waiting or parked, and may arrive twice. A tenant token does not see it.
+    /// The number of them that are left out for at least one destination, because they are still waiting or parked.
+    #[serde(default)]
+    pub pending: u64,
+    /// The number of them that are still queued, and may arrive twice. A tenant token does not see it.
     pub still_live: Option<u64>,
     /// The number of them that have been dropped for any destination. A tenant token does not see it.
     pub dropped: Option<u64>,
@@ -107,7 +110,7 @@ pub struct Replay {
     /// The number of events that have been selected.
     pub total: u64,
     /// The numbers of events that were `delivered`, were `skipped` as already processed, have `failed`, are `blocked` behind a
-    /// failure, are `missing` their bodies, or are `unrouted`.
+    /// failure, are `missing` their bodies, are `unrouted`, or were left out as `pending`, which means waiting or parked.
     pub counts: std::collections::BTreeMap<String, u64>,
     /// Some of the paused or failing destinations for which the job waits.
     pub waiting_for: Vec<String>,
@@ -181,6 +184,22 @@ fn count_pages(
     Ok(true)
 }
 
+impl ReplayPreview {
+    /// Returns the warning for a job that leaves out `count` events.
+    pub fn pending_warning(count: u64) -> Option<Finding> {
+        let events = match count {
+            0 => return None,
+            1 => "1 event that is".into(),
+            _ => format!("{count} events that are"),
+        };
+        Some(Finding {
+        field: String::new(),
+        message: format!("the replay leaves out {events} still waiting or parked"),
+        hint: Some("waiting events arrive by themselves, and a retry of a parked key sends its events in order".into()),
+    })
+    }
+}
+
 /// The jobs of one tenant or of all, at one time.
 pub(crate) struct TenantReplays<'a> {
     pub store: &'a mut HistoryStore,
@@ -206,30 +225,6 @@ impl TenantReplays<'_> {
             filter,
             self.scope,
         ))
-    }
-
-    /// Returns a warning if the filter selects events that are parked, as far as the token sees.
-    fn parked_warning(&mut self, filter: &Filter) -> ApiResult<Option<Finding>> {
-        let parked = Filter {
-            state: filter.state.or(Some(State::Parked)),
-            among: self.scope.visible_destinations(),
-            ..filter.clone()
-        };
-        let has_parked = parked.state == Some(State::Parked)
-            && !self
-                .store
-                .search(&parked, Order::NewestFirst, None, 1)?
-                .events
-                .is_empty();
-        Ok(has_parked.then(|| Finding {
-            field: String::new(),
-            message:
-                "a replay leaves parked events parked, so later events of their keys still wait"
-                    .into(),
-            hint: Some(
-                "retry the parked keys instead, which sends their events once and in order".into(),
-            ),
-        }))
     }
 
     /// Validates the settings of a new job.
@@ -310,6 +305,7 @@ impl TenantReplays<'_> {
         let filter = request.selection();
         let mut events = 0_u64;
         let mut events_with_body = 0_u64;
+        let mut pending = 0_u64;
         let mut still_live = 0_u64;
         let mut dropped_count = 0_u64;
         let mut cursor = None;
@@ -321,17 +317,19 @@ impl TenantReplays<'_> {
             events += keys.len() as u64;
             events_with_body += self.store.count_payloads(&keys)? as u64;
             for event in &page.events {
-                still_live += u64::from(event.is_live());
+                pending += u64::from(event.is_pending(request.to.as_deref()));
+                still_live += u64::from(event.state == State::Queued);
                 dropped_count += u64::from(event.is_dropped());
             }
             cursor = page.next;
             Ok(cursor.is_some())
         })?;
         let (gaps, mut warnings) = self.gaps_and_warnings(&request.filter)?;
-        warnings.extend(self.parked_warning(&filter)?);
+        warnings.extend(ReplayPreview::pending_warning(pending));
         Ok(ReplayPreview {
             events,
             without_body: events - events_with_body,
+            pending,
             still_live: (!self.scope.is_restricted()).then_some(still_live),
             dropped: (!self.scope.is_restricted()).then_some(dropped_count),
             is_complete,
@@ -388,7 +386,9 @@ impl TenantReplays<'_> {
         });
         let (gaps, mut warnings) =
             self.gaps_and_warnings(&job.request.filter.before(job.created_at))?;
-        warnings.extend(self.parked_warning(&job.request.selection())?);
+        warnings.extend(ReplayPreview::pending_warning(
+            job.progress.counts.get(ReplayOutcome::Pending),
+        ));
         Ok(Replay {
             failures: Some(failures.collect()),
             gaps: Some(gaps),

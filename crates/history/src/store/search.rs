@@ -103,9 +103,12 @@ pub struct EventSummary {
 }
 
 impl EventSummary {
-    /// Returns whether the event is still queued, waiting or parked.
-    pub fn is_live(&self) -> bool {
-        matches!(self.state, State::Queued | State::Waiting | State::Parked)
+    /// Returns whether the event is waiting or parked, and may still go to `destination`, or to any destination. A replay
+    /// leaves it out there, because it could overtake earlier events and would arrive again later.
+    pub fn is_pending(&self, destination: Option<&str>) -> bool {
+        let state_there = destination.and_then(|name| self.destinations.get(name));
+        matches!(self.state, State::Waiting | State::Parked)
+            && !state_there.is_some_and(|state| state.is_final())
     }
 
     /// Returns whether the routes or an operator have dropped the event for any destination.

@@ -149,16 +149,17 @@ contract! {
 }
 
 #[test]
-fn requests_and_progress_are_stored_in_the_form_of_version_2() {
+fn requests_and_progress_are_read_from_the_form_of_version_2() {
     let request = json!({
         "filter": { "tenant": "t", "source": "s", "type": "k", "id": "i", "key": "g", "state": "parked", "destination": "d", "since": 1, "until": 2, "fields": [["/a", "b"]] },
         "arrived_before": 3, "to": "app", "rate": 4, "new_key": true, "who": "w", "reason": "r",
     });
-    let progress = json!({
+    let mut progress = json!({
         "last_selected": Uuid::max(), "is_selected": true, "total": 21, "waiting_for": ["app"],
         "counts": { "delivered": 1, "skipped": 2, "failed": 3, "blocked": 4, "missing": 5, "unrouted": 6 },
     });
     let parsed: (ReplayRequest, ReplayProgress) =
         serde_json::from_value(json!([request, progress])).unwrap();
+    progress["counts"]["pending"] = json!(0);
     assert_eq!(json!(parsed), json!([request, progress]));
 }

@@ -222,8 +222,12 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         self.progress.total += names.len().max(1) as u64;
         self.progress.last_selected = Some(event.delivery);
         let item = ReplayItem::from(event);
-        self.unsaved
-            .added
-            .extend(names.into_iter().map(|name| (name.to_owned(), item)));
+        for name in names {
+            if event.is_pending(Some(name)) {
+                self.count_outcome(ReplayOutcome::Pending);
+            } else {
+                self.unsaved.added.push((name.to_owned(), item));
+            }
+        }
     }
 }

@@ -2,8 +2,10 @@
 
 use std::io::Write;
 
-use hookgate_control::ControlStore;
-use hookgate_history::{Filter, Gap, HistoryStore, MAX_PAGE, Order, RemovedPeriod, ReplayRequest};
+use hookgate_control::{ControlStore, ReplayPreview};
+use hookgate_history::{
+    Filter, Gap, HistoryStore, MAX_PAGE, Order, RemovedPeriod, ReplayRequest, State,
+};
 use hookgate_message::escape;
 use hookgate_worker::hosted::commands::parse_note;
 use serde::Serialize;
@@ -59,7 +61,9 @@ struct Preview {
     events: u64,
     /// The events that cannot be sent, because their bodies are not stored.
     without_body: u64,
-    /// The events that are still queued, waiting or parked.
+    /// The events that are left out for at least one destination, because they are still waiting or parked.
+    pending: u64,
+    /// The events that are still queued.
     still_live: u64,
     /// The events that the routes or an operator have dropped for any destination.
     dropped: u64,
@@ -75,7 +79,12 @@ impl Preview {
         err: &mut dyn Write,
     ) -> Result<Self, AdminClientError> {
         let counts = match history {
-            History::Local(store) => Self::count(store, &request.selection(), err)?,
+            History::Local(store) => {
+                let counts = Self::count(store, request, err)?;
+                let warnings = Vec::from_iter(ReplayPreview::pending_warning(counts.pending));
+                print_warnings(&serde_json::json!({ "warnings": warnings }), err)?;
+                counts
+            }
             History::Remote(api) => {
                 let preview = api.preview_replay(request)?;
                 if !preview.is_complete {
@@ -94,6 +103,7 @@ impl Preview {
                 Self {
                     events: preview.events,
                     without_body: preview.without_body,
+                    pending: preview.pending,
                     still_live: preview.still_live.unwrap_or(0),
                     dropped: preview.dropped.unwrap_or(0),
                     ..Self::default()
@@ -110,9 +120,10 @@ impl Preview {
 
     fn count(
         store: &mut HistoryStore,
-        filter: &Filter,
+        request: &ReplayRequest,
         err: &mut dyn Write,
     ) -> Result<Self, AdminClientError> {
+        let filter = &request.selection();
         let mut preview = Self::default();
         let mut progress = Progress::new(err);
         let mut page_cursor = None;
@@ -122,7 +133,8 @@ impl Preview {
             preview.events += keys.len() as u64;
             preview.without_body += (keys.len() - store.count_payloads(&keys)?) as u64;
             for event in &page.events {
-                preview.still_live += u64::from(event.is_live());
+                preview.pending += u64::from(event.is_pending(request.to.as_deref()));
+                preview.still_live += u64::from(event.state == State::Queued);
                 preview.dropped += u64::from(event.is_dropped());
             }
             progress.show(|| format!("{} found so far", count_with_noun(preview.events, "event")));
@@ -142,10 +154,7 @@ impl Preview {
             )?;
         }
         let undelivered_counts = [
-            (
-                self.still_live,
-                "still queued, waiting or parked, which may arrive twice",
-            ),
+            (self.still_live, "still queued, which may arrive twice"),
             (self.dropped, "that had been dropped"),
         ];
         for (number, state) in undelivered_counts
@@ -282,8 +291,12 @@ impl ReplayCommand {
         let preview = Preview::read(&mut history, &request, err)?;
         preview.warn(err)?;
         filter::warn_of_retention(preview.removed, &request.filter, err)?;
+        let exception = match preview.pending {
+            0 => String::new(),
+            count => format!(", except for {count} still waiting or parked"),
+        };
         let plan = format!(
-            "{} {}",
+            "{} {}{exception}",
             count_with_noun(preview.events, "event"),
             replays::report::describe_request(&request)
         );

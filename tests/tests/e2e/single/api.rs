@@ -11,6 +11,7 @@ mod loops;
 mod lost_control;
 mod masking;
 mod operations;
+mod pending_replays;
 mod permissions;
 mod plugins;
 mod queues;

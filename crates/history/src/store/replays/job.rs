@@ -54,17 +54,20 @@ pub enum ReplayOutcome {
     Missing,
     /// The event has no destination.
     Unrouted,
+    /// The event was left out, because it is still waiting or parked.
+    Pending,
 }
 
 impl ReplayOutcome {
     /// All outcomes.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Delivered,
         Self::Skipped,
         Self::Failed,
         Self::Blocked,
         Self::Missing,
         Self::Unrouted,
+        Self::Pending,
     ];
 
     /// Returns the name in commands and metrics.
@@ -76,6 +79,7 @@ impl ReplayOutcome {
             Self::Blocked => "blocked",
             Self::Missing => "missing",
             Self::Unrouted => "unrouted",
+            Self::Pending => "pending",
         }
     }
 }
@@ -90,6 +94,7 @@ pub struct ReplayCounts {
     blocked: u64,
     missing: u64,
     unrouted: u64,
+    pending: u64,
 }
 
 impl ReplayCounts {
@@ -101,6 +106,7 @@ impl ReplayCounts {
             ReplayOutcome::Blocked => &mut self.blocked,
             ReplayOutcome::Missing => &mut self.missing,
             ReplayOutcome::Unrouted => &mut self.unrouted,
+            ReplayOutcome::Pending => &mut self.pending,
         }
     }
 
@@ -186,7 +192,7 @@ pub enum ReplayState {
     Selecting,
     /// A worker is sending the events.
     Running,
-    /// Every event that has a destination has arrived.
+    /// Every event has arrived, unless it has no destination or was left out.
     Completed,
     /// The job has ended, and some events have not arrived, or none had a destination.
     Failed,

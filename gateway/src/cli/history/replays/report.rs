@@ -123,6 +123,7 @@ fn explanation(outcome: ReplayOutcome, request: &ReplayRequest) -> &'static str 
         ReplayOutcome::Blocked => ", behind a failed event of the same key",
         ReplayOutcome::Missing => ", without a body in the history",
         ReplayOutcome::Unrouted => ", without a destination",
+        ReplayOutcome::Pending => ", left out because they are still waiting or parked",
     }
 }
 
