@@ -31,6 +31,9 @@ pub struct TemplatedHead {
     /// A buffer that the request uses instead of a copy, if the event's body borrows from it.
     #[doc(hidden)]
     pub shared_body: bytes::Bytes,
+    /// The event's context, if it has kept signatures that a body template has removed and may have copied.
+    #[doc(hidden)]
+    pub signed_context: Option<Box<hookgate_message::Context<'static>>>,
 }
 
 /// Delivers events to one destination.
