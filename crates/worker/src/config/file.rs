@@ -404,8 +404,7 @@ impl Parking {
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Admin {
-    /// The address and port. Default `"127.0.0.1:8090"`. Without `token`, anyone who can connect can run commands, so
-    /// do not expose it to the internet.
+    /// The address and port. Default `"127.0.0.1:8090"`.
     pub listen: SocketAddr,
     /// The host names that clients use for this listener, without a port. If set, `/destinations` and commands
     /// return 403 unless the `Host` header is one of these names, an IP address or `localhost`. Default: any name is
@@ -413,7 +412,8 @@ pub(super) struct Admin {
     pub hosts: Vec<String>,
     /// A secret reference to a token of at least 16 characters, which requests must send as
     /// `Authorization: Bearer TOKEN`. Requests without the token get 401, except for `/healthz` and `/readyz`. The
-    /// worker's commands read the token from this file. Default: no token is required.
+    /// worker's commands read the token from this file. Default:
+    /// [a generated token](../operations/one-machine.md#admin-listener), which `/metrics` does not need.
     pub token: Option<SecretRef>,
 }
 

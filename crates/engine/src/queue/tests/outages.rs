@@ -410,7 +410,7 @@ async fn with_expired(ids: &[&str], has_backlog: bool) -> Scenario {
     for id in ids {
         scenario.send(id);
     }
-    sleep(Duration::from_hours(74)).await;
+    scenario.pass_half_days(7).await;
     scenario
 }
 
