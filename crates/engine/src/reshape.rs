@@ -3,18 +3,24 @@
 //! Every attempt starts again from the original event, so the queue, the backlog and the history hold nothing else.
 
 pub mod input;
+mod redaction;
 pub mod refetch;
 pub mod script;
 mod shares;
 pub mod template;
 
+use std::collections::HashMap;
+
+use data_encoding::BASE64URL_NOPAD;
 use hookgate_delivery::breaker::ProbeOrder;
 use hookgate_delivery::item::ItemPosition;
 use hookgate_delivery::outcome::FailedAttempt;
 use hookgate_message::Received;
 use hookgate_template::program::Item;
-use input::{InputCache, with_item};
+use input::{InputCache, apply_item, with_item};
+use redaction::MaskedRequest;
 use refetch::Refetch;
+use ring::digest::{Context, SHA256};
 use script::{Script, ScriptOutput};
 use template::{Rendered, RequestTemplate};
 
@@ -25,6 +31,8 @@ pub struct Reshaper {
     pub refetch: Option<Refetch>,
     /// Turns the event into any number of items.
     pub transform: Option<Script>,
+    /// Whether the transform is `redact`, whose last item lists the values that it has removed.
+    pub redacts: bool,
     /// Builds the request for each item.
     pub template: RequestTemplate,
 }
@@ -36,7 +44,33 @@ pub enum Items {
     /// The provider's current resource.
     Fetched(Item),
     /// The items that a transform has produced.
-    Transformed(ScriptOutput),
+    Transformed {
+        /// The items.
+        output: ScriptOutput,
+        /// The text that each item adds to the event's idempotency key.
+        suffixes: Vec<String>,
+        /// The attributes that replace the event's after a redaction.
+        masked: Option<Box<MaskedRequest>>,
+    },
+}
+
+/// Returns the suffixes for items whose positions may differ between attempts. Each has a digest of the item's id, or else
+/// of its body, and the item's number among equal ones.
+fn suffixes_by_identity(items: &[Item]) -> Vec<String> {
+    let mut counts = HashMap::new();
+    let suffix = |item: &Item| {
+        let mut digest = Context::new(&SHA256);
+        digest.update(item.kind.as_deref().unwrap_or_default().as_bytes());
+        digest.update(&[u8::from(item.id.is_some())]);
+        digest.update(item.id.as_ref().map_or(&*item.body, String::as_bytes));
+        let digest = BASE64URL_NOPAD.encode(&digest.finish().as_ref()[..15]);
+        let number = counts
+            .entry(digest.clone())
+            .and_modify(|count| *count += 1)
+            .or_insert(0);
+        format!("_{digest}_{number}")
+    };
+    items.iter().map(suffix).collect()
 }
 
 impl Items {
@@ -49,7 +83,7 @@ impl Items {
     pub fn len(&self) -> usize {
         match self {
             Self::Original | Self::Fetched(_) => 1,
-            Self::Transformed(ScriptOutput { items, .. }) => items.len(),
+            Self::Transformed { output, .. } => output.items.len(),
         }
     }
 
@@ -58,9 +92,17 @@ impl Items {
         match self {
             Self::Original => with_item(original, None),
             Self::Fetched(item) => with_item(original, Some(item)),
-            Self::Transformed(ScriptOutput { items, .. }) => {
-                let mut event = with_item(original, items.get(index));
-                event.context.effect = format!("{}_{index}", original.effect()).into();
+            Self::Transformed {
+                output,
+                suffixes,
+                masked,
+            } => {
+                let unchanged = || with_item(original, None);
+                let event = masked
+                    .as_ref()
+                    .map_or_else(unchanged, |masked| masked.apply(original));
+                let mut event = apply_item(event, &output.items[index]);
+                event.context.effect = format!("{}{}", original.effect(), suffixes[index]).into();
                 event
             }
         }
@@ -114,13 +156,31 @@ impl Reshaper {
                 &InputCache::default(),
             )
             .await?;
+        let masked = match self.redacts.then(|| output.items.pop()).flatten() {
+            Some(report) if report.body.contains(&b'\n') || event.context.query.is_some() => Some(
+                Box::new(Box::pin(MaskedRequest::new(transform, event, &report)).await?),
+            ),
+            _ => None,
+        };
+        // A stored event never changes, but the provider's resource does.
+        let suffixes = if fetched.is_some() && !self.redacts {
+            suffixes_by_identity(&output.items)
+        } else {
+            (0..output.items.len())
+                .map(|index| format!("_{index}"))
+                .collect()
+        };
         if output.items.len() > 1 {
-            for (index, item) in output.items.iter_mut().enumerate() {
+            for (item, suffix) in output.items.iter_mut().zip(&suffixes) {
                 item.id
-                    .get_or_insert_with(|| format!("{}_{index}", event.id));
+                    .get_or_insert_with(|| format!("{}{suffix}", event.id));
             }
         }
-        Ok(Items::Transformed(output))
+        Ok(Items::Transformed {
+            output,
+            suffixes,
+            masked,
+        })
     }
 
     /// Runs the template on one of `items`. `cache` is that of the original event.

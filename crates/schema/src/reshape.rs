@@ -98,7 +98,7 @@ settings! {
 }
 
 /// The options of a transform, which only the transform interprets.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(transparent)]
 pub struct TransformTable(pub toml::Table);
 

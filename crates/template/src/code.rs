@@ -76,12 +76,12 @@ fn replace<'a>(instruction: &Instruction<'a>, keeps_digits: bool) -> Vec<Instruc
         Instruction::StringConcat => call("#~", 2),
         Instruction::Slice => call("#slice", 4),
         Instruction::In => call("#in", 2),
-        Instruction::Eq if keeps_digits => test("#eq"),
-        Instruction::Ne if keeps_digits => test("#ne"),
-        Instruction::Lt if keeps_digits => test("#lt"),
-        Instruction::Lte if keeps_digits => test("#le"),
-        Instruction::Gt if keeps_digits => test("#gt"),
-        Instruction::Gte if keeps_digits => test("#ge"),
+        Instruction::Eq => test("#eq"),
+        Instruction::Ne => test("#ne"),
+        Instruction::Lt => test("#lt"),
+        Instruction::Lte => test("#le"),
+        Instruction::Gt => test("#gt"),
+        Instruction::Gte => test("#ge"),
         Instruction::GetItem if keeps_digits => {
             return vec![call("#number", 1), Instruction::GetItem];
         }

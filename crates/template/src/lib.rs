@@ -19,6 +19,7 @@ mod arguments;
 pub mod charset;
 mod code;
 mod coercion;
+mod comparison;
 mod decimal;
 mod environment;
 mod filters;

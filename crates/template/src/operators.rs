@@ -12,7 +12,7 @@ use crate::coercion::{call_tolerating_absent, with_numbers};
 use crate::decimal::{self, to_number};
 use crate::json::invalid_operation;
 use crate::output::or_empty_text;
-use crate::{patterns, text};
+use crate::{comparison, patterns, text};
 
 /// Adds the functions that compiled code calls in place of operators.
 pub(crate) fn add_to(environment: &mut Environment<'_>) {
@@ -98,6 +98,11 @@ pub(crate) fn perform_test(
             state.perform_test(name, operands).map(Value::from)
         })
     };
+    if let [left, right] = operands
+        && let Some(result) = comparison::with_text(state, name, left, right)?
+    {
+        return Ok(result.into());
+    }
     match (name, operands) {
         ("eq" | "ne", [left, right]) if left.as_object().or(right.as_object()).is_none() => {
             Ok(((left == right) == (name == "eq")).into())

@@ -70,6 +70,56 @@ fn filters_read_the_body_the_headers_and_the_event() {
 }
 
 #[test]
+fn text_that_is_a_number_compares_as_one_with_a_number() {
+    let body = r#"{"small": "5.00", "large": " 250.50", "exact": 1.10, "id": "9007199254740993", "word": "n/a",
+        "items": [{"price": "9"}, {"price": "10.5"}, {"price": "free"}]}"#;
+    for (filter, expected) in [
+        (
+            "body.small < 100 and 100 > body.small and body.small <= 5 and body.large >= 100",
+            true,
+        ),
+        (
+            "body.small >= 100 or body.large < 100 or 100 <= body.small",
+            false,
+        ),
+        (
+            "1 < body.small < 6 and body.small == 5 and not body.small != 5.0 and body.exact == '1.1'",
+            true,
+        ),
+        (
+            "body.id == 9007199254740993 and body.id > 9007199254740992",
+            true,
+        ),
+        (
+            "body.small in [4, 5] and 5 in ['5'] and body.small not in [6]",
+            true,
+        ),
+        ("'-1e2' < 0 and '007' == 7", true),
+        (
+            "body['items'] | selectattr('price', '>', 9) | length == 1",
+            true,
+        ),
+        (
+            "body['items'] | selectattr('price', 'lt', 10) | length == 1",
+            true,
+        ),
+        (
+            "body.word < 1 or body.word > 1 or body.word <= 1 or body.word >= 1 or body.word == 1",
+            false,
+        ),
+        ("'inf' > 1 or 'NaN' > 1 or '1,000' > 1 or '' == 0", false),
+        ("body.word != 1 and body.small != '5' and '10' < '9'", true),
+    ] {
+        let result = render(Format::Condition, filter, body);
+        assert_eq!(
+            result.map(|text| !text.is_empty()),
+            Ok(expected),
+            "{filter}"
+        );
+    }
+}
+
+#[test]
 fn a_body_is_parsed_only_if_it_is_read() {
     let invalid_input = input("application/json", "{");
     assert_eq!(

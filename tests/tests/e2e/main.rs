@@ -37,6 +37,7 @@ mod readme;
 mod rejects;
 mod reload;
 mod remote;
+mod required_settings;
 mod reshape;
 mod send;
 mod setup;

@@ -75,7 +75,7 @@ impl SentBatches {
 fn cumulative_digests(items: &Items) -> Vec<String> {
     let mut digest = Context::new(&SHA256);
     match items {
-        Items::Transformed(output) if items.len() > 1 => output
+        Items::Transformed { output, .. } if items.len() > 1 => output
             .items
             .iter()
             .map(|item| {

@@ -132,25 +132,27 @@ pub(super) fn decode(
 
 /// Returns the event with an item's body and attributes, or unchanged.
 pub(super) fn with_item<'a>(event: &'a Received<'_>, item: Option<&'a Item>) -> Received<'a> {
-    let mut new_event = Received {
+    let event = Received {
         context: event.context.clone(),
         body: (*event.body).into(),
         ..*event
     };
-    if let Some(item) = item {
-        new_event.context.headers.retain(|(name, _)| {
-            !BODY_HEADERS
-                .iter()
-                .any(|known| known.eq_ignore_ascii_case(name))
-        });
-        (new_event.body, new_event.content_type) =
-            ((*item.body).into(), item.content_type.as_deref());
-        new_event.kind = item.kind.as_deref().unwrap_or(event.kind);
-        if let Some(id) = &item.id {
-            (new_event.id, new_event.context.id) = (id, Some(id.into()));
-        }
+    item.into_iter().fold(event, apply_item)
+}
+
+/// Gives an event an item's body and attributes.
+pub(super) fn apply_item<'a>(mut event: Received<'a>, item: &'a Item) -> Received<'a> {
+    event.context.headers.retain(|(name, _)| {
+        !BODY_HEADERS
+            .iter()
+            .any(|known| known.eq_ignore_ascii_case(name))
+    });
+    (event.body, event.content_type) = ((*item.body).into(), item.content_type.as_deref());
+    event.kind = item.kind.as_deref().unwrap_or(event.kind);
+    if let Some(id) = &item.id {
+        (event.id, event.context.id) = (id, Some(id.into()));
     }
-    new_event
+    event
 }
 
 #[cfg(test)]

@@ -180,7 +180,7 @@ impl Script {
         })
     }
 
-    async fn run(
+    pub(super) async fn run(
         &self,
         event: &Received<'_>,
         cache: &InputCache,

@@ -113,6 +113,7 @@ pub(super) fn read(
             .as_ref()
             .and_then(|table| read_refetch(file, table, &at.then("refetch"), loader)),
         transform: read_transform(file, section, &at.then("transform"), loader),
+        redacts: is_redaction(section),
         template: section
             .template
             .as_ref()
@@ -169,6 +170,11 @@ fn read_refetch(
     })
 }
 
+fn is_redaction(section: &Written) -> bool {
+    let name = section.transform.as_deref().unwrap_or_default();
+    name.trim().eq_ignore_ascii_case("redact")
+}
+
 fn read_transform(
     file: &File,
     section: &Written,
@@ -191,10 +197,11 @@ fn read_transform(
     let source = path
         .as_deref()
         .map_or(TransformSource::BuiltIn(&name), TransformSource::File);
-    let loaded = loader.ok_or_report(
-        at,
-        programs.transform(source, section.transform_options.json()),
-    )?;
+    let mut options = section.transform_options.clone();
+    if is_redaction(section) {
+        options.0.insert("report".into(), true.into());
+    }
+    let loaded = loader.ok_or_report(at, programs.transform(source, options.json()))?;
     loaded.digest.hash(&mut loader.fingerprint);
     Some(Script {
         program: loaded.program,

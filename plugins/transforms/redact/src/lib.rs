@@ -12,11 +12,18 @@ use serde_json::value::RawValue;
 
 const MAX_DEPTH: usize = 64;
 
+/// Longer values are documents, which no header or URL repeats.
+const MAX_REPORTED_BYTES: usize = 8 << 10;
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Redact {
     fields: Vec<Field>,
     replacement: Option<String>,
+    /// Whether a second item has the replacement and each removed value, on lines of their own. The worker sets this, and
+    /// masks the values in the rest of the request.
+    #[serde(default)]
+    report: bool,
 }
 
 hookgate_transform::transform!(Redact);
@@ -95,7 +102,7 @@ impl Redact {
     }
 
     /// Returns a JSON object or array in which all other bytes are unchanged.
-    fn json(&self, text: &str) -> serde_json::Result<String> {
+    fn json(&self, text: &str, removed: &mut String) -> serde_json::Result<String> {
         let mut search = Search {
             options: self,
             path: Vec::new(),
@@ -111,19 +118,29 @@ impl Redact {
             let start = value.as_ptr().addr() - text.as_ptr().addr();
             output.extend([&text[copied..start], &replacement]);
             copied = start + value.len();
+            list_json_values(value, 0, removed)?;
         }
         Ok(output + &text[copied..])
     }
 
     /// Returns a form in which all other bytes are unchanged.
-    fn form(&self, body: &[u8], charset: Charset) -> serde_json::Result<Vec<u8>> {
+    fn form(
+        &self,
+        body: &[u8],
+        charset: Charset,
+        removed: &mut String,
+    ) -> serde_json::Result<Vec<u8>> {
         let mut fields = Vec::new();
         for field in body.split(|byte| *byte == b'&') {
             let (name, value) = split_field(field);
             let value = unescape(value);
             let value_charset = charset.preserving(&value);
             fields.push(
-                match self.field(&charset.decode_field(name), &value_charset.decode(&value))? {
+                match self.field(
+                    &charset.decode_field(name),
+                    &value_charset.decode(&value),
+                    removed,
+                )? {
                     Some(new) if !field.is_empty() => {
                         let escaped: String =
                             form_urlencoded::byte_serialize(&value_charset.encode(new)).collect();
@@ -137,7 +154,12 @@ impl Redact {
     }
 
     /// Returns the new value of a form's field, if it changes.
-    fn field(&self, name: &str, value: &str) -> serde_json::Result<Option<String>> {
+    fn field(
+        &self,
+        name: &str,
+        value: &str,
+        removed: &mut String,
+    ) -> serde_json::Result<Option<String>> {
         // `data[email]` is the field `email` within `data`.
         let path: Vec<_> = name
             .split(['[', ']'])
@@ -146,9 +168,10 @@ impl Redact {
             .collect();
         let mut ancestors = (1..=path.len()).filter_map(|length| path.get(..length));
         if self.matches(&[name.to_lowercase()]) || ancestors.any(|path| self.matches(path)) {
+            list_value(value, removed);
             Ok(Some(self.replacement().into()))
         } else if is_container(value) && serde_json::from_str::<&RawValue>(value).is_ok() {
-            Ok(Some(self.json(value)?).filter(|new| new != value))
+            Ok(Some(self.json(value, removed)?).filter(|new| new != value))
         } else {
             // In truncated or otherwise invalid JSON, the end of a field's value is unknown.
             Ok(
@@ -171,6 +194,34 @@ impl Redact {
 
 fn is_container(text: &str) -> bool {
     text.trim_start().starts_with(['{', '['])
+}
+
+/// Adds a line to the report. A text with a line break cannot occur in a header or a URL.
+fn list_value(text: &str, removed: &mut String) {
+    let text = text.trim();
+    if !text.is_empty() && text.len() <= MAX_REPORTED_BYTES && !text.contains('\n') {
+        removed.extend(["\n", &text.to_lowercase()]);
+    }
+}
+
+/// Adds the strings and numbers in a JSON value to the report.
+fn list_json_values(json: &str, depth: usize, removed: &mut String) -> serde_json::Result<()> {
+    match json.as_bytes().first() {
+        Some(b'{' | b'[') if depth < MAX_DEPTH => {
+            return for_each_entry(json, |entry| {
+                list_json_values(&json[entry.value], depth + 1, removed)
+            });
+        }
+        Some(b'"') if json.len() <= MAX_REPORTED_BYTES => {
+            list_value(
+                &serde_json::from_str::<String>(json).unwrap_or_default(),
+                removed,
+            );
+        }
+        Some(b'-' | b'0'..=b'9') => list_value(json, removed),
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Collects the values to replace, in the order of the text.
@@ -239,20 +290,22 @@ impl Transform for Redact {
         // UTF-16 needs its byte order mark.
         let text = decoded.trim_start_matches('\u{feff}');
         let mark = &decoded[..decoded.len() - text.len()];
+        let mut removed = self.replacement().replace(char::is_control, " ");
         let body = if is_container(text) {
-            self.json(text).map(|mut json| {
+            self.json(text, &mut removed).map(|mut json| {
                 json.insert_str(0, mark);
                 charset.encode(json)
             })
         } else if text.is_empty()
             || (content_type.starts_with(FORM) && mark.is_empty() && !charset.is_utf16())
         {
-            self.form(bytes, charset)
+            self.form(bytes, charset, &mut removed)
         } else {
             return Err("the body is neither a JSON object or array nor a form".into());
         };
-        Ok(vec![Item::new(body.map_err(|error| {
-            format!("the JSON cannot be redacted: {error}")
-        })?)])
+        let body = body.map_err(|error| format!("the JSON cannot be redacted: {error}"))?;
+        let mut items = vec![Item::new(body)];
+        items.extend(self.report.then(|| Item::new(removed.into_bytes())));
+        Ok(items)
     }
 }

@@ -253,6 +253,64 @@ async fn backlogs_history_and_tenants_in_postgres_are_taken_over() {
     }
 }
 
+async fn assert_rejected_settings_keep_their_meaning(store: Stores) {
+    let mut site = Installation::restore("2cf7a97", store, KILLED_ARCHIVE).await;
+    // The second start reads the format that the first one's change has stored.
+    for name in ["first", "second"] {
+        site.start("serve --role gateway").await;
+        for (path, field, value) in [
+            ("limits", "history_retention", json!("2months")),
+            ("limits", "rate", json!("600/min")),
+            ("sources/months", "max_age", json!("1months")),
+            ("sources/no-id", "repeat", json!("duplicate")),
+            ("sources/unknown-option", "options", json!({})),
+        ] {
+            let object = site
+                .api(&format!("GET tenants/careless/{path}"), json!({}))
+                .await;
+            assert_eq!(object["settings"][field], value, "{object}");
+        }
+        for status in [202, 200] {
+            assert_eq!(
+                site.send("careless/no-id", &format!("{name}-1"))
+                    .await
+                    .status,
+                status
+            );
+        }
+        assert_eq!(
+            site.send("careless/unknown-option", "unsigned-1")
+                .await
+                .status,
+            401
+        );
+        assert_eq!(
+            site.send("careless/any-topic", "forged-1").await.status,
+            503
+        );
+        let status = String::from_utf8(site.run("status").await).unwrap();
+        assert!(status.contains("careless/any-topic"), "{status}");
+        let to = format!("http://{}", site.gateway().ingress);
+        site.run(&format!("send careless/no-id --to {to}")).await;
+        site.api(
+            &format!("PUT tenants/careless/routes/{name}"),
+            json!({"to": []}),
+        )
+        .await;
+        site.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn stored_settings_that_are_now_rejected_keep_their_meaning() {
+    assert_rejected_settings_keep_their_meaning(Stores::File).await;
+}
+
+#[tokio::test]
+async fn stored_settings_that_are_now_rejected_keep_their_meaning_in_postgres() {
+    assert_rejected_settings_keep_their_meaning(Stores::Postgres).await;
+}
+
 #[tokio::test]
 async fn the_management_api_has_no_breaking_change() {
     for release in RELEASES {

@@ -1,5 +1,6 @@
 //! Tests `refetch` against a mock of the provider's API.
 
+use std::collections::HashSet;
 use std::sync::atomic::AtomicBool;
 
 use super::*;
@@ -63,6 +64,56 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
         "Bearer the-key-of-the-tests"
     );
     assert_ne!(fetches[0].header("stripe-version"), "");
+}
+
+#[tokio::test]
+async fn an_item_keeps_its_idempotency_key_when_a_refetch_changes_the_list() {
+    for options in ["{}", "{ id = '/id' }"] {
+        let fetches = AtomicU16::new(0);
+        let api = MockServer::start(move |_| {
+            let ids = match fetches.fetch_add(1, Ordering::SeqCst) {
+                0 => ["old", "stuck"].as_slice(),
+                _ => &["new", "old", "old", "last"],
+            };
+            let items: Value = ids.iter().map(|id| json!({ "id": id })).collect();
+            Some((200, items.to_string()))
+        });
+        let application = MockServer::start(|request| {
+            let status = if request.body == r#"{"id":"stuck"}"# {
+                503
+            } else {
+                200
+            };
+            Some((status, String::new()))
+        });
+        let (api, application) = (api.await.unwrap(), application.await.unwrap());
+        let settings = format!(
+            "transform = 'split'\ntransform_options = {options}\nrefetch = {{ url = 'http://{}/list', allow_private = true }}",
+            api.address
+        );
+        let config = point_at_server(&application, &destination_with_route("app", &settings, ""));
+        let site = AppSite::new(&[QUICK_RETRIES, &config]).await;
+        let gateway = site.serve().await;
+        send(&gateway, "a1", json!({})).await;
+        send(&gateway, "a2", json!({})).await;
+        until_within(STEP_TIMEOUT, "both events arrive", async || {
+            application.requests().len() == 10
+        })
+        .await;
+
+        // The requests are old and stuck, and then new, old, old and last for each event.
+        let requests = application.requests();
+        let mut keys: Vec<_> = requests
+            .iter()
+            .map(|request| request.header("idempotency-key"))
+            .collect();
+        assert_eq!(keys.remove(3), keys[0], "{options}");
+        assert_eq!(
+            keys.iter().collect::<HashSet<_>>().len(),
+            9,
+            "{options}: {keys:?}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -41,6 +41,41 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
 }
 
 #[tokio::test]
+async fn redact_masks_the_removed_values_in_the_attributes_the_headers_and_the_url() {
+    let redact = "transform = 'redact'\ntransform_options.fields = ['from', 'email']";
+    let site = AppSite::new(&[&destination_with_route("app", redact, "")]).await;
+    let gateway = site.serve().await;
+    let body = json!({ "from": 15_551_234_567_u64, "email": { "work": "ann@example.com" }, "text": "kept" });
+    let mut request = json_event("a-15551234567", &body);
+    for (name, value) in [
+        ("X-Key", "15551234567"),
+        ("X-Sender", "Ann <Ann@example.com>"),
+        ("X-Other", "kept"),
+    ] {
+        request = with_header(request, name, value);
+    }
+    request.target += "/15551234567/kept?to=ann%40example.com&email=bob%40example.com&other=kept";
+    accept(&gateway, &request).await;
+
+    let delivered = until_received(&site, "app", 1).await.remove(0);
+    let whole_request = format!("{:?} {:?}", delivered.head, delivered.body).to_lowercase();
+    for value in ["15551234567", "ann", "bob"] {
+        let is_sent = whole_request
+            .split(|c: char| !c.is_alphanumeric())
+            .any(|word| word == value);
+        assert!(!is_sent, "{value}: {whole_request}");
+    }
+    assert_eq!(delivered.header("ce-subject"), "[redacted]");
+    assert_eq!(delivered.header("x-other"), "kept");
+    assert!(delivered.header("ce-hookgatepath").ends_with("/kept"));
+    assert!(
+        delivered
+            .header("ce-hookgatequery")
+            .ends_with("&other=kept")
+    );
+}
+
+#[tokio::test]
 async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
     let stage = Arc::new(AtomicU16::new(0));
     let shared_stage = Arc::clone(&stage);
