@@ -22,6 +22,7 @@ pub mod identity;
 mod index;
 mod lock;
 pub mod loss;
+pub mod lost_claims;
 mod migration;
 pub mod pointers;
 mod processing;

@@ -10,6 +10,7 @@ use std::path::Path;
 use hookgate_backup::BackupError;
 use hookgate_backup::store::{BackupStore, database_builder};
 use hookgate_embedded::identity::QueueIdentity;
+use hookgate_embedded::lost_claims::LostEvents;
 use hookgate_embedded::snapshot::COUNTERS;
 use hookgate_parking::file::layout as parking;
 use hookgate_parking::file::layout::repair;
@@ -68,14 +69,14 @@ pub(super) fn find_damage_while_open(path: &Path) -> Option<String> {
         .then(|| "a page or an event does not match its checksum".to_owned())
 }
 
-/// Copies the intact rows of the file `from` to the new file `to`, and adds a line to `report` for each loss. Returns false
-/// if too little is left for a database.
+/// Copies the intact rows of the file `from` to the new file `to`, and adds a line to `report` for each loss. Returns the
+/// events that a parking file has lost, or `None` if too little is left for a database.
 pub(super) fn salvage(
     store: BackupStore,
     from: &Path,
     to: &Path,
     report: &mut Vec<String>,
-) -> Result<bool, BackupError> {
+) -> Result<Option<LostEvents>, BackupError> {
     let database = database_builder()
         .create(to)
         .map_err(BackupError::database)?;
@@ -84,6 +85,7 @@ pub(super) fn salvage(
         pages: PageReader::open(from, true).map_err(BackupError::at(from))?,
         transaction: database.begin_write().map_err(BackupError::database)?,
         report,
+        lost: LostEvents::default(),
     };
     let is_usable = match store {
         BackupStore::Data => copy.salvage_format_1()?,
@@ -91,7 +93,7 @@ pub(super) fn salvage(
     };
     copy.transaction.commit().map_err(BackupError::database)?;
     database.close().map_err(BackupError::database)?;
-    Ok(is_usable)
+    Ok(is_usable.then_some(copy.lost))
 }
 
 /// Makes the embedded queue recognize a new parking file that has no id, because it has lost it or is from an earlier release.
@@ -113,6 +115,7 @@ struct RowCopy<'a> {
     pages: PageReader,
     transaction: WriteTransaction,
     report: &'a mut Vec<String>,
+    lost: LostEvents,
 }
 
 impl RowCopy<'_> {
@@ -178,6 +181,7 @@ impl RowCopy<'_> {
             has_all_events &= self.salvage_events(&name, tree, has_all_keys)?;
         }
         if !has_all_events {
+            self.lost.has_others = true;
             self.pages.unreached_rows(|[key, value]| {
                 repair::adopt(&self.transaction, key, value, has_all_keys).map(drop)
             })?;
@@ -201,13 +205,17 @@ impl RowCopy<'_> {
         self.pages
             .walk::<BackupError>(tree, |[key, value], is_verified| {
                 reached_rows += 1;
-                if is_verified {
+                if is_verified && parking::is_intact(value) {
                     table.import(&[[key.to_vec(), value.to_vec()]], &self.transaction)?;
                 } else if !(parking::has_checksum(value)
                     && repair::adopt(&self.transaction, key, value, has_all_keys)?)
                 {
                     self.report
                         .push(format!("lost {}", repair::describe_damaged(value)));
+                    match repair::damaged_message(value) {
+                        Some(message) => _ = self.lost.ids.insert(message.deduplication_id),
+                        None => self.lost.has_others = true,
+                    }
                 }
                 Ok(())
             })?;

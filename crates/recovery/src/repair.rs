@@ -2,9 +2,12 @@
 
 use hookgate_backup::store::BackupStore;
 use hookgate_embedded::DatabaseOpenError;
+use hookgate_embedded::lost_claims::LostEvents;
 use hookgate_settings::Settings;
 
-use super::replacement::{Replacement, ReplacementPlan, discard_staged, expect_finished};
+use super::replacement::{
+    Replacement, ReplacementPlan, discard_staged, expect_finished, staged_directory,
+};
 use super::store::{LocalStore, StoreDirectory};
 use super::{RecoveryError, RecoveryOutput, damage, redb_file};
 
@@ -114,9 +117,11 @@ fn repair_store(
         }
     };
     let staged_path = prepare_staging()?;
-    let is_usable = if database == BackupStore::Data && !hookgate_embedded::needs_migration(path) {
+    let lost_events = if database == BackupStore::Data && !hookgate_embedded::needs_migration(path)
+    {
         hookgate_embedded::repair::salvage(path, &staged_path, report)
             .map_err(DatabaseOpenError::from)?
+            .then(LostEvents::default)
     } else {
         redb_file::salvage(
             database,
@@ -125,12 +130,37 @@ fn repair_store(
             report,
         )?
     };
-    if !is_usable {
-        return Err(beyond_repair());
-    }
+    let lost_events = lost_events.ok_or_else(beyond_repair)?;
     if database == BackupStore::Parking {
         redb_file::keep_parking_id(settings, &staged_path)?;
     }
+    if !lost_events.is_empty() && !is_dry_run {
+        report.push(drop_claims(settings, &lost_events)?);
+    }
     report.push(format!("kept {}", database.check_copy(&staged_path)?));
     Ok(true)
+}
+
+/// Lets providers send the lost events again, and returns a line for the report. The embedded database has been checked before.
+fn drop_claims(settings: &Settings, lost_events: &LostEvents) -> Result<String, RecoveryError> {
+    let Some(directory) = settings.backend.store.directory() else {
+        return Ok(REMOTE_CLAIMS_ADVICE.to_owned());
+    };
+    let data = LocalStore::Data.at(directory.to_owned());
+    let staged_path = Some(staged_directory(&data).path).filter(|path| path.exists());
+    let count = lost_events.drop_claims(&staged_path.unwrap_or(data.path));
+    Ok(describe_dropped_claims(
+        count.map_err(DatabaseOpenError::from)?,
+    ))
+}
+
+/// The step that remains after a loss if the claim store is not embedded.
+pub const REMOTE_CLAIMS_ADVICE: &str =
+    "run `hookgate claims forget` for a lost event before its provider sends it again";
+
+/// Describes the effect of dropping the claims of lost events.
+pub fn describe_dropped_claims(count: u64) -> String {
+    format!(
+        "dropped the claims that may belong to the lost events ({count}), so their providers can send them again"
+    )
 }

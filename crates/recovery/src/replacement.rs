@@ -78,6 +78,11 @@ pub fn expect_finished(settings: &Settings) -> Result<(), RecoveryError> {
     Ok(())
 }
 
+/// Returns the directory of a store's new files, which exists only if they have been staged.
+pub(super) fn staged_directory(store: &StoreDirectory) -> StoreDirectory {
+    work_directory(store, STAGED_PHASE)
+}
+
 /// Exclusive access to all local stores. Dropping it discards the files that it has staged but not committed.
 pub(super) struct Replacement {
     pub stores: Vec<StoreDirectory>,
@@ -150,7 +155,7 @@ impl Replacement {
     /// Creates the directory for a store's new files.
     pub fn stage(&mut self, store: &StoreDirectory) -> Result<StoreDirectory, RecoveryError> {
         self.has_staged = true;
-        let staged = work_directory(store, STAGED_PHASE);
+        let staged = staged_directory(store);
         create_directory(&staged.path)?;
         Ok(staged)
     }
@@ -159,10 +164,10 @@ impl Replacement {
     pub fn commit(mut self, output: &dyn RecoveryOutput) -> Result<(), RecoveryError> {
         output.start_step("writing the new files to disk".to_owned(), None);
         let mut changed_stores = self.stores.clone();
-        changed_stores.retain(|store| work_directory(store, STAGED_PHASE).path.exists());
+        changed_stores.retain(|store| staged_directory(store).path.exists());
         for store in &changed_stores {
             expect_one_file_system(store)?;
-            make_durable(&work_directory(store, STAGED_PHASE).path)?;
+            make_durable(&staged_directory(store).path)?;
         }
         let prefix = self.plan.backup.as_ref().map_or("damaged", |_| "replaced");
         let now = UNIX_EPOCH + Duration::from_millis(SystemClock.wall_ms());
@@ -197,7 +202,7 @@ impl Replacement {
         }
         for store in &self.stores {
             let originals = store.path.join(originals);
-            let staged = work_directory(store, STAGED_PHASE);
+            let staged = staged_directory(store);
             let installing = work_directory(store, INSTALLING_PHASE);
             // Objects are added to those of the payload store, because the other stores may still refer to them.
             let is_merged = store.store == LocalStore::Payloads;
@@ -239,8 +244,8 @@ impl Replacement {
     /// that only the previous queue refers to.
     fn link_bodies(&self, originals: &str) -> Result<(), RecoveryError> {
         let find = |store: LocalStore| self.stores.iter().find(|other| other.store == store);
-        let replaces_queue = find(LocalStore::Data)
-            .is_some_and(|data| work_directory(data, STAGED_PHASE).path.exists());
+        let replaces_queue =
+            find(LocalStore::Data).is_some_and(|data| staged_directory(data).path.exists());
         let Some(payloads) = find(LocalStore::Payloads).filter(|_| replaces_queue) else {
             return Ok(());
         };
@@ -277,12 +282,12 @@ impl Drop for Replacement {
 
 /// Discards the new files of a store.
 pub(super) fn discard_staged(store: &StoreDirectory) -> Result<(), RecoveryError> {
-    remove(&work_directory(store, STAGED_PHASE).path)
+    remove(&staged_directory(store).path)
 }
 
 /// Fails if step 4 would move a mount point, or a file to another file system. It could then never be completed.
 fn expect_one_file_system(store: &StoreDirectory) -> Result<(), RecoveryError> {
-    let staged = work_directory(store, STAGED_PHASE);
+    let staged = staged_directory(store);
     let device = staged
         .path
         .metadata()

@@ -67,6 +67,11 @@ impl LocalStore {
         }
     }
 
+    /// Returns whether a directory has files of this store. One that cannot be read has none.
+    pub fn has_contents_in(self, path: &Path) -> bool {
+        self.at(path.to_owned()).has_contents().unwrap_or(false)
+    }
+
     pub(super) fn at(self, path: PathBuf) -> StoreDirectory {
         StoreDirectory { store: self, path }
     }

@@ -254,6 +254,9 @@ async fn open_backends(
         pair.expect_queue()
             .await
             .map_err(|error| ServiceError::from_error(&error))?;
+        stores::expect_no_stranded_events(settings, &pair, fetched)
+            .await
+            .map_err(|error| ServiceError::from_error(&error))?;
     }
     let open_result = Backends::open(&settings.backend, fetched, clock, &settings.timing).await;
     let opened_backends = open_result.map_err(|error| ServiceError::from_error(&error))?;

@@ -67,24 +67,16 @@ fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Resu
     })
 }
 
-/// Warns of each source that loses events during an outage.
+/// Warns of each source that loses events during an outage, unless it says `overload = "reject"`.
 pub(super) fn unprotected_sources(settings: &Settings, tenants: &Tenants) -> Vec<Problem> {
     let message =
         "the provider never retries and the source has no spill, so each 429 or 503 loses an event";
-    let hint = match settings.payloads {
-        Some(_) => "set `overload = \"spill\"`",
-        None => "add a [payloads] section, in which such events wait",
-    };
+    let hint = "add a [payloads] section, in which such events wait";
     let warnings = settings.sources.iter().filter_map(|written| {
         let source = tenants.find(written.tenant.as_str(), written.name.as_str())?;
-        let is_unprotected = !source.policy.spills
-            && source
-                .state
-                .as_ref()
-                .ok()?
-                .plugin
-                .manifest()
-                .never_retries();
+        let manifest = source.state.as_ref().ok()?.plugin.manifest();
+        let is_unprotected =
+            written.overload.is_none() && !source.policy.spills && manifest.never_retries();
         is_unprotected.then(|| Problem::warning(written.path(), message).hint(hint))
     });
     warnings.collect()

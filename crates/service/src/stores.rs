@@ -3,7 +3,8 @@
 //! The embedded queue and the parking store record each other's ids. `comparison` has the rules, `pair` applies them
 //! without changing anything, and `guard` applies them in a running process and writes the records. `accept` is the
 //! operator's way to continue after a loss. `directories` covers the stores whose loss does not stop delivery.
-//! For SQS and PostgreSQL, `control_record` takes the place of the queue's record.
+//! For SQS and PostgreSQL, `control_record` takes the place of the queue's record. `previous` finds the events in stores that
+//! are no longer configured.
 
 mod accept;
 mod comparison;
@@ -11,6 +12,7 @@ mod control_record;
 mod directories;
 mod guard;
 mod pair;
+mod previous;
 
 pub use accept::{accept_parking_loss, accept_queue_loss};
 pub(super) use guard::StoreGuard;
@@ -21,6 +23,7 @@ use hookgate_settings::secret::Environment;
 use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Problem, Role, Settings};
 pub use pair::{IdentityError, StorePair};
+pub(super) use previous::expect_no_stranded_events;
 
 /// Returns the stores that a running process compares. They include a control store whose secrets are still unusable.
 pub(super) fn guarded_pair(
@@ -93,8 +96,15 @@ pub(super) fn prepare_directories(settings: &Settings) -> Vec<Problem> {
 pub(super) fn problems(settings: &Settings, environment: &impl Environment) -> Vec<Problem> {
     let mut problems = directories::problems(settings);
     problems.extend(damaged_record_problems(settings));
-    let findings = StorePair::from_settings(settings, environment).map(|pair| pair.findings());
-    let warning = |message| Problem::warning(KeyPath::new(&["parking"]), message);
-    problems.extend(findings.into_iter().flatten().map(warning));
+    if let Some(pair) = StorePair::from_settings(settings, environment) {
+        let warning = |message| Problem::warning(KeyPath::new(&["parking"]), message);
+        problems.extend(pair.findings().into_iter().map(warning));
+        let stranded = pair::block_on(expect_no_stranded_events(settings, &pair, environment));
+        problems.extend(
+            stranded
+                .err()
+                .map(|error| Problem::warning(KeyPath::new(&[]), error.to_string())),
+        );
+    }
     problems
 }

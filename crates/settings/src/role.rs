@@ -4,6 +4,7 @@ use std::path::Path;
 
 use hookgate_net::address::connectable;
 use hookgate_worker::hosted::LocalStores;
+use hookgate_worker::hosted::tables::Parking;
 
 use super::LoadedConfig;
 use super::limits::warn_of_separate_file;
@@ -17,6 +18,14 @@ impl LoadedConfig {
     pub fn for_role(mut self, role: Role) -> Self {
         let mut role_problems = self.problems.none();
         role_problems.add_all(role_problem(&self.settings, role).into_iter().collect());
+        let sections = &self.settings.worker.sections;
+        if role != Role::Gateway
+            && sections.delivers()
+            && !sections.has_chosen_parking()
+            && matches!(self.settings.worker_queue, WorkerQueue::Sqs { .. })
+        {
+            role_problems.add(Parking::missing_choice());
+        }
         self.settings.role = role;
         let mut limits = self.parking_limits.clone();
         // The limits of the API's tenants are not in the file.

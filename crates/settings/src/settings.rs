@@ -163,6 +163,8 @@ pub struct Settings {
     pub max_message: usize,
     /// The store for large and spilled events, if there is one.
     pub payloads: Option<PayloadLocation>,
+    /// The directory against which the file's relative paths are resolved.
+    pub directory: PathBuf,
     /// The sources of all tenants. Copies of the settings share them, because there may be tens of thousands.
     pub sources: Arc<Vec<SourceSettings>>,
     /// The tenants that have accounts.

@@ -16,7 +16,7 @@ pub(super) fn size_limit_conflict(config: &Config) -> Option<Problem> {
     let body = config.server.max_body();
     let message = config.queue.max_message.0;
     let is_chosen = body != ConnectionLimits::default().max_body || message < MAX_MESSAGE;
-    if !is_chosen || config.payloads.is_some() || body == 0 || message == 0 {
+    if !is_chosen || body == 0 || message == 0 {
         return None;
     }
     let text = message.saturating_sub(MAX_ATTRIBUTE_BYTES);

@@ -15,6 +15,7 @@ use data_encoding::HEXLOWER_PERMISSIVE;
 use hookgate_aws::AwsSettings;
 use hookgate_plugin_host::SandboxLimits;
 use hookgate_providers::registry::PinnedDigests;
+use hookgate_worker::hosted::tables::Payloads;
 
 use super::problem::{KeyPath, Problem, Problems, nearest_name_hint};
 use super::settings::{
@@ -40,6 +41,13 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     let aws = AwsSettings {
         proxy: aws_proxy,
         ..config.aws.unchecked_settings(queue_region, directory)
+    };
+    let payloads = match &config.payloads {
+        Some(written) => written
+            .location(directory, aws.clone())
+            .map_err(|problem| problems.add_new(problem))
+            .ok(),
+        None => backend.queue_directory().map(Payloads::default_location),
     };
     let server = &config.server;
     let settings = Settings {
@@ -72,12 +80,8 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         consumers: listen::consumer_settings(config, directory, problems),
         fetch: fetch_settings(config, directory, problems),
         aws_endpoint: config.aws.endpoint.clone(),
-        payloads: config.payloads.as_ref().and_then(|written| {
-            written
-                .location(directory, aws.clone())
-                .map_err(|problem| problems.add_new(problem))
-                .ok()
-        }),
+        payloads,
+        directory: directory.to_owned(),
         secrets_at: aws,
         secret_refresh: config.aws.secret_refresh(),
         claim_ttl: fixed_ttl(config.store.claim_ttl),
@@ -88,7 +92,9 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         accounts: super::accounts::validate_file_accounts(config, problems).into(),
     };
     backends::check_store_ttl(config, &settings.timing, problems);
-    problems.add_all(sizes::size_limit_conflict(config).into_iter().collect());
+    if settings.payloads.is_none() {
+        problems.add_all(sizes::size_limit_conflict(config).into_iter().collect());
+    }
     validate_limits(config, &settings, problems);
     limits::warn_of_unshared_rates(&settings, problems);
     if settings.api.is_none() {

@@ -143,6 +143,10 @@ fn read_standalone_worker(
 ) -> Option<StandaloneWorker<ConfiguredDestination>> {
     let access = admin::read_access(&file.admin, loader);
     let (worker, declarations, routes) = read_worker_only(file, loader)?;
+    // Only the embedded queue takes an access key instead of the credentials of AWS.
+    if file.queue.access_key.is_none() && !file.parking.is_chosen() {
+        loader.add(file::Parking::missing_choice());
+    }
     Some(worker.with_options(WorkerOptions {
         access,
         aws_proxy: loader.aws.proxy.clone(),

@@ -6,11 +6,11 @@ use hookgate_control::{ControlSettings, ControlStore, TenantConfig, account_key}
 use hookgate_ingest::tenants::Source;
 use hookgate_message::Name;
 use hookgate_plugin_host::Manifest;
-use hookgate_settings::LoadedConfig;
 use hookgate_settings::accounts::AccountHolder;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::settings::SourceSettings;
 use hookgate_settings::sources::migrate_source;
+use hookgate_settings::{LoadedConfig, Settings};
 
 use super::admin_client::{AdminClientError, Result};
 
@@ -39,13 +39,13 @@ impl StoredTenants {
     pub fn config(
         &self,
         tenant: &str,
-        manifest: Option<&Manifest>,
+        plugin: Option<(&Manifest, &Settings)>,
     ) -> Result<Option<TenantConfig>> {
         Ok(self
             .store
             .tenant_config(tenant, &self.control.keys, |source| {
-                manifest
-                    .inspect(|manifest| migrate_source(source, manifest))
+                plugin
+                    .inspect(|(manifest, settings)| migrate_source(source, manifest, settings))
                     .is_some()
             })?)
     }

@@ -10,7 +10,7 @@ use super::{ConfigFile, json_report};
 
 pub(super) const HELP: &str = "\
 If you have a backup, use `hookgate restore` instead. This command deletes no events.
-Run it as Hookgate's user. For the queue or a parking file, stop Hookgate first.
+Run it as Hookgate's user. For the queue, a parking file or embedded claims, stop Hookgate first.
 
 Examples:
   hookgate stores accept-loss parking
@@ -23,7 +23,7 @@ Exit codes:
 /// The subcommands of `stores`.
 #[derive(Debug, clap::Subcommand)]
 pub enum StoresCommand {
-    /// Give up the contents of a store that is missing, empty or replaced, and continue with what is there now
+    /// Give up the contents of a store that is missing, empty, replaced or no longer configured, and continue with what is there now
     AcceptLoss {
         /// The store that is lost
         #[arg(value_enum)]
@@ -70,14 +70,18 @@ fn accept_loss(
     })?;
     let pair = StorePair::new(settings, parking);
     let changes = match store {
-        LostStore::Queue => stores::accept_queue_loss(settings, &pair)?,
+        LostStore::Queue => stores::accept_queue_loss(settings, &pair, &fetched)?,
         LostStore::Parking if settings.embedded_queue().is_some() => {
-            stores::accept_parking_loss(&pair)?
+            stores::accept_parking_loss(settings, &pair, &fetched)?
         }
         LostStore::Parking => {
             let control = loaded.control_location()?;
             fetched.fetch_secrets(settings, settings.worker_queue.references());
-            stores::accept_parking_loss(&pair.with_control(settings, &fetched, control))?
+            stores::accept_parking_loss(
+                settings,
+                &pair.with_control(settings, &fetched, control),
+                &fetched,
+            )?
         }
         LostStore::Control => super::control_store::accept_loss(&loaded)?,
     };

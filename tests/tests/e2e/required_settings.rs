@@ -1,4 +1,4 @@
-//! Tests that a source has no default where Hookgate cannot know what is right.
+//! Tests that a minimal file is safe, or is rejected where Hookgate cannot know what is right.
 
 use std::fs;
 
@@ -6,6 +6,7 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::cli::{self, CommandOutput};
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Signed;
+use hookgate_tests::sign;
 use hookgate_tests::wait::STEP_TIMEOUT;
 use tempfile::TempDir;
 
@@ -69,6 +70,42 @@ async fn a_source_that_could_lose_or_forge_events_fails_the_check_and_the_start(
             assert_contains(&output.text(), message);
         }
     }
+}
+
+#[tokio::test]
+async fn a_fleet_on_sqs_must_choose_its_parking_store_and_what_happens_to_githubs_events() {
+    let fleet = "plugin = 'github'\nsecrets.secret = ['env:SECRET']\n@OVERLOAD@\n\
+        [store]\nkind = 'dynamodb'\ndynamodb.table = 'claims'\n\
+        [queue]\nkind = 'sqs'\nsqs.url = 'https://sqs.eu-west-1.amazonaws.com/123456789012/events.fifo'\n\
+        [destinations.app]\nurl = 'https://app.example.test'\n[[routes]]\nto = ['app']\n";
+    let (table, bucket) = (
+        "[parking]\ntable = 'parking'\n",
+        "[payloads]\nurl = 's3://bodies'\n",
+    );
+    for (overload, sections, error) in [
+        ("", bucket, Some("a worker on SQS needs a parking store")),
+        ("", table, Some("events.overload")),
+        ("overload = 'reject'", table, None),
+        ("", &format!("{table}{bucket}"), None),
+    ] {
+        let directory = directory_with_source(&(fleet.replace("@OVERLOAD@", overload) + sections));
+        let output = run(&directory, "check --offline").await;
+        assert_eq!(output.code == Some(0), error.is_none(), "{}", output.text());
+        assert_contains(&output.text(), error.unwrap_or_default());
+    }
+}
+
+#[tokio::test]
+async fn a_minimal_file_accepts_a_github_push_that_is_too_large_for_the_queue() {
+    let directory = setup::configured_directory(
+        &(setup::base_config() + &setup::github_source("acme", "SECRET")),
+    );
+    let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
+    let body = format!(r#"{{"text":"{}"}}"#, "x".repeat(1_200_000));
+    gateway
+        .assert_status(&sign::github("acme/github", SECRET, "push-1", &body), 202)
+        .await;
+    assert_eq!(gateway.queued_events().await.len(), 1);
 }
 
 #[tokio::test]

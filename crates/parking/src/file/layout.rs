@@ -7,7 +7,7 @@ pub use crate::file::backlog_tables::{
     BACKLOG_TOTALS,
 };
 pub use crate::file::database::{FILE, UNFINISHED};
-pub use crate::file::marker::{MARKER, accept_loss, is_absent, is_lost};
+pub use crate::file::marker::{MARKER, accept_loss, is_absent, is_lost, set_aside};
 pub use crate::file::repair;
 pub use crate::file::tables::{AUDIT, EVENTS, KEYS, PROGRESS};
 

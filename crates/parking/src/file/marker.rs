@@ -5,7 +5,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use hookgate_delivery::parking::ParkingError;
 use hookgate_process::directory::create_private_directory;
@@ -51,6 +51,13 @@ pub fn accept_loss(directory: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Renames a database that is no longer used, so that the directory counts as new. Returns the new path.
+pub fn set_aside(directory: &Path) -> io::Result<PathBuf> {
+    let path = directory.join(format!("lost-{:08x}.redb", fastrand::u32(..)));
+    fs::rename(directory.join(FILE), &path)?;
+    accept_loss(directory).map(|()| path)
 }
 
 /// Calls `open`, which may create the database, unless that was lost. A marker that cannot be written, as on a full

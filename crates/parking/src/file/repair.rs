@@ -11,7 +11,7 @@ use hookgate_delivery::parking::backlog::settings::STORE_ID;
 use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
 use hookgate_delivery::parking::checksum::decode_parked;
 use hookgate_delivery::parking::{FailureRecord, Key, KeyState, ParkingError};
-use hookgate_message::attribute;
+use hookgate_message::{Message, attribute};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use super::backlog::open_optional_table;
@@ -53,16 +53,21 @@ pub fn verify(transaction: &ReadTransaction) -> Result<(), ParkingError> {
     entries.next().map_or(Ok(()), |_| Err(mismatch_error()))
 }
 
-/// Describes the loss of a stored event, with as much of its name as can still be read.
-pub fn describe_damaged(stored: &[u8]) -> String {
+/// Returns the message of a damaged event, if its attributes can still be parsed.
+pub fn damaged_message(stored: &[u8]) -> Option<Message> {
     #[derive(serde::Deserialize)]
     struct EventHead {
         event: Event,
     }
     let text = String::from_utf8_lossy(stored);
+    let head: EventHead = serde_json::from_str(text.lines().next()?).ok()?;
+    Some(head.event.message)
+}
+
+/// Describes the loss of a stored event, with as much of its name as can still be read.
+pub fn describe_damaged(stored: &[u8]) -> String {
     let name = || {
-        let head: EventHead = serde_json::from_str(text.lines().next()?).ok()?;
-        let message = head.event.message;
+        let message = damaged_message(stored)?;
         let source = message
             .attribute(attribute::SOURCE)?
             .trim_start_matches('/');

@@ -22,7 +22,7 @@ fn repair_bytes(store: BackupStore, bytes: &[u8]) -> (u64, Vec<String>) {
     fs::write(&from, bytes).unwrap();
     find_damage(store, &from).unwrap();
     let mut report = Vec::new();
-    assert!(salvage(store, &from, &to, &mut report).unwrap());
+    assert!(salvage(store, &from, &to, &mut report).unwrap().is_some());
     assert!(
         fs::read(&from).unwrap().eq(bytes),
         "the original has changed"

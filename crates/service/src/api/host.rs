@@ -294,7 +294,7 @@ impl Host for TenantHost {
             None => context.active.registry.manifest(name),
         };
         manifest
-            .inspect(|manifest| migrate_source(source, manifest))
+            .inspect(|manifest| migrate_source(source, manifest, &context.active.loaded.settings))
             .is_some()
     }
 

@@ -4,21 +4,34 @@
 
 use hookgate_delivery::parking::ParkingError;
 use hookgate_embedded::identity::QueueIdentity;
-use hookgate_embedded::loss;
+use hookgate_embedded::{loss, lost_claims};
 use hookgate_parking::file::layout as parking_file;
 use hookgate_process::clock::millis;
+use hookgate_recovery::repair::{REMOTE_CLAIMS_ADVICE, describe_dropped_claims};
 use hookgate_settings::Settings;
+use hookgate_settings::secret::Environment;
 use hookgate_worker::hosted::ParkingHandle;
 
 use super::comparison::{StoreComparison, StoreMismatch};
 use super::pair::{IdentityError, StorePair, block_on};
+use super::previous::{self, PreviousStore};
 
 /// Replaces a lost embedded database with an empty one, and assigns the parking store to the queue that is there now.
 pub fn accept_queue_loss(
     settings: &Settings,
     pair: &StorePair,
+    environment: &impl Environment,
 ) -> Result<Vec<String>, IdentityError> {
     let mut changes = Vec::new();
+    for store in block_on(async { Ok(previous::queues(settings, pair, environment).await) })? {
+        if let PreviousStore::EmbeddedQueue(directory) = store {
+            let moved = loss::set_aside(&directory)?;
+            changes.push(format!(
+                "the previous queue, with its events, is now in {}",
+                moved.display()
+            ));
+        }
+    }
     let Some(directory) = pair.queue.as_deref().or(settings.backend.store.directory()) else {
         return Ok(changes);
     };
@@ -53,11 +66,61 @@ pub fn accept_queue_loss(
     })
 }
 
-/// Lets the next start create a parking store, or use the one that is there now.
-pub fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, IdentityError> {
+/// Lets the next start create a parking store, or use the one that is there now, and lets providers send the lost events again.
+pub fn accept_parking_loss(
+    settings: &Settings,
+    pair: &StorePair,
+    environment: &impl Environment,
+) -> Result<Vec<String>, IdentityError> {
+    // The claims are dropped first, so that the loss is still known after an interruption.
+    let mut claims_report = None;
+    let mut drop_claims = || {
+        if claims_report.is_none() {
+            claims_report = Some(match settings.backend.store.directory() {
+                Some(directory) => describe_dropped_claims(lost_claims::drop_all(directory)?),
+                None => REMOTE_CLAIMS_ADVICE.to_owned(),
+            });
+        }
+        Ok(())
+    };
+    let mut changes = Vec::new();
+    for store in
+        block_on(async { Ok(previous::parking_stores(settings, pair, environment).await) })?
+    {
+        match store {
+            PreviousStore::ParkingFile(directory) => {
+                drop_claims()?;
+                forget_parking(pair)?;
+                let moved = parking_file::set_aside(&directory)?;
+                changes.push(format!(
+                    "the previous parking file, with its events, is now {}",
+                    moved.display()
+                ));
+            }
+            PreviousStore::RecordedParking(location) => {
+                drop_claims()?;
+                forget_parking(pair)?;
+                changes.push(format!(
+                    "the queue no longer belongs to the parking store in {location}"
+                ));
+            }
+            _ => {}
+        }
+    }
+    changes.extend(accept_configured_parking(pair, drop_claims)?);
+    changes.extend(claims_report);
+    Ok(changes)
+}
+
+/// Accepts the loss of the configured parking store. Calls `before_change` if it is lost.
+fn accept_configured_parking(
+    pair: &StorePair,
+    mut before_change: impl FnMut() -> Result<(), IdentityError>,
+) -> Result<Vec<String>, IdentityError> {
     if let Some(directory) = pair.parking_directory()
         && pair.expect_parking_file().is_err()
     {
+        before_change()?;
         parking_file::accept_loss(directory).map_err(|reason| ParkingError::Unusable {
             path: directory.to_owned(),
             reason,
@@ -68,11 +131,18 @@ pub fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, IdentityErro
             directory.display()
         )]);
     }
+    if pair
+        .parking_directory()
+        .is_some_and(parking_file::is_absent)
+    {
+        return Ok(Vec::new());
+    }
     block_on(async {
         let store = open(pair).await?;
         if let Some(record) = pair.control_record() {
             return match pair.compare_with_control(&record, &store, false).await {
                 Err(IdentityError::Mismatch { .. }) => {
+                    before_change()?;
                     // A worker with the previous store may change the record meanwhile.
                     while let Some(recorded) = record.get().await?
                         && !record.replace(Some(recorded), None).await?
@@ -90,6 +160,7 @@ pub fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, IdentityErro
                     .mismatch()
                     .is_some_and(|kind| kind != StoreMismatch::QueueLost) =>
             {
+                before_change()?;
                 // Only a foreign record needs replacing. A dropped table or schema cannot be written.
                 if found.parking.control.is_some()
                     && let Some(control) = found

@@ -75,15 +75,11 @@ impl StoreComparison {
     /// Describes the differences that do not prevent a start.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        match self.queue.as_ref().and_then(|queue| queue.parking.as_ref()) {
-            Some(recorded) if recorded.location != self.location => warnings.push(format!(
-                "the parking store has changed from {} to {}: events that remain in the previous store are not delivered",
-                recorded.location, self.location
-            )),
-            Some(recorded) if recorded.generation > self.parking.generation => {
-                warnings.push(OLDER_PARKING_WARNING.into());
-            }
-            _ => {}
+        if self
+            .recorded_parking()
+            .is_some_and(|recorded| recorded.generation > self.parking.generation)
+        {
+            warnings.push(OLDER_PARKING_WARNING.into());
         }
         if self.used_sequence() > self.sequence {
             warnings.push(format!(

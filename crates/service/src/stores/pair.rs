@@ -42,6 +42,9 @@ pub enum IdentityError {
         /// The explanation for the operator.
         message: String,
     },
+    /// Events wait in a store that is no longer configured.
+    #[error("{0}")]
+    Stranded(String),
     /// The parking store did not respond in time.
     #[error("the parking store did not respond in time")]
     Timeout,
@@ -193,7 +196,7 @@ impl StorePair {
     }
 
     /// Returns the text that the queue records. It omits a file's path, because a wrong path is a mistake to detect.
-    fn location(&self) -> String {
+    pub(super) fn location(&self) -> String {
         match &self.parking {
             ParkingSettings::File(_) => "a file".into(),
             ParkingSettings::Table(table) => format!("the DynamoDB table `{}`", table.table),

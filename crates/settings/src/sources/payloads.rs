@@ -6,9 +6,15 @@ use hookgate_plugin_host::Manifest;
 use hookgate_schema::OverloadPolicy;
 
 use crate::problem::Problem;
-use crate::settings::{Settings, SourceSettings};
+use crate::settings::{Settings, SourceSettings, WorkerQueue};
 
 const ADD_STORE_HINT: &str = "add a [payloads] section, and restart";
+
+/// Returns whether a source must set `overload`, because its events could be lost in a fleet on SQS.
+pub(super) fn needs_overload(manifest: &Manifest, settings: &Settings) -> bool {
+    let is_sqs = matches!(settings.worker_queue, WorkerQueue::Sqs { .. });
+    is_sqs && settings.payloads.is_none() && manifest.never_retries()
+}
 
 /// Sets both in `policy`, and returns their problems.
 pub(super) fn apply(
@@ -65,5 +71,11 @@ pub(super) fn apply(
     let spill = (!has_store && source.overload == Some(OverloadPolicy::Spill)).then(|| {
         Problem::error(key_path("overload"), "\"spill\" needs a payload store").hint(ADD_STORE_HINT)
     });
-    size.into_iter().chain(spill).collect()
+    let overload = (source.overload.is_none() && needs_overload(manifest, settings)).then(|| {
+        let message = "the provider never retries, so without a payload store each 413, 429 or 503 loses an event";
+        Problem::error(key_path("overload"), message)
+            .hint("set `payloads.url` to a bucket and restart, or accept those losses with `overload = \"reject\"`")
+            .preventing_start()
+    });
+    size.into_iter().chain(spill).chain(overload).collect()
 }

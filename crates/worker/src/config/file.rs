@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub use history::History;
 use hookgate_config::document::Shape;
-use hookgate_config::problem::KeyPath;
+use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::SecretRef;
 use hookgate_config::units::Size;
 use hookgate_delivery::backoff::Backoff;
@@ -371,7 +371,8 @@ impl Default for Queue {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Parking {
-    /// The directory of a file-based store, which only one worker can use. Default `"parking"`.
+    /// The directory of a file-based store, which only one worker can use. Default `"parking"` with the embedded
+    /// queue. With SQS, a worker needs this key, `table` or `database`.
     pub path: Option<PathBuf>,
     /// The name of a DynamoDB table to use instead of a file. Any number of workers can share it. The table needs the
     /// string keys `pk` and `sk`, and `expires_at` as its TTL attribute. The default AWS credential chain is used.
@@ -382,11 +383,25 @@ pub struct Parking {
     /// The DynamoDB endpoint URL. Default: the standard AWS endpoint.
     pub endpoint: Option<String>,
     /// The name of a database in `[databases]` to use instead of a file. Any number of workers can share it. Default:
-    /// none.
+    /// `queue.database` if the queue is in PostgreSQL, and otherwise none.
     pub database: Option<String>,
 }
 
 impl Parking {
+    /// Returns whether the section says which store to use.
+    pub fn is_chosen(&self) -> bool {
+        self.path.is_some() || self.table.is_some() || self.database.is_some()
+    }
+
+    /// Returns the error for a worker on SQS whose file does not say which store to use.
+    pub fn missing_choice() -> Problem {
+        Problem::error(
+            KeyPath::new(&["parking"]),
+            "a worker on SQS needs a parking store, which holds the only copy of the events that wait for a destination",
+        )
+        .hint("set `parking.table` or `parking.database`; or set `parking.path = \"parking\"` for a single worker whose disk outlives it")
+    }
+
     /// Returns the store's directory, resolved against `base`, or `None` if the store is not a file.
     pub(super) fn directory(&self, base: &Path) -> Option<PathBuf> {
         let is_file = self.table.is_none() && self.database.is_none();

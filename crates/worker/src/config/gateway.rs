@@ -56,6 +56,7 @@ pub struct DestinationFlags<'a> {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct GatewayFile {
+    store: GatewayStore,
     queue: GatewayQueue,
     aws: GatewayAws,
     tenants: toml::Table,
@@ -71,13 +72,24 @@ impl GatewayFile {
         Some(Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?.1)
     }
 
+    /// Takes `[payloads]`, or returns the default for the embedded queue.
+    fn take_payloads(&mut self) -> Option<Payloads> {
+        let queue = self.queue.path.as_deref().or(self.store.path.as_deref());
+        let location = Payloads::default_location(queue.unwrap_or(Path::new("data")));
+        let default = matches!(self.queue.kind, QueueKind::Embedded).then(|| Payloads {
+            directory: location.directory().map(Path::to_owned),
+            ..Payloads::default()
+        });
+        self.payloads.take().or(default)
+    }
+
     /// Separates the gateway's own sections from those that a `worker.toml` has too.
-    fn split(self) -> (GatewayQueue, GatewayAws, File) {
+    fn split(mut self) -> (GatewayQueue, GatewayAws, File) {
         let shared_sections = File {
+            payloads: self.take_payloads(),
             databases: self.databases,
             horizon: self.horizon,
             history: self.history,
-            payloads: self.payloads,
             ..File::default()
         };
         (self.queue, self.aws, shared_sections)
@@ -94,8 +106,14 @@ impl Shape for GatewayFile {
 #[serde(default)]
 struct GatewayQueue {
     kind: QueueKind,
+    path: Option<PathBuf>,
     sqs: GatewaySqs,
     listen: Option<GatewayListener>,
+}
+
+#[derive(Default, Deserialize)]
+struct GatewayStore {
+    path: Option<PathBuf>,
 }
 
 #[derive(Default, Deserialize)]
@@ -217,7 +235,9 @@ pub(crate) fn history_section(path: &Path) -> Option<String> {
 
 /// Like [`history_section`], for a `[payloads]` that is in S3 or at a relative path.
 pub(crate) fn payloads_section(path: &Path) -> Option<String> {
-    let GatewayFile { payloads, aws, .. } = GatewayFile::read(path)?;
+    let mut file = GatewayFile::read(path)?;
+    let payloads = file.take_payloads();
+    let aws = file.aws;
     let Payloads {
         directory,
         url,

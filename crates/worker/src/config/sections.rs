@@ -81,6 +81,10 @@ impl WorkerSections {
     /// Takes the sections of a file in `directory`.
     pub fn new(parsed: ParsedSections, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
         let worker = parsed.worker;
+        let mut parking = parsed.parking;
+        if !parking.is_chosen() {
+            parking.database.clone_from(&parsed.queue_database);
+        }
         let file = File {
             queue: Queue {
                 visibility: worker.visibility,
@@ -95,7 +99,7 @@ impl WorkerSections {
             limits: WorkerLimits {
                 scope: parsed.limit_scope,
             },
-            parking: parsed.parking,
+            parking,
             horizon: parsed.horizon,
             history: parsed.history,
             databases: parsed.databases,
@@ -139,6 +143,11 @@ impl WorkerSections {
     /// Returns the URL in `worker.dead_letters`.
     pub fn dead_letters(&self) -> Option<&str> {
         self.file.queue.dead_letters.as_deref()
+    }
+
+    /// Returns whether the file, or a queue in PostgreSQL, decides where the parking store is.
+    pub fn has_chosen_parking(&self) -> bool {
+        self.file.parking.is_chosen()
     }
 
     /// Returns the directory of the parking store, or `None` if the store is not a file.

@@ -160,7 +160,8 @@ impl<'a> ConfiguredSources<'a> {
             return Ok(None);
         };
         let plugin = OnePlugin(self.api_plugin(&tenants, &settings.plugin)?);
-        let migrated_config = tenants.config(tenant, Some(plugin.0.manifest()));
+        let migrated_config =
+            tenants.config(tenant, Some((plugin.0.manifest(), &self.loaded.settings)));
         let config = migrated_config
             .map_err(SourceError::control_store)?
             .unwrap_or(config);

@@ -21,7 +21,7 @@ pub struct SavedMessage {
 impl From<Message> for SavedMessage {
     fn from(message: Message) -> Self {
         let system = message.attributes.unwrap();
-        let attributes = message.message_attributes.unwrap().into_iter();
+        let attributes = message.message_attributes.into_iter().flatten();
         Self {
             sequence: system[&MessageSystemAttributeName::SequenceNumber]
                 .parse()

@@ -68,7 +68,32 @@ async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_
         }
         accept_loss(&site, "parking", LOST_STORE_ERROR).await;
     }
-    assert_delivers(&site, &application, &["acme a9"]).await;
+    // The provider sends a lost event again.
+    fill_backlog(&site, &["a2"]).await;
+    assert_delivers(&site, &application, &["acme a2", "acme a9"]).await;
+}
+
+#[tokio::test]
+async fn a_changed_payload_store_stops_the_start_until_its_objects_have_moved() {
+    let application = Application::start().await;
+    let tenant = application.tenant("acme", "");
+    let site = SingleSite::new(&format!("[queue]\nmax_message = '32KiB'\n{tenant}"));
+    let gateway = site.serve().await;
+    site.run("destinations pause acme/app", 0).await;
+    let large_order = setup::order("acme/orders", SECRET, "a1", "a", &"x".repeat(100_000));
+    gateway.assert_status(&large_order, 202).await;
+    gateway.until_dequeued().await;
+    gateway.terminate().await.unwrap();
+
+    site.configure(&format!("[payloads]\ndirectory = 'bodies'\n{tenant}"));
+    site.expect("serve", 1, "data/payloads has large or spilled events")
+        .await;
+    fs::rename(
+        site.path().join("data/payloads"),
+        site.path().join("bodies"),
+    )
+    .unwrap();
+    assert_delivers(&site, &application, &["acme a1", "acme a9"]).await;
 }
 
 #[tokio::test]
@@ -256,6 +281,104 @@ mod in_postgres {
         assert_eq!(gateway.wait().await.unwrap().code(), Some(1));
     }
 
+    fn fleet_sections(url: &str, tenant: &str) -> String {
+        let in_database = "kind = 'postgres'\ndatabase = 'main'";
+        format!(
+            "[store]\n{in_database}\n[queue]\n{in_database}\n[databases.main]\nurl = '{url}'\n{tenant}"
+        )
+    }
+
+    #[tokio::test]
+    async fn a_changed_parking_store_stops_the_start_while_events_wait_in_the_previous_one() {
+        let database = Postgres::shared().database().await.unwrap();
+        let application = Application::start().await;
+        let in_file = application.tenant("acme", "");
+        let in_database = sections(&database.url, &application);
+        let site = SingleSite::new(&in_file);
+        fill_backlog(&site, &["a1"]).await;
+        site.configure(&in_database);
+        site.run("migrate", 0).await;
+        accept_loss(&site, "parking", "events wait in the parking file").await;
+        fill_backlog(&site, &["a1"]).await;
+
+        site.configure(&in_file);
+        site.expect("serve", 1, "has changed from the PostgreSQL schema")
+            .await;
+        site.configure(&in_database);
+        assert_delivers(&site, &application, &["acme a1", "acme a9"]).await;
+    }
+
+    #[tokio::test]
+    async fn a_changed_queue_stops_the_start_while_events_wait_in_the_previous_one() {
+        let database = Postgres::shared().database().await.unwrap();
+        let source = setup::orders_source("acme", "orders", "SECRET");
+        let site = SingleSite::new(&source);
+        let queue_one_event = async || {
+            let gateway = site.serve().await;
+            send(&gateway, "acme", "a1").await;
+            gateway.terminate().await.unwrap();
+        };
+        queue_one_event().await;
+        let fleet = fleet_sections(&database.url, &source);
+        site.configure(&fleet);
+        site.run("migrate", 0).await;
+        accept_loss(&site, "queue", "events wait in the embedded queue").await;
+        queue_one_event().await;
+
+        site.configure(&replace_once(
+            &fleet,
+            "[queue]\nkind = 'postgres'\ndatabase = 'main'",
+            "",
+        ));
+        site.expect("serve", 1, "events wait in the one in postgres://")
+            .await;
+    }
+
+    fn replace_once(text: &str, from: &str, to: &str) -> String {
+        assert_contains(text, from);
+        text.replacen(from, to, 1)
+    }
+
+    #[tokio::test]
+    async fn the_backlog_is_in_the_queues_database_and_survives_a_new_machine() {
+        let database = Postgres::shared().database().await.unwrap();
+        let application = Application::start().await;
+        let fleet = fleet_sections(&database.url, &application.tenant("acme", ""));
+        let stored_events = async || {
+            database
+                .query("SELECT count(*) FROM hookgate.queue_messages")
+                .await
+        };
+        let serve_until_dequeued = async |site: &SingleSite, id| {
+            let gateway = site.serve().await;
+            site.run("destinations pause acme/app", 0).await;
+            send(&gateway, "acme", id).await;
+            until("the queue is empty", async || stored_events().await == "0").await;
+            gateway
+        };
+
+        // A parking file that an earlier default has left is not forgotten.
+        let old = SingleSite::new(&format!("[parking]\npath = 'parking'\n{fleet}"));
+        old.run("migrate", 0).await;
+        serve_until_dequeued(&old, "b1")
+            .await
+            .terminate()
+            .await
+            .unwrap();
+        old.configure(&fleet);
+        accept_loss(&old, "parking", "events wait in the parking file").await;
+
+        serve_until_dequeued(&old, "a1")
+            .await
+            .terminate()
+            .await
+            .unwrap();
+        let new = SingleSite::new(&fleet);
+        let _gateway = serve_until_dequeued(&new, "a2").await;
+        new.run("destinations resume acme/app", 0).await;
+        application.assert_receives(&["acme a1", "acme a2"]).await;
+    }
+
     #[tokio::test]
     async fn a_move_or_an_outage_permits_the_start_but_an_emptied_or_dropped_schema_does_not() {
         let database = Postgres::shared().database().await.unwrap();
@@ -275,8 +398,6 @@ mod in_postgres {
             site.run("stores accept-loss parking", 0).await;
             site.run("migrate", 0).await;
         }
-        site.until_logged("the parking store has changed from a file")
-            .await;
         assert_delivers(&site, &application, &["acme a9"]).await;
 
         let unreachable_url = format!("postgres://hookgate@127.0.0.1:{}/main", setup::port());

@@ -7,8 +7,9 @@ use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_payloads::PayloadLocation;
 use serde::Deserialize;
 
-/// Turns on the payload store, for [large events](../guides/limits.md#large-events) and the [spill](../guides/limits.md#the-spill). All
-/// gateways and workers of one installation use the same store, and nothing else may use it. Changes need a restart.
+/// The payload store, for [large events](../guides/limits.md#large-events) and the [spill](../guides/limits.md#the-spill). All
+/// gateways and workers of one installation use the same store, and nothing else may use it. Without this section, the embedded
+/// queue has one in `payloads` within its own directory, and other queues have none. Changes need a restart.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Payloads {
@@ -23,6 +24,11 @@ pub struct Payloads {
 }
 
 impl Payloads {
+    /// Returns the store of a file without this section, whose embedded queue is in `queue_directory`.
+    pub fn default_location(queue_directory: &Path) -> PayloadLocation {
+        PayloadLocation::Directory(queue_directory.join("payloads"))
+    }
+
     /// Returns the store's location. A directory is resolved against `base`, and `aws` has the defaults for a bucket.
     pub fn location(&self, base: &Path, aws: AwsSettings) -> Result<PayloadLocation, Problem> {
         let error = |key, message| Problem::error(KeyPath::new(&["payloads", key]), message);

@@ -97,11 +97,8 @@ impl Installation {
             installation.run("restore backup").await;
         } else {
             run_expecting_success(tar.current_dir(installation.path())).await;
-            // `repair` verifies the embedded queue and the parking file.
-            if !matches!(store, Stores::Fleet | Stores::Aws) {
-                let report = installation.run("repair").await;
-                assert!(report.ends_with(b"No damage was found.\n"));
-            }
+            let report = String::from_utf8(installation.run("repair").await).unwrap();
+            assert!(report.contains("No damage was found"), "{report}");
         }
         installation.remote.load(&installation.fixtures).await;
         if matches!(store, Stores::Postgres | Stores::Fleet) {
