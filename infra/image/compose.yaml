@@ -50,7 +50,7 @@ services:
     # Must exceed drain_delay (10 s) + 30 s for in-flight deliveries + 30 s for settling claims + worker.drain (25 s) + 2 s.
     stop_grace_period: 110s
     ports:
-      - "8080:8080"
+      - "127.0.0.1:8080:8080"
       - "127.0.0.1:8081:8081"
     depends_on: [destination]
 
