@@ -241,6 +241,7 @@ fn http1_builder(limits: &ConnectionLimits) -> http1::Builder {
         // instead.
         .header_read_timeout(None)
         .max_headers(limits.max_headers)
+        .max_header_size(limits.max_header_bytes)
         .max_buf_size(limits.max_header_bytes.max(8 << 10));
     builder
 }

@@ -262,6 +262,22 @@ async fn oversized_request_heads_get_an_error_response() {
 }
 
 #[tokio::test]
+async fn a_head_may_have_exactly_the_maximum_size() {
+    for max_header_bytes in [500, 20_000] {
+        let server = test_server(ConnectionLimits {
+            max_header_bytes,
+            ..limits()
+        });
+        let start = "POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 2\r\nx-filler: ";
+        for (excess, expected) in [(0, "202"), (1, "431")] {
+            let filler = "x".repeat(max_header_bytes + excess - start.len() - 4);
+            let request = format!("{start}{filler}\r\n\r\n{{}}");
+            assert_eq!(status(&server.exchange(request.as_bytes()).await), expected);
+        }
+    }
+}
+
+#[tokio::test]
 async fn unknown_tenants_and_sources_cannot_be_distinguished() {
     let server = test_server(limits());
     let mut responses = Vec::new();

@@ -87,8 +87,7 @@ pub(crate) struct Server {
     pub proxy_protocol: bool,
     /// Maximum size of a request body, unless its source has its own `max_body`. Default `"1MiB"`. Larger requests get 413.
     pub max_body: Option<Size>,
-    /// Maximum size of the request line and headers. Default `"32KiB"`. Values below 8 KiB are treated as 8 KiB. Larger
-    /// requests get 431.
+    /// Maximum size of the request line and headers. Default `"32KiB"`. Larger requests get 431.
     pub max_header_bytes: Size,
     /// Maximum number of headers in a request. Default 100.
     pub max_headers: usize,
