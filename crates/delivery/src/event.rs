@@ -159,6 +159,7 @@ pub fn synthetic_context<'a>(
         path: "".into(),
         query: None,
         headers: Vec::new(),
+        kept: Vec::new(),
         flags: Vec::new(),
     }
 }

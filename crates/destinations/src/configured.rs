@@ -9,7 +9,7 @@ use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
 use hookgate_delivery::processed::Processed;
 use hookgate_message::Received;
 
-use crate::{http, kafka, merge, postgres, sqs, unavailable};
+use crate::{event_credentials, http, kafka, merge, postgres, sqs, unavailable};
 
 /// Any of the destinations that `worker.toml` can configure.
 #[non_exhaustive]
@@ -82,8 +82,9 @@ impl Deliver for ConfiguredDestination {
         head: &TemplatedHead,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        match self {
-            Self::Http(http) => http.send(event, head, response).await.map(drop),
+        let result = match self {
+            // A response is masked before it is shortened.
+            Self::Http(http) => return http.send(event, head, response).await.map(drop),
             Self::Postgres(postgres) => {
                 Box::pin(postgres.try_deliver_capturing(event, response)).await
             }
@@ -91,7 +92,9 @@ impl Deliver for ConfiguredDestination {
             Self::Kafka(kafka) => kafka.try_deliver(event).await,
             Self::Queue(queue) => Box::pin(queue.try_deliver(event)).await,
             Self::Unavailable(unavailable) => unavailable.try_deliver(event).await,
-        }
+        };
+        let context = head.signed_context.as_deref().unwrap_or(&event.context);
+        result.map_err(|failed| event_credentials::mask(context, failed))
     }
 
     fn reconnect(&self) {

@@ -27,8 +27,8 @@ use hookgate_delivery::destination::pace::Pace;
 use hookgate_delivery::destination::provider_api::ProviderApi;
 use hookgate_delivery::destination::{Deliver, TemplatedHead};
 use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause, ResponseCapture};
-use hookgate_mask::{Masker, is_credential_name};
-use hookgate_message::{Received, header};
+use hookgate_mask::Masker;
+use hookgate_message::{Context, Received, header};
 use hookgate_net::forward::headers::is_same_name;
 use hookgate_net::forward::{Forwarding, RequestMode, USER_AGENT_VALUE, append_target};
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
@@ -232,7 +232,8 @@ impl Http {
         let (response, token) = self
             .send_authorized(|| self.request(event, head), deadline)
             .await?;
-        self.classify_response(response, token.as_deref(), Some(event), capture)
+        let context = head.signed_context.as_deref().unwrap_or(&event.context);
+        self.classify_response(response, token.as_deref(), Some(context), capture)
             .await
     }
 
@@ -293,7 +294,7 @@ impl Http {
         &self,
         response: Response<Incoming>,
         token: Option<&Token>,
-        event: Option<&Received<'_>>,
+        context: Option<&Context<'_>>,
         capture: &mut ResponseCapture,
     ) -> Result<StatusCode, FailedAttempt> {
         let masker = || {
@@ -301,17 +302,8 @@ impl Http {
             if let Some(token) = token {
                 masker.to_mut().add_all(&token.masker);
             }
-            for (name, value) in event.iter().flat_map(|event| &event.context.headers) {
-                if is_credential_name(name) {
-                    masker.to_mut().add_signature(value);
-                }
-            }
-            let query = event.and_then(|event| event.context.query.as_deref());
-            let pairs = query.unwrap_or_default().split('&');
-            for (name, value) in pairs.filter_map(|pair| pair.split_once('=')) {
-                if is_credential_name(name) {
-                    masker.to_mut().add_possible_secret(value.as_bytes());
-                }
+            if let Some(context) = context {
+                crate::event_credentials::add(context, &mut masker);
             }
             masker
         };

@@ -2,6 +2,7 @@
 
 pub mod address;
 mod configured;
+mod event_credentials;
 pub mod handler;
 pub mod http;
 pub mod kafka;

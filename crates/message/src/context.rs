@@ -154,6 +154,10 @@ pub struct Context<'a> {
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     #[serde(deserialize_with = "borrowed::pairs")]
     pub headers: Vec<(Cow<'a, str>, Cow<'a, str>)>,
+    /// The names of the headers and query parameters that are in the message only because its source has `keep_signature`.
+    #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
+    #[serde(deserialize_with = "borrowed::list")]
+    pub kept: Vec<Cow<'a, str>>,
     /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`],
     /// [`METADATA_ONLY`], [`SPILLED`], [`RECOVERED`] and [`REPLAYED`].
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
@@ -197,6 +201,7 @@ impl Context<'_> {
             headers: headers
                 .map(|(name, value)| (to_owned(name), to_owned(value)))
                 .collect(),
+            kept: self.kept.into_iter().map(to_owned).collect(),
             flags: self.flags.into_iter().map(to_owned).collect(),
         }
     }

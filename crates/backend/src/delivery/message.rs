@@ -248,6 +248,7 @@ impl Envelope<'_> {
             path: delivery.rest.as_str().into(),
             query: query.filter(|query| !query.is_empty()),
             headers: Vec::new(),
+            kept: Vec::new(),
             flags: Vec::new(),
         };
         let mut json = Vec::with_capacity(1024);

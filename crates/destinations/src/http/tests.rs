@@ -358,3 +358,32 @@ async fn a_token_in_the_events_query_is_masked_in_the_error() {
     let error = http.deliver(&event).await.unwrap_err().to_string();
     assert!(error.contains("token=***&page=2"), "{error}");
 }
+
+#[tokio::test]
+async fn a_kept_signature_is_masked_in_the_error_and_the_captured_response() {
+    const SIGNATURE: &str = "5257a869e7ecebeda32affa62cdca3fa";
+    let body = format!("wrong proof: {SIGNATURE}");
+    let status = format!("400 Bad Request\r\ncontent-length: {}", body.len());
+    for place in [
+        format!(r#""kept":["X-Proof"],"headers":[["x-proof","t=1,v1={SIGNATURE}"]]"#),
+        format!(r#""kept":["a b"],"query":"a%20b={SIGNATURE}""#),
+    ] {
+        let http = scripted_destination(&status, &body, 1).await;
+        let context = format!(r#"{place},"generation""#);
+        let message = sample("a", "e1", 1)
+            .with("\"generation\"", &context)
+            .whole();
+        let event = Received::read(&message).unwrap();
+        let head = TemplatedHead::default();
+        let mut capture = ResponseCapture {
+            wants_body: true,
+            ..ResponseCapture::default()
+        };
+        let failed = http.send(&event, &head, &mut capture).await.unwrap_err();
+        assert_eq!(
+            failed.failure.to_string(),
+            "400 Bad Request: wrong proof: ***"
+        );
+        assert_eq!(&*capture.body, "wrong proof: ***");
+    }
+}

@@ -57,6 +57,9 @@ impl RequestTemplate {
             head: cache.head(),
         };
         if let Some((body, content_type)) = &self.body {
+            if !event.context.kept.is_empty() {
+                rendered.head.signed_context = Some(Box::new(event.context.clone().into_owned()));
+            }
             for item in &mut rendered
                 .body
                 .insert(body.run_with_memory_limit(event, cache).await?)

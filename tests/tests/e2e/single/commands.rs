@@ -279,3 +279,32 @@ async fn idle_database_destinations_keep_no_connections() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_kept_signature_that_a_response_quotes_is_masked_in_the_log_and_the_parked_key() {
+    let body = r#"{"id":"a1","customer":"a"}"#;
+    let signature = hookgate_tests::sign::hmac_sha256_hex(SECRET, &[body.as_bytes()]);
+    let response = format!("wrong proof {signature}");
+    let address = hookgate_tests::http_server::serve(move |_| {
+        std::future::ready(Some((422, response.clone())))
+    });
+    let application = Application {
+        mock: Destination::default(),
+        url: format!("http://{}/", address.await.unwrap()),
+    };
+    for template in ["", "template.body = '{}'"] {
+        let tenant = application.tenant("acme", template);
+        let site = SingleSite::new(
+            &tenant.replace("\"X-Orders-Signature\"", "'X-Proof'\nkeep_signature = true"),
+        );
+        let gateway = site.serve().await;
+        let order =
+            hookgate_tests::provider::Signed::post("acme/orders", &[("X-Proof", &signature)], body);
+        gateway.assert_status(&order, 202).await;
+        until("the key is parked", async || {
+            site.run("parked show", 0).await.contains("wrong proof ***")
+        })
+        .await;
+        assert!(!site.log().contains(&signature), "{}", site.log());
+    }
+}
