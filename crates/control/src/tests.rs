@@ -6,6 +6,7 @@ mod follower;
 mod host;
 mod identity;
 mod input;
+mod masking;
 mod objects;
 mod plugins;
 mod queue;

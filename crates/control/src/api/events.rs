@@ -124,7 +124,7 @@ async fn preview_event(
     };
     let input = PreviewInput {
         tenant: tenant.scope.tenant.clone(),
-        config: tenant.scope.config(),
+        config: tenant.scope.visible_config(),
         is_restricted: tenant.scope.is_restricted(),
         message,
     };

@@ -178,6 +178,13 @@ impl TenantDocument {
         }
     }
 
+    /// Masks the values of destinations that only an admin token may read.
+    pub(crate) fn mask_credentials(&mut self) {
+        self.destinations
+            .values_mut()
+            .for_each(DestinationSettings::mask_credentials);
+    }
+
     /// Returns whether an account of the source `OWNER/SOURCE` is bound to this tenant.
     pub fn has_account(&self, source: &str, account: &str) -> bool {
         self.accounts

@@ -26,6 +26,10 @@ fn visible_outcome<T: TenantObject>(actor: &Actor, object: T, managed_by: Manage
     } else if actor.role == Role::Viewer {
         outcome.value.mask_for_viewer();
     }
+    // A tenant of the file has no credentials left.
+    if actor.role != Role::Admin && managed_by == ManagedBy::Api {
+        outcome.value.mask_credentials();
+    }
     outcome
 }
 
@@ -123,6 +127,12 @@ impl Control {
             let edit = self.put_into_document(&call, document, [tenant, name], object)?;
             let mut draft_document = document.clone();
             T::isolate(&mut draft_document, tenant, name);
+            // A preview of a destination may show the values that the request itself has.
+            if call.actor.role != Role::Admin
+                && (!T::IS_DESTINATION || object.has_masked_credentials())
+            {
+                draft_document.mask_credentials();
+            }
             Ok(Edit {
                 outcome: Outcome {
                     value: draft_document,
@@ -254,6 +264,7 @@ fn replace<T: TenantObject>(
     (before, mut object): (Option<T>, T),
     audit: AuditRecord,
 ) -> ApiResult<Edit<T>> {
+    object.unmask_credentials(before.as_ref())?;
     if call.actor.role == Role::Tenant {
         check_for_tenant(&object, document)?;
     }

@@ -71,6 +71,19 @@ pub(crate) trait TenantObject:
     /// Masks the credentials that are not among the object's secrets.
     fn mask_for_viewer(&mut self) {}
 
+    /// Masks the values that only an admin token may read.
+    fn mask_credentials(&mut self) {}
+
+    /// Returns whether the object has a placeholder of [`Self::mask_credentials`].
+    fn has_masked_credentials(&self) -> bool {
+        false
+    }
+
+    /// Replaces those placeholders by the stored values.
+    fn unmask_credentials(&mut self, _stored: Option<&Self>) -> ApiResult<()> {
+        Ok(())
+    }
+
     /// Fails if the object has a value that must not reach the host.
     fn check(&self) -> ApiResult<()> {
         Ok(())
@@ -183,6 +196,20 @@ impl TenantObject for DestinationSettings {
 
     fn keeps_origin_of(&self, before: &Self) -> bool {
         keeps_origin(before, self)
+    }
+
+    fn mask_credentials(&mut self) {
+        self.mask_credentials();
+    }
+
+    fn has_masked_credentials(&self) -> bool {
+        self.has_masked_credentials()
+    }
+
+    fn unmask_credentials(&mut self, stored: Option<&Self>) -> ApiResult<()> {
+        let message = "`***` keeps a stored value only if the field and the destination's addresses are unchanged\nhint: send the whole value";
+        self.unmask_credentials(stored.cloned().unwrap_or_default())
+            .map_err(|field| ApiError::invalid(&field, message))
     }
 
     /// A destination without a route gets one for all events.

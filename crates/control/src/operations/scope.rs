@@ -154,6 +154,17 @@ impl TenantScope {
         (self.managed_by == ManagedBy::Api).then(|| self.document.to_config(&self.tenant))
     }
 
+    /// Like [`Self::config`], without the values that the token may not read.
+    pub fn visible_config(&self) -> Option<TenantConfig> {
+        (self.managed_by == ManagedBy::Api).then(|| {
+            let mut document = self.document.clone();
+            if self.actor.role != Role::Admin {
+                document.mask_credentials();
+            }
+            document.to_config(&self.tenant)
+        })
+    }
+
     /// Encrypts a position among the parked keys, which may be a key that the token must not see.
     pub fn encrypt_cursor(&self, position: &str) -> ApiResult<String> {
         Ok(self

@@ -131,9 +131,8 @@ pub(super) fn build(
         }
         (None, None) => {
             let mut built_destination = http::read(section, &file.retry, key_path, loader)?;
-            // The API hides these settings of a file's destinations, but shows their responses.
-            if !file.is_api_tenant
-                && (file.api.is_some() || tenant.is_some())
+            // The API hides these settings, but shows the destination's responses.
+            if (file.api.is_some() || tenant.is_some())
                 && let ConfiguredDestination::Http(http) = &mut built_destination.call
             {
                 let templates = section

@@ -144,5 +144,13 @@ async fn unsaved_settings_are_tried_on_the_tenants_recent_events() {
     let request = &preview["destination"]["requests"][0];
     assert_eq!(request["url"], "https://example.com/new");
     assert_contains(&request.to_string(), "x-key: ***");
+    let stored = json!({ "url": "https://example.com/hush", "headers": { "x-team": "hush" }, "template": { "path": "/hush" } });
+    client.create("acme/destinations/new", stored).await;
+    let shown = json!({ "url": "https://example.com/***", "headers": { "x-team": "***" }, "template": { "path": "/***" } });
+    let preview = preview_with("destinations/new", shown).await;
+    assert_eq!(
+        preview["destination"]["requests"][0]["url"],
+        "https://example.com/***/***"
+    );
     assert_eq!(application.mock.calls(), 4);
 }
