@@ -98,6 +98,7 @@ class Fixtures:
             # This selects the shared queue, which needs no SQS.
             TENANT + "/queue": {},
             TENANT + "/replays": {"filter": {}},
+            TENANT + "/validate": {"changes": [{"path": "limits", "settings": {}}]},
             ROUTE: route,
             ROUTE + "/preview": route,
             TENANT + "/routing": {},

@@ -137,7 +137,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
         ) => Rule::Owner,
         ("GET", ["queue"]) => Rule::Viewer,
         ("PUT" | "DELETE", [] | ["queue"] | ["accounts", "{owner}", "{source}", "{account}"])
-        | ("POST", ["accounts", "{owner}", "{source}", "{account}", "replay"])
+        | ("POST", ["validate"] | ["accounts", "{owner}", "{source}", "{account}", "replay"])
         | ("PUT", ["limits"]) => Rule::AdminOnly,
         _ => return None,
     })

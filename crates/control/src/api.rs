@@ -33,6 +33,7 @@ mod throttle;
 mod token_batches;
 pub(crate) mod trials;
 mod usage;
+mod validation;
 mod waiting;
 
 use std::net::IpAddr;
@@ -49,6 +50,7 @@ pub use sign_in::SignIn;
 use state::ApiState;
 use tower_service::Service as _;
 use utoipa_axum::router::OpenApiRouter;
+pub use validation::MAX_VALIDATED_CHANGES;
 
 use crate::access::Actor;
 use crate::error::ControlError;
@@ -81,6 +83,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(accounts::routes())
         .merge(objects::routes())
         .merge(trials::routes())
+        .merge(validation::routes())
         .merge(test_events::routes())
         .merge(events::routes())
         .merge(rejections::routes())

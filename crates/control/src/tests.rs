@@ -15,6 +15,7 @@ mod reshape;
 mod secrets;
 mod sessions;
 mod tokens;
+mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

@@ -19,9 +19,9 @@ use crate::access::Actor;
 use crate::operations::call::Call;
 use crate::problem::{ApiError, ApiResult, Finding};
 
-const MAX_BODY_BYTES: usize = 64 << 10;
+pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 const DEFAULT_PAGE_SIZE: usize = 100;
 const MAX_PAGE_SIZE: usize = 1000;
@@ -67,7 +67,7 @@ pub(super) async fn read_body(
     }
 }
 
-fn parse<T: DeserializeOwned>(body: &[u8]) -> ApiResult<T> {
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> ApiResult<T> {
     let body = match body
         .strip_prefix("\u{feff}".as_bytes())
         .unwrap_or(body)
@@ -265,6 +265,7 @@ pub(super) fn call(parts: &Parts, dry_run: Option<bool>) -> ApiResult<Call> {
         if_none_match: list(header::IF_NONE_MATCH),
         actor: actor(parts)?,
         is_dry_run: dry_run == Some(true),
+        draft: None,
     })
 }
 

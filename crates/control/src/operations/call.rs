@@ -1,5 +1,7 @@
 //! The caller and the preconditions of a change, and the result of an operation on one object.
 
+use std::sync::Mutex;
+
 use axum::http::StatusCode;
 use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
@@ -9,6 +11,7 @@ use utoipa::ToSchema;
 use crate::access::Actor;
 use crate::model::to_json;
 use crate::problem::{ApiError, ApiResult, Finding};
+use crate::store::tenants::TenantRow;
 
 /// A request for a change.
 pub(crate) struct Call {
@@ -17,6 +20,8 @@ pub(crate) struct Call {
     pub if_none_match: Option<String>,
     /// Whether the change is only validated.
     pub is_dry_run: bool,
+    /// For a dry run of several changes: the tenant as the earlier ones have left it, if there were any.
+    pub draft: Option<Mutex<Option<TenantRow>>>,
 }
 
 impl Call {

@@ -304,7 +304,7 @@ impl TenantObject for RouteSettings {
 
 /// Returns whether a destination's addresses change only in the path or the query of `url`, so that it may keep its signing
 /// secrets.
-pub fn keeps_origin(before: &DestinationSettings, after: &DestinationSettings) -> bool {
+fn keeps_origin(before: &DestinationSettings, after: &DestinationSettings) -> bool {
     let url_origin = |settings: &DestinationSettings| {
         let url = settings.url.as_deref()?.trim().parse::<Uri>().ok()?;
         Some((url.scheme()?.clone(), url.authority()?.clone()))

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use super::Control;
 use super::call::{Call, ManagedBy, Outcome, etag};
+use super::{Control, lock};
 use crate::access::{Actor, Role};
 use crate::error::Result;
 use crate::model::changed_fields;
@@ -261,8 +261,14 @@ impl Control {
             ));
         }
         for _ in 0..MAX_TRIES {
-            let mut row = self.with_store(|store| store.tenant(name))?;
+            let draft_row = call.draft.as_ref().and_then(|draft| lock(draft).clone());
+            let mut row =
+                draft_row.map_or_else(|| self.with_store(|store| store.tenant(name)), Ok)?;
             let (result, audit) = change(&mut row)?;
+            if let Some(draft) = &call.draft {
+                *lock(draft) = Some(row);
+                return Ok(result);
+            }
             let Some(audit) = audit.filter(|_| !call.is_dry_run) else {
                 return Ok(result);
             };

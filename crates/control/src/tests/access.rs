@@ -15,6 +15,7 @@ const ACCESS_RULES: &str = "
     delete tenants/{tenant}
     get tenants/{tenant}/limits vo
     put tenants/{tenant}/limits
+    post tenants/{tenant}/validate
     get tenants/{tenant}/sources vo
     get tenants/{tenant}/sources/{name} vo
     put tenants/{tenant}/sources/{name} o

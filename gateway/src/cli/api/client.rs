@@ -262,7 +262,7 @@ impl ApiAddress {
 }
 
 /// Describes an error response, with each of its fields and hints.
-fn describe_problem(problem: &Value) -> Option<String> {
+pub(super) fn describe_problem(problem: &Value) -> Option<String> {
     let line = |field: Option<&str>, message: &Value, hint: &Value| {
         // The user has not set the preconditions.
         let field = field.filter(|field| !field.starts_with("If-"));

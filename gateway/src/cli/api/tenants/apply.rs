@@ -1,13 +1,16 @@
 //! `hookgate tenants apply`: prints the differences between a file and the management API, validates them, and applies them.
 
+use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
 use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::io_reason;
+use hookgate_control::MAX_VALIDATED_CHANGES;
 use hookgate_message::escape;
 use hookgate_recovery::restore::count_with_noun;
-use http::{HeaderValue, Method, header};
+use http::{HeaderValue, Method, StatusCode, header};
+use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::export::read_tenant;
@@ -15,6 +18,7 @@ use super::file::{self, entries};
 use super::plan::{PlannedChange, Stage, TenantPlan};
 use super::progress::StepCounter;
 use crate::cli::admin_client::AdminClientError;
+use crate::cli::api::client::describe_problem;
 use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, print};
 
 const MAX_FILE_BYTES: u64 = 256 << 20;
@@ -70,7 +74,11 @@ impl ApplyArgs {
             for note in &plan.notes {
                 writeln!(err, "note: {}", escape::line(note))?;
             }
-            changes.extend(plan.changes);
+            for mut change in plan.changes {
+                if !is_unchanged(client, &mut change)? {
+                    changes.push(change);
+                }
+            }
             unlisted.extend(plan.unlisted);
             progress.advance(err);
         }
@@ -115,6 +123,49 @@ impl ApiCommand for ApplyArgs {
         })?;
         result
     }
+}
+
+/// Lets the API compare the values of a source or destination that it does not show, and describes the differences.
+fn is_unchanged(client: &ApiClient, change: &mut PlannedChange) -> Result<bool, AdminClientError> {
+    if !matches!(change.stage, Stage::Source | Stage::Destination) || change.before.is_null() {
+        return Ok(false);
+    }
+    let target = format!("{}?dry_run=true", change.path);
+    let validated = match client.send(Method::PUT, &target, None, &change.after) {
+        Ok(validated) => validated,
+        // The validation reports this after the differences have been printed.
+        Err(AdminClientError::Api(status, _)) if status.is_client_error() => return Ok(false),
+        Err(error) => return Err(error),
+    };
+    change.describe_by(&validated.body["settings"]);
+    if validated.body["settings"] != change.before {
+        return Ok(false);
+    }
+    // Unlike the settings, the entity tag also covers the values that this token may not read.
+    let current = client.send(Method::GET, &change.path, None, &Value::Null)?;
+    Ok(current.etag == validated.etag)
+}
+
+/// Returns the indexes of the bindings whose source, or whose earlier binding, is among the changes.
+fn dependent_bindings(changes: &[PlannedChange]) -> HashSet<usize> {
+    let in_stage = |stage| {
+        changes
+            .iter()
+            .enumerate()
+            .filter(move |(_, change)| change.stage == stage)
+    };
+    let sources: HashSet<_> = in_stage(Stage::Source)
+        .map(|(_, change)| &*change.path)
+        .collect();
+    let unbound: HashSet<_> = in_stage(Stage::UnboundAccount)
+        .map(|(_, change)| change.relative_path())
+        .collect();
+    let bindings = in_stage(Stage::BoundAccount).filter(|(_, change)| {
+        let segments: Vec<_> = change.relative_path().split('/').collect();
+        let has_changed_source = matches!(segments[..], [_, owner, source, _] if sources.contains(&*format!("tenants/{owner}/sources/{source}")));
+        has_changed_source || unbound.contains(change.relative_path())
+    });
+    bindings.map(|(index, _)| index).collect()
 }
 
 fn change_to_json(change: &PlannedChange) -> Value {
@@ -163,37 +214,96 @@ struct Rollout<'a> {
 }
 
 impl Rollout<'_> {
-    /// Lets the API validate the changes that do not depend on earlier ones.
+    /// Lets the API validate the changes.
     fn validate(&mut self, is_dry_run: bool, err: &mut dyn Write) -> Result<(), AdminClientError> {
-        let mut progress = StepCounter::new("validating changes", self.changes.len());
-        for (change, report) in self.changes.iter().zip(&mut self.reports) {
+        let changes = self.changes;
+        let mut unchecked = dependent_bindings(changes);
+        let mut by_tenant = BTreeMap::<&str, Vec<usize>>::new();
+        let mut progress = StepCounter::new("validating changes", changes.len());
+        for (index, change) in changes.iter().enumerate() {
             progress.advance(err);
-            if !change.is_checkable {
+            if unchecked.contains(&index) {
                 continue;
             }
-            let target = format!("{}?dry_run=true", change.path);
-            match self
-                .client
-                .call(http_method(change), &target, &change.after)
-            {
-                Ok(body) if is_dry_run => record_warnings(&body, report, err)?,
-                Ok(_) => {}
-                Err(error) => {
-                    report["status"] = "failed".into();
-                    return Err(change_failed_error(change, &error, "nothing was changed"));
+            by_tenant.entry(&change.tenant).or_default().push(index);
+            if change.is_independent {
+                let target = format!("{}?dry_run=true", change.path);
+                let result = self
+                    .client
+                    .call(http_method(change), &target, &change.after);
+                self.record_validation(index, result, is_dry_run, err)?;
+            }
+        }
+        for (tenant, indexes) in by_tenant {
+            let is_dependent = |index: &usize| !changes[*index].is_independent;
+            if !indexes.iter().any(is_dependent) {
+                continue;
+            }
+            let mut results = self.validate_in_order(tenant, &indexes)?.into_iter();
+            for index in indexes {
+                match results.next() {
+                    Some(Ok(_)) | None if !is_dependent(&index) => {}
+                    Some(result) => self.record_validation(index, result, is_dry_run, err)?,
+                    None => unchecked.extend([index]),
                 }
             }
         }
-        let unchecked_changes = self.changes.iter().filter(|change| !change.is_checkable);
-        let count = unchecked_changes.count() as u64;
-        if is_dry_run && count > 0 {
-            let count = count_with_noun(count, "change");
+        if is_dry_run && !unchecked.is_empty() {
+            let count = count_with_noun(unchecked.len() as u64, "change");
             writeln!(
                 err,
                 "note: the API can validate {count} only after the earlier ones are applied"
             )?;
         }
         Ok(())
+    }
+
+    /// Returns the results of one tenant's changes, up to the first failure. Only an admin token gets any.
+    fn validate_in_order(
+        &self,
+        tenant: &str,
+        indexes: &[usize],
+    ) -> Result<Vec<Result<Value, AdminClientError>>, AdminClientError> {
+        let changes = indexes.iter().take(MAX_VALIDATED_CHANGES).map(|index| {
+            let change = &self.changes[*index];
+            let path = percent_decode_str(change.relative_path()).decode_utf8_lossy();
+            json!({ "path": path, "settings": change.after })
+        });
+        let request = json!({ "changes": changes.collect::<Value>() });
+        let body = match self.client.call(
+            Method::POST,
+            &format!("tenants/{tenant}/validate"),
+            &request,
+        ) {
+            Err(AdminClientError::Api(StatusCode::FORBIDDEN, _)) => return Ok(Vec::new()),
+            other => other?,
+        };
+        let valid_changes = body["items"].as_array().into_iter().flatten().cloned();
+        let error = describe_problem(&body["error"])
+            .map(|text| AdminClientError::Absent(escape::lines(&text)));
+        Ok(valid_changes.map(Ok).chain(error.map(Err)).collect())
+    }
+
+    fn record_validation(
+        &mut self,
+        index: usize,
+        result: Result<Value, AdminClientError>,
+        is_dry_run: bool,
+        err: &mut dyn Write,
+    ) -> Result<(), AdminClientError> {
+        let report = &mut self.reports[index];
+        match result {
+            Ok(body) if is_dry_run => Ok(record_warnings(&body, report, err)?),
+            Ok(_) => Ok(()),
+            Err(error) => {
+                report["status"] = "failed".into();
+                Err(change_failed_error(
+                    &self.changes[index],
+                    &error,
+                    "nothing was changed",
+                ))
+            }
+        }
     }
 
     /// Applies the changes, and stops at the first failure.
@@ -265,7 +375,7 @@ fn http_method(change: &PlannedChange) -> Method {
 }
 
 fn conflict_error(message: &str) -> AdminClientError {
-    AdminClientError::Api(http::StatusCode::CONFLICT, message.to_owned())
+    AdminClientError::Api(StatusCode::CONFLICT, message.to_owned())
 }
 
 /// Returns whether the destination of a change has a backlog or parked events.

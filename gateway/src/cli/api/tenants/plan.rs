@@ -49,7 +49,7 @@ pub(super) struct PlannedChange {
     /// The keys that differ, each with `from` and `to` if it has such a value. Secrets are masked.
     pub fields: Vec<Value>,
     /// Whether the API can validate the change before the earlier ones are applied.
-    pub is_checkable: bool,
+    pub is_independent: bool,
 }
 
 impl PlannedChange {
@@ -59,6 +59,20 @@ impl PlannedChange {
             (_, Value::Null) => "delete",
             _ => "update",
         }
+    }
+
+    /// Returns the path below the tenant's, which is empty for the tenant itself.
+    pub(super) fn relative_path(&self) -> &str {
+        self.path.splitn(3, '/').nth(2).unwrap_or_default()
+    }
+
+    /// Describes the change by the settings that the API would store. Only the API can tell which secrets are new.
+    pub(super) fn describe_by(&mut self, validated: &Value) {
+        let collection = self.relative_path().split('/').next().unwrap_or_default();
+        let after = secrets::mark_new_secrets(collection, validated, &self.before);
+        let [old, new] =
+            [&self.before, &after].map(|settings| secrets::mask_secrets(collection, settings));
+        self.fields = differences(&old, &new);
     }
 }
 
@@ -143,7 +157,9 @@ impl<'a> TenantPlan<'a> {
             before: before.clone(),
             after: after.clone(),
             fields: differences(&old, &new),
-            is_checkable: has_tenant && !needs_new_destination && stage < Stage::BoundAccount,
+            is_independent: has_tenant
+                && !needs_new_destination
+                && stage != Stage::DeletedDestination,
         });
     }
 
@@ -197,12 +213,6 @@ impl<'a> TenantPlan<'a> {
             let new_settings =
                 secrets::resolve_secrets(collection, settings, current_settings, directory)
                     .map_err(|rest| format!("tenants.{}.{collection}.{name}{rest}", self.name))?;
-            if secrets::has_unread_reference(collection, settings, &new_settings) {
-                self.notes.push(format!(
-                    "{}/{collection}/{name} keeps its stored secrets; `hookgate {collection} update` replaces them",
-                    self.name
-                ));
-            }
             let stage = match collection {
                 "sources" => Stage::Source,
                 "destinations" => Stage::Destination,
@@ -359,15 +369,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unread_secret_a_remaining_pause_and_a_renamed_route_get_notes() {
-        let mut current = shop_tenant("old", "paused");
-        current["destinations"]["old"]["secrets"] = json!([{ "stored": "1" }]);
+    fn a_remaining_pause_and_a_renamed_route_get_notes() {
+        let current = shop_tenant("old", "paused");
         let desired = json!({
-            "destinations": { "old": { "url": "https://a", "secrets": ["env:NEW"] } },
+            "destinations": { "old": { "url": "https://a" } },
             "routes": { "new": { "to": ["old"] } },
         });
         let plan = TenantPlan::new("a", [&desired, &current], true, Path::new("")).unwrap();
-        assert_eq!(plan.notes.len(), 3, "{:?}", plan.notes);
+        assert_eq!(plan.notes.len(), 2, "{:?}", plan.notes);
         let unchanged_tenant = shop_tenant("old", "paused");
         let plan = TenantPlan::new(
             "a",

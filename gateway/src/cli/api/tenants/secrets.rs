@@ -1,14 +1,11 @@
 //! Keeps the values of secrets out of an exported file, and fills them in when the file is applied.
 
-use std::cell::Cell;
 use std::path::Path;
 
-use hookgate_control::keeps_origin;
 use hookgate_schema::api::{ApiValue as _, Kind};
 use hookgate_schema::{DestinationSettings, SourceSettings};
 use hookgate_settings::secret::SecretRef;
-use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::file::format_toml_key;
 use crate::cli::api::settings::read_secret;
@@ -104,53 +101,39 @@ pub(super) fn resolve_secrets(
     current: &Value,
     directory: &Path,
 ) -> Result<Value, String> {
-    let [old, new] = [current, wanted]
-        .map(|settings| DestinationSettings::deserialize(settings).unwrap_or_default());
-    // The API sends no stored secret to another address.
-    let is_moved = collection == "destinations" && old.addresses() != new.addresses();
-    let signing_settings = json!({ "secrets": current["secrets"] });
-    let reusable_settings = match (is_moved, keeps_origin(&old, &new)) {
-        (false, _) => current,
-        (true, true) => &signing_settings,
-        (true, false) => &Value::Null,
-    };
     let mut settings = wanted.clone();
     edit_fields(
         kind_of(collection),
         &mut settings,
-        reusable_settings,
+        current,
         &|secrets, known| resolve_field(secrets, known, directory),
     )?;
     Ok(settings)
 }
 
-/// Returns whether a stored value takes the place of one of the file's references in the `resolved` settings.
-pub(super) fn has_unread_reference(collection: &str, wanted: &Value, resolved: &Value) -> bool {
-    let [references, values] = [wanted, resolved].map(|settings| {
-        let count = Cell::new(0);
-        let count_placeholders = |secrets: &[Value], _: &[Value]| {
-            let texts = secrets.iter().filter_map(Value::as_str);
-            count.set(
-                count.get()
-                    + texts
-                        .filter(|text| text.trim() != STORED_PLACEHOLDER)
-                        .count(),
-            );
-            Ok(secrets.to_vec())
-        };
-        // The edit cannot fail.
-        let _ = edit_fields(
-            kind_of(collection),
-            &mut settings.clone(),
-            &Value::Null,
-            &count_placeholders,
-        );
-        count.get()
-    });
-    values < references
+/// Returns the settings that the API has `validated`, in which each secret that differs from the `current` ones is a text.
+pub(super) fn mark_new_secrets(collection: &str, validated: &Value, current: &Value) -> Value {
+    let mut settings = validated.clone();
+    // The edit cannot fail.
+    let _ = edit_fields(
+        kind_of(collection),
+        &mut settings,
+        current,
+        &|secrets, known| {
+            let mark = |secret: &Value| {
+                if is_stored(secret) && !known.contains(secret) {
+                    Value::from(NEW_SECRET_PLACEHOLDER)
+                } else {
+                    secret.clone()
+                }
+            };
+            Ok(secrets.iter().map(mark).collect())
+        },
+    );
+    settings
 }
 
-/// Keeps the stored values if the file lists as many. Otherwise reads the file's references.
+/// Reads the file's references, and replaces each `"stored"` by a stored value.
 fn resolve_field(
     wanted: &[Value],
     current: &[Value],
@@ -169,18 +152,26 @@ fn resolve_field(
         };
         let reference = SecretRef::parse(text).filter(|found| found.at_aws().is_none());
         values.push(match reference {
-            Some(reference) if listed_count != stored_count => {
+            Some(reference) => {
+                // In a list of the same length, the reference takes the place of a stored value.
+                if listed_count == stored_count {
+                    stored_secrets.next();
+                }
                 read_secret(&reference.below(directory).to_string())?
             }
             None if text != STORED_PLACEHOLDER => {
-                return Err("give the secret as \"env:NAME\" or \"file:PATH\", or keep it with \"stored\"".into());
+                return Err(
+                    "give the secret as \"env:NAME\" or \"file:PATH\", or keep it with \"stored\""
+                        .into(),
+                );
             }
             None if listed_count < stored_count => {
                 return Err("the field has more stored values than the file lists\n\
-                    hint: give those that remain as \"env:NAME\" or \"file:PATH\"".into());
+                    hint: give those that remain as \"env:NAME\" or \"file:PATH\""
+                    .into());
             }
-            _ => stored_secrets.next().cloned().ok_or(
-                "there is no stored value to keep, because the secret is new or the destination's address changes\n\
+            None => stored_secrets.next().cloned().ok_or(
+                "there is no stored value to keep, because the secret is new\n\
                  hint: give it as \"env:NAME\" or \"file:PATH\"",
             )?,
         });
@@ -195,6 +186,8 @@ fn resolve_field(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -213,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_is_read_only_if_no_stored_value_can_be_kept() {
+    fn a_reference_is_always_read_and_only_a_stored_value_can_be_kept() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("key"), "hush\r\n").unwrap();
         let current = json!({ "url": "https://a", "secrets": [{ "stored": "1" }] });
@@ -222,8 +215,11 @@ mod tests {
             resolve_secrets("destinations", &desired, &current, directory.path())
                 .map(|settings| settings["secrets"].clone())
         };
-        let same_url_secrets = resolve("https://a", &["file:missing"]);
-        assert_eq!(same_url_secrets.unwrap(), current["secrets"]);
+        assert!(resolve("https://a", &["file:missing"]).is_err());
+        assert_eq!(
+            resolve("https://a", &["file:key"]).unwrap(),
+            json!(["hush"])
+        );
         let other_path = resolve("https://a/b", &["stored"]);
         assert_eq!(other_path.unwrap(), current["secrets"]);
         let resolved_secrets = resolve("https://a", &["file:key", "stored"]);
@@ -231,9 +227,7 @@ mod tests {
             resolved_secrets.unwrap(),
             json!(["hush", { "stored": "1" }])
         );
-        let new_url_secrets = resolve("https://b", &["file:key"]);
-        assert_eq!(new_url_secrets.unwrap(), json!(["hush"]));
-        let error = resolve("https://b", &["stored"]).unwrap_err();
+        let error = resolve("https://a", &["stored", "stored"]).unwrap_err();
         assert!(error.starts_with(".secrets: there is no stored"), "{error}");
         let error = resolve("https://a", &["hush"]).unwrap_err();
         assert!(error.contains("env:NAME") && !error.contains("hush"));

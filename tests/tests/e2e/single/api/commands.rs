@@ -140,20 +140,33 @@ async fn a_file_creates_a_tenant_whose_export_changes_nothing_and_has_no_secret(
 }
 
 #[tokio::test]
+async fn applying_a_file_replaces_a_secret_whose_value_has_changed() {
+    let application = Application::start().await;
+    let (site, gateway) = start().await;
+    let tenants = TENANTS.replace("URL", &application.url);
+    site.write("in.toml", tenants.replace("env:SECRET", "file:orders.key"));
+    site.write("orders.key", "the secret that has leaked");
+    site.run("tenants apply in.toml", 0).await;
+    site.write("orders.key", SECRET);
+    let printed = site.run("tenants apply in.toml", 0).await;
+    assert_contains(&printed, "+ secrets.secret = [\"(a new secret)\"]");
+    assert_contains(&printed, "applied 1 change");
+    site.expect("tenants apply in.toml", 0, "no changes").await;
+    send(&gateway, "acme", "a1").await;
+    application.assert_receives(&["acme a1"]).await;
+}
+
+#[tokio::test]
 async fn applying_a_file_reports_a_failure_and_deletes_only_with_prune() {
     let (site, _gateway) = start().await;
     let routes = "[tenants.a.routes.b]\nto = []\n[tenants.a.routes.c]\nto = ['missing']\n";
     site.write("in.toml", routes);
-    let printed = site.run("tenants apply in.toml", 1).await;
-    for expected in [
-        "created tenants/a/routes/b",
-        "cannot create tenants/a/routes/c",
-        "2 of 3 changes were applied",
-    ] {
-        assert_contains(&printed, expected);
+    for command in ["tenants apply in.toml --dry-run", "tenants apply in.toml"] {
+        let printed = site.run(command, 1).await;
+        assert_contains(&printed, "cannot create tenants/a/routes/c");
+        assert_contains(&printed, "nothing was changed");
     }
-    site.expect("tenants apply in.toml", 1, "nothing was changed")
-        .await;
+    site.expect("tenants list", 0, "0 tenants").await;
 
     site.write("in.toml", routes.replace("'missing'", ""));
     site.run("tenants apply in.toml", 0).await;
