@@ -133,6 +133,7 @@ impl Gateway {
             log.read_to_string(&mut stderr).map_err(run)?;
             return Err(StartError::Exited { status, stderr });
         };
+        Box::pin(crate::admin::find_token(admin, directory)).await;
         Ok(Self {
             child,
             stdout,
@@ -244,7 +245,7 @@ impl Gateway {
                 .and_then(|event| event["sequence"].as_u64())
                 .unwrap_or(0);
             let target = format!("/events?after={last_sequence}&limit=500");
-            let response = hookgate_listeners::client::get(self.admin, &target).await;
+            let response = crate::admin::try_get(self.admin, &target).await;
             let (_, body) = response.map_err(io::Error::other)?;
             let mut page: Value = serde_json::from_slice(&body).map_err(io::Error::other)?;
             match page["events"].take() {

@@ -70,6 +70,7 @@ impl Worker {
         let admin = admin.and_then(|admin| admin.parse().ok());
         let output = || io::Error::other(format!("the worker did not start: {line:?}"));
         let admin = admin.ok_or_else(output)?;
+        Box::pin(crate::admin::find_token(admin, directory)).await;
         Ok(Self { child, admin })
     }
 

@@ -3,8 +3,8 @@
 //!
 //! The listener is meant for the loopback interface or a private network. Requests for events, claims and rejections
 //! must use an IP address or a known host name, and must not come from a web page. A page that guesses the address or
-//! uses DNS rebinding can therefore neither read nor change them. If a token is configured, a request without the token
-//! learns only whether the gateway is alive and ready.
+//! uses DNS rebinding can therefore neither read nor change them. A request without a token learns only whether the
+//! gateway is alive and ready, and the metrics unless `admin.token` is set.
 
 pub mod backup;
 mod events;

@@ -4,6 +4,7 @@
 //! reject requests that come from a web page, including one whose host name was rebound to this address.
 
 mod token;
+mod token_file;
 
 use std::net::IpAddr;
 
@@ -14,6 +15,7 @@ use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::Full;
 
 pub use token::{AdminToken, TokenError};
+pub use token_file::{TOKEN_FILE, TokenDirectories};
 
 /// A response of the admin listener.
 pub type AdminResponse = Response<Full<Bytes>>;
@@ -21,13 +23,15 @@ pub type AdminResponse = Response<Full<Bytes>>;
 /// The paths that health checks request. They need no token.
 const PROBE_PATHS: [&str; 2] = ["/healthz", "/readyz"];
 
-/// The `admin.hosts` and `admin.token` settings.
+/// Who may use an admin listener. By default, it serves only health checks and metrics.
 #[derive(Debug, Default)]
 pub struct AdminAccess {
     /// The host names that are accepted in addition to IP addresses and `localhost`.
     pub hosts: Vec<String>,
-    /// The bearer token that requests need, if any.
+    /// The value of `admin.token`, which scrapes need too.
     pub token: Option<AdminToken>,
+    /// The tokens that are accepted if `admin.token` is not set.
+    pub generated_tokens: Vec<AdminToken>,
 }
 
 /// The reason why a request is denied.
@@ -46,13 +50,25 @@ pub enum AccessDenied {
     /// The token is missing or wrong.
     #[error("rejected: send the token of `admin.token` as `Authorization: Bearer TOKEN`")]
     Token,
+    /// The generated token is missing or wrong.
+    #[error(
+        "rejected: send the token in Hookgate's file `{TOKEN_FILE}` as `Authorization: Bearer TOKEN`\n\
+         hint: run the command as Hookgate's user and with its configuration, or set `admin.token`"
+    )]
+    GeneratedToken,
+    /// No token is configured, and none could be generated.
+    #[error(
+        "rejected: this process has no writable directory for a token, so it serves only health checks and metrics\n\
+         hint: set `admin.token`"
+    )]
+    NoToken,
 }
 
 impl AccessDenied {
     /// Returns the 401 or 403 response.
     pub fn response(self) -> AdminResponse {
         let mut response = text(StatusCode::FORBIDDEN, format!("{self}\n"));
-        if self == Self::Token {
+        if matches!(self, Self::Token | Self::GeneratedToken | Self::NoToken) {
             *response.status_mut() = StatusCode::UNAUTHORIZED;
             let scheme = HeaderValue::from_static("Bearer");
             response
@@ -64,6 +80,22 @@ impl AccessDenied {
 }
 
 impl AdminAccess {
+    /// Applies `admin.hosts` and `admin.token`.
+    pub fn new(hosts: Vec<String>, token: Option<AdminToken>) -> Self {
+        Self {
+            hosts,
+            token,
+            generated_tokens: Vec::new(),
+        }
+    }
+
+    /// Generates tokens, unless `admin.token` is set. Call this after the stores have created their directories.
+    pub fn generate_tokens(&mut self, directories: &TokenDirectories) {
+        if self.token.is_none() {
+            self.generated_tokens = directories.open();
+        }
+    }
+
     /// Denies a request that has an `Origin` header. Browsers add it to all requests but same-origin `GET` and `HEAD`.
     pub fn check_origin(head: &Parts) -> Result<(), AccessDenied> {
         if head.headers.contains_key(header::ORIGIN) {
@@ -103,16 +135,20 @@ impl AdminAccess {
                 .any(|known| known.eq_ignore_ascii_case(host))
     }
 
-    /// Denies a request without the token, unless it is a health check. Returns whether the response may give
-    /// details, which is false for a health check without the token.
+    /// Denies a request without a token, unless it is a health check, or a scrape while `admin.token` is not set. Returns
+    /// whether the request has a token, so that the response may give details.
     pub fn check_token(&self, head: &Parts) -> Result<bool, AccessDenied> {
+        let mut tokens = self.token.iter().chain(&self.generated_tokens);
         let authorization = head.headers.get(header::AUTHORIZATION);
-        let matches = |token: &AdminToken| {
-            authorization.is_some_and(|authorization| token.matches(authorization))
-        };
-        match self.token.as_ref().is_none_or(matches) {
-            false if !PROBE_PATHS.contains(&head.uri.path()) => Err(AccessDenied::Token),
-            is_authorized => Ok(is_authorized),
+        if authorization.is_some_and(|sent| tokens.any(|token| token.matches(sent))) {
+            return Ok(true);
+        }
+        match head.uri.path() {
+            path if PROBE_PATHS.contains(&path) => Ok(false),
+            _ if self.token.is_some() => Err(AccessDenied::Token),
+            "/metrics" => Ok(false),
+            _ if self.generated_tokens.is_empty() => Err(AccessDenied::NoToken),
+            _ => Err(AccessDenied::GeneratedToken),
         }
     }
 }

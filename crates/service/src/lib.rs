@@ -349,10 +349,7 @@ impl Service {
         telemetry.set_source_problems(tenants.unavailable_count(), tenants.forgeable_count());
         let settings = &parts.loaded.settings;
         let certificates = Certificates::new(settings, parts.certificates, &clock, &telemetry);
-        let access = AdminAccess {
-            hosts: settings.admin_hosts.clone(),
-            token: parts.admin_token,
-        };
+        let access = AdminAccess::new(settings.admin_hosts.clone(), parts.admin_token);
         let runtime = Runtime::new().map_err(|error| ServiceError::from_error(&error))?;
         let (backends, backend_findings) =
             runtime.block_on(open_backends(&parts.loaded, &aws, &clock))?;
@@ -415,7 +412,8 @@ impl Service {
     /// Serves until SIGTERM or SIGINT, then drains. Calls `on_listening` with the addresses once all listeners are open.
     pub fn serve(mut self, on_listening: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
         let _traces = hookgate_trace::start("hookgate");
-        let access = std::mem::take(&mut self.access);
+        let mut access = std::mem::take(&mut self.access);
+        access.generate_tokens(&self.live.load().loaded.settings.admin_token_directories);
         let consumers = std::mem::take(&mut self.consumers);
         self.runtime
             .block_on(self.gateway.log.history.wait_until_open());

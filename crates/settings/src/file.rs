@@ -160,8 +160,7 @@ impl Default for Server {
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Admin {
-    /// The IP address and port to listen on. Default `"127.0.0.1:8081"`. Without `token`, requests are not
-    /// authenticated, so do not expose this listener publicly.
+    /// The IP address and port to listen on. Default `"127.0.0.1:8081"`.
     pub listen: String,
     /// Additional host names that clients may use, without a port, such as `"hookgate-admin.internal"`. IP addresses
     /// and `localhost` are always allowed. Requests for any other host get 403, as do requests with an `Origin` header,
@@ -169,8 +168,8 @@ pub(crate) struct Admin {
     pub hosts: Vec<String>,
     /// A reference (`"env:NAME"` or `"file:PATH"`) to a token of at least 16 characters, which requests must send as
     /// `Authorization: Bearer TOKEN`. For requests without the token, `/healthz` works, `/readyz` reports only whether
-    /// the gateway is ready, and every other path returns 401. The commands `events`, `rejects`, `claims` and `health`
-    /// send the token when they read this file. Default: none, so no token is required.
+    /// the gateway is ready, and every other path returns 401. Commands send the token when they read this file.
+    /// Default: [a generated token](../operations/one-machine.md#admin-listener), which `/metrics` does not need.
     pub token: Option<SecretRef>,
     /// Whether `/metrics` has series for sources and destinations that have had no activity since the process started.
     /// With `false`, [scrapes stay small](../operations/monitoring.md#idle-sources-and-destinations) however many

@@ -22,6 +22,7 @@ use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::SandboxLimits;
 use hookgate_plugin_host::keys::HostPattern;
 use hookgate_plugin_host::ordering::KeyLocator;
+use hookgate_process::admin::TokenDirectories;
 use hookgate_providers::registry::PinnedDigests;
 use hookgate_schema::{
     ClaimOutage, InFlightPolicy, KeyForm, NoEventId, Ordering, OverloadPolicy, RepeatPolicy,
@@ -115,6 +116,8 @@ pub struct Settings {
     pub admin_hosts: Vec<String>,
     /// A reference to the admin listener's bearer token.
     pub admin_token: Option<SecretRef>,
+    /// Where the generated tokens are stored if there is no `admin_token`.
+    pub admin_token_directories: TokenDirectories,
     /// Whether sources and destinations without activity have metric series.
     pub idle_metrics: bool,
     /// The management API, if it is on.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER_PERMISSIVE;
 use hookgate_aws::AwsSettings;
 use hookgate_plugin_host::SandboxLimits;
+use hookgate_process::admin::TokenDirectories;
 use hookgate_providers::registry::PinnedDigests;
 use hookgate_worker::hosted::tables::Payloads;
 
@@ -52,6 +53,11 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     let server = &config.server;
     let settings = Settings {
         role: Role::All,
+        admin_token_directories: TokenDirectories {
+            queue: backend.queue_directory().map(Path::to_owned),
+            parking: worker.sections.parking_directory(),
+            configuration: Some(directory.to_owned()),
+        },
         api: api::settings(config, &worker, directory, problems),
         worker_queue: WorkerQueue::new(&backend.queue, &worker.sections),
         worker,

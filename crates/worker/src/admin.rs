@@ -46,14 +46,14 @@ const MAX_COMMAND_BYTES: usize = 64 << 10;
 /// The timeout for receiving a command's request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The HTTP server for a worker's health checks, metrics and operator commands.
+/// The HTTP server for a worker's health checks and metrics.
 pub struct Admin<D, P> {
-    /// The worker state that the server reports on and that commands modify.
+    /// The worker state that the server reports on.
     pub work: Arc<Work<D, P>>,
 }
 
 impl<D: Deliver, P: Parking> Admin<D, P> {
-    /// Serves requests, without requiring a token, until the future is dropped.
+    /// Serves health checks and metrics until the future is dropped.
     pub async fn serve(self, listener: TcpListener) {
         serve(listener, move |request| {
             let work = Arc::clone(&self.work);

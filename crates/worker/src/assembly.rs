@@ -8,7 +8,7 @@ mod trace;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hookgate_config::problem::Problem;
@@ -21,7 +21,7 @@ use hookgate_history::{HistorySettings, Location};
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_payloads::PayloadLocation;
-use hookgate_process::admin::AdminAccess;
+use hookgate_process::admin::{AdminAccess, TokenDirectories};
 use hookgate_schema::LimitScope;
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings;
@@ -69,6 +69,8 @@ pub struct Worker<D> {
 pub struct WorkerOptions {
     /// Who may use the admin listener.
     pub access: AdminAccess,
+    /// The directory of the configuration file.
+    pub directory: Option<PathBuf>,
     /// The proxy for requests to AWS.
     pub aws_proxy: Option<Proxy>,
     /// The engine's settings for each destination.
@@ -91,6 +93,7 @@ pub struct StandaloneWorker<D> {
     pub(crate) queues: RemoteQueues,
     pub(crate) admin: Option<SocketAddr>,
     pub(crate) access: AdminAccess,
+    token_directories: TokenDirectories,
     pub(crate) history: Option<HistorySettings>,
 }
 
@@ -109,6 +112,11 @@ impl<D: Deliver> Worker<D> {
     #[doc(hidden)]
     pub fn with_options(self, options: WorkerOptions) -> StandaloneWorker<D> {
         StandaloneWorker {
+            token_directories: TokenDirectories {
+                queue: None,
+                parking: self.parking.directory().map(Path::to_owned),
+                configuration: options.directory,
+            },
             plan: WorkerPlan {
                 routing: Routing::new(
                     self.destinations,
@@ -226,13 +234,15 @@ impl<D: Deliver> StandaloneWorker<D> {
         worker.history().configure(self.history);
         let mut tasks = JoinSet::new();
         if let Some(at) = self.admin {
+            let mut access = self.access;
+            access.generate_tokens(&self.token_directories);
             let listener = admin::listen(at, |at| {
                 worker.record_admin_address(at);
                 on_listening(at);
             });
             let listener = listener.await?;
             let worker = Arc::clone(&worker);
-            let access = Arc::new(self.access);
+            let access = Arc::new(access);
             tasks.spawn(admin::serve(listener, move |request| {
                 let worker = Arc::clone(&worker);
                 let access = Arc::clone(&access);

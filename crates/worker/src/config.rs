@@ -149,6 +149,7 @@ fn read_standalone_worker(
     }
     Some(worker.with_options(WorkerOptions {
         access,
+        directory: Some(loader.directory.to_owned()),
         aws_proxy: loader.aws.proxy.clone(),
         declarations,
         routes: Some(routes),

@@ -8,6 +8,7 @@ mod failing;
 mod outbox;
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use hookgate_engine::limits::Limits;
 use hookgate_engine::prune;
 use hookgate_engine::telemetry::Telemetry;
 use hookgate_parking::any::AnyParking;
-use hookgate_process::admin::AdminAccess;
+use hookgate_process::admin::{AdminAccess, TokenDirectories};
 use outbox::LeasedRow;
 pub(crate) use outbox::Outbox;
 use tokio::task::JoinSet;
@@ -52,6 +53,8 @@ pub(crate) struct Relay {
     pub backoff: Backoff,
     pub admin: SocketAddr,
     pub access: AdminAccess,
+    /// The directory of the configuration file.
+    pub directory: PathBuf,
     pub destinations: Destinations<ConfiguredDestination>,
     pub lanes: Vec<DestinationLimits>,
     pub failing: FailingRows,
@@ -70,7 +73,11 @@ pub(crate) struct DestinationLimits {
 
 impl Relay {
     /// Publishes rows until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
-    pub async fn run(self, on_listening: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
+    pub async fn run(mut self, on_listening: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
+        self.access.generate_tokens(&TokenDirectories {
+            configuration: Some(self.directory.clone()),
+            ..TokenDirectories::default()
+        });
         let listener = admin::listen(self.admin, on_listening).await?;
         let relay = Arc::new(self);
         let mut tasks = JoinSet::new();

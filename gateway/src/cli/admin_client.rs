@@ -6,15 +6,17 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bytes::Bytes;
 use hookgate_backup::BackupError;
 use hookgate_history::{HistoryError, HistorySettings};
 use hookgate_listeners::client::{self, ClientError};
 use hookgate_net::address::connectable;
-use hookgate_process::admin::AdminToken;
+use hookgate_process::admin::{AdminToken, TokenDirectories};
 use hookgate_settings::admin::token;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::s3_cache::LastGoodCopy;
 use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
+use http::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -41,6 +43,8 @@ pub struct AdminAddress {
 pub(super) struct AdminClient {
     pub address: SocketAddr,
     pub token: Option<AdminToken>,
+    /// Where the gateway keeps its token, unless the token is configured.
+    token_directories: Option<TokenDirectories>,
 }
 
 pub(super) type Result<T, E = AdminClientError> = std::result::Result<T, E>;
@@ -73,7 +77,7 @@ pub(super) enum AdminClientError {
     Refused(String),
     /// An error response of the management API.
     #[error("{1}")]
-    Api(http::StatusCode, String),
+    Api(StatusCode, String),
     #[error("{0}")]
     Absent(String),
     #[error("cannot write the output: {0}")]
@@ -120,7 +124,24 @@ impl AdminAddress {
         };
         let token = self.admin_token.as_ref().map(read_admin_token);
         let token = token.transpose().map_err(AdminClientError::Token)?;
-        Ok(AdminClient { address, token })
+        Ok(AdminClient::new(address, token, || {
+            self.local_token_directories(address)
+        }))
+    }
+
+    /// Returns where a process in the current directory or container keeps its token, which never leaves this machine.
+    fn local_token_directories(&self, address: SocketAddr) -> Option<TokenDirectories> {
+        if !connectable(address).ip().is_loopback() {
+            return None;
+        }
+        let directories = match hookgate_settings::read(&self.config, &AwsEnvironment::default()) {
+            Ok(loaded) => loaded.settings.admin_token_directories,
+            Err(_) => TokenDirectories {
+                configuration: Some(".".into()),
+                ..TokenDirectories::default()
+            },
+        };
+        Some(directories)
     }
 
     /// Like `resolve`, but also works while the gateway is rejecting a change to its tenants, destinations or routes.
@@ -132,10 +153,12 @@ impl AdminAddress {
         self.client_from_config(&loaded, fetched)
     }
 
-    /// Returns a client with the configuration's token, for another process that runs the same configuration.
+    /// Returns a client with the configuration's token, for a worker that runs the same configuration.
     pub(super) fn resolve_at(&self, address: SocketAddr) -> Result<AdminClient, AdminClientError> {
         let (mut loaded, fetched) = load_running_config(&self.config)?;
         loaded.settings.admin_listen = address;
+        // The worker may have no access to the queue's directory.
+        loaded.settings.admin_token_directories.queue = None;
         self.client_from_config(&loaded, fetched)
     }
 
@@ -197,10 +220,9 @@ impl AdminAddress {
         }
         match loaded.settings.admin_listen {
             address if address.port() == 0 => Err(AdminClientError::AnyPort(self.config.clone())),
-            address => Ok(AdminClient {
-                address: connectable(address),
-                token,
-            }),
+            address => Ok(AdminClient::new(connectable(address), token, || {
+                Some(loaded.settings.admin_token_directories.clone())
+            })),
         }
     }
 }
@@ -250,12 +272,35 @@ pub(super) fn runtime() -> io::Result<tokio::runtime::Runtime> {
 }
 
 impl AdminClient {
+    fn new(
+        address: SocketAddr,
+        configured_token: Option<AdminToken>,
+        directories: impl FnOnce() -> Option<TokenDirectories>,
+    ) -> Self {
+        let token_directories = configured_token.is_none().then(directories).flatten();
+        Self {
+            address,
+            token: configured_token.or_else(|| token_directories.as_ref()?.gateway_token()),
+            token_directories,
+        }
+    }
+
+    /// Sends a `GET` request. A generated token is read each time, because a gateway whose data was removed has a new one.
+    pub(super) async fn get_bytes(&self, target: &str) -> Result<(StatusCode, Bytes), ClientError> {
+        let latest_token = self
+            .token_directories
+            .as_ref()
+            .and_then(TokenDirectories::gateway_token);
+        let token = latest_token.as_ref().or(self.token.as_ref());
+        client::get_as(token, self.address, target).await
+    }
+
     /// Sends a `GET` request and parses the JSON response. If the listener responds with an error, returns its message.
     pub(super) async fn get<T: DeserializeOwned>(
         &self,
         target: &str,
     ) -> Result<T, AdminClientError> {
-        let (status, body) = client::get_as(self.token.as_ref(), self.address, target).await?;
+        let (status, body) = self.get_bytes(target).await?;
         if let (true, Ok(found)) = (status.is_success(), serde_json::from_slice(&body)) {
             return Ok(found);
         }

@@ -187,6 +187,7 @@ fn execute(
     if problems.has_errors() {
         return Err(ClaimsError::Config(problems));
     }
+    let token = token.or_else(|| settings.admin_token_directories.gateway_token());
     let mut search = ClaimSearch::new(&loaded, events);
     // The store's connections need the runtime when they are dropped.
     let _context = runtime.enter();

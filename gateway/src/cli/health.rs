@@ -77,7 +77,7 @@ struct ReadinessReport {
 }
 
 fn get(admin: &AdminAddress, path: &str) -> Result<(SocketAddr, StatusCode, Bytes), HealthError> {
-    let AdminClient { address, token } = admin.resolve_for_health()?;
+    let AdminClient { address, token, .. } = admin.resolve_for_health()?;
     let result = runtime()?.block_on(async {
         let result = client::get_as(token.as_ref(), address, path);
         timeout(TIMEOUT, result).await
@@ -188,7 +188,7 @@ fn health_problems(body: &Value) -> Vec<String> {
 /// Returns the reason why the gateway is not ready. If it reports no problems, it is shutting down.
 fn not_ready_reason(body: &Value) -> String {
     if body.get("troubles").is_none() {
-        return "the reason is shown only to clients that send `admin.token`".into();
+        return "the reason is shown only to clients that send the admin listener's token".into();
     }
     let problems = health_problems(body);
     if problems.is_empty() {

@@ -218,7 +218,7 @@ impl WorkerLocator for ConfigFile {
                 .admin_listen
                 .unwrap_or(settings.admin_listen),
             directory: settings.worker.sections.parking_directory(),
-            token,
+            token: token.or_else(|| settings.admin_token_directories.worker_token()),
         })
     }
 }

@@ -355,7 +355,12 @@ pub async fn measure_large_backlog(gateway: &str, events: u32) -> Result<()> {
         site.send_burst(live_events..live_events + events, u32::MAX)
             .await?;
         let admin = site.program.addresses[1];
-        while !hookgate_listeners::client::get(admin, "/destinations")
+        let directories = hookgate_process::admin::TokenDirectories {
+            parking: Some(site.directory.path().join("parking")),
+            ..Default::default()
+        };
+        let token = directories.worker_token();
+        while !hookgate_listeners::client::get_as(token.as_ref(), admin, "/destinations")
             .await?
             .1
             .starts_with(format!("a0/app  paused  {events} ").as_bytes())

@@ -14,7 +14,6 @@ mod running;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use hookgate_listeners::client;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::Connection;
@@ -117,7 +116,7 @@ async fn bad_source_transcript(directory: &TempDir) -> String {
             assert!(response.retry_after.is_some(), "{response:?}");
         }
     }
-    let (status, ready) = client::get(gateway.admin, "/readyz")
+    let (status, ready) = hookgate_tests::admin::try_get(gateway.admin, "/readyz")
         .await
         .expect("a response");
     let mut ready: serde_json::Value = serde_json::from_slice(&ready).expect("JSON");

@@ -10,7 +10,6 @@ use std::fs;
 use std::sync::{Arc, Mutex};
 
 use data_encoding::{BASE64, BASE64URL_NOPAD};
-use hookgate_listeners::client;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
@@ -432,7 +431,9 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     let log = fs::read_to_string(directory.path().join("log")).unwrap();
     assert_contains(&log, FORGEABLE_WARNING);
     assert_contains(&log, "email");
-    let (status, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
+    let (status, ready) = hookgate_tests::admin::try_get(gateway.admin, "/readyz")
+        .await
+        .unwrap();
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
     let forgeable_warning = ready["forgeable_sources"][0].to_string();
     assert!(

@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use data_encoding::BASE64URL_NOPAD;
-use hookgate_listeners::client;
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self};
 use hookgate_tests::poll::until;
@@ -273,7 +272,7 @@ async fn a_change_to_an_invalid_option_is_rejected_while_serving() {
         setup::base_config() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
     std::fs::write(directory.path().join("hookgate.toml"), bad_config).unwrap();
     until("the change is refused", async || {
-        let (_, ready) = client::get(gateway.admin, "/readyz")
+        let (_, ready) = hookgate_tests::admin::try_get(gateway.admin, "/readyz")
             .await
             .expect("a response");
         let ready: Value = serde_json::from_slice(&ready).unwrap_or_default();

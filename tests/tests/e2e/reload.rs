@@ -100,7 +100,7 @@ fn directory(at: &Path, n: usize, hmac: &[u8]) {
 }
 
 async fn readyz(gateway: &Gateway) -> Value {
-    let (status, body) = hookgate_listeners::client::get(gateway.admin, "/readyz")
+    let (status, body) = hookgate_tests::admin::try_get(gateway.admin, "/readyz")
         .await
         .unwrap();
     assert_eq!(

@@ -218,7 +218,7 @@ to = ["effects"]
 
     /// Returns the running worker's list of destinations, or nothing if no worker answers.
     async fn destinations(&self) -> String {
-        let response = hookgate_listeners::client::get(self.admin, "/destinations").await;
+        let response = hookgate_tests::admin::try_get(self.admin, "/destinations").await;
         response.map_or(String::new(), |(_, body)| {
             String::from_utf8_lossy(&body).into()
         })

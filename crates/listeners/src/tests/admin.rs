@@ -18,6 +18,13 @@ struct Operators {
     _stop: oneshot::Sender<()>,
 }
 
+fn generated_token_access() -> AdminAccess {
+    AdminAccess {
+        generated_tokens: vec![AdminToken::new(TOKEN.as_bytes()).unwrap()],
+        ..AdminAccess::default()
+    }
+}
+
 async fn admin_server(access: AdminAccess) -> Operators {
     let server = test_server(limits());
     let request = ClaimRequest {
@@ -64,12 +71,13 @@ impl Operators {
 
 #[tokio::test]
 async fn a_dns_rebinding_request_cannot_read_events_or_delete_claims() {
-    let server = admin_server(AdminAccess::default()).await;
+    let server = admin_server(generated_token_access()).await;
     let address = server.address;
     let claim_before = format!("{:?}", server.claim().await.unwrap());
-    let forget =
-        format!("POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes");
-    let get = "GET /events HTTP/1.1".to_owned();
+    let forget = format!(
+        "POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes\r\nauthorization: Bearer {TOKEN}"
+    );
+    let get = format!("GET /events HTTP/1.1\r\nauthorization: Bearer {TOKEN}");
     let rejects = ["GET /rejects HTTP/1.1", "GET /rejects/an-id HTTP/1.1"].map(str::to_owned);
     for request in [&get, &forget].into_iter().chain(&rejects) {
         for from in [
@@ -115,7 +123,7 @@ async fn a_dns_rebinding_request_cannot_read_events_or_delete_claims() {
 async fn ip_addresses_localhost_and_configured_names_are_accepted_as_the_host() {
     let operators = admin_server(AdminAccess {
         hosts: vec!["Admin.internal".into()],
-        token: None,
+        ..generated_token_access()
     })
     .await;
     for host in [
@@ -127,7 +135,9 @@ async fn ip_addresses_localhost_and_configured_names_are_accepted_as_the_host() 
         "admin.internal:8081",
     ] {
         let response = operators
-            .send_request(&format!("GET /events HTTP/1.1\r\nhost: {host}"))
+            .send_request(&format!(
+                "GET /events HTTP/1.1\r\nhost: {host}\r\nauthorization: Bearer {TOKEN}"
+            ))
             .await;
         assert_eq!(status(&response), "200", "{host}: {response}");
     }
@@ -140,8 +150,8 @@ async fn ip_addresses_localhost_and_configured_names_are_accepted_as_the_host() 
 async fn without_the_token_only_liveness_and_readiness_are_exposed() {
     let key = AdminToken::new(TOKEN.as_bytes()).unwrap();
     let operators = admin_server(AdminAccess {
-        hosts: Vec::new(),
         token: Some(key),
+        ..AdminAccess::default()
     })
     .await;
     let send = async |target: &str, with: &str| {
@@ -197,4 +207,19 @@ async fn without_the_token_only_liveness_and_readiness_are_exposed() {
     .await
     .unwrap();
     assert_eq!(status_code, http::StatusCode::OK);
+}
+
+#[tokio::test]
+async fn without_any_token_only_health_and_metrics_are_served() {
+    let operators = admin_server(AdminAccess::default()).await;
+    for (path, expected) in [
+        ("/healthz", 200),
+        ("/metrics", 200),
+        ("/events", 401),
+        ("/backup", 401),
+        ("/destinations", 401),
+    ] {
+        let (status, _) = client::get(operators.address, path).await.unwrap();
+        assert_eq!(status, expected, "{path}");
+    }
 }

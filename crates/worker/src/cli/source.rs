@@ -11,6 +11,7 @@ use hookgate_history::HistorySettings;
 use hookgate_net::forward::RequestMode;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
+use hookgate_process::admin::TokenDirectories;
 
 use super::{CONFIG, CommandError};
 use crate::assembly::{DEFAULT_PARKING_DIRECTORY, StandaloneWorker};
@@ -211,10 +212,14 @@ impl WorkerLocator for ConfigFile {
 
     fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError> {
         let Some(path) = self.path()? else {
+            let directories = TokenDirectories {
+                parking: Some(DEFAULT_PARKING_DIRECTORY.into()),
+                ..TokenDirectories::default()
+            };
             return Ok(AdminEndpoint {
                 admin: gateway::ADMIN_ADDRESS,
-                directory: Some(DEFAULT_PARKING_DIRECTORY.into()),
-                token: None,
+                token: directories.worker_token(),
+                directory: directories.parking,
             });
         };
         config::admin::load_endpoint(path, with_token)

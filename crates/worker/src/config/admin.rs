@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::{KeyPath, Problems};
-use hookgate_process::admin::{AdminAccess, AdminToken};
+use hookgate_process::admin::{AdminAccess, AdminToken, TokenDirectories};
 
 use super::file::{Admin, File};
 use super::loader::Loader;
@@ -21,10 +21,7 @@ pub struct AdminEndpoint {
 }
 
 pub(super) fn read_access(admin: &Admin, loader: &mut Loader<'_>) -> AdminAccess {
-    AdminAccess {
-        hosts: admin.hosts.clone(),
-        token: read_token(admin, loader),
-    }
+    AdminAccess::new(admin.hosts.clone(), read_token(admin, loader))
 }
 
 fn read_token(admin: &Admin, loader: &mut Loader<'_>) -> Option<AdminToken> {
@@ -39,15 +36,18 @@ pub(crate) fn load_endpoint(path: &Path, with_token: bool) -> Result<AdminEndpoi
         if with_token {
             loader.read_aws_proxy(file.aws.proxy.as_deref());
         }
+        let parking = file.parking.directory(loader.directory);
+        let directories = TokenDirectories {
+            queue: None,
+            parking: parking.filter(|_| file.outbox.is_none()),
+            configuration: Some(loader.directory.to_owned()),
+        };
+        let token = with_token
+            .then(|| read_token(&file.admin, loader).or_else(|| directories.worker_token()));
         Some(AdminEndpoint {
             admin: file.admin.listen,
-            directory: file
-                .parking
-                .directory(loader.directory)
-                .filter(|_| file.outbox.is_none()),
-            token: with_token
-                .then(|| read_token(&file.admin, loader))
-                .flatten(),
+            directory: directories.parking,
+            token: token.flatten(),
         })
     });
     Ok(load_result?.settings)

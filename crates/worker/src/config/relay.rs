@@ -89,6 +89,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
         backoff,
         admin: file.admin.listen,
         access,
+        directory: loader.directory.to_owned(),
         destinations,
         lanes: destination_limits,
         failing: relay::FailingRows::default(),

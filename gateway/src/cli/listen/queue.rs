@@ -2,7 +2,6 @@
 
 use hookgate_control::EventMessage;
 use hookgate_listeners::admin::OBJECTS_PATH;
-use hookgate_listeners::client;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use serde::Deserialize;
 use tokio::time::sleep;
@@ -107,7 +106,7 @@ impl QueueFollower<'_> {
         let mut message = to_message(event.message);
         if let Some(at) = message.object_location() {
             let target = format!("{OBJECTS_PATH}{}/{}", at.bucket, at.key);
-            match client::get_as(self.from.token.as_ref(), self.from.address, &target).await {
+            match self.from.get_bytes(&target).await {
                 Ok((http::StatusCode::OK, object)) => message = message.with_object(object),
                 failed => {
                     let cause = failed

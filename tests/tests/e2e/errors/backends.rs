@@ -228,7 +228,7 @@ async fn startup_waits_for_unreachable_backends() {
     let directory = setup::configured_directory(&config(closed_address, "claims", "events", ""));
     let directory = directory.path();
     let gateway = start_gateway(directory).await;
-    let (status, ready) = client::get(gateway.admin, "/readyz")
+    let (status, ready) = hookgate_tests::admin::try_get(gateway.admin, "/readyz")
         .await
         .expect("a response");
     let ready: Value = serde_json::from_slice(&ready).expect("JSON");

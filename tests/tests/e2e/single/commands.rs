@@ -155,6 +155,40 @@ async fn a_new_parking_store_for_a_queue_that_was_consumed_before_is_a_warning()
 }
 
 #[tokio::test]
+async fn without_a_configured_token_other_users_get_only_health_and_metrics() {
+    let site = SingleSite::new("");
+    site.configure(&Application::start().await.tenant("acme", ""));
+    let gateway = site.serve().await;
+    let get = async |path| {
+        hookgate_listeners::client::get(gateway.admin, path)
+            .await
+            .unwrap()
+    };
+    for path in [
+        "/status",
+        "/events",
+        "/rejects",
+        "/claims/x",
+        "/backup",
+        "/destinations",
+    ] {
+        assert_eq!(get(path).await.0, 401, "{path}");
+    }
+    assert_eq!(get("/metrics").await.0, 200);
+    assert_eq!(get("/readyz").await.1, r#"{"ready":true}"#);
+    let by_address = format!("events list --admin {}", gateway.admin);
+    for command in [
+        "status",
+        "destinations list",
+        "parked list",
+        "backup copy",
+        &by_address,
+    ] {
+        site.run(command, 0).await;
+    }
+}
+
+#[tokio::test]
 async fn the_workers_endpoints_need_the_token_and_reject_web_pages() {
     let mut site = SingleSite::new("");
     site.head = site

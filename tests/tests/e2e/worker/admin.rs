@@ -80,6 +80,25 @@ async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() 
 }
 
 #[tokio::test]
+async fn without_a_configured_token_only_local_commands_reach_the_worker() {
+    let site = WorkerSite::new("").await;
+    let worker = site.worker("").await;
+    for (request, expected) in [
+        ("GET /metrics", 200),
+        ("GET /destinations", 401),
+        ("POST /parked", 401),
+    ] {
+        let status = status(&worker, request, "Hookgate-Command: 1\r\n").await;
+        assert_eq!(status, expected, "{request}");
+    }
+    assert_contains(
+        &run_cli(site.path(), "destinations list", 0).await,
+        "effects  active",
+    );
+    run_cli(site.path(), "parked list", 0).await;
+}
+
+#[tokio::test]
 async fn a_short_token_is_a_configuration_error() {
     let site = site_with_token("too-short").await;
     for command in ["check --offline", "run"] {
@@ -101,8 +120,13 @@ async fn the_library_does_not_load_a_file_whose_token_it_would_ignore() {
 #[tokio::test]
 async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monitoring() {
     let site = WorkerSite::new("").await;
-    let foreign_host = "Host: rebound.example\r\n";
     let worker = site.worker("").await;
+    let token = hookgate_tests::admin::token(worker.admin).unwrap();
+    let token = format!(
+        "Authorization: {}\r\n",
+        token.authorization().to_str().unwrap()
+    );
+    let foreign_host = &format!("Host: rebound.example\r\n{token}");
     assert_eq!(
         status(&worker, "GET /destinations", foreign_host).await,
         200
@@ -122,7 +146,7 @@ async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monito
     assert_eq!(status(&worker, "POST /parked", foreign_host).await, 403);
     assert_eq!(status(&worker, "GET /metrics", foreign_host).await, 200);
     for host in ["Worker.Internal:8090", "localhost", "[::1]:8090"] {
-        let headers = format!("Host: {host}\r\n");
+        let headers = format!("Host: {host}\r\n{token}");
         assert_eq!(
             status(&worker, "GET /destinations", &headers).await,
             200,

@@ -67,7 +67,7 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
         let arguments = format!(
             "listen --admin {admin} --after 0 --request {mode} --to http://{application_address}/hooks"
         );
-        let mut listen = gateway::command(site.path());
+        let mut listen = gateway::command(site.consumed.directory.path());
         listen
             .args(arguments.split(' '))
             .stdout(Stdio::null())
