@@ -32,12 +32,14 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && infra/package/tree.sh target/dist /tree \
     && infra/image/root.sh /tree hookgate /image ${RDS_BUNDLE_URL:+/rds.pem} \
     && infra/image/root.sh /tree hookgate-worker /worker ${RDS_BUNDLE_URL:+/rds.pem} \
-    && mkdir /parking /config-cache /var/lib/hookgate
+    && mkdir /parking /config-cache /var/lib/hookgate /run/hookgate
 
 FROM scratch AS worker
 COPY --from=build /worker /
 # A new volume mounted at /parking inherits the owner of this directory.
 COPY --from=build --chown=65532:65532 --chmod=0700 /parking /parking
+# Holds the admin listener's token if there is no local store.
+COPY --from=build --chown=65532:65532 --chmod=0700 /run/hookgate /run/hookgate
 USER 65532:65532
 EXPOSE 8090
 STOPSIGNAL SIGTERM
@@ -55,6 +57,8 @@ VOLUME ["/config-cache"]
 # A new volume mounted here inherits the owner of this directory. The path is not /data, because a configuration without
 # `store.path` would then write to the container's own layer, which is lost with the container.
 COPY --from=build --chown=65532:65532 --chmod=0700 /var/lib/hookgate /var/lib/hookgate
+# Holds the admin listener's token if there is no local store.
+COPY --from=build --chown=65532:65532 --chmod=0700 /run/hookgate /run/hookgate
 USER 65532:65532
 EXPOSE 8080 8081
 STOPSIGNAL SIGTERM

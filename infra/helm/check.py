@@ -25,7 +25,7 @@ POSTGRES = HERE / "examples/postgres.yaml"
 AWS = HERE / "examples/aws.yaml"
 DESTINATION = "http://orders.shop.svc:8000/events"
 # The contents of the Secrets.
-ADMIN_TOKEN, API_TOKEN, ENCRYPTION_KEY, PASSWORD, WEBHOOK_SECRET = SECRETS = [secrets.token_hex() for _ in range(5)]
+API_TOKEN, ENCRYPTION_KEY, PASSWORD, WEBHOOK_SECRET = SECRETS = [secrets.token_hex() for _ in range(4)]
 
 # Each setting that Helm must reject, with a word that its error must contain.
 BAD_VALUES = [
@@ -40,7 +40,6 @@ BAD_VALUES = [
     (POSTGRES, "worker.autoscaling.enabled=true,worker.autoscaling.minReplicas=11", "minReplicas"),
     (POSTGRES, "service.type=ExternalName", "type"),
     (POSTGRES, "pluginVolume.hostPath.path=/plugins", "hostPath"),
-    (POSTGRES, "config.admin.token=null", "token"),
     (POSTGRES, "config.admin.token=an-inline-token", "token"),
     (POSTGRES, "config.databases.main.url=postgres://hookgate:inline@db/hookgate", "url"),
     (POSTGRES, "config.tenants.acme.sources.github.secrets.secret={inline}", "secret"),
@@ -75,7 +74,7 @@ class Release(Namespace):
     def __init__(self, fleet: Fleet, cluster: Cluster, name: str, **shared_secrets: str) -> None:
         super().__init__(cluster, name)
         self.fleet = fleet
-        self.create("secrets", "hookgate", stringData={"ADMIN_TOKEN": ADMIN_TOKEN, **shared_secrets})
+        self.create("secrets", "hookgate", stringData=shared_secrets)
         self.create("secrets", "hookgate-sources", stringData={"GITHUB_WEBHOOK_SECRET": WEBHOOK_SECRET})
 
     def helm(self, *arguments: str | Path) -> str:
@@ -214,12 +213,12 @@ def check_postgres(fleet: Fleet, cluster: Cluster) -> None:
     send_through(fleet, [gateway.ports[public] for gateway in gateways], WEBHOOK_SECRET, key=1)
     report("two gateways and a worker pass their probes, and deliver signed webhooks without duplicates")
 
-    authorization = {"Authorization": f"Bearer {ADMIN_TOKEN}"}
     for pod in gateways[0], worker:
-        require(request(pod.ports["admin"], "/metrics")[0] == 401, "the admin listener needs no token")
-        require(request(pod.ports["admin"], "/metrics", headers=authorization)[0] == 200, "the admin token is rejected")
+        require(request(pod.ports["admin"], "/status")[0] == 401, "the admin listener needs no token")
+        require(request(pod.ports["admin"], "/metrics")[0] == 200, "the metrics need a token")
+        run([HOOKGATE, "status", "--config", pod.root / "config/hookgate.toml"], env=pod.environment)
     run([HOOKGATE, "parked", "list", "--config", worker.root / "config/hookgate.toml"], env=worker.environment)
-    require(request(gateways[0].ports[public], "/metrics", headers=authorization)[0] == 404, "the Service has metrics")
+    require(request(gateways[0].ports[public], "/metrics")[0] == 404, "the Service has metrics")
     require(not (worker.root / "secrets/GITHUB_WEBHOOK_SECRET").exists(), "the worker has the gateways' Secret")
     report("the admin listeners need the token, and are not behind the Service")
 

@@ -94,7 +94,7 @@ for root in image worker; do
     grep -q "^COPY --from=build /$root /\$" Dockerfile && grep -q "infra/image/root.sh .* /$root\( .*\)\?$" Dockerfile ||
         wrong "the Dockerfile does not copy the output of root.sh from /$root"
 done
-[ "$(sed -n '/^FROM scratch/,$p' Dockerfile | grep -E '^(COPY|ADD|RUN)' | grep -vcE ' (/parking|/config-cache|/var/lib/hookgate) \1$')" = 2 ] ||
+[ "$(sed -n '/^FROM scratch/,$p' Dockerfile | grep -E '^(COPY|ADD|RUN)' | grep -vcE ' (/parking|/config-cache|/var/lib/hookgate|/run/hookgate) \1$')" = 2 ] ||
     wrong "the Dockerfile's final stages contain more than the output of root.sh"
 ok "the Dockerfile's final stages contain only the output of root.sh"
 

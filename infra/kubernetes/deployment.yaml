@@ -61,6 +61,7 @@ spec:
           volumeMounts:
             - { name: config, mountPath: /config, readOnly: true }
             - { name: secrets, mountPath: /secrets, readOnly: true }
+            - { name: admin-token, mountPath: /run/hookgate }
             - { name: tls, mountPath: /tls, readOnly: true }
           securityContext:
             readOnlyRootFilesystem: true
@@ -87,6 +88,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
       volumes:
+        - name: admin-token
+          emptyDir: {}
         - name: config
           configMap: { name: hookgate }
         - name: secrets

@@ -1,6 +1,5 @@
-# Allows webhook deliveries from anywhere. The admin listener has no authentication here, so only the load balancer's
-# subnets (for health checks) and Prometheus may reach it. Kubelet probes come from the pod's node and are always
-# allowed.
+# Allows webhook deliveries from anywhere. Only the load balancer's subnets (for health checks) and Prometheus may reach
+# the admin listener. Kubelet probes come from the pod's node and are always allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# A fleet on SQS and DynamoDB. The Secret `hookgate` has the key ADMIN_TOKEN.
+# A fleet on SQS and DynamoDB. The Secret `hookgate` must exist, and may be empty.
 image:
   repository: registry.example/hookgate
   tag: dev

@@ -1,4 +1,4 @@
-# A fleet on PostgreSQL. The Secret `hookgate` has the keys DATABASE_URL and ADMIN_TOKEN.
+# A fleet on PostgreSQL. The Secret `hookgate` has the key DATABASE_URL.
 image:
   repository: registry.example/hookgate
   tag: dev

@@ -12,10 +12,7 @@ image:
 backend: postgres
 
 # The contents of hookgate.toml, written as YAML. Give each secret as a reference, such as file:/secrets/KEY.
-config:
-  admin:
-    # Required, because the admin listener can read and drop events, and other pods can reach it.
-    token: file:/secrets/ADMIN_TOKEN
+config: {}
 
 # Existing Secrets, whose keys every pod gets as files in /secrets. To select or rename keys, add `items`:
 #   - name: database-credentials

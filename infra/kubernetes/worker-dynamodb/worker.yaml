@@ -46,6 +46,7 @@ spec:
           volumeMounts:
             - { name: config, mountPath: /config, readOnly: true }
             - { name: secrets, mountPath: /secrets, readOnly: true }
+            - { name: admin-token, mountPath: /run/hookgate }
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -63,6 +64,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
       volumes:
+        - name: admin-token
+          emptyDir: {}
         - name: config
           configMap: { name: hookgate }
         - name: secrets

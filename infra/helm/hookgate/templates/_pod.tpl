@@ -61,6 +61,8 @@ nodeSelector: {{- toYaml . | nindent 2 }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 volumes:
+  - name: admin-token
+    emptyDir: {}
   - name: config
     configMap: { name: {{ .configMap }} }
   - name: secrets
@@ -94,6 +96,7 @@ securityContext:
   allowPrivilegeEscalation: false
   capabilities: { drop: [ALL] }
 volumeMounts:
+  - { name: admin-token, mountPath: /run/hookgate }
   - { name: config, mountPath: /config, readOnly: true }
   - { name: secrets, mountPath: /secrets, readOnly: true }
   {{- if .root.Values.pluginVolume }}

@@ -19,8 +19,7 @@ spec:
   ports:
     - { name: admin, port: 8090 }
 ---
-# Anyone who can reach the admin listener can retry and drop parked events, so access is limited to Prometheus and
-# `kubectl exec`.
+# Only Prometheus and `kubectl exec` may reach the admin listener.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
