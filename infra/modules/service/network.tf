@@ -36,8 +36,7 @@ resource "aws_security_group" "gateway" {
   tags        = var.tags
 }
 
-# The admin listener has no authentication by default. Only the load balancer's health checks can reach it, and the
-# load balancer forwards no requests to that port.
+# Only the load balancer's health checks can reach the admin listener. The load balancer forwards no requests to that port.
 resource "aws_vpc_security_group_ingress_rule" "from_load_balancer" {
   for_each = { deliveries = var.port, health = var.admin_port }
 

@@ -19,7 +19,7 @@ locals {
       table  = module.parking.table
       region = local.region
     }
-    # The admin listener has no authentication by default, so only the task's own containers may reach it.
+    # Only the task's own containers need the admin listener.
     admin = { listen = "127.0.0.1:${var.admin_port}" }
 
     limits = { scope = var.limit_scope }
