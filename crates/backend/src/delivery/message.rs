@@ -290,7 +290,7 @@ impl Envelope<'_> {
 
     /// Returns whether the value that the source's `token` option names is a signature of the body.
     fn is_token_signature(&self) -> bool {
-        self.is_body_signed && self.tokens.is_empty()
+        self.is_body_signed
     }
 
     fn is_kept_signature(&self, header: &HeaderName) -> bool {
