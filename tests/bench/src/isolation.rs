@@ -160,14 +160,16 @@ impl<'a> Instance<'a> {
 
     /// Runs `destinations pause` or `destinations resume` for the tenant `a0`.
     fn pause_or_resume(&self, command: &str) -> Result<()> {
+        self.run(&["destinations", command, "a0/app"])
+    }
+
+    fn run(&self, arguments: &[&str]) -> Result<()> {
         let mut process = Command::new(self.gateway);
-        process
-            .args(["destinations", command, "a0/app"])
-            .current_dir(self.directory.path());
+        process.args(arguments).current_dir(self.directory.path());
         if process.stdout(Stdio::null()).status()?.success() {
             Ok(())
         } else {
-            Err(format!("`destinations {command}` failed").into())
+            Err(format!("`{}` failed", arguments.join(" ")).into())
         }
     }
 
@@ -264,6 +266,7 @@ async fn run_round(
     }
     if behavior == Behavior::Gone {
         site.pause_or_resume("resume")?;
+        site.run(&["parked", "retry", "--all"])?;
     }
     a.until_keys_received(BURST_EVENTS, Duration::from_mins(5))
         .await?;
