@@ -9,7 +9,6 @@ fn destination() -> Value {
         "url": "https://example.com/services/hush?key=hush",
         "headers": { "x-team": "hush" },
         "template": { "path": "/hush", "headers": { "x-kind": "hush" } },
-        "refetch": { "url": "https://api.example.com/hush/{{ body.id }}" },
     })
 }
 
@@ -28,10 +27,10 @@ fn other_tokens_get_placeholders_that_keep_the_stored_values() {
             assert!(!body.to_string().contains("hush"), "{body}");
         }
     }
-    shown["max_concurrent"] = 2.into();
+    shown["wrap_cloudevents"] = true.into();
     process.expect(&tenant, &put, &shown, 200);
     let mut expected = destination();
-    expected["max_concurrent"] = 2.into();
+    expected["wrap_cloudevents"] = true.into();
     assert_eq!(process.get(PATH)["settings"], expected);
 }
 
