@@ -96,8 +96,8 @@ pub trait Broker: Send + Sync + 'static {
         async { None }
     }
 
-    /// Returns the age at which the queue deletes a message, or `None` if it is unknown. The engine calls this method
-    /// often while events wait, so the result should be cached.
+    /// Returns the age at which the queue deletes a message, or `None` if it is unknown or unlimited. The engine calls this
+    /// method often while events wait, so the result should be cached.
     fn retention_period(&self) -> impl Future<Output = Option<Duration>> + Send {
         async { None }
     }

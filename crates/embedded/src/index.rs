@@ -159,7 +159,9 @@ impl MessageIndex {
     /// Returns whether a message has exceeded the queue's retention period. The period must also have passed on the wall
     /// clock, because consumers calculate the earliest deletion from `SentTimestamp`.
     fn is_expired(&self, queue: QueueId, state: &MessageState, now: u64) -> bool {
-        let retention_ms = millis(self.policy.retention_for(queue));
+        let Some(retention_ms) = self.policy.expiry(queue).map(millis) else {
+            return false;
+        };
         self.limits_status() == LimitsStatus::On
             && state.entry.retained_from.saturating_add(retention_ms) <= self.retention.reading()
             && state.since().saturating_add(retention_ms) <= now

@@ -114,14 +114,14 @@ impl PostgresQueue {
         migration_result.map_err(|failure| QueueError::Refused(failure.to_string()))
     }
 
-    /// Starts deleting expired messages in the background, unless that has already begun.
+    /// Starts the maintenance of the queue's tables in the background, unless that has already begun.
     pub fn start_maintenance(&self) {
         self.maintenance();
     }
 
     fn maintenance(&self) -> &Maintenance {
         self.maintenance
-            .get_or_init(|| Maintenance::start(&self.client, &self.policy))
+            .get_or_init(|| Maintenance::start(&self.client))
     }
 
     /// Returns the name under which a parking store records this queue. It contains the random id that `migrate` chose.

@@ -272,6 +272,26 @@ impl Backends {
         DepthReading { total, by_tenant }
     }
 
+    /// Returns a time before which no message of Hookgate's own queue was sent, or 0 if that is unknown. Other queues
+    /// return `now`, because their retention limits a message's age.
+    pub(crate) async fn earliest_sent_at(&self, now: u64) -> u64 {
+        let earliest = match &self.queue {
+            AnyQueue::Embedded(queue) => {
+                let queue = Arc::clone(queue);
+                let scan = tokio::task::spawn_blocking(move || queue.earliest_sent_at(now));
+                scan.await.ok().and_then(Result::ok)
+            }
+            AnyQueue::Postgres(queue) => {
+                let state = Box::pin(queue.state()).await.ok();
+                // The age of a dead letter starts again at its move.
+                let state = state.filter(|state| state.dead_letters == 0);
+                state.map(|state| now.saturating_sub(hookgate_process::clock::millis(state.oldest)))
+            }
+            AnyQueue::Sqs(_) | AnyQueue::Memory(_) => Some(now),
+        };
+        earliest.unwrap_or(0)
+    }
+
     /// Returns the depth of each separate queue.
     pub(crate) async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
         match &self.queue {
@@ -280,7 +300,7 @@ impl Backends {
         }
     }
 
-    /// Lets the embedded database release unused disk space, and a queue in PostgreSQL delete expired messages.
+    /// Lets the embedded database release unused disk space, and a queue in PostgreSQL maintain its tables.
     pub(crate) fn request_maintenance(&self) {
         if let AnyQueue::Postgres(queue) = &self.queue {
             queue.start_maintenance();

@@ -1,6 +1,5 @@
 //! Runs the gateway's tasks for the payload store, and finds the problems that `check` reports about it.
 
-use std::cell::LazyCell;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,6 +8,7 @@ use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::Tenants;
 use hookgate_payloads::{Directory, SPILL_PREFIX};
 use hookgate_settings::problem::KeyPath;
+use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Problem, Role, Settings};
 use hookgate_telemetry::target;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -39,7 +39,9 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
             loop {
                 let gateway = Arc::clone(&gateway);
                 let directory = directory.clone();
-                if let Ok(Err(error)) = spawn_blocking(move || clean_up(&gateway, &directory)).await {
+                let earliest_sent_at = gateway.backend.earliest_sent_at(gateway.clock.wall_ms()).await;
+                let task = spawn_blocking(move || clean_up(&gateway, &directory, earliest_sent_at));
+                if let Ok(Err(error)) = task.await {
                     tracing::warn!(target: target::MONITOR, %error, "expired objects cannot be removed from the payload store");
                 }
                 tokio::time::sleep(CLEANUP_INTERVAL).await;
@@ -49,21 +51,19 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
     tasks
 }
 
-fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Result<()> {
+/// Removes the expired bodies, except those that a message sent since `earliest_sent_at` may refer to.
+fn clean_up(
+    gateway: &Gateway<Backends>,
+    directory: &Directory,
+    earliest_sent_at: u64,
+) -> std::io::Result<()> {
     let to_system_time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
     let now = gateway.clock.wall_ms();
     let retention = gateway.messages.queue_limits.load().retention;
-    // The embedded queue's retention does not run while the gateway is stopped, or before the first consumer.
-    let earliest_sent_at = LazyCell::new(|| {
-        gateway
-            .backend
-            .embedded_queues()
-            .map_or(now, |queue| queue.earliest_sent_at(now).unwrap_or(0))
-    });
     directory.clean_up(to_system_time(now), |written| {
         retention.is_some_and(|retention| {
             written + retention.total() + RETENTION_MARGIN < to_system_time(now)
-        }) && written + RETENTION_MARGIN < to_system_time(*earliest_sent_at)
+        }) && written + RETENTION_MARGIN < to_system_time(earliest_sent_at)
     })
 }
 
@@ -105,9 +105,14 @@ pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<P
     else {
         return Vec::new();
     };
-    let retention = reported
-        .or(backend.queue.longest_retention())
-        .or(backend.policy.effective_retention());
+    let policy = &backend.policy;
+    // No lifecycle rule is long enough for a queue that keeps its messages until they are consumed.
+    let retention = match settings.worker_queue {
+        WorkerQueue::Sqs { .. } => reported.or(backend.queue.longest_retention()),
+        _ => policy
+            .effective_retention()
+            .filter(|_| policy.expires && policy.dead_expires),
+    };
     let warnings = async {
         location
             .check(SPILL_PREFIX)

@@ -91,13 +91,20 @@ pub(super) fn queue_policy(
     problems: &mut Problems,
 ) -> QueuePolicy {
     let embedded = &config.queue.embedded;
+    let default = QueuePolicy::default();
+    let retention = embedded.retention.as_ref().map(|time| time.0);
+    let dead_retention = embedded.dead_letter_retention.as_ref().map(|time| time.0);
+    // A worker delivers every message in the end, so only other consumers may let messages expire.
+    let may_expire = !has_worker && config.queue.listen.is_some();
     let policy = QueuePolicy {
-        retention: embedded.retention.0,
-        dead_retention: embedded.dead_letter_retention.0,
+        retention: retention.unwrap_or(default.retention),
+        dead_retention: dead_retention.unwrap_or(default.dead_retention),
+        expires: may_expire && retention.is_some(),
+        dead_expires: may_expire && dead_retention.is_some(),
         max_receives: embedded.max_receives.unwrap_or(if has_worker {
             WORKER_MAX_RECEIVES
         } else {
-            QueuePolicy::default().max_receives
+            default.max_receives
         }),
         visibility: embedded.visibility.0,
         is_consumed: has_worker || config.queue.listen.is_some(),

@@ -103,12 +103,13 @@ impl Queue {
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct EmbeddedQueue {
-    /// How long a message is kept if no consumer deletes it. Default `"14days"`, which is the maximum. An expired
-    /// message is deleted, and an error is logged. Only the time for which the gateway has run since the moment set by
-    /// `limits_from` counts, summed across restarts.
-    pub retention: Time,
-    /// How long a message is kept in the dead-letter queue, measured from its arrival there. Default `"14days"`.
-    pub dead_letter_retention: Time,
+    /// How long a message is kept if no consumer deletes it, at most `"14days"`. By default, and always if the file has
+    /// destinations or routes or lacks `[queue.listen]`, messages do not expire, and the claim TTL allows for this value
+    /// or 14 days. An expired message is deleted, and an error is logged. Only the time for which the gateway has run
+    /// since the moment set by `limits_from` counts, summed across restarts.
+    pub retention: Option<Time>,
+    /// Like `retention`, for the dead-letter queue, and measured from a message's arrival there.
+    pub dead_letter_retention: Option<Time>,
     /// The number of receives after which a message is moved to the dead-letter queue. Default 5, or 100 if the file has
     /// destinations or routes, because each restart of the worker uses one receive of an event in flight.
     pub max_receives: Option<u32>,
@@ -125,8 +126,8 @@ impl Default for EmbeddedQueue {
     fn default() -> Self {
         let policy = QueuePolicy::default();
         Self {
-            retention: Time(policy.retention),
-            dead_letter_retention: Time(policy.dead_retention),
+            retention: None,
+            dead_letter_retention: None,
             max_receives: None,
             visibility: Time(policy.visibility),
             limits_from: policy.limits_from,

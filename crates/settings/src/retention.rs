@@ -55,18 +55,25 @@ impl LoadedConfig {
             LimitsFrom::FirstConsumer => "a consumer first receives",
             LimitsFrom::Start => "the gateway starts",
         };
-        let retention_text = format_duration(retention.queue);
         let high_water = self.settings.pressure.high_water;
-        let message = format!(
-            "once {start_text}, messages are deleted after {retention_text}, and new events get 429 while {high_water} messages are \
-             queued; earlier messages{so_far} are kept for {retention_text} from that moment and do not count towards this \
-             limit"
-        );
+        let message = if policy.expires {
+            let retention_text = format_duration(retention.queue);
+            format!(
+                "once {start_text}, messages are deleted after {retention_text}, and new events get 429 while {high_water} messages are \
+                 queued; earlier messages{so_far} are kept for {retention_text} from that moment and do not count towards this \
+                 limit"
+            )
+        } else {
+            format!(
+                "messages are kept until they are consumed; once {start_text}, new events get 429 while {high_water} messages are \
+                 queued, not counting earlier messages{so_far}"
+            )
+        };
         problems.add(if policy.is_consumed {
 Problem::note(key_path, message)
 } else {
 Problem::warning(key_path, message)
-                .hint("nothing consumes the queue, so messages would expire unread: add a destination or `[queue.listen]`, or remove `queue.embedded.limits_from`")
+                .hint("nothing consumes the queue, so it would fill up: add a destination or `[queue.listen]`, or remove `queue.embedded.limits_from`")
 });
         problems.extend(self.check_claim_ttls(retention).0);
         self.with_line_numbers(problems)

@@ -102,7 +102,8 @@ impl WorkerPlan {
     ) -> Vec<Problem> {
         let (has_backlog, mut problems) = Box::pin(self.check_parking()).await;
         if !has_backlog {
-            problems.extend(self.check_queue_limits(Some(queue), queue.retention));
+            // Messages do not expire in a queue that has a worker of its own.
+            problems.extend(self.check_queue_limits(Some(queue), Duration::ZERO));
         }
         let retentions = Horizon {
             queue_retention: queue.retention,

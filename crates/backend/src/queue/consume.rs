@@ -59,6 +59,10 @@ pub struct QueuePolicy {
     pub retention: Duration,
     /// How long the dead-letter queue retains a message, measured from when the message was moved there.
     pub dead_retention: Duration,
+    /// Whether the event queue deletes a message at the end of `retention`. Otherwise that period only sizes the claim TTL.
+    pub expires: bool,
+    /// Whether the dead-letter queue deletes a message at the end of `dead_retention`.
+    pub dead_expires: bool,
     /// How many times a message can be received before it is moved to the dead-letter queue.
     pub max_receives: u32,
     /// The visibility timeout for receive requests that do not specify one.
@@ -84,6 +88,8 @@ impl Default for QueuePolicy {
         Self {
             retention: Duration::from_hours(14 * 24),
             dead_retention: Duration::from_hours(14 * 24),
+            expires: false,
+            dead_expires: false,
             max_receives: 5,
             visibility: Duration::from_secs(30),
             is_consumed: true,
@@ -99,6 +105,15 @@ impl QueuePolicy {
             queue: self.retention,
             dead_letters: Some(self.dead_retention),
         })
+    }
+
+    /// Returns the age at which the given queue deletes a message, or `None` if it keeps messages until they are consumed.
+    pub fn expiry(&self, queue: QueueId) -> Option<Duration> {
+        let expires = match queue {
+            QueueId::Events => self.expires,
+            QueueId::Dead => self.dead_expires,
+        };
+        expires.then(|| self.retention_for(queue))
     }
 
     /// Returns the retention period of the given queue.

@@ -16,6 +16,8 @@ fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
     let clock: SharedClock = Arc::<ManualClock>::clone(clock);
     let policy = QueuePolicy {
         max_receives: 2,
+        expires: true,
+        dead_expires: true,
         ..QueuePolicy::default()
     };
     Embedded::open_with(directory, clock, Duration::from_secs(300), policy).unwrap()
@@ -214,6 +216,7 @@ async fn messages_that_could_not_be_received_do_not_expire() {
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
     let policy = QueuePolicy {
         is_consumed: false,
+        expires: true,
         ..QueuePolicy::default()
     };
     let deduplication_window = Duration::from_secs(300);
@@ -269,6 +272,7 @@ async fn limits_applied_from_startup_need_no_consumer_and_keep_existing_messages
     send(&open(directory.path(), &clock), "old", "a").await;
     let policy = QueuePolicy {
         is_consumed: false,
+        expires: true,
         limits_from: LimitsFrom::Start,
         ..QueuePolicy::default()
     };
@@ -447,6 +451,7 @@ async fn a_run_without_limits_does_not_count_toward_retention() {
     drop(open_limited_with_message(directory.path(), &clock).await);
     let policy = QueuePolicy {
         is_consumed: false,
+        expires: true,
         ..QueuePolicy::default()
     };
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
@@ -459,6 +464,26 @@ async fn a_run_without_limits_does_not_count_toward_retention() {
         retained_count(&open(directory.path(), &clock), QueueId::Events).await,
         2
     );
+}
+
+#[tokio::test]
+async fn by_default_neither_messages_nor_dead_letters_expire() {
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
+    let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
+    let policy = QueuePolicy::default();
+    let long_wait = 10 * policy.retention;
+    let embedded = Embedded::open_with(directory.path(), shared, HOUR, policy).unwrap();
+    send(&embedded, "dead", "a").await;
+    while !receive(&embedded, QueueId::Events).await.is_empty() {
+        clock.advance(HOUR);
+    }
+    send(&embedded, "waiting", "a").await;
+    clock.advance(long_wait);
+    for queue in QueueId::ALL {
+        let state = embedded.state_after_sweep(queue).await.unwrap();
+        assert_eq!(state.depth.total(), 1);
+    }
 }
 
 #[tokio::test]

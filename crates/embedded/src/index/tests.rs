@@ -7,6 +7,8 @@ use crate::tests::NOON;
 fn index() -> MessageIndex {
     MessageIndex::new(QueuePolicy {
         max_receives: 2,
+        expires: true,
+        dead_expires: true,
         ..QueuePolicy::default()
     })
 }

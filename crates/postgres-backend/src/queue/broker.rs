@@ -322,8 +322,8 @@ impl Broker for PostgresBroker {
         Some(self.queue.policy.max_receives.into())
     }
 
-    async fn retention_period(&self) -> Option<Duration> {
-        Some(self.queue.policy.retention_for(self.id))
+    async fn query_retention(&self) -> Result<Duration, BrokerError> {
+        Ok(self.queue.policy.retention_for(self.id))
     }
 
     fn interrupt_pulls(&self) -> bool {

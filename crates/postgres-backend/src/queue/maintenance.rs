@@ -1,10 +1,9 @@
-//! Deletes expired messages, and vacuums the queue's tables. Every process runs this, and one at a time does the work.
+//! Deletes expired deduplication ids, and vacuums the queue's tables. Every process runs this, and one at a time does the work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
 use hookgate_backend::store::StoreError;
 use hookgate_delivery::outcome::Failure;
 use hookgate_postgres::with_timeout;
@@ -40,9 +39,9 @@ pub(super) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(super) fn start(client: &Arc<Client>, policy: &QueuePolicy) -> Self {
+    pub(super) fn start(client: &Arc<Client>) -> Self {
         let deleted_count = Arc::new(AtomicU64::new(0));
-        let expiry_loop = keep_expiring(Arc::clone(client), policy.clone());
+        let expiry_loop = keep_expiring(Arc::clone(client));
         let vacuum = keep_vacuuming(Arc::clone(client), Arc::clone(&deleted_count));
         let task = tokio::spawn(async {
             tokio::join!(expiry_loop, vacuum);
@@ -58,15 +57,15 @@ impl Maintenance {
     }
 }
 
-async fn keep_expiring(client: Arc<Client>, policy: QueuePolicy) {
+async fn keep_expiring(client: Arc<Client>) {
     let mut is_failing = false;
     loop {
-        let result = expire(&client, &policy).await;
+        let result = expire(&client).await;
         let was_failing = std::mem::replace(&mut is_failing, result.is_err());
         match result {
             Ok(true) => continue,
             Err(error) if !was_failing => {
-                tracing::warn!(target: LOG_TARGET, "cannot delete expired messages: {}", error_reason(error));
+                tracing::warn!(target: LOG_TARGET, "cannot delete expired deduplication ids: {}", error_reason(error));
             }
             Ok(false) | Err(_) => {}
         }
@@ -74,30 +73,13 @@ async fn keep_expiring(client: Arc<Client>, policy: QueuePolicy) {
     }
 }
 
-/// Deletes and reports some of the expired messages. Returns whether there may be more.
-async fn expire(client: &Arc<Client>, policy: &QueuePolicy) -> Result<bool, StoreError> {
-    let now = Duration::from_millis(SystemClock.wall_ms());
-    let times = [now, policy.retention, policy.dead_retention];
-    let parameters = times.map(|time| parameter(milliseconds(time), Type::INT8));
-    let statement = "SELECT * FROM {schema}.queue_maintain($1, $2, $3)";
+/// Deletes some of the expired deduplication ids, and merges the counts. Returns whether there may be more.
+async fn expire(client: &Arc<Client>) -> Result<bool, StoreError> {
+    let now = milliseconds(Duration::from_millis(SystemClock.wall_ms()));
+    // The function also deletes messages older than its second and third argument, which no message ever is.
+    let parameters = [now, i64::MAX].map(|time| parameter(time, Type::INT8));
+    let statement = "SELECT * FROM {schema}.queue_maintain($1, $2, $2)";
     let rows = client.execute(statement, parameters.into()).await?;
-    for row in &rows {
-        let Some(tenant) = row.get::<_, Option<&str>>("owner") else {
-            continue;
-        };
-        let queue = if row.get("dead") {
-            QueueId::Dead
-        } else {
-            QueueId::Events
-        };
-        tracing::error!(
-            target: LOG_TARGET,
-            queue = queue.name(),
-            tenant,
-            messages = row.get::<_, i64>("expired"),
-            "unconsumed messages were deleted: they exceeded the retention period set in `queue.postgres`"
-        );
-    }
     Ok(!rows.is_empty())
 }
 

@@ -158,7 +158,11 @@ impl Broker for LocalBroker {
     }
 
     async fn retention_period(&self) -> Option<Duration> {
-        Some(self.queues.policy().retention_for(self.queue))
+        self.queues.policy().expiry(self.queue)
+    }
+
+    async fn query_retention(&self) -> Result<Duration, BrokerError> {
+        Ok(self.queues.policy().retention_for(self.queue))
     }
 
     fn interrupt_pulls(&self) -> bool {

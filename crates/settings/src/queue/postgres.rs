@@ -13,11 +13,11 @@ use crate::units::Time;
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct PostgresQueue {
-    /// How long a message is kept if no worker deletes it. Default `"14days"`, which is the maximum. An expired message
-    /// is deleted, and an error is logged.
+    /// The time in the queue for which the claim TTL allows. Default `"14days"`, which is the maximum. Messages never
+    /// expire.
     pub retention: Time,
-    /// How long a message is kept in the dead-letter queue, measured from its arrival there. Default `"14days"`.
-    /// Workers move dead letters to the parking store.
+    /// The time in the dead-letter queue for which the claim TTL allows. Default `"14days"`. Dead letters never expire,
+    /// and workers move them to the parking store.
     pub dead_letter_retention: Time,
     /// The number of receives after which a message is moved to the dead-letter queue. Default 100, because each restart
     /// of a worker uses one receive of an event in flight.

@@ -185,21 +185,22 @@ async fn the_state_has_each_tenants_depth_and_the_age_of_the_oldest_message() {
 }
 
 #[tokio::test]
-async fn retention_deletes_only_expired_messages_with_their_keys_and_ids() {
+async fn maintenance_keeps_old_messages_and_deletes_their_deduplication_ids() {
     let fixture = direct().await;
     let queue = &fixture.pair.queue;
-    let sends = (0..300).map(|n| async move { send(queue, &format!("t.{n}"), &["old"]).await });
-    futures_util::future::join_all(sends).await;
-    fixture.advance_time(QueuePolicy::default().retention).await;
+    send(queue, "t.0", &["old"]).await;
+    fixture
+        .advance_time(3 * QueuePolicy::default().retention)
+        .await;
     send(queue, "t.0", &["new"]).await;
     queue.start_maintenance();
     let row_counts_sql = "
         SELECT (SELECT count(*) FROM hookgate.queue_keys), (SELECT count(*) FROM hookgate.queue_sent),
             count(*), sum(messages)
         FROM hookgate.queue_counts";
-    until(&fixture.sql, row_counts_sql, "1|1|1|1").await;
+    until(&fixture.sql, row_counts_sql, "1|1|1|2").await;
     let pulled = receive(&fixture.broker(QueueId::Events), 10).await;
-    assert_eq!(summary(&pulled), ["new:1"]);
+    assert_eq!(summary(&pulled), ["old:1", "new:1"]);
 }
 
 #[tokio::test]

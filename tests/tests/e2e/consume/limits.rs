@@ -128,12 +128,17 @@ async fn check_reports_how_messages_are_retained() {
         (
             LISTENER_CONFIG,
             0,
-            "note: queue: once a consumer first receives, messages are deleted after 14days",
+            "note: queue: messages are kept until they are consumed; once a consumer first receives",
+        ),
+        (
+            &format!("{LISTENER_CONFIG}{start}"),
+            0,
+            "note: queue: once the gateway starts, messages are deleted after 2days",
         ),
         (
             start,
             0,
-            "warning: queue: once the gateway starts, messages are deleted after 2days",
+            "warning: queue: messages are kept until they are consumed; once the gateway starts",
         ),
         (
             &format!("{LISTENER_CONFIG}[store]\nclaim_ttl = \"20days\"\n"),

@@ -48,7 +48,9 @@ async fn invalid_settings_and_an_unusable_store_are_errors() {
 async fn a_lifecycle_rule_that_is_missing_too_short_or_too_broad_gets_a_warning() {
     // Lifecycle rules belong to the whole bucket, so this test does not share its server.
     let server = S3Server::start().unwrap_or_else(|error| panic!("{error}"));
-    let site = AppSite::new(&[&s3_config(&server.endpoint(), "p"), QUEUE_LISTENER_CONFIG]).await;
+    let store = s3_config(&server.endpoint(), "p");
+    let retention = "queue.embedded = { retention = '14days', dead_letter_retention = '14days' }";
+    let site = AppSite::new(&[&store, QUEUE_LISTENER_CONFIG, retention]).await;
     assert_contains(&site.run("check").await, "lifecycle rule");
     let rule = |prefix: &str, days: u32| {
         format!(
@@ -72,4 +74,13 @@ async fn a_lifecycle_rule_that_is_missing_too_short_or_too_broad_gets_a_warning(
             "{rules}: {report}"
         );
     }
+
+    // Without a retention, a message can outlive any rule.
+    let body = format!(
+        "<LifecycleConfiguration>{}</LifecycleConfiguration>",
+        rule("p/large/", 30)
+    );
+    server.request("PUT", "?lifecycle=", &body).unwrap();
+    site.configure(&[&store, QUEUE_LISTENER_CONFIG]);
+    assert_contains(&site.run("check").await, "hint: remove the rule");
 }

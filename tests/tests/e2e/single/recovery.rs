@@ -272,7 +272,10 @@ async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
         send_marked(&gateway, ["a4", "a5", "a6"]).await,
         [200, 202, 200]
     );
-    assert_eq!(send_marked(&gateway, ["a1", "a2", "a3"]).await, [202, 200, 200]);
+    assert_eq!(
+        send_marked(&gateway, ["a1", "a2", "a3"]).await,
+        [202, 200, 200]
+    );
     site.run("backup copy", 0).await;
 }
 
