@@ -157,8 +157,8 @@ impl HistoryStore {
         })
     }
 
-    /// Erases all records of a tenant that arrived until `now`. Calls `progress` with the number of events erased so
-    /// far, and returns the total.
+    /// Erases all records of a tenant, including those with a time after `now`, as the clock may have been set back. Calls
+    /// `progress` with the number of events erased so far, and returns the total.
     pub fn erase_tenant(
         &mut self,
         tenant: &str,
@@ -192,13 +192,11 @@ impl HistoryStore {
         let mut visited_partitions = BTreeSet::new();
         // Trimming may replace a partition meanwhile.
         while let Some(id) = self.transact(Access::Read, |_, partitions| {
-            let mut ids = partitions
-                .between(Uuid::nil(), end_key)
-                .iter()
-                .map(|partition| partition.id);
+            let mut ids = partitions.all().iter().map(|partition| partition.id);
             Ok(ids.find(|id| !visited_partitions.contains(id)))
         })? {
-            self.delete_until(id, &BTreeMap::from([(tenant, end_key)]), |count| {
+            self.add_future_erasures(id, tenant, end_key, now)?;
+            self.delete_until(id, &BTreeMap::from([(tenant, Uuid::max())]), |count| {
                 erased += count;
                 progress(erased);
             })?;
@@ -210,6 +208,30 @@ impl HistoryStore {
             visited_partitions.insert(id);
         }
         Ok(erased)
+    }
+
+    /// Stores an erased range for each of a tenant's events after `end_key`. One range for all would also cover the events
+    /// that arrive under this name until the clock has caught up.
+    fn add_future_erasures(
+        &mut self,
+        id: i64,
+        tenant: &str,
+        end_key: Uuid,
+        now: u64,
+    ) -> Result<()> {
+        let sql = "SELECT event FROM {events} WHERE tenant = $1 AND event > $2";
+        let events = self.in_partition(id, Access::Read, |database, scope| {
+            database.query(scope, sql, &row![tenant, end_key].0)
+        })?;
+        for chunk in events.chunks(DELETE_BATCH_SIZE) {
+            let mut ranges = Vec::new();
+            for event in chunk {
+                let key = event.key(0)?;
+                ranges.push(row![key, key, tenant, now]);
+            }
+            self.delete_keys(&[], ranges)?;
+        }
+        Ok(())
     }
 
     /// Deletes each tenant's records up to its last key from a partition. Calls `deleted` with each number of deleted events.

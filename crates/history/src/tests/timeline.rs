@@ -157,6 +157,15 @@ contract! {
         assert!(timelines(&mut store, "a").is_empty());
     }
 
+    fn erasing_a_tenant_includes_the_events_from_before_the_clock_was_set_back(site) {
+        let (future, mut store) = (Sample::new("erased-future", 3_600_000), site.store());
+        store.write(&[future.record()]).unwrap();
+        assert_eq!(store.erase_tenant("acme", START_MS, drop).unwrap(), 1);
+        store.write(&[future.record(), Sample::new("later", 10).record()]).unwrap();
+        assert_eq!(ids(&mut store, &Filter::default()), ["later"]);
+        assert!(!is_on_disk(site, "erased-"));
+    }
+
     fn erasing_a_tenant_leaves_other_tenants_and_later_events(site) {
         let events: Vec<_> = (0..1100).map(|n| Sample::new(&format!("erased-{n}"), n)).collect();
         let (foreign, mut store) = (Sample { source: "acme2/orders", ..Sample::new("foreign", 0) }, site.store());
