@@ -34,7 +34,7 @@ pub type SourceNames = (Name, Name);
 /// A spilled event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpillEntry {
-    /// The delivery's id. Ids sort by the time of receipt.
+    /// The delivery's id, which sorts by the time of receipt, or its replacement from [`SpillIndex::position`].
     pub delivery: Uuid,
     /// A digest of the message group.
     pub group: u64,
@@ -140,6 +140,8 @@ struct IndexState {
     used: HashMap<Name, u64>,
     /// The newest delivery that a listing has left out, and the time limit of that listing.
     deferred: Option<(Uuid, u64)>,
+    /// The highest id that was found at the start, or that has replaced a lower one since.
+    inherited: Uuid,
     damaged: u64,
 }
 
@@ -193,6 +195,19 @@ impl SpillIndex {
         let source_spill = state.sources.get(&(tenant.clone(), source.clone()));
         source_spill
             .is_some_and(|source_spill| source_spill.own_groups.contains_key(&group_digest(group)))
+    }
+
+    /// Returns the id under which a delivery is spilled. It sorts after the events of earlier processes, even if the clock
+    /// has been set back since.
+    pub fn position(&self, delivery: Uuid) -> Uuid {
+        let inherited = &mut self.state().inherited;
+        if delivery > *inherited {
+            return delivery;
+        }
+        // The step is random, because other gateways may continue from the same id.
+        let step = fastrand::u128(1..1 << 60);
+        *inherited = Uuid::from_u128(inherited.as_u128().saturating_add(step));
+        *inherited
     }
 
     /// Reserves room for an entry unless its tenant would exceed `limit` bytes. [`Self::finish_write`] must follow.
@@ -249,6 +264,9 @@ impl SpillIndex {
         }
         // A source's task may take an entry as soon as it has been added.
         entries.sort_unstable_by_key(|(_, entry)| entry.delivery);
+        if let Some((_, newest)) = entries.last().filter(|_| is_own) {
+            self.state().inherited = newest.delivery;
+        }
         for (names, entry) in entries {
             self.add(&mut self.state(), names, entry, is_own);
         }
@@ -447,6 +465,24 @@ mod tests {
         assert!(!index.must_spill((&source_names.0, &source_names.1), "a", 2010));
         index.remove(&source_names, entry(10, "a").delivery);
         assert!(write(&index, "t", entry(40, "a")));
+    }
+
+    #[test]
+    fn new_entries_follow_those_of_an_earlier_process_after_the_clock_was_set_back() {
+        let index = SpillIndex::default();
+        let source = names("t");
+        let earlier = entry(3_600_000, "a");
+        let key = earlier.key(&source);
+        index.add_listed(&[ListedObject { key, size: 1 }], u64::MAX, true);
+        let mut expected = vec![earlier];
+        for at in [10, 20, 3_600_001] {
+            let mut new = entry(at, "a");
+            new.delivery = index.position(new.delivery);
+            assert!(index.reserve(&source.0, new, u64::MAX));
+            index.finish_write(source.clone(), new, true);
+            expected.push(new);
+        }
+        assert_eq!(index.oldest_entries(&source, 9, &[]), expected);
     }
 
     #[test]

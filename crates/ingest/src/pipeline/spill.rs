@@ -51,7 +51,7 @@ impl Spill {
         let (tenant, source) = pending.names();
         let names = (tenant.clone(), source.clone());
         let entry = SpillEntry {
-            delivery: pending.delivery.id,
+            delivery: self.index.position(pending.delivery.id),
             group: group_digest(&pending.group),
             size: bytes.len() as u64,
         };
