@@ -71,6 +71,11 @@ pub(crate) trait Database: Send {
 
     fn roll_back(&mut self) -> Result<()>;
 
+    /// Returns the time of the database's server in milliseconds, if it has a clock of its own.
+    fn server_time(&mut self) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
     /// Returns whether the catalog has a table.
     fn has_table(&mut self, name: &str) -> Result<bool>;
 

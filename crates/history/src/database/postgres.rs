@@ -113,6 +113,12 @@ impl Database for Postgres {
         Ok(self.connection.batch("ROLLBACK")?)
     }
 
+    fn server_time(&mut self) -> Result<Option<u64>> {
+        let sql = "SELECT (date_part('epoch', clock_timestamp()) * 1000)::bigint";
+        let rows = self.query(Scope::Catalog, sql, &[])?;
+        Ok(rows.first().map(|row| row.unsigned(0)).transpose()?)
+    }
+
     fn has_table(&mut self, name: &str) -> Result<bool> {
         Ok(self.connection.has_table(&self.schema, name)?)
     }

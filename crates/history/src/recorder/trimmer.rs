@@ -80,12 +80,14 @@ impl Trimmer {
         }
     }
 
-    /// Starts a run if one is due. `size` is the current size of the history.
+    /// Starts a run if one is due. `size` is the current size of the history. `retention` already includes `clock_lead`,
+    /// which is added to the tenants' own retentions too.
     pub fn poll(
         &mut self,
         shared: &Arc<Shared>,
         location: &Location,
         retention: Retention,
+        clock_lead: Duration,
         size: u64,
     ) {
         self.is_full = size > retention.max_size;
@@ -111,7 +113,9 @@ impl Trimmer {
             .chain(&tenant_retentions.in_file);
         let limits = TrimLimits {
             retention,
-            tenants: tenants.map(|(name, age)| (name.clone(), *age)).collect(),
+            tenants: tenants
+                .map(|(name, age)| (name.clone(), *age + clock_lead))
+                .collect(),
             is_urgent: size > retention.max_size + retention.partition_size(),
         };
         let expires_notifications = limits.tenants.values().any(|age| *age < retention.max_age)

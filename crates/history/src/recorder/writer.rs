@@ -228,10 +228,13 @@ impl Writer {
             let interval = Duration::from_millis(retention.partition_span())
                 .clamp(MAINTENANCE_INTERVALS.1, MAINTENANCE_INTERVALS.0);
             (self.next_maintenance, self.written_bytes) = (now + interval, 0);
-            let retention = store.fit_to_disk(retention)?;
+            let mut retention = store.fit_to_disk(retention)?;
+            let clock_lead = store.clock_lead(shared.clock.wall_ms())?;
+            retention.max_age += clock_lead;
             self.partition_size = retention.partition_size();
             let size = maintain(shared, store, retention, &self.trimmer)?;
-            self.trimmer.poll(&self.shared, location, retention, size);
+            self.trimmer
+                .poll(&self.shared, location, retention, clock_lead, size);
         }
         self.trimmer.admit(batch.bytes as u64, self.partition_size);
         // The gap is reported even if the batch cannot be written.

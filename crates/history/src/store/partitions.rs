@@ -270,6 +270,13 @@ impl HistoryStore {
         self.maintain_within(retention, retention.max_size, now)
     }
 
+    /// Returns the whole minutes by which `now` is ahead of the database's clock. Adding them to each retention keeps a
+    /// process with a fast clock from removing records early.
+    pub(crate) fn clock_lead(&mut self, now: u64) -> Result<std::time::Duration> {
+        let lead_ms = now.saturating_sub(self.database.server_time()?.unwrap_or(now));
+        Ok(std::time::Duration::from_mins(lead_ms / 60_000))
+    }
+
     /// Lowers the maximum size to what the disk has room for.
     pub(crate) fn fit_to_disk(&mut self, retention: Retention) -> Result<Retention> {
         Ok(Retention {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::FutureExt as _;
-use hookgate_process::clock::ManualClock;
+use hookgate_process::clock::{Clock as _, ManualClock, SystemClock};
 use tokio::runtime::{Builder, Runtime};
 
 use super::*;
@@ -35,6 +35,30 @@ fn gap_after_recovery(site: &Site, runtime: &Runtime, count: usize) -> Gap {
         }
     }
     panic!("the store does not have {count} events and one gap");
+}
+
+#[test]
+fn a_process_whose_clock_is_ahead_of_the_database_removes_nothing_early() {
+    let site = Site::postgres();
+    let mut store = HistoryStore::create(&site.location).unwrap();
+    let now = SystemClock.wall_ms();
+    let event_at = |id, time| Sample {
+        delivery: delivery_at(time),
+        ..Sample::new(id, 0)
+    };
+    store.maintain(RETENTION, now).unwrap();
+    store.write(&[event_at("recent", now).record()]).unwrap();
+
+    let fast_time = now + 100 * DAY;
+    let recorder = Recorder::new(ManualClock::at(fast_time), RecorderMetrics::default());
+    recorder.configure(Some(HistorySettings {
+        location: site.location.clone(),
+        retention: RETENTION,
+    }));
+    recorder.record_event(event_at("new", fast_time).event());
+    let runtime = Builder::new_current_thread().enable_time().build().unwrap();
+    runtime.block_on(recorder.close());
+    assert_eq!(ids(&mut store, &Filter::default()), ["recent", "new"]);
 }
 
 #[test]
