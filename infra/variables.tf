@@ -181,9 +181,9 @@ variable "separate_queues" {
 }
 
 variable "retention_seconds" {
-  description = "How long the queue retains a message that has not been consumed. While the worker's backlog is off, it should be longer than `worker.retry.max_age` (3 days by default)."
+  description = "How long the queue retains a message that has not been consumed. The default is 14 days, the maximum of SQS. While the worker's backlog is off, it should be longer than `worker.retry.max_age` (3 days by default)."
   type        = number
-  default     = 345600
+  default     = 1209600
 }
 
 variable "dead_letter_retention_seconds" {
@@ -479,12 +479,12 @@ variable "api" {
 }
 
 variable "payloads" {
-  description = "Turns on large events and spill, and creates the S3 `bucket` that stores them (see docs/operations/aws.md). Both images must support `[payloads]`. Large bodies expire after `expire_days`, which defaults to the claim TTL. With `enabled = false`, the bucket and its objects are kept but not used. Default: no payload store."
+  description = "The S3 bucket for large events and spill (see docs/operations/aws.md). `bucket` defaults to `NAME-payloads-ACCOUNT-REGION`. Large bodies expire after `expire_days`, which defaults to the claim TTL. With `enabled = false`, the bucket and its objects are kept but not used, and each source whose provider never retries needs `overload = \"reject\"`."
   type        = any
   default     = null
 
   validation {
-    condition     = var.payloads == null || can(regex("^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$", var.payloads.bucket))
+    condition     = try(var.payloads.bucket, null) == null || can(regex("^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$", var.payloads.bucket))
     error_message = "payloads.bucket is not a valid bucket name.\nhint: use 3 to 63 lower-case letters, digits, dots and hyphens, without `s3://` or a prefix."
   }
 
@@ -495,7 +495,7 @@ variable "payloads" {
 }
 
 variable "claim_check_bucket" {
-  description = "Creates an S3 bucket that Hookgate does not use, in which all objects expire after `expire_days` (default: the claim TTL). To use the bucket, replace this variable with `payloads`."
+  description = "Another way to set `payloads.bucket` (as `name`) and `payloads.expire_days`. Prefer `payloads`."
   type        = any
   default     = null
 }

@@ -227,17 +227,17 @@ fi
 ok "plan: no drift except in attributes that the emulator does not store; the parking table of an older state is kept"
 
 # --- A claim TTL that is too short must fail the plan with the relevant numbers. This step changes no resources.
-if TF_VAR_claim_ttl_seconds=1641600 tf plan -state="$work/state" >"$work/log" 2>&1; then
+if TF_VAR_claim_ttl_seconds=2505600 tf plan -state="$work/state" >"$work/log" 2>&1; then
     wrong "a claim TTL equal to both retentions plus one day was accepted" "$work/log"
 fi
 said=$(tr -s '\n│ ' ' ' <"$work/log")
-for words in "A claim TTL of 1641600 s is too short" "345600 s" "1209600 s more" "needs more than 1641600 s" "1728000 s"; do
+for words in "A claim TTL of 2505600 s is too short" "for 1209600 s" "1209600 s more" "needs more than 2505600 s" "2592000 s"; do
     [[ $said == *"$words"* ]] || wrong "the error message does not contain: $words" "$work/log"
 done
 ok "a claim TTL that is too short is rejected, and the error shows the numbers"
 # The gateway must also reject the configuration with that TTL.
 code=0
-HOOKGATE_CONFIG=${HOOKGATE_CONFIG/1728000s/1641600s} "$hookgate" check "${config[@]}" >"$work/check" 2>&1 || code=$?
+HOOKGATE_CONFIG=${HOOKGATE_CONFIG/2592000s/2505600s} "$hookgate" check "${config[@]}" >"$work/check" 2>&1 || code=$?
 [ "$code" = 78 ] || wrong "the gateway accepts a claim TTL that Terraform rejects" "$work/check"
 ok "the gateway rejects the same claim TTL"
 

@@ -135,19 +135,47 @@ run "a_disabled_store_keeps_its_bucket_and_rules" {
   }
 }
 
-run "claim_check_bucket_turns_nothing_on" {
+run "the_store_is_on_by_default" {
+  command = apply
+
+  variables {
+    payloads = null
+  }
+
+  assert {
+    condition = alltrue([
+      for toml in [output.configuration, output.worker_configuration] :
+      strcontains(toml, "[payloads]\nurl = \"s3://hookgate-payloads-123456789012-eu-central-1\"\n")
+    ])
+    error_message = "${output.configuration}\n${output.worker_configuration}"
+  }
+}
+
+run "the_store_can_be_turned_off_without_naming_a_bucket" {
+  command = apply
+
+  variables {
+    payloads = { enabled = false }
+    tenants  = { acme = { github = { plugin = "github", overload = "reject" } } }
+  }
+
+  assert {
+    condition     = output.payloads_url == null && !strcontains(output.configuration, "[payloads]")
+    error_message = output.configuration
+  }
+}
+
+run "claim_check_bucket_names_the_store" {
   command = apply
 
   variables {
     payloads           = null
-    claim_check_bucket = { name = "hookgate-bodies" }
+    claim_check_bucket = { name = "older-bodies" }
   }
 
   assert {
-    condition = module.bucket[0].client == null && !can(regex("payload|spill|s3:", jsonencode([
-      output.configuration, output.worker_configuration, output.task_policy, output.worker_task_policy, output.consumer_policy, output.alarm_names,
-    ])))
-    error_message = "An older image would reject the configuration, or a role or an alarm has changed."
+    condition     = output.payloads_url == "s3://older-bodies"
+    error_message = output.configuration
   }
 }
 

@@ -125,6 +125,7 @@ for example in ["minimal", "redis", "complete"]:
     plan.says()
     assert plan.deleted() == [], plan.deleted()
     assert plan.actions[TARGET_GROUP] == "update"
+    assert len(plan.values("aws_s3_bucket")) == 1
     print(f"examples/{example}, from the state of 0.1.0: {plan.summary}")
 
 for (version, release), example in product(LATER_RELEASES.items(), ["redis", "complete"]):
@@ -138,8 +139,10 @@ plan = Plan("complete", old_main=True, old_state=True)
 plan.says("high_water is 500000, but SQS FIFO looks .* first 120000 only.*hint: use at most 120000")
 assert plan.deleted() == [], plan.deleted()
 lifecycle = plan.change("module.hookgate.module.bucket[0].aws_s3_bucket_lifecycle_configuration.this")
-assert lifecycle["after"]["rule"] == lifecycle["before"]["rule"], lifecycle
-print("the complete example as 0.1.0 had it keeps everything, and is warned of its high_water")
+[expiry] = [rule for rule in lifecycle["after"]["rule"] if rule["id"] == "expire"]
+assert expiry["filter"][0]["prefix"] == "large/", expiry
+assert expiry["expiration"][0]["days"] == lifecycle["before"]["rule"][0]["expiration"][0]["days"], lifecycle
+print("the complete example as 0.1.0 had it keeps everything, uses its bucket as the payload store, and is warned of its high_water")
 
 assert ",".join(PUBLIC_CIDRS) in re.sub(r'[\\"]', "", plan.change(f"{SERVICE}.aws_ecs_task_definition.this")["after"]["container_definitions"])
 print("gateways trust the subnets of an application load balancer")
@@ -148,6 +151,9 @@ ALLOW_FROM = 'tenants = { acme = { github = { plugin = "github", allow_from = ["
 plan = Plan("minimal", old_state=True, arguments=ALLOW_FROM)
 assert plan.deleted() == [] and plan.change(TARGET_GROUP)["after"]["preserve_client_ip"] == "true", plan.deleted()
 print("allow_from makes an existing network load balancer preserve the sender's address, without a replacement")
+
+assert {queue["message_retention_seconds"] for queue in plan.values("aws_sqs_queue")} == {14 * 86400}
+print("existing queues get the longest retention")
 
 Plan("complete", resources='resource "terraform_data" "network" {}\n', arguments=ALLOW_FROM + """
     tenant_limits            = {}
@@ -194,7 +200,8 @@ plan = Plan("redis", arguments="""
 plan.says("access_log_bucket will stay empty.*hint: ")
 plan.check_descriptions()
 assert [resource["index"] for resource in plan.resources if ".egress." in resource["address"]] == ["s3"]
-assert [policy["bucket"] for policy in plan.values("aws_s3_bucket_policy")] == ["logs"]
+# The name of the payload store's bucket is not known yet.
+assert [policy.get("bucket") for policy in plan.values("aws_s3_bucket_policy")] == [None, "logs"]
 print("gateways with Redis get no way to DynamoDB; access logs of a network load balancer are warned of")
 
 Plan("minimal", fails=True, arguments="""
@@ -217,6 +224,7 @@ Plan("minimal", fails=True, arguments=MANY % "GITHUB_").says(
 plan = Plan("minimal", old_state=True, arguments=MANY % "ssm:/hookgate/sources/tenants/github/" + """
     configuration_object = { bucket = "acme" }
     secret_paths         = ["ssm:/hookgate/sources/"]
+    payloads             = { enabled = false } # The ARN of a new bucket would make the task's policy unknown.
 """)
 plan.says()
 assert plan.deleted() == [], plan.deleted()

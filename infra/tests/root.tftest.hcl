@@ -24,7 +24,7 @@ run "what_is_deployed_is_what_is_put_out" {
   }
 
   assert {
-    condition     = output.claim_ttl_seconds == 1728000
+    condition     = output.claim_ttl_seconds == 2592000
     error_message = "The claim TTL is ${output.claim_ttl_seconds} s."
   }
 }
@@ -44,6 +44,13 @@ run "the_gateways_role_has_exactly_the_actions_that_the_gateway_uses" {
       "kms:GenerateDataKey",
       "logs:CreateLogStream",
       "logs:PutLogEvents",
+      "s3:DeleteObject",
+      "s3:GetLifecycleConfiguration",
+      "s3:GetObject",
+      "s3:GetObjectTagging",
+      "s3:ListBucket",
+      "s3:PutObject",
+      "s3:PutObjectTagging",
       "sqs:GetQueueAttributes",
       "sqs:GetQueueUrl",
       "sqs:SendMessage",
@@ -52,7 +59,7 @@ run "the_gateways_role_has_exactly_the_actions_that_the_gateway_uses" {
   }
 
   assert {
-    condition     = !strcontains(output.task_policy, "*")
+    condition     = !strcontains(replace(output.task_policy, "/(large|spill).[*]/", ""), "*")
     error_message = output.task_policy
   }
 }
@@ -344,7 +351,7 @@ run "a_max_age_as_long_as_the_retention_is_only_a_warning" {
       image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [{ to = ["shop"] }]
-      retry        = { max_age = "4days" }
+      retry        = { max_age = "14days" }
     }
   }
 

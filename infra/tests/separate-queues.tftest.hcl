@@ -95,6 +95,11 @@ run "too_many_queues_are_rejected" {
 run "there_is_no_separate_queue_by_default" {
   command = apply
 
+  # Leaves only the queue's statements in the consumers' policy.
+  variables {
+    payloads = { enabled = false }
+  }
+
   assert {
     condition     = length(output.separate_queues) == 0 && !strcontains("${output.configuration}${output.worker_configuration}", "separate")
     error_message = output.configuration

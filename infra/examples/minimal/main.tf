@@ -17,9 +17,6 @@ module "hookgate" {
     GITHUB_WEBHOOK_SECRET = "As in the webhook's settings at GitHub"
   }
 
-  # GitHub never retries. To accept its events during an outage, and its large events, choose a unique bucket name:
-  # payloads = { bucket = "acme-hookgate-payloads" }
-
   tenants = {
     acme = {
       github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] } }

@@ -4,7 +4,6 @@
 # No module has `depends_on`, which would defer its data sources and make the first plan fail. Instead, the outputs for
 # subnets, certificates and secrets wait until these are usable.
 
-data "aws_caller_identity" "this" {}
 
 module "network" {
   source = "../../modules/network"
@@ -70,9 +69,6 @@ module "hookgate" {
 
   # The cache is on the tasks' only writable volume.
   plugins = { directory = "/plugins", cache = "/config-cache/plugins" }
-
-  # Bucket names are global.
-  payloads = { bucket = "${var.name}-payloads-${data.aws_caller_identity.this.account_id}-${var.region}" }
 
   # Keep at least one source here. Without any, a new gateway is not ready while the database is unreachable.
   tenants = {

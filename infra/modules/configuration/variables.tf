@@ -28,7 +28,7 @@ variable "tenants" {
 
   validation {
     condition     = var.payloads != null || !anytrue(flatten([for sources in values(var.tenants) : [for source in values(sources) : try(source.overload == "spill", false)]]))
-    error_message = "A source has `overload = \"spill\"`, but the payload store is off.\nhint: set `payloads`, or remove `overload`."
+    error_message = "A source has `overload = \"spill\"`, but the payload store is off.\nhint: turn `payloads` on, or remove `overload`."
   }
 
   validation {

@@ -331,7 +331,7 @@ variable "api" {
 variable "payloads" {
   description = "`payloads` of the root module."
   type = object({
-    bucket      = string
+    bucket      = optional(string)
     expire_days = optional(number)
     enabled     = optional(bool, true)
   })

@@ -11,7 +11,7 @@ variable "name" {
 variable "retention_seconds" {
   description = "How long the queue retains a message that has not been consumed."
   type        = number
-  default     = 345600
+  default     = 1209600
 
   validation {
     condition     = var.retention_seconds >= 60 && var.retention_seconds <= 1209600

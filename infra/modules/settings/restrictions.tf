@@ -19,7 +19,7 @@ locals {
     { keys = "store\\.redis\\.wait_replicas", hint = "use `redis.wait_replicas`." },
     { keys = "store\\.redis\\.(nodes|cluster|sentinel_master|sentinel_password|username|password)", hint = "use `store = \"redis\"` and `redis`. The module creates the server and connects to it." },
     { keys = "queue\\.(kind|path|embedded|listen|sqs\\.url|url|dead_letters|region|endpoint|access_key|secret)|worker\\.dead_letters", hint = "the module creates the SQS queues. Configure them with `name`, `retention_seconds`, `dead_letter_retention_seconds`, `max_receive_count` and `visibility_timeout_seconds`." },
-    { keys = "queue\\.max_message", hint = "remove it. The module sets it to the limit of its queues. For larger events, set `payloads`." },
+    { keys = "queue\\.max_message", hint = "remove it. The module sets it to the limit of its queues. Larger events go to the payload store." },
     { keys = "queue\\.(sqs\\.)?separate", hint = "use `separate_queues`." },
     { keys = "queue\\.pressure\\.(high|low)_water", hint = "use `pressure.KEY`, from which an alarm is derived." },
     { keys = "queue\\.(visibility|max_in_flight|max_bytes|unmatched)", hint = "use `settings.worker.KEY`, as in hookgate.toml." },

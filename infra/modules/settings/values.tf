@@ -36,7 +36,7 @@ locals {
     { keys = "destinations\\.\\*\\.queue", format = "https://sqs\\.[a-z0-9-]+\\.amazonaws\\.com(\\.cn)?/[0-9]{12}/[A-Za-z0-9_-]+\\.fifo", hint = "use https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo." },
     { keys = "merge\\.stage", format = "(s3|gs)://[a-z0-9][a-z0-9._-]+[a-z0-9](/[A-Za-z0-9_.-]+)*/?", hint = "use s3://BUCKET/DIRECTORY or gs://BUCKET/DIRECTORY. The directory may contain letters, digits, `-`, `_`, `.` and `/`." },
     { keys = "kafka\\.brokers", format = "[A-Za-z0-9._-]+:(${join("|", flatten([443, var.worker[*].kafka_ports]))})", hint = "list each broker as \"HOST:PORT\", and add the port to `worker.kafka_egress`." },
-    { keys = "sources\\.\\*\\.overload", format = var.has_payloads ? ".*" : "reject", hint = "use \"reject\", or set `payloads` for \"spill\"." },
+    { keys = "sources\\.\\*\\.overload", format = var.has_payloads ? ".*" : "reject", hint = "use \"reject\", or turn `payloads` on for \"spill\"." },
     { keys = "^limits\\.scope", format = "process|fleet", hint = "use \"process\" or \"fleet\"." },
   ]
 
