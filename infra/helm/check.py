@@ -51,6 +51,8 @@ BAD_VALUES = [
     (AWS, "config.queue.sqs.url=https://sqs.example/standard", "url"),
     (AWS, "config.store.kind=memory", "kind"),
     (AWS, "config.parking.table=null", "parking"),
+    (AWS, "config.worker.dead_letters=null", "dead_letters"),
+    (AWS, "config.queue.sqs.separate.big.url=https://sqs.example/big.fifo", "dead_letters"),
 ]
 
 # Text that would break out of a TOML string, a YAML scalar or a template if the chart did not escape it.

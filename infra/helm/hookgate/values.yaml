@@ -8,7 +8,7 @@ image:
   pullSecrets: []
 
 # With `postgres`, the claims, the queue and the parking store are in the database at /secrets/DATABASE_URL.
-# With `aws`, `config` must name the queue, the claim store and the parking store.
+# With `aws`, `config` must name the queue, its dead-letter queue, the claim store and the parking store.
 backend: postgres
 
 # The contents of hookgate.toml, written as YAML. Give each secret as a reference, such as file:/secrets/KEY.
