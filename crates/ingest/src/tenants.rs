@@ -173,14 +173,10 @@ impl Tenants {
             .count()
     }
 
-    /// Returns the number of sources that would also accept deliveries from someone other than the intended customer of
-    /// the provider, because an option is not set.
+    /// Returns the number of sources that are unavailable because they would accept other customers' events.
     pub fn forgeable_count(&self) -> usize {
-        let ready_sources = self
-            .sources()
-            .filter_map(|source| source.state.as_ref().ok());
-        ready_sources
-            .filter(|source| !source.unguarded.is_empty())
+        self.sources()
+            .filter(|source| source.state.as_ref().is_err_and(|state| state.is_forgeable))
             .count()
     }
 
@@ -324,9 +320,6 @@ pub struct ReadySource {
     pub kept_signatures: Option<KeptSignatures>,
     /// The rules for distinguishing this source's events from each other.
     pub identity: IdentityRules,
-    /// The unset options without which the source also accepts deliveries from unintended senders, as (option name,
-    /// consequence).
-    pub unguarded: Vec<(String, String)>,
     /// The time until which this source's plugin calls are expected to be slow and are offloaded, in milliseconds on
     /// the monotonic clock. 0 if no call has been slow.
     pub long_until: AtomicU64,
@@ -346,7 +339,6 @@ impl ReadySource {
             signature_headers: self.signature_headers.clone(),
             kept_signatures: self.kept_signatures.clone(),
             identity: self.identity.clone(),
-            unguarded: Vec::new(),
             long_until: AtomicU64::new(0),
             rejections: RejectionRate::default(),
             secrets_digest: None,
@@ -390,6 +382,8 @@ pub struct IdentityRules {
 pub struct UnavailableSource {
     /// A description of the problem. It never contains the value of a secret.
     pub reason: String,
+    /// Whether the source lacks the option that names its customer at the provider.
+    pub is_forgeable: bool,
 }
 
 /// The rules for handling a source's deliveries.

@@ -136,7 +136,6 @@ pub fn source(
             signature_headers: Vec::new(),
             kept_signatures: None,
             identity,
-            unguarded: Vec::new(),
             long_until: AtomicU64::default(),
             rejections: RejectionRate::default(),
             secrets_digest: None,

@@ -152,20 +152,6 @@ impl<B: Backend> AdminHandler<B> {
                 }))
             })
             .collect();
-        let forgeable_sources: Vec<_> = tenants
-            .sources()
-            .filter_map(|source| Some((source, source.state.as_ref().ok()?)))
-            .flat_map(|(source, ready)| {
-                ready.unguarded.iter().map(|(option, without)| {
-                    json!({
-                        "tenant": source.tenant.as_str(),
-                        "source": source.name.as_str(),
-                        "option": option,
-                        "reason": format!("without it {without}"),
-                    })
-                })
-            })
-            .collect();
         let status = if ready {
             StatusCode::OK
         } else {
@@ -183,7 +169,6 @@ impl<B: Backend> AdminHandler<B> {
                 "queue": self.gateway.backend.browse().and_then(Browse::summary).filter(|_| self.is_gateway),
                 "unavailable_sources": unavailable_sources,
                 "unavailable_destinations": worker.map(WorkerInstance::unavailable).unwrap_or_default(),
-                "forgeable_sources": forgeable_sources,
                 "refused_change": self.readiness.reload_error().as_deref(),
             }),
         )

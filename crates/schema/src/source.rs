@@ -98,9 +98,10 @@ settings! {
         api(Tenant, String, "How a known id with different content is handled: `distinct` or `duplicate`."),
         /// How to handle a delivery that is identical to an earlier one. `"duplicate"`: treat it as a duplicate.
         /// `"deliver"`: treat every delivery as a separate event, flagged `possible-duplicate`, which suits providers that
-        /// only report that something changed. Default: the plugin's setting, or else `"duplicate"`.
+        /// only report that something changed. Required for a generic plugin without `options.id`. Otherwise the default is the
+        /// plugin's setting, or else `"duplicate"`.
         pub repeat: Option<RepeatPolicy>,
-        api(Tenant, String, "How an identical delivery is handled: `duplicate` or `deliver`."),
+        api(Tenant, String, "How an identical delivery is handled: `duplicate` or `deliver`. Required for a generic plugin without the option `id`."),
         /// How to handle a delivery if another delivery of the same event is still being processed after a short wait.
         /// `"wait"`: ask the provider to retry. `"take_over"`: take over the processing of the event. Default `"take_over"`
         /// if the provider retries at most once or before the first delivery can finish, otherwise `"wait"`.
@@ -113,7 +114,8 @@ settings! {
         api(Admin, String, "Admin only. How events are handled while the claim store is unreachable: `reject` or `forward`."),
         /// How to handle an authentic event that cannot be queued now. `"reject"`: ask the provider to retry. `"spill"`:
         /// [store it](../guides/limits.md#the-spill) in `[payloads]`, accept it, and queue it later. Default `"spill"` if there is a
-        /// payload store and the provider never retries or the source has `account`, otherwise `"reject"`.
+        /// payload store and the provider never retries or the source has `account`, otherwise `"reject"`. On SQS without a payload
+        /// store, this key is required for a provider that never retries.
         pub overload: Option<OverloadPolicy>,
         api(Admin, String, "Admin only. How an event that cannot be queued now is handled: `reject` or `spill`."),
         /// Maximum size of a request body, up to `"32MiB"` and half of `server.memory_budget`. Default: `server.max_body`. With

@@ -69,8 +69,8 @@ const INTRO: &str = "\
      UPDATE=1 make test FILTER=reference:: -->
 
 Hookgate is configured with one TOML file, `hookgate.toml`. Unknown keys are errors. Durations and sizes are strings with a unit, such as
-`\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. In a duration, `m` means minutes and `M` months;
-in a rate, both mean minutes. `check` warns of `M`, and of a retention under an hour. Relative paths are resolved against the
+`\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. So is the unit `M`: write `m` for minutes,
+or `months`. `check` warns of a retention under an hour. Relative paths are resolved against the
 file's directory. `hookgate check` reports all problems in one run.
 
 If a file is inconvenient, as in a container, `--config env:NAME` reads the same text from the environment variable `NAME`, and

@@ -196,7 +196,12 @@ fn prepare(
         .filter(|p| p.severity == Severity::Error)
         .collect();
     if !errors.is_empty() {
-        return (Err(unavailable_source(errors)), policy, problems);
+        let mut specs = manifest.options.iter();
+        let unavailable = UnavailableSource {
+            is_forgeable: specs.any(|option| options::unguarded_risk(source, option).is_some()),
+            ..unavailable_source(errors)
+        };
+        return (Err(unavailable), policy, problems);
     }
     options.extend(key_names(source, manifest, &options, environment));
     let digest = secrets.digest;
@@ -263,6 +268,7 @@ fn unavailable_source<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> Unav
     let reasons: Vec<_> = errors.into_iter().map(reason).collect();
     UnavailableSource {
         reason: reasons.join("; "),
+        is_forgeable: false,
     }
 }
 
@@ -318,7 +324,6 @@ fn ready_source(
         signature_headers,
         kept_signatures,
         identity,
-        unguarded: Vec::new(),
         long_until: AtomicU64::default(),
         rejections: RejectionRate::default(),
         secrets_digest: None,
@@ -406,7 +411,7 @@ fn check_manifest(
         let hint = "set `sign_challenges = true` to sign these responses with the source's secret";
         problems.push(Problem::warning(path.then("sign_challenges"), message).hint(hint));
     }
-    problems.extend(options::missing_options(&options, manifest, path));
+    problems.extend(options::missing_options(source, manifest, path));
     problems.extend(options::unknown_options(source, manifest, path));
     problems.extend(options::invalid_options(&options, manifest, policy, path));
     problems.extend(handshakes::check(source, &options, manifest, path));
@@ -482,8 +487,9 @@ fn check_key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath)
         let hint = format!(
             "write it as key_hosts = [\"{host_list}\"], or list only the hosts that you use"
         );
-        // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
-        let problem = if source.secrets.entries().is_empty() {
+        // A plugin may accept an optional token instead of a signature.
+        let is_required = |name: &String| manifest.secret(name).is_some_and(|spec| spec.required);
+        let problem = if source.secrets.keys().all(is_required) {
             Problem::error(path, message)
         } else {
             Problem::warning(path, message)

@@ -306,7 +306,7 @@ impl Telemetry {
         );
         registry.register(
             "sources_forgeable",
-            "Sources that lack an option that is needed to reject deliveries from the provider's other customers",
+            "Sources that respond with 503 because they lack the option that rejects deliveries from the provider's other customers",
             self.sources_forgeable.clone(),
         );
     }

@@ -166,16 +166,6 @@ fn warnings(body: &Value, is_ready: bool) -> Vec<String> {
             text("error")
         ));
     }
-    for source in body["forgeable_sources"].as_array().into_iter().flatten() {
-        let text = |name: &str| source[name].as_str().unwrap_or("?");
-        warnings.push(format!(
-            "the source {}/{} lacks the option `{}`: {}",
-            text("tenant"),
-            text("source"),
-            text("option"),
-            text("reason")
-        ));
-    }
     warnings
 }
 

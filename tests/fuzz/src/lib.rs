@@ -97,7 +97,6 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<Mem
             signature_headers: "x-signature".parse().into_iter().collect(),
             kept_signatures: None,
             identity: IdentityRules::default(),
-            unguarded: Vec::new(),
             long_until: AtomicU64::default(),
             rejections: RejectionRate::default(),
             secrets_digest: None,

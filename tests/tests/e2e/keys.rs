@@ -42,9 +42,6 @@ const CERTIFICATE: &str = include_str!("../../fixtures/sns.pem");
 /// The host of Google's signing keys, which are the same for all Google customers.
 const GOOGLE_KEYS_HOST: &str = "www.googleapis.com";
 
-/// The warning for a source that accepts tokens from any Google customer.
-const FORGEABLE_WARNING: &str = "anybody with a Google Cloud project can forge events";
-
 /// The documents that a mock provider host serves, by path, and the paths that were requested.
 #[derive(Default)]
 struct KeyServer {
@@ -387,7 +384,7 @@ fn push(id: &str, audience: &str, email: &str) -> Signed {
 /// Anyone with a Google account can get a token for any audience. A source from 0.1.0 that names no account keeps
 /// working, but the risk is reported everywhere that an operator might look.
 #[tokio::test]
-async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_rejects_others() {
+async fn a_source_rejects_the_tokens_of_other_google_customers() {
     let google = Arc::new(KeyServer::default());
     let pair = RsaKeyPair::from_pkcs8(KEY).unwrap();
     let key: ring::rsa::PublicKeyComponents<Vec<u8>> = pair.public().into();
@@ -395,16 +392,14 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     let keys = json!({"keys": [{"kty": "RSA", "alg": "RS256", "use": "sig", "kid": "k1", "n": n, "e": e}]});
     google.set_document("/oauth2/v3/certs", 200, &keys.to_string());
     let (address, authority) = serve(GOOGLE_KEYS_HOST, Arc::clone(&google)).await;
-    let config = |email: &str| {
-        format!(
-            "{}watch = \"50ms\"\n\n[fetch]\ncertificate_authorities = \"authority.pem\"\n\
-             addresses.\"{GOOGLE_KEYS_HOST}\" = \"{address}\"\n\n[tenants.acme.sources.pubsub]\nplugin = \"google-pubsub\"\n\
-             key_hosts = [\"{GOOGLE_KEYS_HOST}\"]\noptions.audience = \"orders\"\n{email}",
-            setup::base_config()
-        )
-    };
-
-    let directory = setup::configured_directory(&config(""));
+    let own_email = "push@ours.example";
+    let foreign_email = "push@theirs.example";
+    let directory = setup::configured_directory(&format!(
+        "{}\n[fetch]\ncertificate_authorities = \"authority.pem\"\n\
+         addresses.\"{GOOGLE_KEYS_HOST}\" = \"{address}\"\n\n[tenants.acme.sources.pubsub]\nplugin = \"google-pubsub\"\n\
+         key_hosts = [\"{GOOGLE_KEYS_HOST}\"]\noptions.audience = \"orders\"\noptions.email = \"{own_email}\"\n",
+        setup::base_config()
+    ));
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     for file in ["jwt.wasm", "google-pubsub.json"] {
         let plugin_path = gateway::plugins_directory()
@@ -417,44 +412,10 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     let gateway = Gateway::serve(directory.path(), &[]).await;
     let mut connection = Connection::to(gateway.ingress);
     let mut send = async |signed: Signed| connection.send(&signed).await.status;
-    let own_email = "push@ours.example";
-    let foreign_email = "push@theirs.example";
-    assert_eq!(send(push("1", "orders", foreign_email)).await, 202);
-
-    // The warning appears in `check`, in the startup log, in the readiness response and in a metric.
-    let mut command = gateway::command(directory.path());
-    let check_output = command.args(["check", "--offline"]).output().await.unwrap();
-    let output = String::from_utf8_lossy(&check_output.stdout).into_owned();
-    assert!(check_output.status.success(), "it is a warning: {output}");
-    assert_contains(&output, FORGEABLE_WARNING);
-    assert_contains(&output, "options.email");
-    let log = fs::read_to_string(directory.path().join("log")).unwrap();
-    assert_contains(&log, FORGEABLE_WARNING);
-    assert_contains(&log, "email");
-    let (status, ready) = hookgate_tests::admin::try_get(gateway.admin, "/readyz")
-        .await
-        .unwrap();
-    let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
-    let forgeable_warning = ready["forgeable_sources"][0].to_string();
-    assert!(
-        status.is_success()
-            && forgeable_warning.contains("pubsub")
-            && forgeable_warning.contains(FORGEABLE_WARNING),
-        "{ready}"
-    );
-    gateway.assert_metric("hookgate_sources_forgeable", 1).await;
-
-    // Once the source names its own account, tokens for other accounts are rejected.
-    let restricted_config = config(&format!("options.email = \"{own_email}\"\n"));
-    fs::write(directory.path().join("hookgate.toml"), restricted_config).unwrap();
-    until("the account counts", async || {
-        gateway.metric("hookgate_sources_forgeable").await.unwrap() == 0
-    })
-    .await;
     assert_eq!(send(push("2", "orders", foreign_email)).await, 401);
     assert_eq!(send(push("3", "others", own_email)).await, 401);
     assert_eq!(send(push("4", "orders", own_email)).await, 202);
-    assert_eq!(gateway.queued_events().await.len(), 2);
+    assert_eq!(gateway.queued_events().await.len(), 1);
     gateway.terminate().await.unwrap();
 }
 

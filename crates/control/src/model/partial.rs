@@ -50,6 +50,7 @@ impl TenantDocument {
             accounts: self.accounts.clone(),
             secrets: self.secrets.clone(),
             display_name: None,
+            has_unmigrated_sources: false,
         }
     }
 

@@ -18,28 +18,47 @@ use crate::settings::SourceSettings;
 
 /// Returns whether every source must set an option, because the plugin needs it or would accept other customers' events.
 pub fn must_be_set(option: &OptionSpec) -> bool {
-    (option.required || option.guards.is_some()) && option.default.is_none()
+    let is_guard = option.guards.is_some() && option.guards_with.is_empty();
+    (option.required || is_guard) && option.default.is_none()
 }
 
-/// Reports the options that must be set, and are not. `options` includes the defaults.
+/// Returns the risk if the source lacks an option that prevents forged events.
+pub(super) fn unguarded_risk<'a>(
+    source: &SourceSettings,
+    option: &'a OptionSpec,
+) -> Option<&'a str> {
+    let value = source.options.get(&option.name).or(option.default.as_ref());
+    let is_needed = option
+        .guards_with
+        .iter()
+        .all(|secret| source.secrets.contains_key(secret));
+    option
+        .guards
+        .as_deref()
+        .filter(|_| is_needed && value.is_none_or(|value| value.trim().is_empty()))
+}
+
+/// Reports the options that the source must set, and does not.
 pub(super) fn missing_options(
-    options: &BTreeMap<String, String>,
+    source: &SourceSettings,
     manifest: &Manifest,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
     manifest.options.iter().filter_map(|option| {
+        let risk = unguarded_risk(source, option);
+        let is_unset = option.default.is_none() && !source.options.contains_key(&option.name);
+        if risk.is_none() && !(option.required && is_unset) {
+            return None;
+        }
         let path = path.then("options").then(&option.name);
         let example = format!("options.{} = \"…\"", option.name);
         let mut problem =
             missing_setting_error(path, &manifest.name, &option.description, &example);
-        match (options.get(&option.name), &option.guards) {
-            (value, Some(risk)) if value.is_none_or(|value| value.trim().is_empty()) => {
-                problem.what = format!("{}: without it {risk}", problem.what);
-                Some(problem.preventing_start())
-            }
-            (None, _) if option.required => Some(problem),
-            _ => None,
+        if let Some(risk) = risk {
+            problem.what = format!("{}: without it {risk}", problem.what);
+            problem.prevents_start = true;
         }
+        Some(problem)
     })
 }
 

@@ -343,7 +343,6 @@ pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> A
             signature_headers: Vec::new(),
             kept_signatures: None,
             identity: IdentityRules::default(),
-            unguarded: Vec::new(),
             long_until: AtomicU64::default(),
             rejections: RejectionRate::default(),
             secrets_digest: None,

@@ -288,6 +288,9 @@ async fn assert_rejected_settings_keep_their_meaning(store: Stores) {
             site.send("careless/any-topic", "forged-1").await.status,
             503
         );
+        site.gateway()
+            .until_metric("hookgate_sources_forgeable", 1)
+            .await;
         let status = String::from_utf8(site.run("status").await).unwrap();
         assert!(status.contains("careless/any-topic"), "{status}");
         let to = format!("http://{}", site.gateway().ingress);

@@ -227,6 +227,7 @@ impl SpillRecord {
             recipient,
             source: Arc::new(Source {
                 state: Err(UnavailableSource {
+                    is_forgeable: false,
                     reason: String::new(),
                 }),
                 policy: self.policy(gateway.timing.lease_floor()),
