@@ -311,14 +311,26 @@ impl<'a> TenantPlan<'a> {
         };
         self.add(stage, &[], &before, &after);
         let stays_active = current["state"] == "active" && after.get("state").is_none();
-        let changes = self.changes.iter();
-        let routes = changes.filter(|change| change.stage == Stage::ChangedRoute);
-        if stays_active && routes.count() > 1 {
+        let has_several = |stage| self.changes.iter().filter(|c| c.stage == stage).count() > 1;
+        // After the first route of a source, the types that only its other routes select would be skipped.
+        let adds_first_routes = has_several(Stage::NewRoute) && may_have_unrouted_source(current);
+        if stays_active && (has_several(Stage::ChangedRoute) || adds_first_routes) {
             let [active, paused] = ["active", "paused"].map(|state| json!({ "state": state }));
             self.add(Stage::Hold, &[], &active, &paused);
             self.add(Stage::Release, &[], &paused, &active);
         }
     }
+}
+
+/// Returns false only if each source has a route for its name or for all sources.
+fn may_have_unrouted_source(tenant: &Value) -> bool {
+    entries(&tenant["sources"]).any(|(name, _)| {
+        !entries(&tenant["routes"]).any(|(_, route)| {
+            let source = &route["source"];
+            let is_for_notifications = route["type"].to_string().contains("\"hookgate.");
+            !is_for_notifications && (source.is_null() || source == "*" || source == name.as_str())
+        })
+    })
 }
 
 #[cfg(test)]
@@ -404,6 +416,22 @@ mod tests {
         let route = json!({ "routes": { "all": { "to": ["a/old"] } } });
         let error = planned_steps(&route, &shop_tenant("old", "active"), true).unwrap_err();
         assert!(error.contains("its destination `old`"), "{error}");
+    }
+
+    #[test]
+    fn an_active_tenant_is_paused_while_a_source_gets_its_first_routes() {
+        let route = |kind: &str| json!({ "type": kind, "to": [] });
+        let wanted = json!({ "routes": { "b": route("x"), "c": route("y") } });
+        let steps = |routes: Value| {
+            let sources = json!({ "shop": { "plugin": "github" } });
+            let current = json!({ "state": "active", "sources": sources, "routes": routes });
+            planned_steps(&wanted, &current, false).unwrap().join(", ")
+        };
+        let creations = "create a/routes/b, create a/routes/c";
+        for routes in [json!({}), json!({ "d": route("hookgate.*") })] {
+            assert_eq!(steps(routes), format!("update a, {creations}, update a"));
+        }
+        assert_eq!(steps(json!({ "d": route("z") })), creations);
     }
 
     #[test]
