@@ -19,6 +19,8 @@ pub const STAGING_DIRECTORY: &str = "incomplete";
 pub struct BackupTarget {
     directory: PathBuf,
     staging: PathBuf,
+    /// Whether `directory` was created for this backup.
+    is_new: bool,
     is_published: bool,
 }
 
@@ -37,12 +39,14 @@ impl BackupTarget {
     /// Starts a backup in a missing or empty directory.
     pub fn create(directory: &Path) -> Result<Self, BackupError> {
         Self::expect_unused(directory)?;
+        let is_new = !directory.exists();
         create_private_directory(directory).map_err(BackupError::at(directory))?;
         let staging = directory.join(STAGING_DIRECTORY);
         create_new_directory(&staging)?;
         Ok(Self {
             directory: directory.to_owned(),
             staging,
+            is_new,
             is_published: false,
         })
     }
@@ -82,6 +86,9 @@ impl Drop for BackupTarget {
     fn drop(&mut self) {
         if !self.is_published {
             let _ = fs::remove_dir_all(&self.staging);
+            if self.is_new {
+                let _ = fs::remove_dir(&self.directory);
+            }
         }
     }
 }
