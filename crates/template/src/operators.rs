@@ -35,7 +35,14 @@ pub(crate) fn add_to(environment: &mut Environment<'_>) {
         };
         environment.add_function(
             name,
-            move |state: &mut State<'_, '_>, operands: &[Value]| operator.apply(state, operands),
+            move |state: &mut State<'_, '_>, operands: &[Value]| {
+                if let ("#in", [item, list]) = (name, operands)
+                    && let Some(result) = comparison::with_text(state, "in", item, list)?
+                {
+                    return Ok(result.into());
+                }
+                operator.apply(state, operands)
+            },
         );
     }
     environment.add_function("#number", to_number);
