@@ -42,11 +42,20 @@ pub fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Returns a temporary copy of the release's fixtures, which a test may modify.
+/// Returns a temporary copy of the release's fixtures, which a test may modify. The changelog's upgrade steps are applied.
 fn copy_release_fixtures() -> (TempDir, PathBuf) {
     let directory = setup::directory();
     let release = directory.path().join("release");
     copy(Path::new(RELEASE_DIRECTORY), &release);
+    for (file, source, line) in [
+        ("hookgate.toml", "plain", "repeat = 'duplicate'"),
+        ("configurations/aws.toml", "github", "overload = 'reject'"),
+    ] {
+        let text = std::fs::read_to_string(release.join(file)).expect("a configuration");
+        let header = format!("[tenants.acme.sources.{source}]\n");
+        let upgraded = text.replace(&header, &format!("{header}{line}\n"));
+        std::fs::write(release.join(file), upgraded).expect("a file");
+    }
     (directory, release)
 }
 

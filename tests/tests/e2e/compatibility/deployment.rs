@@ -77,7 +77,8 @@ pub fn event(id: &str) -> String {
 
 /// Returns a request as JSON, without the header values that depend on time, port or version.
 pub fn describe_request(headers: &HeaderMap, body: &[u8]) -> Value {
-    const VARYING_HEADERS: [&str; 4] = [
+    const VARYING_HEADERS: [&str; 5] = [
+        "ce-hookgatevia",
         "host",
         "user-agent",
         "webhook-signature",

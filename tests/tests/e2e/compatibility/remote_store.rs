@@ -130,14 +130,6 @@ impl RemoteStore {
             Self::Postgres(database) => {
                 let dump = fs::read_to_string(fixtures.join("dump.sql")).expect("a dump");
                 database.query(&dump).await;
-                if dump.contains("hookgate.queue_messages") {
-                    // The queue's retention would have ended since the recording.
-                    database
-                        .query(
-                            "UPDATE hookgate.queue_messages SET queued_at = hookgate.queue_now()",
-                        )
-                        .await;
-                }
             }
         }
     }
