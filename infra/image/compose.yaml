@@ -26,9 +26,6 @@ services:
         [store]
         path = "/var/lib/hookgate"
 
-        [worker]
-        unmatched = "skip"
-
         [parking]
         path = "/var/lib/hookgate/parking"
 

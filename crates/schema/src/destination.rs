@@ -78,7 +78,7 @@ settings! {
         api(Tenant, bool, "Whether a structured CloudEvent is sent as `application/json`."),
         /// With `url`: fixed request headers, by name. Default: none.
         pub headers: BTreeMap<String, String>,
-        api(Tenant, BTreeMap<String, String>, "Fixed request headers. Responses show their values."),
+        api(Tenant, BTreeMap<String, String>, "Fixed request headers. Only an admin token reads their values."),
         /// With `url`: request headers whose values are secret references, by name. Default: none.
         pub secret_headers: BTreeMap<String, SecretRef>,
         api(Tenant, BTreeMap<String, Secret>, "Request headers whose values are secrets."),

@@ -53,7 +53,7 @@ settings! {
         api(Inherited, String, "A fixed scheme and host, followed by a template. Required. To change it, send the destination's secrets again."),
         /// As for a destination. Default: none.
         pub headers: BTreeMap<String, String>,
-        api(Inherited, BTreeMap<String, String>, "Fixed request headers. Responses show their values."),
+        api(Inherited, BTreeMap<String, String>, "Fixed request headers. Only an admin token reads their values."),
         /// As for a destination. Default: none.
         pub secret_headers: BTreeMap<String, SecretRef>,
         api(Inherited, BTreeMap<String, Secret>, "Request headers whose values are secrets."),

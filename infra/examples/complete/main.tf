@@ -1,5 +1,5 @@
 # A full deployment: an application load balancer with a rate limit, two tenants, a secret that is being rotated, alarms
-# that notify an SNS topic, longer retention, a worker with two destinations, and large events and spill.
+# that notify an SNS topic, a worker with two destinations, and large events and spill.
 
 module "hookgate" {
   source = "../.."
@@ -23,11 +23,9 @@ module "hookgate" {
   min_tasks = 3
   max_tasks = 30
 
-  retention_seconds             = 7 * 86400
-  dead_letter_retention_seconds = 14 * 86400
-  pressure                      = { high_water = 120000 }
-  sqs                           = { linger = "5ms" }
-  server                        = { memory_budget = "512MiB" }
+  pressure = { high_water = 120000 }
+  sqs      = { linger = "5ms" }
+  server   = { memory_budget = "512MiB" }
 
   drain_delay_seconds  = 20
   stop_timeout_seconds = 120
@@ -35,7 +33,7 @@ module "hookgate" {
   alarm_actions = [var.alarm_topic_arn]
   thresholds    = { oldest_message_seconds = 300 }
 
-  # GitHub never retries, so with a payload store, its source spills by default. It also accepts bodies of up to 25 MiB.
+  # GitHub never retries, so its source spills by default. It also accepts bodies of up to 25 MiB.
   payloads = { bucket = var.claim_check_bucket }
   limits   = { max_spill = "4GiB" }
 
