@@ -207,6 +207,9 @@ fn build_published_case(
     let mut config = format!("[tenants.{TENANT}.sources.{source}]\nplugin = \"{plugin_name}\"\n");
     config.push_str(secrets);
     let _ = writeln!(config, "allow_weak_key = true\nno_event_id = \"hash\"");
+    if matches!(plugin_name, "hmac" | "jwt" | "signature" | "token") {
+        config.push_str("repeat = \"duplicate\"\n");
+    }
     // Enable challenge signing only for handshake vectors, because it rejects any delivery that could be a challenge.
     if text(vector, "kind") == "handshake" {
         config.push_str("sign_challenges = true\n");

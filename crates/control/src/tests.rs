@@ -341,12 +341,12 @@ use contract;
 contract! {
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
-        site.store().execute("INSERT INTO {schema_versions} VALUES (6, 5)");
-        site.store().execute("INSERT INTO {schema_versions} VALUES (7, 7)");
-        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(7))));
+        site.store().execute("INSERT INTO {schema_versions} VALUES (7, 6)");
+        site.store().execute("INSERT INTO {schema_versions} VALUES (8, 8)");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(8))));
     }
 
-    fn a_store_of_version_1_is_upgraded_and_stays_usable_for_its_release(site) {
+    fn a_store_of_version_1_is_upgraded(site) {
         let token = site.start().create_tenant("acme");
         let store = site.store();
         identity::remove_id(&store);
@@ -361,7 +361,7 @@ contract! {
         let process = site.start_with("upgraded", &[KEY]);
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
         assert_eq!(process.send(ADMIN_TOKEN, "PUT plugins/x", &[], "1").status, 201);
-        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 5);
+        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 6);
     }
 
     fn a_store_of_version_2_is_upgraded(site) {

@@ -82,9 +82,14 @@ pub(super) fn unprotected_sources(settings: &Settings, tenants: &Tenants) -> Vec
     warnings.collect()
 }
 
-/// Warns if the store's directory is on a temporary file system.
+/// Warns if the store's directory is on a temporary file system, unless it is inside the queue's and so lasts as long.
 pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
-    let mount = settings.payloads.as_ref()?.temporary_mount()?;
+    let location = settings.payloads.as_ref()?;
+    let queue_directory = settings.backend.queue_directory();
+    if queue_directory.is_some() && location.directory()?.parent() == queue_directory {
+        return None;
+    }
+    let mount = location.temporary_mount()?;
     let message = format!(
         "the directory is on {mount}, so the spill does not outlive its container or a reboot"
     );

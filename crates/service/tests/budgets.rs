@@ -23,9 +23,10 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// The budgets for an event of 2 KiB that shares its commits with no other. SQLite's and Zstandard's allocations are not counted.
-const MAX_ALLOCATIONS: usize = 445;
-const MAX_BYTES: usize = 102_500;
+/// The budgets for an event of 2 KiB that shares its commits with no other, and that is kept for the spill until it is queued.
+/// SQLite's and Zstandard's allocations are not counted.
+const MAX_ALLOCATIONS: usize = 452;
+const MAX_BYTES: usize = 108_500;
 
 /// One commit accepts and receives the message, and one deletes it.
 const COMMITS_PER_EVENT: u64 = 2;

@@ -97,19 +97,23 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         sources: sources::sources(config, directory, problems).into(),
         accounts: super::accounts::validate_file_accounts(config, problems).into(),
     };
+    validate_across_sections(config, &settings, problems);
+    settings
+}
+
+fn validate_across_sections(config: &Config, settings: &Settings, problems: &mut Problems) {
     backends::check_store_ttl(config, &settings.timing, problems);
     if settings.payloads.is_none() {
         problems.add_all(sizes::size_limit_conflict(config).into_iter().collect());
     }
-    validate_limits(config, &settings, problems);
-    limits::warn_of_unshared_rates(&settings, problems);
+    validate_limits(config, settings, problems);
+    limits::warn_of_unshared_rates(settings, problems);
     if settings.api.is_none() {
         check_queue_tenants(config, problems);
     }
-    validate_related_settings(&settings, problems);
-    api::validate_related_settings(&settings, problems);
-    worker::validate(&settings, problems);
-    settings
+    validate_related_settings(settings, problems);
+    api::validate_related_settings(settings, problems);
+    worker::validate(settings, problems);
 }
 
 /// Validates the sources and limits in `config`, which has only a tenant of the management API. The defaults come from `settings`.

@@ -72,8 +72,12 @@ impl Machine {
     /// Moves the stores of the backup in `copy` to a new machine, and starts a gateway there.
     async fn restore(&self) -> (Self, Gateway) {
         let machine = Self::new("").await;
-        for store in ["data", "parking"] {
-            fs::rename(self.path("copy").join(store), machine.path(store)).expect("a store");
+        for (store, path) in [
+            ("data", "data"),
+            ("payloads", "data/payloads"),
+            ("parking", "parking"),
+        ] {
+            fs::rename(self.path("copy").join(store), machine.path(path)).expect("a store");
         }
         let remaining_files = fs::read_dir(self.path("copy")).expect("the backup");
         assert_eq!(remaining_files.count(), 1, "only the digests are left");

@@ -200,7 +200,10 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
 
 #[tokio::test]
 async fn a_token_in_a_compressed_body_does_not_reach_the_queue() {
-    let site = site("token", "options.token = \"json:/key|header:X-Key\"");
+    let site = site(
+        "token",
+        "repeat = 'duplicate'\noptions.token = \"json:/key|header:X-Key\"",
+    );
     let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     let body = format!(r#"{{"key":"{KEY}"}}"#);

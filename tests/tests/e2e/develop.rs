@@ -37,6 +37,7 @@ max_age = "1h"
 plugin = "token"
 secrets.secret = ["file:secret.key"]
 options.token = "query:key"
+repeat = "duplicate"
 "#;
 
 /// A command that runs until it is dropped.

@@ -371,7 +371,10 @@ async fn a_token_never_reaches_the_message_from_any_part_of_the_delivery() {
     for (name, position, ..) in &positions {
         let (plugin, lines) = match *position {
             "" => (*name, String::new()),
-            position => ("token", format!("options.token = \"{position}\"\n")),
+            position => (
+                "token",
+                format!("repeat = 'duplicate'\noptions.token = \"{position}\"\n"),
+            ),
         };
         let secrets = [("secret", token.as_bytes())];
         site = site.source(name, plugin, &secrets, &lines);

@@ -441,7 +441,7 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
         ("slash", "tl-webhook/", &any_age, 202),
         ("elsewhere", "other", &any_age, 401),
         ("stale", "tl-webhook", &hosts, 401),
-        ("hostless", "tl-webhook", "max_age = '100years'", 401),
+        ("hostless", "tl-webhook", "max_age = '100years'", 503),
     ];
     for (name, path, extra_config, _) in sources {
         let lines = format!(

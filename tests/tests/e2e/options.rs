@@ -37,50 +37,34 @@ fn source(name: &str, option: &str) -> String {
 
 #[tokio::test]
 async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery() {
-    // Each case has an option, the message from `check`, and whether the option makes it impossible to accept any
-    // delivery.
+    // Each case has an option and the message from `check`.
     let cases = [
-        (
-            "options.header = \"X Y\"",
-            "the value is not a header name",
-            true,
-        ),
+        ("options.header = \"X Y\"", "the value is not a header name"),
         (
             "options.algorithm = \"hmac-sha265\"",
             "did you mean `hmac-sha256`?",
-            true,
         ),
         (
             "options.timestamp = \"headr:foo\"",
             "did you mean `header`?",
-            true,
         ),
-        ("options.id = \"jsn:/id\"", "did you mean `json`?", true),
+        ("options.id = \"jsn:/id\"", "did you mean `json`?"),
         (
             "options.signed = \"{timstamp}.{body}\"",
             "did you mean `timestamp`?",
-            true,
         ),
         (
             "options.max_age = \"5m\"",
             "this option is not a number of seconds",
-            true,
         ),
         // These options are valid individually but inconsistent with each other, which only the plugin can detect.
         (
             "options.signed = \"{timestamp}.{body}\"",
             "but the option timestamp is not set",
-            true,
         ),
         (
             "options.type = \"signature:t\"",
             "this option is required when a locator starts with signature:",
-            true,
-        ),
-        (
-            "options.encodin = \"hex\"",
-            "did you mean `encoding`?",
-            false,
         ),
     ];
     let mut config = setup::base_config() + &source("good", "");
@@ -94,7 +78,7 @@ async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery()
     let readiness = gateway.readiness().await;
     let unavailable = readiness["unavailable_sources"].as_array().unwrap();
     let mut connection = Connection::to(gateway.ingress);
-    for (number, (option, message, is_dead)) in cases.iter().enumerate() {
+    for (number, (option, message)) in cases.iter().enumerate() {
         let name = format!("bad-{number}");
         let mut source_problems = output
             .split("hookgate.toml:")
@@ -104,12 +88,11 @@ async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery()
             "{option}: {output}"
         );
         let is_unavailable = unavailable.iter().any(|source| source["source"] == *name);
-        assert_eq!(is_unavailable, *is_dead, "{option}: {readiness}");
+        assert!(is_unavailable, "{option}: {readiness}");
         let order = setup::order(&format!("acme/{name}"), SECRET, "o-1", "c-1", "");
         let response = connection.send(&order).await;
-        let expected = if *is_dead { 503 } else { 202 };
-        assert_eq!(response.status, expected, "{option}: {response:?}");
-        assert_eq!(response.retry_after.is_some(), *is_dead, "{option}");
+        assert_eq!(response.status, 503, "{option}: {response:?}");
+        assert!(response.retry_after.is_some(), "{option}");
     }
     let order = setup::order("acme/good", SECRET, "o-1", "c-1", "");
     connection.assert_status(&order, 202).await;

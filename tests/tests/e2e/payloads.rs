@@ -27,8 +27,11 @@ use crate::setup;
 // Settings that the tests combine. They use dotted keys, so that their order does not matter.
 
 const DIRECTORY_CONFIG: &str = "payloads.directory = 'payloads'";
+/// The only queue that needs no server and has no payload store by default.
+const MEMORY_QUEUE_CONFIG: &str = "queue.kind = 'memory'";
 /// Makes a [`large_event`] too large for a message.
 const SMALL_QUEUE_CONFIG: &str = "queue.max_message = '32KiB'";
+const PARKING_CONFIG: &str = "parking.path = 'parking'";
 const SPILL_CONFIG: &str = "tenants.acme.sources.events.overload = 'spill'";
 /// Lets one event through after each start.
 const RATE_LIMIT: &str = "limits.rate = '1/h'\nlimits.burst = 1";

@@ -118,7 +118,8 @@ async fn a_rejection_is_listed_and_shown_with_its_cause() {
 async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
     let strict_source =
         setup::orders_source("acme", "strict", "SECRET") + "no_event_id = \"reject\"\n";
-    let fixture = fixture(&(strict_source + "[queue]\nmax_message = \"64KiB\"\n")).await;
+    let fixture =
+        fixture(&(strict_source + "[queue]\nkind = \"memory\"\nmax_message = \"64KiB\"\n")).await;
     let head = |length: usize| {
         format!("POST {ORDERS_PATH} HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\nabc")
     };
@@ -219,7 +220,7 @@ async fn assert_listing_filters(fixture: &Fixture) {
 #[tokio::test]
 async fn no_credential_is_stored_from_any_part_of_a_request() {
     let token = "[tenants.acme.sources.token]\nplugin = \"token\"\nsecrets.secret = [\"env:SECRET\"]\n\
-                 options.token = \"header:X-Code\"\n";
+                 options.token = \"header:X-Code\"\nrepeat = \"duplicate\"\n";
     let fixture = fixture(token).await;
     let after_word = format!("Token  {SECRET}");
     let headers = [

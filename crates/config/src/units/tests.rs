@@ -23,7 +23,7 @@ fn common_time_formats_are_parsed() {
         ("yesterday", SAMPLE_TIME_MS - 38 * HOUR),
         ("tomorrow", SAMPLE_TIME_MS + 10 * HOUR),
         ("just now", SAMPLE_TIME_MS + 2 * HOUR),
-        ("1M ago", SAMPLE_TIME_MS + 2 * HOUR - 2_630_016_000),
+        ("1 month ago", SAMPLE_TIME_MS + 2 * HOUR - 2_630_016_000),
         ("0001-01-01T00:00:00Z", 0),
         ("9999-12-31T23:00:00-08:00", Moment::LAST),
     ];
@@ -42,7 +42,7 @@ fn common_time_formats_are_parsed() {
 
 #[test]
 fn an_unclear_time_is_rejected() {
-    let invalid_times = "|soon|ago|2026|20270101|202701011400|2027-02-30|1900-02-29|01/02/2027|2027-01-01 14|2027-01-01 2:00 PM|\
+    let invalid_times = "|soon|ago|1M ago|2026|20270101|202701011400|2027-02-30|1900-02-29|01/02/2027|2027-01-01 14|2027-01-01 2:00 PM|\
         2027-01-01 14:00 CET|2027-01-01T14:00+24:00|2027-01-01T14:00+|2027-01-0é|2027-01-01T14:00+1é1";
     for text in invalid_times.split('|') {
         assert_eq!(parse_moment(text), None, "{text}");

@@ -66,7 +66,7 @@ pub(crate) struct TenantRow {
     pub key_id: String,
     pub document: Vec<u8>,
     /// The format of the document.
-    format: i64,
+    pub format: i64,
     /// The display name to store together with this row. An empty one removes it. Reading a row does not set this field.
     pub new_display_name: Option<String>,
     /// The changes to the index of accounts, which are stored likewise.

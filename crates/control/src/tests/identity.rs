@@ -9,6 +9,7 @@ pub(super) fn remove_id(store: &ControlStore) {
     for column in ["store_id", "replaces", "replaces_before", "parking_ids"] {
         store.execute(&format!("ALTER TABLE {{head}} DROP COLUMN {column}"));
     }
+    store.execute("ALTER TABLE {tenants} DROP COLUMN format");
     store.execute("COMMIT");
 }
 
@@ -31,7 +32,7 @@ impl Site {
         let store = self.store();
         let now = self.clock.wall_ms();
         store.execute(&format!(
-            "INSERT INTO {{tenants}} VALUES ('{tenant}', {now}, 'deleted', 0, 0, '', '')"
+            "INSERT INTO {{tenants}} VALUES ('{tenant}', {now}, 'deleted', 0, 0, '', '', 1)"
         ));
         store.execute(&format!("UPDATE {{head}} SET version = {now}"));
         remove_id(&store);
@@ -166,7 +167,8 @@ fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
     let directory = tempfile::tempdir().unwrap();
     let location = Location::Directory(directory.path().to_owned());
     let store = ControlStore::open(&location).unwrap();
-    store.execute("DELETE FROM {schema_versions} WHERE version = 5");
+    store.execute("DELETE FROM {schema_versions} WHERE version >= 5");
+    store.execute("ALTER TABLE {tenants} DROP COLUMN format");
     store.execute("ALTER TABLE {head} DROP COLUMN parking_ids");
     let store = ControlStore::open_existing(&location).unwrap().unwrap();
     let insert_parking_record = |store: &ControlStore, id: &str| {

@@ -76,7 +76,7 @@ contract! {
         assert_eq!(field_values(&list(ADMIN_TOKEN, ""), "state"), ["cancelled", "waiting", "cancelled"]);
     }
 
-    fn typed_times_and_rates_are_resolved_and_ambiguous_ones_get_warnings(site) {
+    fn typed_times_and_rates_are_resolved_and_ambiguous_ones_are_rejected(site) {
         let process = site.start();
         site.create_history();
         with_destination(&process, "acme");
@@ -85,18 +85,18 @@ contract! {
             assert_eq!(preview(json!({ "since": since }))["since"], "2027-01-15T06:00:00.000Z");
         }
         assert_eq!(preview(json!({ "since": "today", "until": "2027-01-15" }))["until"], "2027-01-16T00:00:00.000Z");
-        let job = process.request_as_admin("POST tenants/acme/replays", &json!({ "filter": {}, "rate": "600/M" }), 201);
+        let job = process.request_as_admin("POST tenants/acme/replays", &json!({ "filter": {}, "rate": "600/m" }), 201);
         assert_eq!(job["rate"], 10);
         let search = |query| process.get(&format!("tenants/acme/events?{query}"));
         assert_eq!(search("since=2027-01-15T07:00:00+01:00&until=2027-01-15T06:01Z").get("warnings"), None);
-        for (response, expected) in [
-            (job, "months"),
-            (preview(json!({ "since": "1M" })), "months"),
-            (search("until=1M"), "months"),
-            (search("since=1h&until=2h"), "nothing can match"),
-            (process.request_as_admin("POST tokens", &json!({ "name": "n", "role": "viewer", "expires_in": "30M" }), 201), "months"),
+        let empty_period = search("since=1h&until=2h");
+        assert!(empty_period["warnings"][0]["message"].to_string().contains("nothing can match"), "{empty_period}");
+        for (line, body) in [
+            ("POST tenants/acme/replays", json!({ "filter": {}, "rate": "600/M" })),
+            ("POST tenants/acme/replays?dry_run=true", json!({ "filter": { "since": "1M" } })),
+            ("POST tokens", json!({ "name": "n", "role": "viewer", "expires_in": "30M" })),
         ] {
-            assert!(response["warnings"][0]["message"].to_string().contains(expected), "{response}");
+            process.request_as_admin(line, &body, 422);
         }
     }
 

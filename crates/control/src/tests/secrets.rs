@@ -162,6 +162,7 @@ fn a_tenant_that_schema_version_1_has_encrypted_can_be_read() {
     let row = store::tenants::TenantRow {
         state: TenantState::Active,
         key_id: "fc744affdb7368f7".into(),
+        format: 1,
         document: data_encoding::BASE64
             .decode(include_str!("tenant-1.base64").trim().as_bytes())
             .unwrap(),

@@ -261,16 +261,17 @@ fn signatures_timestamps_and_tokens_in_the_query_are_discovered_and_used_in_the_
             ..request(&[])
         };
         let proof = discover_proof(&request, secret.as_bytes()).unwrap();
-        assert_eq!(
-            render_preset("acme", &request, &proof, None),
-            None,
-            "the request has no id"
-        );
-        let preset: serde_json::Value = render_preset("acme", &request, &proof, Some(true))
-            .unwrap()
-            .parse()
-            .unwrap();
-        assert_eq!(preset["thin"], true);
+        let render = |request: &CapturedRequest, thin| {
+            let text = render_preset("acme", request, &proof, thin)?;
+            text.parse::<serde_json::Value>().ok()
+        };
+        let preset = render(&request, None).unwrap();
+        let without_id = CapturedRequest {
+            body: "{}".into(),
+            ..request
+        };
+        assert_eq!(render(&without_id, None), None);
+        assert_eq!(render(&without_id, Some(true)).unwrap()["thin"], true);
         assert_eq!(preset["options"][option], "query:s");
         let sample_headers = preset["sample"]["headers"].as_array().unwrap();
         assert_eq!(sample_headers.last(), Some(&last.into()));

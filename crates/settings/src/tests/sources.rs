@@ -134,12 +134,12 @@ fn source_settings_override_the_plugin_manifest() {
 }
 
 #[test]
-fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
+fn months_and_short_retentions_are_reported_but_sizes_and_text_are_not() {
     let world = github_world(
         "claim_ttl = '2M'\nmax_body = '1M'\noptions.retention = '1m'\n[limits]\nrate = '600/M'\n[history]\nretention = '59m'\n\
          [queue.embedded]\nretention = '1H'\n[destinations.app]\nurl = 'http://127.0.0.1/'\nallow_private = true\nbreaker_rest = '1M'\n[[routes]]\nto = ['app']",
     );
-    let problems = world.load().unwrap().problems;
+    let problems = world.load().unwrap_err();
     let mut paths: Vec<_> = problems
         .iter()
         .filter(|problem| {

@@ -62,7 +62,7 @@ impl PluginCatalog for Remembering<'_> {
 }
 
 fn plugin() -> Arc<TriedPlugin> {
-    let manifest = r#"{"v": 1, "name": "p", "version": "1.0.0", "secrets": [
+    let manifest = r#"{"v": 1, "name": "p", "version": "1.0.0", "options": [{"name": "bad", "description": "Fails."}], "secrets": [
         {"name": "secret", "kind": "mac"}, {"name": "token", "kind": "token", "required": false}]}"#;
     Arc::new(TriedPlugin {
         manifest: Manifest::parse(manifest).unwrap(),

@@ -258,6 +258,7 @@ fn an_invalid_secret_creates_no_preset_and_is_not_echoed() {
         let (finding, out, err) = run_command(PluginCommand::New {
             transform: false,
             name: "acme".into(),
+            repeat: None,
             like: None,
             preset: true,
             request: Some(path_of("request.http")),

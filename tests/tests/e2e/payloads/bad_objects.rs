@@ -2,8 +2,9 @@
 
 use hookgate_tests::assert::assert_contains;
 
-use super::backends::{failing_s3, s3_config, shared_s3};
+use super::backends::{failing_s3, s3_config, shared_s3, sqs_config_and_consumer};
 use super::*;
+use crate::remote::site::emulator;
 
 #[tokio::test]
 async fn a_missing_or_altered_object_parks_its_event_with_the_reason() {
@@ -71,17 +72,17 @@ async fn a_pointer_outside_the_prefix_is_never_fetched() {
 
 #[tokio::test]
 async fn a_worker_without_a_payload_store_parks_the_event_until_it_has_one() {
-    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG]).await;
+    let (sqs, _) = sqs_config_and_consumer(emulator(), "without-store").await;
+    let site = AppSite::new(&[&sqs, DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
-    let gateway = site.restart(gateway, &[DESTINATION_CONFIG]).await;
+    let settings = [&sqs, PARKING_CONFIG, DESTINATION_CONFIG];
+    let gateway = site.restart_with_store(gateway, false, &settings).await;
     site.until_prints("parked show", "no payload store is configured")
         .await;
     assert!(site.application.requests().is_empty());
 
-    let _gateway = site
-        .restart(gateway, &[DIRECTORY_CONFIG, DESTINATION_CONFIG])
-        .await;
+    let _gateway = site.restart_with_store(gateway, true, &settings).await;
     site.run("parked replay --all").await;
     site.until_received(&large_event("a1"), 1).await;
 }

@@ -8,9 +8,9 @@ use super::*;
 
 #[tokio::test]
 async fn a_provider_that_never_retries_gets_a_warning_unless_it_spills() {
-    let site = AppSite::new(&[]).await;
+    let site = AppSite::new(&[MEMORY_QUEUE_CONFIG]).await;
     assert_contains(&site.run("check --offline").await, "never retries");
-    site.configure(&[DIRECTORY_CONFIG]);
+    site.configure(&[]);
     let report = site.run("check --offline").await;
     assert!(!report.contains("never retries"), "{report}");
 }
@@ -30,7 +30,7 @@ async fn a_payload_directory_on_tmpfs_gets_a_warning() {
 async fn invalid_settings_and_an_unusable_store_are_errors() {
     let (_server, endpoint) = failing_s3().await;
     for (settings, key) in [
-        (SPILL_CONFIG.to_owned(), "overload"),
+        (format!("{MEMORY_QUEUE_CONFIG}\n{SPILL_CONFIG}"), "overload"),
         (
             format!("{DIRECTORY_CONFIG}\ntenants.acme.sources.events.max_body = '33MiB'"),
             "max_body",

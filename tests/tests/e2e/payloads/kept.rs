@@ -1,9 +1,12 @@
 //! A backlog entry or parked record has its own copy of a large body, which is deleted with it.
 
 use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 use hookgate_tests::raw;
 
+use super::backends::sqs_config_and_consumer;
 use super::*;
+use crate::remote::site::emulator;
 
 const OTHER_DESTINATION_CONFIG: &str =
     "\ntenants.acme.destinations.other = { url = '@APPLICATION@other', allow_private = true }";
@@ -62,19 +65,23 @@ async fn dropping_or_skipping_a_parked_event_deletes_its_copy() {
 #[tokio::test]
 async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
     let github_only_config = DESTINATION_CONFIG.replace("{ to =", "{ source = 'github', to =");
-    let site = AppSite::new(&[DIRECTORY_CONFIG, SMALL_QUEUE_CONFIG, &github_only_config]).await;
+    let (sqs, queue) = sqs_config_and_consumer(emulator(), "no-shared-copy").await;
+    let stores = format!("{sqs}\n{PARKING_CONFIG}\n{SMALL_QUEUE_CONFIG}");
+    let site = AppSite::new(&[&stores, DIRECTORY_CONFIG, &github_only_config]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
-    gateway.until_dequeued().await;
+    until("the queue is empty", async || queue.depth().await == (0, 0)).await;
     site.expire_large_objects();
     let two_destinations =
         DESTINATION_CONFIG.replace("['app']", "['app', 'other']") + OTHER_DESTINATION_CONFIG;
-    let gateway = site.restart(gateway, &[&two_destinations]).await;
+    let gateway = site
+        .restart_with_store(gateway, false, &[&stores, &two_destinations])
+        .await;
     site.try_run("parked replay --all").await;
     site.until_prints("parked show", "no payload store is configured")
         .await;
     let _gateway = site
-        .restart(gateway, &[DIRECTORY_CONFIG, &two_destinations])
+        .restart_with_store(gateway, true, &[&stores, &two_destinations])
         .await;
     site.run("destinations pause acme/other").await;
     let _replay = site.command("parked replay --all").spawn().unwrap();

@@ -37,7 +37,7 @@ async fn each_source_has_its_own_max_body() {
 
 #[tokio::test]
 async fn without_a_payload_store_an_event_too_large_for_the_queue_gets_413() {
-    let site = AppSite::new(&[SMALL_QUEUE_CONFIG]).await;
+    let site = AppSite::new(&[MEMORY_QUEUE_CONFIG, SMALL_QUEUE_CONFIG]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(413));
 }

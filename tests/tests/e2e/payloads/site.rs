@@ -36,7 +36,8 @@ server.drain_delay = '0s'
 plugins.directory = 'plugins'
 plugins.watch = '0s'
 queue.pressure.poll = '200ms'
-tenants.acme.sources.github = { plugin = 'github', secrets.secret = ['env:SECRET'] }
+tenants.acme.sources.github.plugin = 'github'
+tenants.acme.sources.github.secrets.secret = ['env:SECRET']
 tenants.acme.sources.events.plugin = 'hmac'
 tenants.acme.sources.events.secrets.secret = ['env:SECRET']
 tenants.acme.sources.events.options = { header = 'X-Proof', id = 'header:X-Id', ordering_key = 'header:X-Key' }
@@ -107,6 +108,26 @@ impl AppSite {
     pub async fn restart(&self, gateway: Gateway, settings: &[&str]) -> Gateway {
         gateway.kill().await.unwrap();
         self.configure(settings);
+        self.serve().await
+    }
+
+    /// Like [`Self::restart`], on a machine that has or lacks the payload directory.
+    pub async fn restart_with_store(
+        &self,
+        gateway: Gateway,
+        has_store: bool,
+        settings: &[&str],
+    ) -> Gateway {
+        gateway.kill().await.unwrap();
+        let [here, away] = ["payloads", "away"].map(|name| self.path().join(name));
+        let store = if has_store {
+            fs::rename(away, here).unwrap();
+            super::DIRECTORY_CONFIG
+        } else {
+            fs::rename(here, away).unwrap();
+            "tenants.acme.sources.github.overload = 'reject'"
+        };
+        self.configure(&[settings, &[store]].concat());
         self.serve().await
     }
 

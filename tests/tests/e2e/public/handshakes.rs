@@ -51,7 +51,7 @@ fn summarize(response: &Response) -> String {
 /// From VivaPayments/API#2329, vercel.com/docs/drains, woocommerce#15642 and runatlantis/atlantis#474.
 #[tokio::test]
 async fn pings_get_the_response_their_provider_requires_and_are_never_queued() {
-    let viva = "options = { header = 'X-Sig', probe = 'GET', answer = '{\"Key\":\"k1\"}' }";
+    let viva = "repeat = 'duplicate'\noptions = { header = 'X-Sig', probe = 'GET', answer = '{\"Key\":\"k1\"}' }";
     let site = site_of(&[
         ("hmac", viva),
         ("vercel-drains", "options.answer = 'code-1'"),

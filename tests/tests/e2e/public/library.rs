@@ -194,7 +194,7 @@ async fn real_deliveries_are_accepted_with_presets_alone() {
 #[tokio::test]
 async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
     let secret = [("secret", KEY.as_bytes())];
-    let timestamp_options = "options = { header = \"query:signature\", timestamp = \"query:t\", signed = \"{timestamp}.{body}\" }";
+    let timestamp_options = "repeat = 'duplicate'\noptions = { header = \"query:signature\", timestamp = \"query:t\", signed = \"{timestamp}.{body}\" }";
     let site = site().source("pandadoc", "pandadoc", &secret, "");
     let site = site.source("timed", "hmac", &secret, timestamp_options);
     let gateway = site.serve().await;

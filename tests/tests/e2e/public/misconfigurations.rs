@@ -23,7 +23,8 @@ const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
 /// Creates a site with these sources, each given as name, plugin and configuration lines. All use the same secret.
 fn site_with_sources(all: &[(&str, &str, &str)]) -> Site {
     let add_source = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
-        site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
+        let lines = format!("repeat = 'duplicate'\n{lines}");
+        site.source(name, plugin, &[("secret", KEY.as_bytes())], &lines)
     };
     all.iter().fold(site(), add_source)
 }

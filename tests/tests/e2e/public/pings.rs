@@ -86,15 +86,14 @@ async fn identical_pings_are_all_queued() {
 
 /// From prometheus/alertmanager#3370 and #3326: a watchdog alert is sent every minute with identical fields.
 #[tokio::test]
-async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
+async fn check_asks_whether_heartbeats_are_duplicates_and_names_the_fix() {
     const KEY: &str = "a-bearer-token-0123456789";
     let bearer_options = "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"";
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("plain", "token", &secret, bearer_options);
     let (passed, output) = site.check().await;
-    assert!(passed, "{output}");
-    let warning = "warning: tenants.acme.sources.plain.repeat: ";
-    assert_contains(&output, warning);
+    assert!(!passed, "{output}");
+    assert_contains(&output, "error: tenants.acme.sources.plain.repeat: ");
     assert_contains(&output, "\"deliver\"");
 
     let body =

@@ -18,7 +18,7 @@ fn message_mentions(message: &Value, description: &str) -> bool {
 /// query.
 #[tokio::test]
 async fn get_deliveries_are_identified_by_their_query_and_queued_with_it() {
-    let token = "options.token = \"query:secret\"";
+    let token = "repeat = 'duplicate'\noptions.token = \"query:secret\"";
     let url = "https://hooks.example.test/in/acme/twilio";
     let site = site().source("token", "token", &[("secret", KEY.as_bytes())], token);
     let twilio = [("secret", TWILIO_SECRET.as_bytes())];

@@ -13,14 +13,15 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 
-use super::{KEY, body, github, messages, site};
+use super::{KEY, body, github, messages};
 use crate::setup;
 
 /// From microsoft/ghcrawler#148 (GitHub sends up to 25 MB) and backstage/backstage#28910.
 #[tokio::test]
 async fn a_delivery_that_is_too_large_is_logged() {
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("github", "github", &secret, "");
+    let without_payloads = setup::base_config() + "\n[queue]\nkind = 'memory'\n";
+    let site = Site::new(&without_payloads).source("github", "github", &secret, "");
     let gateway = site.serve().await;
     let body = format!(r#"{{"zen":"{}"}}"#, "x".repeat(1_200_000));
     let response = gateway.send(&github("github", KEY, "d1", &body)).await;

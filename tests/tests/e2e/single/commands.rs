@@ -239,7 +239,7 @@ async fn a_second_worker_on_the_same_parking_store_is_rejected_with_the_reason()
 
     site.write(
         "worker.toml",
-        "queue.url = 'http://127.0.0.1:1/0/events.fifo'\nroutes = [{ to = [] }]\n",
+        "queue.url = 'http://127.0.0.1:1/0/events.fifo'\nparking.path = 'parking'\nroutes = [{ to = [] }]\n",
     );
     let output = worker::run(site.path(), &["run"]).await.unwrap();
     assert_eq!(output.status.code(), Some(1));

@@ -3,7 +3,7 @@
 use std::fs;
 
 use hookgate_plugin_host::Manifest;
-use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_plugin_host::manifest::{OptionSpec, SecretKind};
 use hookgate_providers::registry::Registry;
 use hookgate_tests::assert::assert_contains;
 
@@ -107,10 +107,10 @@ async fn bad_arguments_are_explained_and_write_nothing() {
 fn providers_without_required_input() -> Vec<Manifest> {
     let mut manifests = Registry::default().manifests();
     manifests.retain(|manifest| {
-        !manifest
-            .options
-            .iter()
-            .any(|option| option.required && option.default.is_none())
+        let is_needed = |option: &OptionSpec| {
+            (option.required || option.guards.is_some()) && option.default.is_none()
+        };
+        !manifest.options.iter().any(is_needed)
             && !manifest
                 .secrets
                 .iter()
@@ -134,7 +134,8 @@ async fn init_and_check(providers: Vec<Manifest>) {
         combined_config += &text[text.find("[tenants.").expect("a tenant")..];
     }
     fs::write(work_dir.join("hookgate.toml"), combined_config).expect("the file is written");
-    run(work_dir, "check --offline", 0).await;
+    let report = run(work_dir, "check --offline", 0).await;
+    assert!(!report.contains("warning:"), "{report}");
 }
 
 #[tokio::test]

@@ -37,7 +37,7 @@ impl DestinationTest {
         destination: &str,
         environment: &[(&str, &str)],
     ) -> String {
-        let queue = "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'";
+        let queue = "parking.path = 'parking'\n[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'";
         self.site.write(
             "worker.toml",
             format!("{queue}\n[[routes]]\nto = ['app']\n[destinations.app]\n{destination}\n"),

@@ -40,7 +40,7 @@ async fn a_recorded_delivery_is_authenticated_filtered_and_rendered_but_not_sent
     site.expect(ROUTES_TEST_COMMAND, 1, "parked: the template failed")
         .await;
     site.configure(&format!("{tenant}type = 'hmac.other'\n"));
-    site.expect(ROUTES_TEST_COMMAND, 1, "no route matches it")
+    site.expect(ROUTES_TEST_COMMAND, 0, "the event would be skipped")
         .await;
     assert_eq!(application.mock.calls(), 0);
 }

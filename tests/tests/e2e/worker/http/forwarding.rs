@@ -16,6 +16,7 @@ const SOURCES: &str = r#"
 plugin = "token"
 secrets.secret = ["env:SECRET"]
 options.token = "header:X-Signature|query:code"
+repeat = "duplicate"
 keep_signature = true
 
 [tenants.acme.sources.stripe]

@@ -56,7 +56,11 @@ async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
             0,
             "no route matches this source",
         ),
-        (OWNER_CONFIG.into(), 0, "the source has no spill"),
+        (
+            format!("[queue]\nkind = 'memory'\n{OWNER_CONFIG}"),
+            0,
+            "the source has no spill",
+        ),
         (
             source("plugin = 'shopify'\naccount = 'Auto'"),
             0,
@@ -153,7 +157,7 @@ async fn the_auto_account_setting_finds_the_account_id_of_each_provider() {
 async fn equal_bodies_without_an_id_from_two_accounts_are_two_events() {
     let site = SingleSite::new(
         "[tenants.platform.sources.app]\nplugin = 'hmac'\nsecrets.secret = ['env:SECRET']\n\
-         options.header = 'X-Mac'\naccount = 'header:X-Account'\n",
+         options.header = 'X-Mac'\naccount = 'header:X-Account'\nrepeat = 'duplicate'\n",
     );
     let gateway = site.serve().await;
     let mac = sign::hmac_sha256_hex(SECRET, &[b"{}"]);

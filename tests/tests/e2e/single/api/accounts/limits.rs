@@ -65,7 +65,7 @@ async fn a_tenant_over_its_rate_has_a_spill_of_its_own_that_outlasts_a_crash() {
 #[tokio::test]
 async fn without_a_spill_only_the_tenant_over_its_rate_gets_429_and_a_reload_refills_nothing() {
     let file = format!(
-        "[limits]\nrate = '1/h'\n{OWNER_CONFIG}{}{}{}",
+        "[limits]\nrate = '1/h'\n{OWNER_CONFIG}overload = 'reject'\n{}{}{}overload = 'reject'\n",
         binding_config("acme", 1),
         binding_config("beta", 2),
         setup::github_source("beta", "SECRET"),
