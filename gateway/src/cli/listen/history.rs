@@ -1,9 +1,9 @@
 //! Follows the history through the management API, which works from any machine and takes nothing from the worker.
 //!
-//! Records are not written in the order of arrival, so each poll also reads the last seconds again. All times of events are
-//! those of the gateways, because this machine's clock may differ.
+//! Records are not written in the order of arrival, so each poll also reads the last seconds again, and the whole period in
+//! which events have been in the spill. All times of events are those of the gateways, because this machine's clock may differ.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use hookgate_control::{Event, EventMessage, Gap, StoredMessage, Timestamp};
@@ -23,7 +23,7 @@ use crate::cli::times::format_time;
 /// The interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long after its arrival, or after the end of an outage, an event's record is expected at the latest.
+/// How long after its arrival, or after it has left the spill, an event's record is expected at the latest.
 const LOOK_BACK: Duration = Duration::from_secs(15);
 
 /// The size from which a body may be in the payload store, and reach the history after its event.
@@ -43,34 +43,39 @@ struct HistoryCursor {
     since: u64,
     /// The time of arrival and the delivery id of each event since then that needs no forwarding.
     seen: BTreeSet<(u64, String)>,
-    /// The recent polls of an uninterrupted series, each with the latest time of arrival that it had seen.
-    polls: VecDeque<(Instant, u64)>,
+    /// The time of the last call of [`Self::advance`].
+    advanced_at: Option<Instant>,
+    /// The latest time of arrival that had been seen then, unless earlier events may still be missing.
+    checkpoint: Option<u64>,
 }
 
 impl HistoryCursor {
-    /// Records an event. A late one suggests that more follow, as while a spill drains, so the cursor then waits again.
+    /// Records an event. A late one suggests that more follow, so the cursor then waits again.
     fn insert(&mut self, received_at: u64, delivery: String) {
         if self
             .seen
             .last()
             .is_some_and(|(newest, _)| received_at + millis(LOOK_BACK) < *newest)
         {
-            self.polls.clear();
+            self.checkpoint = None;
         }
         self.seen.insert((received_at, delivery));
     }
 
-    /// Records a complete poll that began at `at`. Records that are older than a poll's events are written within
-    /// [`LOOK_BACK`] of it, so only an earlier poll can move the cursor.
-    fn advance(&mut self, at: Instant) {
-        self.polls
-            .extend(self.seen.last().map(|(newest, _)| (at, *newest)));
-        while let Some((_, newest)) = self
-            .polls
-            .pop_front_if(|(polled, _)| at - *polled >= LOOK_BACK)
-        {
+    /// Returns whether a poll that began at `at` has found all records from before the checkpoint.
+    fn is_due(&self, at: Instant) -> bool {
+        self.advanced_at
+            .is_none_or(|advanced_at| at - advanced_at >= LOOK_BACK)
+    }
+
+    /// Moves the cursor to the checkpoint, and sets the next one unless the spill has events.
+    fn advance(&mut self, at: Instant, has_spill: bool) {
+        if let Some(newest) = self.checkpoint {
             self.since = self.since.max(newest.saturating_sub(millis(LOOK_BACK)));
         }
+        self.advanced_at = Some(at);
+        let newest = self.seen.last().map(|(newest, _)| *newest);
+        self.checkpoint = newest.filter(|_| !has_spill);
         self.seen = self.seen.split_off(&(self.since, String::new()));
     }
 }
@@ -79,6 +84,8 @@ pub(super) struct HistoryFollower<'a> {
     api: ApiClient,
     /// The path and the start of the query that list the events.
     events: String,
+    /// The tenant whose events are listed, or `None` for all.
+    tenant: Option<String>,
     forwarder: EventForwarder<'a>,
     runtime: Runtime,
     cursor: HistoryCursor,
@@ -103,25 +110,25 @@ impl<'a> HistoryFollower<'a> {
         mut forwarder: EventForwarder<'a>,
     ) -> Result<Self, AdminClientError> {
         let source = forwarder.command.source.as_deref();
-        let events = if let Some((tenant, owned)) = source.and_then(source::split_shared_source) {
-            // A tenant's token cannot read the owner's source.
-            api.get(&format!("tenants/{tenant}/accounts?limit=1"))?;
-            format!(
-                "tenants/{tenant}/events?source={}&",
-                owned.replace('/', "_")
-            )
-        } else if let Some(source) = source {
-            let name: ObjectName = source.parse().map_err(AdminClientError::other)?;
-            if api.get(&name.path("sources"))?["settings"]["account"].is_string() {
-                forwarder.warn_of_bound_accounts(source);
-            }
-            format!("tenants/{}/events?source={name}&", name.tenant)
-        } else {
-            api.tenant_scoped_path(None, "events?")?
-        };
+        let (tenant, query) =
+            if let Some((tenant, owned)) = source.and_then(source::split_shared_source) {
+                // A tenant's token cannot read the owner's source.
+                api.get(&format!("tenants/{tenant}/accounts?limit=1"))?;
+                let query = format!("source={}&", owned.replace('/', "_"));
+                (Some(tenant.to_string()), query)
+            } else if let Some(source) = source {
+                let name: ObjectName = source.parse().map_err(AdminClientError::other)?;
+                if api.get(&name.path("sources"))?["settings"]["account"].is_string() {
+                    forwarder.warn_of_bound_accounts(source);
+                }
+                (Some(name.tenant.clone()), format!("source={name}&"))
+            } else {
+                (api.own_tenant()?.map(Into::into), String::new())
+            };
         Ok(Self {
+            events: api.tenant_scoped_path(tenant.as_deref(), &format!("events?{query}"))?,
+            tenant,
             api,
-            events,
             forwarder,
             runtime: runtime()?,
             cursor: HistoryCursor::default(),
@@ -205,6 +212,14 @@ impl<'a> HistoryFollower<'a> {
         }
     }
 
+    /// Returns whether events wait in the spill. They are recorded only when they leave it, under their time of arrival.
+    fn has_spill(&self) -> Result<bool, AdminClientError> {
+        Ok(match &self.tenant {
+            Some(tenant) => self.api.get(&format!("tenants/{tenant}/usage"))?["spill"]["used"] != 0,
+            None => self.api.get("queue")?["spilled_events"].as_u64() > Some(0),
+        })
+    }
+
     fn poll(&mut self, has_failed: &mut bool) -> Result<(), AdminClientError> {
         let started = Instant::now();
         let (events, gaps) = self.fetch_unseen()?;
@@ -228,7 +243,10 @@ impl<'a> HistoryFollower<'a> {
             }
             self.cursor.insert(event.received_at.0, event.delivery);
         }
-        self.cursor.advance(started);
+        if self.cursor.is_due(started) {
+            let has_spill = self.has_spill()?;
+            self.cursor.advance(Instant::now(), has_spill);
+        }
         if std::mem::take(has_failed) {
             self.forwarder.print_line("the API is reachable again")?;
         }
@@ -243,7 +261,7 @@ impl<'a> HistoryFollower<'a> {
         loop {
             match self.poll(&mut has_failed) {
                 Err(error) if is_transient(&error) => {
-                    self.cursor.polls.clear();
+                    self.cursor.checkpoint = None;
                     if !std::mem::replace(&mut has_failed, true) {
                         let error = error.to_string();
                         self.forwarder.print_line(&format!(
@@ -264,20 +282,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cursor_waits_for_late_records_and_then_forgets_old_events() {
+    fn the_cursor_waits_for_the_spill_and_for_late_records_and_then_forgets_old_events() {
         let start = Instant::now();
         let mut cursor = HistoryCursor::default();
         cursor
             .seen
             .extend([(1000, "a".into()), (600_000, "b".into())]);
-        for seconds in [0, 14] {
-            cursor.advance(start + Duration::from_secs(seconds));
+        for (period, has_spill) in [(0, true), (1, true), (2, true), (3, false)] {
+            let at = start + period * LOOK_BACK;
+            assert!(cursor.is_due(at));
+            cursor.advance(at, has_spill);
+            assert!(!cursor.is_due(at + POLL_INTERVAL));
             assert_eq!((cursor.since, cursor.seen.len()), (0, 2));
         }
         cursor.insert(2000, "spilled".into());
-        cursor.advance(start + LOOK_BACK);
+        cursor.advance(start + 4 * LOOK_BACK, false);
         assert_eq!(cursor.since, 0);
-        cursor.advance(start + 2 * LOOK_BACK);
+        cursor.advance(start + 5 * LOOK_BACK, false);
         assert_eq!((cursor.since, cursor.seen.len()), (585_000, 1));
     }
 }
