@@ -30,8 +30,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::assembly::StartError;
-use crate::config;
+use crate::config::reloadable::ReloadableFile;
 use crate::reload::{self, FixedSettings};
+use crate::{config, relay_process};
 
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::cli";
@@ -276,22 +277,22 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
         announce_ready(&format!("admin http://{at}"), out);
     };
     let worker_future = worker.run(stop.clone(), on_listening, async |worker| match file {
-        Some(file) => reload::watch(file, fixed_settings, worker, hangup).await,
-        None => reload::log_ignored_hangups(hangup, "a worker with `--to`").await,
+        Some(file) => reload::watch_worker(file, fixed_settings, worker, hangup).await,
+        None => reload::log_ignored_hangups(hangup).await,
     });
     run_until_signal(runtime, &stop, worker_future)
 }
 
 fn run_relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let runtime = runtime()?;
-    runtime.spawn(reload::log_ignored_hangups(
-        install_hangup_handler(&runtime)?,
-        "a relay",
-    ));
-    let loaded = config::load_relay(path).map_err(|problems| (CONFIG, problems.to_string()))?;
+    let hangup = install_hangup_handler(&runtime)?;
+    let mut file = ReloadableFile::new(path);
+    let loaded = file
+        .load_relay()
+        .map_err(|problems| (CONFIG, problems.to_string()))?;
     log_problems(&loaded.problems);
-    let stop = loaded.settings.stop.clone();
-    let relay_future = loaded.settings.run(|at| {
+    let stop = CancellationToken::new();
+    let relay_future = relay_process::run(loaded.settings, file, hangup, stop.clone(), |at| {
         tracing::info!(target: LOG_TARGET, "publishing the outbox");
         announce_ready(&format!("admin http://{at}"), out);
     });

@@ -254,17 +254,14 @@ fn read_worker_only(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWork
     read_worker(file, loader)
 }
 
-/// Reads a relay's configuration file.
-pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
-    load_file(path, |file, loader| {
-        let missing_message = "this section is required for a relay\n\
-            hint: give the relay a separate file that has an [outbox] section with `database`";
-        let outbox = loader.ok_or_report(
-            &KeyPath::new(&["outbox"]),
-            file.outbox.as_ref().ok_or(missing_message),
-        )?;
-        relay::read(&file, outbox, loader)
-    })
+fn read_relay(file: &File, loader: &mut Loader<'_>) -> Option<Relay> {
+    let missing_message = "this section is required for a relay\n\
+        hint: give the relay a separate file that has an [outbox] section with `database`";
+    let outbox = loader.ok_or_report(
+        &KeyPath::new(&["outbox"]),
+        file.outbox.as_ref().ok_or(missing_message),
+    )?;
+    relay::read(file, outbox, loader)
 }
 
 /// Reads a configuration file that may describe either a worker or a relay.

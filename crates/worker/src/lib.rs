@@ -11,6 +11,7 @@ mod local_stores;
 mod permissions;
 mod preview;
 mod relay;
+mod relay_process;
 mod reload;
 mod replays;
 mod sample;

@@ -24,16 +24,12 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::limits::Limits;
 use hookgate_engine::prune;
 use hookgate_engine::telemetry::Telemetry;
-use hookgate_parking::any::AnyParking;
-use hookgate_process::admin::{AdminAccess, TokenDirectories};
+use hookgate_process::admin::AdminAccess;
 use outbox::LeasedRow;
 pub(crate) use outbox::Outbox;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
-
-use crate::admin::{self, AdminRoutes};
-use crate::error::StartError;
 
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::relay";
@@ -58,8 +54,8 @@ pub(crate) struct Relay {
     pub destinations: Destinations<ConfiguredDestination>,
     pub lanes: Vec<DestinationLimits>,
     pub failing: FailingRows,
-    pub telemetry: Telemetry,
-    /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
+    pub telemetry: Arc<Telemetry>,
+    /// Cancelled at shutdown, or when a reload replaces this relay. It interrupts waiting, but not attempts in progress.
     pub stop: CancellationToken,
 }
 
@@ -72,42 +68,19 @@ pub(crate) struct DestinationLimits {
 }
 
 impl Relay {
-    /// Publishes rows until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
-    pub async fn run(mut self, on_listening: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
-        self.access.generate_tokens(&TokenDirectories {
-            configuration: Some(self.directory.clone()),
-            ..TokenDirectories::default()
-        });
-        let listener = admin::listen(self.admin, on_listening).await?;
-        let relay = Arc::new(self);
+    /// Publishes rows until `stop` is cancelled, then drains.
+    pub async fn run(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
-        let admin_relay = Arc::clone(&relay);
-        tasks.spawn(admin::serve(listener, move |request| {
-            let relay = Arc::clone(&admin_relay);
-            async move {
-                let routes = AdminRoutes::<AnyParking> {
-                    stop: &relay.stop,
-                    telemetry: &relay.telemetry,
-                    destinations: admin::list_destinations(&relay.destinations),
-                    parking: None,
-                    backlog: None,
-                    kept: None,
-                    source: "the database",
-                };
-                routes.respond(&relay.access, request).await
-            }
-        }));
-        tasks.spawn(Arc::clone(&relay).monitor_backlogs());
-        tasks.spawn(Arc::clone(&relay).prune());
+        tasks.spawn(Arc::clone(&self).monitor_backlogs());
+        tasks.spawn(Arc::clone(&self).prune());
         let too_late = async {
-            relay.stop.cancelled().await;
+            self.stop.cancelled().await;
             sleep(Limits::default().drain).await;
         };
         tokio::select! {
-            _ = join_all(relay.lanes.iter().map(|lane| relay.publish(lane))) => {}
+            _ = join_all(self.lanes.iter().map(|lane| self.publish(lane))) => {}
             () = too_late => tracing::warn!(target: LOG_TARGET, "the shutdown grace period expired: unfinished rows will be sent again"),
         }
-        Ok(())
     }
 
     /// Publishes one destination's rows, visiting the keys round-robin in name order.
@@ -234,8 +207,10 @@ impl Relay {
             }
             NextStep::Park => {}
             NextStep::Expire => {
+                // A parked row would block its key after the outage has ended. Its age starts again instead.
                 self.telemetry.expired(name);
                 error = expiry_message(destination, &error);
+                retry_delay = Some(self.backoff.most);
             }
         }
         if retry_delay.is_none() {

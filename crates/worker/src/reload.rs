@@ -1,4 +1,4 @@
-//! Reloads the `worker.toml` of a running `hookgate-worker` when it changes, and on SIGHUP.
+//! Reloads the file of a running worker or relay of `hookgate-worker` when it changes, and on SIGHUP.
 //!
 //! Any error rejects the whole change, and the previous configuration stays active.
 
@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use hookgate_config::problem::{Problem, Problems};
 use hookgate_config::watch::WatchedFiles;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::pending_reload::PendingReload;
@@ -19,6 +20,17 @@ use crate::watcher::{self, Reload, ReloadIntervals};
 
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::reload";
+
+/// A running worker or relay.
+pub(crate) trait Reloadable: Send + Sync + 'static {
+    /// Loads and applies the file. After an error, nothing has changed.
+    fn reload(&self, file: &mut ReloadableFile) -> Result<(), Problems>;
+
+    /// Applies the secrets that were rotated in AWS, and returns their problems.
+    fn rotate(&self, file: &mut ReloadableFile) -> Vec<Problem>;
+
+    fn count_reload(&self, is_applied: bool);
+}
 
 /// The settings of `[queue]` and `[admin]` that cannot be reloaded and that a [`WorkerInstance`] does not know.
 pub(crate) struct FixedSettings {
@@ -43,64 +55,15 @@ impl FixedSettings {
     }
 }
 
-/// Applies changes to a running worker.
-struct Reloader {
-    file: Mutex<ReloadableFile>,
+struct RunningWorker {
     fixed: FixedSettings,
     worker: Arc<WorkerInstance>,
-    pending: Arc<PendingReload>,
-    /// The failures of the previous refresh, which are not logged again.
-    failures: Mutex<Vec<String>>,
 }
 
-/// Reloads the worker whenever its file or its secrets change. Never returns.
-pub(crate) async fn watch(
-    file: ReloadableFile,
-    fixed: FixedSettings,
-    worker: Arc<WorkerInstance>,
-    hangup: Signal,
-) {
-    let pending = Arc::new(PendingReload::new(&file.path, &file.files));
-    worker.wait_for_reloads(&pending);
-    let reloader = Reloader {
-        file: file.into(),
-        fixed,
-        worker,
-        pending: Arc::clone(&pending),
-        failures: Mutex::default(),
-    };
-    watcher::watch(Arc::new(reloader), pending, hangup).await;
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Reload for Reloader {
-    type Summary = ();
-
-    fn intervals(&self) -> ReloadIntervals {
-        let [poll, refresh] = lock(&self.file).intervals();
-        ReloadIntervals {
-            poll,
-            refresh,
-            idle: None,
-        }
-    }
-
-    fn changed_files(&self) -> Option<WatchedFiles> {
-        lock(&self.file).changes()
-    }
-
-    fn on_hangup(&self) {
-        tracing::info!(target: LOG_TARGET, "SIGHUP: reading the configuration");
-    }
-
-    fn reload(&self) -> Result<(), String> {
-        let loaded = lock(&self.file).load().map_err(|error| error.to_string())?;
-        for problem in loaded.problems.iter() {
-            tracing::warn!(target: LOG_TARGET, %problem, hint = problem.hint, "the configuration has a problem");
-        }
+impl Reloadable for RunningWorker {
+    fn reload(&self, file: &mut ReloadableFile) -> Result<(), Problems> {
+        let loaded = file.load()?;
+        log_problems(&loaded.problems);
         let now = FixedSettings::new(&loaded.settings);
         let (has_other_limits, has_other_parking) =
             self.worker.fixed_changes(&loaded.settings.plan);
@@ -119,12 +82,102 @@ impl Reload for Reloader {
             ("[admin]", now.admin != self.fixed.admin),
         ] {
             if differs {
-                tracing::warn!(target: LOG_TARGET, "changes in {section} take effect at the next start");
+                log_fixed_change(section);
             }
         }
         self.worker.reload(loaded.settings.plan);
-        self.pending.record_applied(&lock(&self.file).files);
         self.worker.history().configure(loaded.settings.history);
+        Ok(())
+    }
+
+    fn rotate(&self, file: &mut ReloadableFile) -> Vec<Problem> {
+        let Some((plan, problems)) = file.plan() else {
+            return Vec::new();
+        };
+        self.worker.reload(plan);
+        if let Some(history) = file.history() {
+            self.worker.history().configure(Some(history));
+        }
+        problems
+    }
+
+    fn count_reload(&self, is_applied: bool) {
+        self.worker.count_reload(is_applied);
+    }
+}
+
+pub(crate) fn log_problems(problems: &Problems) {
+    for problem in problems.iter() {
+        tracing::warn!(target: LOG_TARGET, %problem, hint = problem.hint, "the configuration has a problem");
+    }
+}
+
+pub(crate) fn log_fixed_change(section: &str) {
+    tracing::warn!(target: LOG_TARGET, "changes in {section} take effect at the next start");
+}
+
+/// Applies changes to a running program.
+pub(crate) struct Reloader<P> {
+    file: Mutex<ReloadableFile>,
+    program: P,
+    pending: Arc<PendingReload>,
+    /// The failures of the previous refresh, which are not logged again.
+    failures: Mutex<Vec<String>>,
+}
+
+impl<P: Reloadable> Reloader<P> {
+    pub fn new(file: ReloadableFile, program: P) -> Self {
+        Self {
+            pending: Arc::new(PendingReload::new(&file.path, &file.files)),
+            file: file.into(),
+            program,
+            failures: Mutex::default(),
+        }
+    }
+
+    /// Reloads the program whenever its file or its secrets change. Never returns.
+    pub async fn watch(self, hangup: Signal) {
+        let pending = Arc::clone(&self.pending);
+        watcher::watch(Arc::new(self), pending, hangup).await;
+    }
+}
+
+/// Reloads a worker. Never returns.
+pub(crate) async fn watch_worker(
+    file: ReloadableFile,
+    fixed: FixedSettings,
+    worker: Arc<WorkerInstance>,
+    hangup: Signal,
+) {
+    let reloader = Reloader::new(file, RunningWorker { fixed, worker });
+    reloader.program.worker.wait_for_reloads(&reloader.pending);
+    reloader.watch(hangup).await;
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<P: Reloadable> Reload for Reloader<P> {
+    type Summary = ();
+
+    fn intervals(&self) -> ReloadIntervals {
+        lock(&self.file).intervals()
+    }
+
+    fn changed_files(&self) -> Option<WatchedFiles> {
+        lock(&self.file).changes()
+    }
+
+    fn on_hangup(&self) {
+        tracing::info!(target: LOG_TARGET, "SIGHUP: reading the configuration");
+    }
+
+    fn reload(&self) -> Result<(), String> {
+        let mut file = lock(&self.file);
+        let result = self.program.reload(&mut file);
+        result.map_err(|problems| problems.to_string())?;
+        self.pending.record_applied(&file.files);
         Ok(())
     }
 
@@ -136,18 +189,14 @@ impl Reload for Reloader {
                 "the changed configuration was rejected, and the previous one stays active\n{problems}"
             ),
         }
-        self.worker.count_reload(outcome.is_ok());
+        self.program.count_reload(outcome.is_ok());
     }
 
     fn refresh(&self) {
         let mut file = lock(&self.file);
-        if let Some((plan, problems)) = file.refresh_secrets() {
-            for problem in problems {
+        if file.refresh_secrets() {
+            for problem in self.program.rotate(&mut file) {
                 tracing::error!(target: LOG_TARGET, %problem, hint = problem.hint, "a rotated secret has a problem");
-            }
-            self.worker.reload(plan);
-            if let Some(history) = file.history() {
-                self.worker.history().configure(Some(history));
             }
         }
         let failures = file.failures();
@@ -162,12 +211,12 @@ impl Reload for Reloader {
     }
 }
 
-/// Logs each SIGHUP of a program that has nothing to reload, which would otherwise end it.
-pub(crate) async fn log_ignored_hangups(mut hangup: Signal, program: &'static str) {
+/// Logs each SIGHUP of a worker that has no file to reload, which would otherwise end it.
+pub(crate) async fn log_ignored_hangups(mut hangup: Signal) {
     while hangup.recv().await.is_some() {
         tracing::warn!(
             target: LOG_TARGET,
-            "SIGHUP is ignored: {program} must be restarted to read its configuration again"
+            "SIGHUP is ignored: a worker with `--to` must be restarted to read its configuration again"
         );
     }
 }

@@ -1,8 +1,9 @@
 //! Builds a relay from a configuration file that has an `[outbox]` section.
 
+use std::sync::Arc;
+
 use hookgate_config::problem::KeyPath;
 use hookgate_delivery::destination::Destinations;
-use hookgate_engine::telemetry::Telemetry;
 use hookgate_schema::LimitScope;
 use tokio_util::sync::CancellationToken;
 
@@ -93,7 +94,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
         destinations,
         lanes: destination_limits,
         failing: relay::FailingRows::default(),
-        telemetry: Telemetry::default(),
+        telemetry: Arc::default(),
         stop: CancellationToken::new(),
     })
 }

@@ -13,10 +13,14 @@ use hookgate_config::watch::{WatchedFiles, config_path, read_regular};
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_history::HistorySettings;
 
+use super::file::File;
+use super::loader::Loader;
 use super::sections::WorkerSections;
-use super::{Loaded, load_file, read_standalone_worker};
+use super::{Loaded, load_file, read_relay, read_standalone_worker};
 use crate::assembly::StandaloneWorker;
 use crate::assembly::plan::WorkerPlan;
+use crate::relay::Relay;
+use crate::watcher::ReloadIntervals;
 
 /// The default of `aws.secret_refresh`.
 const DEFAULT_SECRET_REFRESH: Duration = Duration::from_mins(1);
@@ -41,8 +45,21 @@ impl ReloadableFile {
         }
     }
 
-    /// Loads the file and its secrets. Blocks while secrets are fetched from AWS.
+    /// Loads a worker's file.
     pub fn load(&mut self) -> Result<Loaded<StandaloneWorker<ConfiguredDestination>>, Problems> {
+        self.load_with(read_standalone_worker)
+    }
+
+    /// Loads a relay's file.
+    pub fn load_relay(&mut self) -> Result<Loaded<Relay>, Problems> {
+        self.load_with(read_relay)
+    }
+
+    /// Loads the file and its secrets. Blocks while secrets are fetched from AWS.
+    fn load_with<T>(
+        &mut self,
+        read: fn(&File, &mut Loader<'_>) -> Option<T>,
+    ) -> Result<Loaded<T>, Problems> {
         // Each file's state is recorded before it is read, so that the next poll detects a change during the load.
         let old_files = std::mem::take(&mut self.files);
         self.files =
@@ -59,19 +76,19 @@ impl ReloadableFile {
             }
             self.secrets.fetch(&loader.aws, None, &references);
             swap(&mut self.secrets, &mut loader.aws_secrets);
-            let worker = read_standalone_worker(&file, loader);
+            let program = read(&file, loader);
             swap(&mut self.secrets, &mut loader.aws_secrets);
             let sections = WorkerSections {
                 file,
                 directory: loader.directory.to_owned(),
                 aws_proxy: loader.aws.proxy.clone(),
             };
-            Some((worker?, sections))
+            Some((program?, sections))
         })?;
-        Ok(loaded.map(|(worker, sections)| {
+        Ok(loaded.map(|(program, sections)| {
             self.secrets.take_changed();
             self.active = Some(sections);
-            worker
+            program
         }))
     }
 
@@ -82,20 +99,27 @@ impl ReloadableFile {
         (now != self.files).then_some(now)
     }
 
-    /// Returns the intervals for polling the files and for refreshing the secrets in AWS. `None` means disabled.
-    pub fn intervals(&self) -> [Option<Duration>; 2] {
+    /// Returns the intervals for polling the files and for refreshing the secrets in AWS.
+    pub fn intervals(&self) -> ReloadIntervals {
         let file = self.active.as_ref().map(|active| &active.file);
         let intervals = [
             file.map(|file| file.reload.watch),
             file.map(|file| file.aws.secret_refresh.unwrap_or(DEFAULT_SECRET_REFRESH)),
         ];
-        intervals.map(|interval| interval.filter(|interval| !interval.is_zero()))
+        let [poll, refresh] =
+            intervals.map(|interval| interval.filter(|interval| !interval.is_zero()));
+        ReloadIntervals {
+            poll,
+            refresh,
+            idle: None,
+        }
     }
 
-    /// Fetches the destinations' secrets from AWS again. If one has changed, builds a plan from the active sections, so
-    /// that an error in the file does not hold back a rotation.
-    pub fn refresh_secrets(&mut self) -> Option<(WorkerPlan, Vec<Problem>)> {
-        let active = self.active.as_ref()?;
+    /// Fetches the destinations' secrets from AWS again, and returns whether one has changed.
+    pub fn refresh_secrets(&mut self) -> bool {
+        let Some(active) = &self.active else {
+            return false;
+        };
         let aws = AwsSettings {
             proxy: active.aws_proxy.clone(),
             ..AwsSettings::default()
@@ -109,10 +133,13 @@ impl ReloadableFile {
             .iter()
             .chain(&active.file.admin.token);
         self.secrets.keep(references.iter().chain(fixed_secrets));
-        if self.secrets.take_changed().is_empty() {
-            return None;
-        }
-        let (plan, problems) = active.plan(&Fetched(&self.secrets));
+        !self.secrets.take_changed().is_empty()
+    }
+
+    /// Builds a plan from the active sections and the current secrets, so that an error in the file does not hold back a
+    /// rotation.
+    pub fn plan(&self) -> Option<(WorkerPlan, Vec<Problem>)> {
+        let (plan, problems) = self.active.as_ref()?.plan(&Fetched(&self.secrets));
         Some((plan?, problems))
     }
 

@@ -371,7 +371,8 @@ fn invalid_relay_settings_are_reported() {
     let problems_for = |text: &str| {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        load_relay(file.path())
+        reloadable::ReloadableFile::new(file.path())
+            .load_relay()
             .err()
             .map(|problems| problems.to_string())
     };

@@ -252,22 +252,23 @@ async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
 }
 
 #[tokio::test]
-async fn an_http_outage_uses_no_attempts_and_parks_a_row_only_at_max_age() {
+async fn an_http_outage_uses_no_attempts_and_its_rows_continue_after_max_age() {
     let shop = Relayed::at(Postgres::shared()).await;
-    files::edit(&shop.file(), "attempts = 3", "max_age = '2s'");
+    files::edit(&shop.file(), "attempts = 3", "max_age = '2s'\nmost = '1s'");
     shop.write("mail", &numbered_ids("a", 2)).await;
     shop.destination.reject("/hookgate/outbox a0", 404);
     let relay = shop.relay(&[]).await;
-    let parked = "SELECT attempts, error FROM hookgate.outbox WHERE due_at IS NULL";
-    shop.until_query(
-        parked,
-        "0|still failing after 2s (`retry.max_age`): 404 Not Found",
-    )
-    .await;
+    shop.until_logged("still failing after 2s (`retry.max_age`): 404 Not Found")
+        .await;
     relay
         .until_page("/metrics", "events_expired_total{destination=\"mail\"} 1\n")
         .await;
     assert!(shop.published_rows("a").is_empty(), "the later row waits");
+    let attempts = shop.sql.query("SELECT max(attempts) FROM hookgate.outbox");
+    assert_eq!(attempts.await, "0");
+    shop.destination.recover();
+    shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
+    assert_eq!(shop.published_rows("a"), ["a0", "a1"]);
 }
 
 #[tokio::test]
@@ -376,4 +377,40 @@ async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file()
         let reported = run_cli(shop.path(), arguments, 78).await;
         assert_contains(&reported, hint);
     }
+}
+
+#[tokio::test]
+async fn a_relay_reloads_its_file_and_its_secrets_and_keeps_a_pause() {
+    let shop = Relayed::at(Postgres::shared()).await;
+    let write_key = |key| std::fs::write(shop.path().join("mail.key"), key).expect("a file");
+    let header = "allow_private = true\nsecret_headers.x-key = 'file:mail.key'";
+    files::edit(&shop.file(), "allow_private = true", header);
+    files::edit(&shop.file(), "[admin]", "[reload]\nwatch = '50ms'\n[admin]");
+    write_key("first");
+    let relay = shop.relay(&[]).await;
+    let until_reloads = async |result: &str, count: u32| {
+        let line = format!("hookgate_worker_reloads_total{{result=\"{result}\"}} {count}\n");
+        relay.until_page("/metrics", &line).await;
+    };
+    let sent_key = async |effect: &str| {
+        shop.write("mail", &[effect.to_owned()]).await;
+        shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
+        shop.destination.latest_request().expect("a request").0["x-key"].clone()
+    };
+    let destinations = async |arguments: &str| {
+        let mut command = shop.command(&format!("destinations {arguments} --config relay.toml"));
+        cli::run(&mut command).await.text()
+    };
+    assert_eq!(sent_key("a0").await, "first");
+
+    destinations("pause ledger").await;
+    write_key("second");
+    until_reloads("taken", 1).await;
+    assert_eq!(sent_key("a1").await, "second");
+    assert_contains(&destinations("list").await, "ledger  paused");
+
+    files::edit(&shop.file(), "secret_headers", "secret_haeders");
+    until_reloads("refused", 1).await;
+    assert_eq!(sent_key("a2").await, "second");
+    relay.stop().await;
 }
