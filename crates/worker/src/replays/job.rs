@@ -1,12 +1,13 @@
 //! A replay job that this worker has taken: its lease, its stored progress, and the selection of its events.
 
+use std::collections::HashSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
-use hookgate_delivery::parking::Parking;
+use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_engine::processing::Processor;
 use hookgate_history::{
     EventSummary, HistoryError, HistoryStore, ItemChanges, LeaseStatus, MAX_PAGE, Order, Recorder,
@@ -30,6 +31,8 @@ const LEASE_MARGIN: Duration = Duration::from_secs(2);
 pub(super) enum Interruption {
     #[error(transparent)]
     Store(#[from] HistoryError),
+    #[error(transparent)]
+    Parking(#[from] ParkingError),
     #[error("the lease could not be renewed in time")]
     Expired,
     #[error("another worker has taken the job")]
@@ -204,14 +207,41 @@ impl<D: Deliver, P: Parking> Job<D, P> {
                     Err(_) => self.save().await?,
                 }
             };
-            page.events.iter().for_each(|event| self.add(event));
+            let stored_keys = self.stored_keys(&page.events).await?;
+            for event in &page.events {
+                self.add(event, stored_keys.contains(event.group.as_str()));
+            }
             self.progress.is_selected = page.next.is_none();
             self.save().await?;
         }
         Ok(())
     }
 
-    fn add(&mut self, event: &EventSummary) {
+    /// Returns the keys of pending events that the parking store has. The history also shows an event as pending if that
+    /// store has lost it, and a replay is the way to recover such an event.
+    async fn stored_keys<'a>(
+        &mut self,
+        events: &'a [EventSummary],
+    ) -> Result<HashSet<&'a str>, Interruption> {
+        let pending = events.iter().filter(|event| event.is_pending(None));
+        let mut keys: HashSet<_> = pending.map(|event| event.group.as_str()).collect();
+        let backlog = self.work.parking.backlog();
+        for key in keys.clone() {
+            let has_backlog = match &backlog {
+                Some(backlog) => !backlog.0.records(key).await?.is_empty(),
+                None => false,
+            };
+            if !has_backlog && self.work.parking.key(key).await?.is_none() {
+                keys.remove(key);
+            }
+            if self.is_renewal_due() {
+                self.save().await?;
+            }
+        }
+        Ok(keys)
+    }
+
+    fn add(&mut self, event: &EventSummary, is_key_stored: bool) {
         let routing = self.work.routing.load();
         let replay = Arc::clone(&self.replay);
         let (tenant, source) = event.source.split_once('/').unwrap_or_default();
@@ -223,7 +253,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         self.progress.last_selected = Some(event.delivery);
         let item = ReplayItem::from(event);
         for name in names {
-            if event.is_pending(Some(name)) {
+            if is_key_stored && event.is_pending(Some(name)) {
                 self.count_outcome(ReplayOutcome::Pending);
             } else {
                 self.unsaved.added.push((name.to_owned(), item));

@@ -46,3 +46,27 @@ async fn a_replay_leaves_out_waiting_and_parked_events_and_says_so() {
     assert_contains(&report, "delivered 4\npending   2, left out");
     application.assert_receives(&["acme b1", "acme b1"]).await;
 }
+
+#[tokio::test]
+async fn a_replay_sends_the_waiting_and_parked_events_that_the_parking_store_has_lost() {
+    let application = Application::start().await;
+    application.mock.reject("/acme/orders a1", 422);
+    let site = site_with(&format!("[history]\n{}", application.tenant("acme", "")));
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    for (id, query) in [("a1", "state=parked"), ("a2", "state=waiting")] {
+        send(&gateway, "acme", id).await;
+        until(query, async || {
+            let page = client.get(&format!("events?{query}")).await;
+            page["items"].as_array().unwrap().len() == 1
+        })
+        .await;
+    }
+    gateway.terminate().await.unwrap();
+    std::fs::remove_dir_all(site.path().join("parking")).unwrap();
+    site.run("stores accept-loss parking", 0).await;
+    application.mock.recover();
+    let _gateway = site.serve().await;
+    assert_contains(&site.run("history replay --all", 0).await, "delivered 2");
+    application.assert_receives(&["acme a1", "acme a2"]).await;
+}
