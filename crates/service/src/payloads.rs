@@ -1,12 +1,13 @@
 //! Runs the gateway's tasks for the payload store, and finds the problems that `check` reports about it.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_backend::inspect::Retention;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::Tenants;
-use hookgate_payloads::{Directory, SPILL_PREFIX};
+use hookgate_payloads::{Directory, PayloadLocation, SPILL_PREFIX};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Problem, Role, Settings};
@@ -82,14 +83,17 @@ pub(super) fn unprotected_sources(settings: &Settings, tenants: &Tenants) -> Vec
     warnings.collect()
 }
 
-/// Warns if the store's directory is on a temporary file system, unless it is inside the queue's and so lasts as long.
-pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
-    let location = settings.payloads.as_ref()?;
+/// Returns the store, unless it is inside the queue's directory, which has its own checks.
+fn separate_store(settings: &Settings) -> Option<&PayloadLocation> {
     let queue_directory = settings.backend.queue_directory();
-    if queue_directory.is_some() && location.directory()?.parent() == queue_directory {
-        return None;
-    }
-    let mount = location.temporary_mount()?;
+    settings.payloads.as_ref().filter(|location| {
+        queue_directory.is_none() || location.directory().and_then(Path::parent) != queue_directory
+    })
+}
+
+/// Warns if the store's directory is on a temporary file system.
+pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
+    let mount = separate_store(settings)?.temporary_mount()?;
     let message = format!(
         "the directory is on {mount}, so the spill does not outlive its container or a reboot"
     );
@@ -103,11 +107,7 @@ pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
 pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<Problem> {
     let key_path = || KeyPath::new(&["payloads"]);
     let backend = &settings.backend;
-    let Some(location) = settings
-        .payloads
-        .as_ref()
-        .filter(|_| settings.role != Role::Worker)
-    else {
+    let Some(location) = separate_store(settings).filter(|_| settings.role != Role::Worker) else {
         return Vec::new();
     };
     let policy = &backend.policy;
