@@ -86,6 +86,7 @@ $([ "$2" != sqs ] || printf '[aws]\nregion = "eu-central-1"')
 [tenants.t.sources.gh]
 plugin = "github"
 secrets.secret = ["env:LADDER_SECRET"]
+overload = "reject"
 TOML
 }
 

@@ -19,7 +19,9 @@ scenario('a token is shown once, and stops working when it is revoked', { status
   await fill('Tenant', 'acme');
   await fill('Expires in', '30M');
   await press('Add the token');
-  await sees('means months');
+  await sees('M is ambiguous');
+  await fill('Expires in', '30m');
+  await press('Add the token');
   const secret = await page.locator('#secret').innerText();
   assert.equal((await sample.api('GET', 'whoami', undefined, secret)).tenant, 'acme');
 

@@ -226,7 +226,7 @@ scenario('a plugin that breaks a source is uploaded only on request', { statuses
   await sample.api('PUT', 'tenants/acme', {});
   await signInAs();
   await upload('1.0.0', [], false, 'active');
-  await sample.api('PUT', 'tenants/acme/sources/shop', { plugin: 'shop', secrets: { secret: [SECRET] } });
+  await sample.api('PUT', 'tenants/acme/sources/shop', { plugin: 'shop', secrets: { secret: [SECRET] }, repeat: 'deliver' });
   assert.equal(await upload('2.0.0', ['id'], false, 'is required by the plugin'), '1.0.0');
   assert.equal(await upload('2.0.0', ['id'], true, 'is required by the plugin'), '2.0.0');
 });

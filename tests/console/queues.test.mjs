@@ -3,6 +3,8 @@ import { scenario } from './scenario.mjs';
 
 const at = process.env.SQS_URL;
 const sections = `[history]
+[parking]
+path = "parking"
 [aws]
 region = "eu-central-1"
 endpoint = "${at}"

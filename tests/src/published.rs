@@ -31,8 +31,6 @@ pub struct Published {
     pub any_age: bool,
     /// Whether the delivery is an event rather than a handshake.
     pub is_event: bool,
-    /// Whether the resulting message would exceed the queue's size limit.
-    pub too_large: bool,
     /// The request to send.
     pub delivery: Signed,
     /// The source's part of the configuration.
@@ -44,7 +42,6 @@ impl Published {
     #[must_use]
     pub fn is_expected(&self, response: &Response) -> bool {
         match self.valid {
-            true if self.too_large => response.status == 413,
             true => response.is_success(),
             // This example's options describe a digest without a secret, which anyone could forge, so the source serves
             // no deliveries.
@@ -165,9 +162,6 @@ fn write_secrets(
     Ok(lines)
 }
 
-/// A body size, in bytes, that does not fit in a queue message together with the attributes.
-const OVERSIZED_BODY_BYTES: usize = 1 << 20;
-
 /// Returns the name of the manifest's first public key if `is_public` is set, and otherwise the name of its first `mac`
 /// or `token` secret.
 fn secret_name(manifest: &Value, is_public: bool) -> String {
@@ -258,7 +252,6 @@ fn build_published_case(
     let is_event = text(vector, "kind") != "handshake";
     Published {
         is_event,
-        too_large: body(vector).len() >= OVERSIZED_BODY_BYTES,
         plugin: plugin.to_owned(),
         title: format!("{scheme}/{provider}"),
         valid,

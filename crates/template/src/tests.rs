@@ -91,10 +91,10 @@ fn text_that_is_a_number_compares_as_one_with_a_number() {
             true,
         ),
         (
-            "body.small in [4, 5] and 5 in ['5'] and body.small not in [6]",
+            "body.small in [4, 5] and 5 in [body.small] and body.small not in [6]",
             true,
         ),
-        ("'-1e2' < 0 and '007' == 7", true),
+        ("'-1e2' | trim < 0 and '007' | trim == 7", true),
         (
             "body['items'] | selectattr('price', '>', 9) | length == 1",
             true,
@@ -107,7 +107,10 @@ fn text_that_is_a_number_compares_as_one_with_a_number() {
             "body.word < 1 or body.word > 1 or body.word <= 1 or body.word >= 1 or body.word == 1",
             false,
         ),
-        ("'inf' > 1 or 'NaN' > 1 or '1,000' > 1 or '' == 0", false),
+        (
+            "['inf', 'NaN', '1,000'] | select('>', 1) | list or '' | trim == 0",
+            false,
+        ),
         ("body.word != 1 and body.small != '5' and '10' < '9'", true),
     ] {
         let result = render(Format::Condition, filter, body);

@@ -143,7 +143,8 @@ fn months_and_short_retentions_are_reported_but_sizes_and_text_are_not() {
     let mut paths: Vec<_> = problems
         .iter()
         .filter(|problem| {
-            problem.what.contains("months") || problem.what.contains("less than an hour")
+            let mut texts = problem.hint.iter().chain([&problem.what]);
+            texts.any(|text| text.contains("months"))
         })
         .map(|problem| problem.path.to_string())
         .collect();

@@ -343,6 +343,7 @@ async fn configurations_with_every_key_are_accepted() {
                 gateway::command(path)
             };
             check_command.args(["check", "--offline", "--config", &file]);
+            check_command.env("ACME_KEY", "c2VjcmV0");
             run_expecting_success(
                 check_command
                     .envs(SECRETS)

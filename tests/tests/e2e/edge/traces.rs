@@ -154,7 +154,12 @@ async fn two_backends_have_a_span_for_each_step() {
         "store = {{ kind = 'redis', redis.nodes = ['{}'] }}",
         redis.url()
     );
-    let site = AppSite::new(&[&sqs, &store]).await;
+    let site = AppSite::new(&[
+        &sqs,
+        &store,
+        "tenants.acme.sources.github.overload = 'reject'",
+    ])
+    .await;
     let collector = MockServer::with_status(200).await.unwrap();
     let variables = "BSP_SCHEDULE_DELAY=10 SERVICE_NAME=edge RESOURCE_ATTRIBUTES=zone=a \
         EXPORTER_OTLP_COMPRESSION=gzip EXPORTER_OTLP_HEADERS=x-key=a%20b";

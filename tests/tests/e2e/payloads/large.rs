@@ -56,7 +56,7 @@ async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
     assert!(is_unchanged, "the client read {} bytes", body.len());
 
     let _gateway = site
-        .restart(gateway, &[&sqs, &s3, DESTINATION_CONFIG])
+        .restart(gateway, &[&sqs, &s3, PARKING_CONFIG, DESTINATION_CONFIG])
         .await;
     site.until_received(&request, 1).await;
 }

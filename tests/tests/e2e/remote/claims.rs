@@ -12,7 +12,7 @@ async fn a_claim_is_found_by_the_delivery_id_of_github_in_every_remote_store() {
         let tenant = site.tenant();
         let directory = site.directory(
             &site.direct_endpoints(),
-            &setup::github_source(&tenant, "SECRET"),
+            &(setup::github_source(&tenant, "SECRET") + "overload = 'reject'\n"),
         );
         let node = site.node_in(directory, "").await;
         let source = format!("{tenant}/github");

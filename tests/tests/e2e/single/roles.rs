@@ -99,7 +99,7 @@ async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
         let remote = RemoteSite::new(StoreKind::DynamoDb).await;
         let application = Application::start().await;
         let sections = format!(
-            "[destinations.app]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['app']\n",
+            "[parking]\npath = 'parking'\n[destinations.app]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['app']\n",
             application.url
         );
         let directory = remote.directory(&remote.direct_endpoints(), &sections);

@@ -314,7 +314,7 @@ async fn each_loss_of_a_history_schema_is_reported() {
 
 #[tokio::test]
 async fn a_lost_directory_is_reported_beside_sqs() {
-    let installation = Installation::new("[history]\n").await;
+    let installation = Installation::new("[parking]\npath = 'parking'\n[history]\n").await;
     installation.serve().await.kill().await.unwrap();
     std::fs::remove_dir_all(installation.site.path().join("history")).unwrap();
     let _gateway = installation.serve().await;

@@ -8,11 +8,8 @@ async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
     let with_accounts = |accounts: &str| {
         format!("{STORES_CONFIG}{OWNER_CONFIG}[tenants.acme.accounts]\n{accounts}\n")
     };
-    let source = |keys: &str| {
-        format!(
-            "{STORES_CONFIG}[tenants.platform.sources.app]\nsecrets.secret = ['env:SECRET']\n{keys}\n"
-        )
-    };
+    let source_head = "[tenants.platform.sources.app]\nsecrets.secret = ['env:SECRET']";
+    let source = |keys: &str| format!("{STORES_CONFIG}{source_head}\n{keys}\n");
     let application = "[destinations.app]\nurl = 'https://example.com'\n[[routes]]\nto = ['app']\n";
     for (file, code, text) in [
         (
