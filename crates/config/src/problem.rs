@@ -109,10 +109,9 @@ pub struct Problem {
     pub hint: Option<String>,
     /// Whether an error of a source prevents the start, instead of making only that source unavailable.
     pub prevents_start: bool,
+    /// Whether [`Problem::escalate`] turns this warning into an error.
+    pub is_mistake: bool,
 }
-
-/// Starts the description of a warning that [`Problem::escalate`] turns into an error.
-pub const CERTAIN_FAILURE: &str = "a call fails for every event";
 
 impl Problem {
     /// Creates an error. If `message` contains a line that starts with `hint: `, the text from there on becomes the hint.
@@ -129,6 +128,7 @@ impl Problem {
             what: message,
             hint,
             prevents_start: false,
+            is_mistake: false,
         }
     }
 
@@ -140,6 +140,15 @@ impl Problem {
         }
     }
 
+    /// Creates the problem of a setting that cannot have its effect, so that events would be lost, blocked or misdelivered.
+    /// `check` and the API's writes reject it. A start only logs it, because a gateway that does not start loses more.
+    pub fn mistake(path: KeyPath, message: impl Into<String>) -> Self {
+        Self {
+            is_mistake: true,
+            ..Self::warning(path, message)
+        }
+    }
+
     /// Creates an informational note. A hint is split off as in [`Self::error`].
     pub fn note(path: KeyPath, message: impl Into<String>) -> Self {
         Self {
@@ -148,10 +157,9 @@ impl Problem {
         }
     }
 
-    /// Turns a warning of a certain failure into an error. `check` and the API's writes reject such a setting, but it must still
-    /// load, because earlier releases accepted it.
+    /// Turns a [mistake](Self::mistake) into an error.
     pub fn escalate(&mut self) {
-        if self.what.starts_with(CERTAIN_FAILURE) {
+        if self.is_mistake {
             self.severity = Severity::Error;
         }
     }

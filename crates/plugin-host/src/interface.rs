@@ -122,9 +122,13 @@ pub enum TrialResult {
     Misconfigured(String),
     /// The plugin rejected the sample from its own manifest, for the given reason.
     Rejected(String),
-    /// The plugin mistakes the sample, with or without its signature, for a handshake. Contains the name of the option
-    /// that causes this.
-    Handshake(&'static str),
+    /// The plugin mistakes the sample for a handshake.
+    Handshake {
+        /// The name of the option that causes this.
+        option: &'static str,
+        /// Whether this happens with the signature, and not only without it.
+        is_signed: bool,
+    },
     /// The plugin failed on the sample, and the failure is not temporary.
     Failed(PluginFault),
 }

@@ -66,7 +66,7 @@ impl LoadedConfig {
                         && !usable_certificates.is_empty()
                         && loaded.names.is_empty()
                     {
-                        problems.add(Problem::warning(at[0].clone(), "the certificate has no DNS name among its subject alternative names, so it is never chosen"));
+                        problems.add(Problem::mistake(at[0].clone(), "the certificate has no DNS name among its subject alternative names, so it is never chosen"));
                     }
                     usable_certificates.push((name.clone(), loaded));
                 }

@@ -147,7 +147,7 @@ impl LoadedConfig {
                     let message = format!(
                         "{reference} is not UTF-8 text, so no SDK can sign with it: this key is ignored"
                     );
-                    problems.add(Problem::warning(path, message).hint("save the secret as UTF-8"));
+                    problems.add(Problem::mistake(path, message).hint("save the secret as UTF-8"));
                 }
                 Err(message) => {
                     let problem = Problem::error(path, message);

@@ -190,7 +190,7 @@ impl UnreadRecovery {
     ) -> Arc<Recovery> {
         let credential = self.credential.read(environment).map(Arc::new);
         if let Err(message) = &credential {
-            problems.push(Problem::warning(
+            problems.push(Problem::mistake(
                 path.then("recover").then("credential"),
                 message,
             ));

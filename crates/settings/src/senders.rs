@@ -56,7 +56,7 @@ pub(super) fn trusted_proxies(server: &Server, problems: &mut Problems) -> Trust
             problems.add_new(Problem::error(key_path("proxy_protocol"), message).hint(hint));
         }
         if server.forwarded_header.is_some() {
-            problems.add_new(Problem::warning(key_path("forwarded_header"), message).hint(hint));
+            problems.add_new(Problem::mistake(key_path("forwarded_header"), message).hint(hint));
         }
     }
     TrustedProxies {

@@ -34,7 +34,7 @@ pub(super) fn size_limit_conflict(config: &Config) -> Option<Problem> {
         let hint =
             "lower this limit, or raise `queue.max_message` if the queue accepts larger messages";
         return Some(match config.server.max_body {
-            Some(_) => Problem::warning(key_path(), description).hint(hint),
+            Some(_) => Problem::mistake(key_path(), description).hint(hint),
             // Without an explicit `max_body`, the operator presumably accepts the queue's limit.
             None => Problem::note(key_path(), description),
         });

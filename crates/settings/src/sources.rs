@@ -238,24 +238,19 @@ fn parking_store_problems(source: &SourceSettings, settings: &Settings) -> Vec<P
         }
         _ => return Vec::new(),
     };
-    let silence_limitation = "it sends no notification, counts only its own events, and starts the time again at a restart";
-    let keys = [
-        source
-            .expect_every
-            .map(|_| ("expect_every", silence_limitation)),
-        source
-            .recovery
-            .as_ref()
-            .map(|_| ("recover", "it recovers nothing")),
-    ];
-    let warning = |(key, effect)| {
-        Problem::warning(
-            source.path().then(key),
-            format!("the gateway has no parking store, so {effect}"),
+    let message = |effect| format!("the gateway has no parking store, so {effect}");
+    let silence = source.expect_every.map(|_| {
+        let effect = "it sends no notification, counts only its own events, and starts the time again at a restart";
+        Problem::warning(source.path().then("expect_every"), message(effect))
+    });
+    let recovery = source.recovery.as_ref().map(|_| {
+        Problem::mistake(
+            source.path().then("recover"),
+            message("it recovers nothing"),
         )
-        .hint(hint)
-    };
-    keys.into_iter().flatten().map(warning).collect()
+    });
+    let problems = silence.into_iter().chain(recovery);
+    problems.map(|problem| problem.hint(hint)).collect()
 }
 
 fn unavailable_source<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {
@@ -409,7 +404,7 @@ fn check_manifest(
              response must contain a MAC"
         );
         let hint = "set `sign_challenges = true` to sign these responses with the source's secret";
-        problems.push(Problem::warning(path.then("sign_challenges"), message).hint(hint));
+        problems.push(Problem::mistake(path.then("sign_challenges"), message).hint(hint));
     }
     problems.extend(options::missing_options(source, manifest, path));
     problems.extend(options::unknown_options(source, manifest, path));

@@ -196,7 +196,7 @@ fn check_queue_tenants(config: &Config, problems: &mut Problems) {
             let hint =
                 nearest_name_hint(tenant, "tenants", config.tenants.keys().map(String::as_str));
             problems.add_new(
-                Problem::warning(key_path, format!("there is no tenant {tenant:?}")).hint(hint),
+                Problem::mistake(key_path, format!("there is no tenant {tenant:?}")).hint(hint),
             );
         }
     }

@@ -51,7 +51,7 @@ impl WorkerPlan {
                                 "its `dead_letters`".to_owned(),
                             )
                         };
-                        let problem = Problem::warning(
+                        let problem = Problem::mistake(
                             key_path.clone(),
                             format!("{label} will not be moved to the parking store"),
                         );

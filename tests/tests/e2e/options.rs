@@ -186,8 +186,8 @@ async fn an_unusable_option_is_one_error_and_makes_its_source_unavailable() {
 }
 
 #[tokio::test]
-async fn a_harmless_option_mistake_is_never_an_error() {
-    // Each case has options for `hmac`, and whether they cause a warning.
+async fn an_invalid_value_of_an_inessential_option_fails_the_check_but_no_delivery() {
+    // Each case has options for `hmac`, and whether `check` rejects them.
     let cases = [
         (
             "challenge = ''; answer = '{challenge}'; challenge_if = 'json:/state=s'",
@@ -200,18 +200,18 @@ async fn a_harmless_option_mistake_is_never_an_error() {
     ];
     let site = site(cases.iter().map(|case| ("hmac", case.0)));
     let (is_good, output) = site.check().await;
-    assert!(is_good, "{output}");
+    assert!(!is_good, "{output}");
     let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let body = format!(r#"{{"id":"1","state":"s","t":{now}}}"#);
     let signature = sign::hmac_sha256_hex(SECRET, &[body.as_bytes()]);
-    for (number, (options, is_warned)) in cases.into_iter().enumerate() {
+    for (number, (options, is_rejected)) in cases.into_iter().enumerate() {
         let mut reported = problems(&output, number);
         reported.retain(|problem| problem.contains(".options."));
         assert_eq!(
             reported.len(),
-            usize::from(is_warned),
+            usize::from(is_rejected),
             "{options}: {output}"
         );
         let headers = [("X-Sig", signature.as_str())];

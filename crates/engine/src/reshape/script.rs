@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hookgate_config::problem::{CERTAIN_FAILURE, nearest_name_hint};
+use hookgate_config::problem::nearest_name_hint;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ReshapeStep};
 use hookgate_message::{MAX_LARGE_BODY, MAX_MESSAGE, Received};
 use hookgate_template::program::{Item, Program, ProgramError};
@@ -104,7 +104,7 @@ impl Script {
     pub fn certain_failure(&self) -> Option<String> {
         let failing_call = self.analysis.certain_failure.as_ref()?;
         Some(format!(
-            "{CERTAIN_FAILURE}: {failing_call}\nhint: correct the call's arguments"
+            "a call fails for every event: {failing_call}\nhint: correct the call's arguments"
         ))
     }
 

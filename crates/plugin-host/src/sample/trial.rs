@@ -72,9 +72,7 @@ pub(crate) fn run_trial(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialR
         Err(_) => TrialResult::Unknown,
     };
     match (trial_result, handshake) {
-        (TrialResult::Passed | TrialResult::Unknown, Some(option)) => {
-            TrialResult::Handshake(option)
-        }
+        (TrialResult::Passed | TrialResult::Unknown, Some(handshake)) => handshake,
         (tried, _) => tried,
     }
 }
@@ -86,7 +84,7 @@ fn mistaken_for_handshake(
     setup: &Arc<SourceSetup>,
     draft: &SampleValues,
     signed: Option<&SampleRequest>,
-) -> Option<&'static str> {
+) -> Option<TrialResult> {
     let option_value = |name: &str| setup.options.get(name).map_or("", String::as_str);
     let mut options = HANDSHAKE_OPTIONS.into_iter();
     let option = options.find(|name| !option_value(name).is_empty())?;
@@ -122,7 +120,9 @@ fn mistaken_for_handshake(
         let handled = plugin.handle(&request.delivery(draft), setup);
         handled.is_ok_and(|handled| matches!(handled.verdict, Verdict::Respond(_)))
     };
-    (is_handshake(&unsigned_request) || signed.is_some_and(is_handshake)).then_some(option)
+    let is_signed = signed.is_some_and(is_handshake);
+    (is_signed || is_handshake(&unsigned_request))
+        .then_some(TrialResult::Handshake { option, is_signed })
 }
 
 /// Describes the problem if the source lacks the key that the plugin needs, or has a key of the wrong type.

@@ -126,7 +126,7 @@ pub(super) fn invalid_options(
         let problem = if is_needed && !option.grammar.has_valid_alternative(value) {
             Problem::error(path, grammar_error.to_string())
         } else {
-            Problem::warning(path, grammar_error.to_string())
+            Problem::mistake(path, grammar_error.to_string())
         };
         Some(problem.hint(hint))
     });
@@ -160,11 +160,22 @@ pub(super) fn run_trial(
             let hint = "`hookgate send` repeats this test; genuine deliveries may be rejected for the same reason";
             Some(Problem::warning(path.clone(), message).hint(hint))
         }
-        TrialResult::Handshake(option) => {
-            let message = "a sample event, signed or unsigned, is mistaken for a handshake: such events get 200 and are lost";
+        TrialResult::Handshake { option, is_signed } => {
             let hint = "add a condition to `challenge_if` that only the handshake meets, such as `method=GET`, \
                 `json:/type=ping`, or `body=` for an empty body";
-            Some(Problem::warning(path.then("options").then(option), message).hint(hint))
+            let path = path.then("options").then(option);
+            let problem = if is_signed {
+                Problem::error(
+                    path,
+                    "a sample event is mistaken for a handshake, so such events would get 200 and be lost",
+                )
+            } else {
+                Problem::mistake(
+                    path,
+                    "a sample event is mistaken for a handshake if a proxy drops its signature: such events get 200 and are lost",
+                )
+            };
+            Some(problem.hint(hint))
         }
         TrialResult::Failed(fault) => {
             let message = format!("the plugin's sample would get 500: {fault}");

@@ -57,7 +57,7 @@ pub(super) fn apply(
             .hint("raise the budget, or lower this limit"),
         ),
         _ if !has_store && bytes > settings.max_message => Some(
-            Problem::warning(
+            Problem::mistake(
                 key_path("max_body"),
                 format!(
                     "bodies above `queue.max_message` ({} bytes) still get 413",

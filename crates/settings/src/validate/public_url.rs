@@ -12,7 +12,7 @@ pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
     let url = Url::parse(text);
     if let Some(message) = invalid_url_reason(text, &url) {
         let hint = "write the URL exactly as it is registered with the provider";
-        return Some(Problem::warning(path, message).hint(hint));
+        return Some(Problem::mistake(path, message).hint(hint));
     }
     if names_another_route(url.path, route) {
         let message =

@@ -79,7 +79,13 @@ pub(super) fn check(
                 format!("add [[tenants.{}.routes]] with `to = [\"NAME\"]`, or with `to = []` to drop them", source.tenant)
             }));
         }
-        problems.extend(partial_routes_warning(&index, source));
+        problems.extend(
+            partial_routes_warning(&index, source).map(|problem| Problem {
+                // The API adds a tenant's destinations before its routes.
+                is_mistake: !file.is_api_tenant,
+                ..problem
+            }),
+        );
         if let Some(name) = original_destination.filter(|_| source.name.contains('_')) {
             let message = format!(
                 "the destination `{name}` has `request = \"original\"`, but the events of a bound account never have the \

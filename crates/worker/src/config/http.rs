@@ -89,7 +89,7 @@ pub(super) fn read_client(
     {
         let message =
             "the user name and password in the URL are not sent\nhint: set `basic_auth` instead";
-        loader.warn(at("url"), message);
+        loader.mistake(at("url"), message);
     }
     let has_credentials = section.basic_auth.is_some()
         || section.oauth2.is_some()

@@ -155,6 +155,11 @@ impl<'a> Loader<'a> {
         self.add(Problem::warning(at, message));
     }
 
+    /// Records a [`Problem::mistake`].
+    pub fn mistake(&mut self, at: KeyPath, message: impl Into<String>) {
+        self.add(Problem::mistake(at, message));
+    }
+
     /// Records `message` as an error, if there is one.
     pub fn reject(&mut self, at: KeyPath, message: Option<&str>) {
         if let Some(description) = message {

@@ -20,47 +20,34 @@ const GITHUB_EVENTS_WITH_ACTION: &str = "branch_protection_rule check_run check_
     security_advisory sponsorship star team watch workflow_job workflow_run";
 
 pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Loader<'_>) {
-    let mut warn = |key: &str, list: &str, reason: &str, hint_for: fn(&str) -> Option<String>| {
-        for pattern in list.split(LIST_SEPARATOR) {
-            if let Some(hint) = hint_for(pattern) {
-                loader.warn(
-                    at.then(key),
-                    format!(
-                        "{}\nhint: {hint}",
-                        never_matches_warning(list, pattern, reason)
-                    ),
-                );
-            }
-        }
+    let unmatchable = |list: &str, reason: &str, hint_for: fn(&str) -> Option<String>| {
+        let messages = list.split(LIST_SEPARATOR).filter_map(|pattern| {
+            let hint = hint_for(pattern)?;
+            let message = never_matches_warning(list, pattern, reason);
+            Some(format!("{message}\nhint: {hint}"))
+        });
+        messages.collect::<Vec<_>>()
     };
     if !is_owned {
-        warn(
-            "tenant",
-            &route.tenant,
-            "no tenant can have such a name",
-            name_pattern_hint,
-        );
+        let reason = "no tenant can have such a name";
+        for message in unmatchable(&route.tenant, reason, name_pattern_hint) {
+            loader.mistake(at.then("tenant"), message);
+        }
     }
-    warn(
-        "source",
-        &route.source,
-        "no source can have such a name",
-        |pattern| list_hint(pattern).or_else(|| source_pattern_hint(pattern)),
-    );
-    warn(
-        "type",
-        &route.kind,
-        "no source has such a type",
-        type_pattern_hint,
-    );
-    warn(
-        "type",
-        &route.kind,
-        "no notification has such a type",
-        notification_pattern_hint,
-    );
+    let source_hint = |pattern: &str| list_hint(pattern).or_else(|| source_pattern_hint(pattern));
+    for message in unmatchable(&route.source, "no source can have such a name", source_hint) {
+        loader.mistake(at.then("source"), message);
+    }
+    // A provider may send any type, so this is only likely to be a mistake.
+    for message in unmatchable(&route.kind, "no source has such a type", type_pattern_hint) {
+        loader.warn(at.then("type"), message);
+    }
+    let reason = "no notification has such a type";
+    for message in unmatchable(&route.kind, reason, notification_pattern_hint) {
+        loader.mistake(at.then("type"), message);
+    }
     if route.names_notifications() && !route.names_source(SYSTEM_NAME) {
-        loader.warn(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
+        loader.mistake(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
     }
 }
 

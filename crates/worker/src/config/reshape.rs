@@ -58,7 +58,7 @@ pub(super) fn compile_script(
         digest: digest.finish(),
     };
     if let Some(failure) = script.certain_failure() {
-        loader.warn(at.clone(), failure);
+        loader.mistake(at.clone(), failure);
     }
     // A filter's warnings are reported with those of its route.
     if format != Format::Condition {

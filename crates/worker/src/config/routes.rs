@@ -128,7 +128,7 @@ fn compile_filter(
     loader: &mut Loader<'_>,
 ) -> Script {
     if route.to.is_empty() {
-        loader.warn(at.clone(), "this filter has no effect, because `to = []` does not keep an event from other routes\nhint: put the opposite condition on those routes");
+        loader.mistake(at.clone(), "this filter has no effect, because `to = []` does not keep an event from other routes\nhint: put the opposite condition on those routes");
     }
     let find_destination = |name: &String| {
         let tenant_destination = name

@@ -194,7 +194,13 @@ fn a_missing_token_as_the_only_handshake_condition_is_reported_as_matching_event
     let source = setup_with("flutterwave-v3", &[("challenge_if", "!header:verif-hash")]);
     let trial = shipped_plugin("flutterwave-v3").run_trial(&source);
     assert!(
-        matches!(trial, TrialResult::Handshake("challenge_if")),
+        matches!(
+            trial,
+            TrialResult::Handshake {
+                option: "challenge_if",
+                ..
+            }
+        ),
         "{trial:?}"
     );
 }

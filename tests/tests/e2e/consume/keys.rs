@@ -141,12 +141,12 @@ async fn an_unusable_key_is_never_created() {
 }
 
 #[tokio::test]
-async fn a_non_text_secret_is_reported_and_does_not_prevent_startup() {
+async fn a_non_text_secret_fails_the_check() {
     let directory = configured_directory(&format!("[queue.listen]\n{FIRST_KEY_CONFIG}\n"));
     std::fs::write(directory.path().join("first.key"), [0xff; 32]).expect("a file");
     let (exit, output, _) = hookgate(&directory, "check").await;
     assert!(
-        exit == 0 && output.contains("first.key is not UTF-8 text"),
+        exit == 78 && output.contains("first.key is not UTF-8 text"),
         "{output}"
     );
 }

@@ -4,7 +4,7 @@ use hookgate_tests::gateway;
 use hookgate_tests::site::Site;
 use insta::assert_snapshot;
 
-use super::{SECRET, bad_source_transcript, output_of, transcript};
+use super::{SECRET, bad_source_transcript, output_of, start_gateway, transcript};
 use crate::setup;
 
 /// Returns the output of `check` and `serve`, which both reject a malformed configuration.
@@ -223,4 +223,22 @@ async fn check_reports_the_same_in_json_and_text() {
         .iter()
         .filter(|problem| problem["severity"] == "note");
     assert_eq!(notes.count(), 1, "{report}");
+}
+
+#[tokio::test]
+async fn a_setting_that_fails_for_some_events_fails_the_check_but_not_the_start() {
+    let server = "[server]\nforwarded_header = 'x-forwarded-for'\n";
+    let config = setup::base_config().replace("[server]\n", server)
+        + &setup::orders_source("acme", "orders", "SECRET")
+        + "public_url = 'example.com/in/acme/orders'\noptions.type = 'jsn:/type'\n\
+           [destinations.app]\nurl = 'http://user:password@localhost:9/'\nallow_private = true\nheaders.x-key = 'env:KEY'\n\
+           [[routes]]\nto = ['app']\n\
+           [[routes]]\nsource = 'orders, refunds'\nto = ['app']\n\
+           [[routes]]\ntype = 'hookgate.nothing'\nto = ['app']\n\
+           [[routes]]\nwhen = 'body.test'\nto = []\n";
+    let directory = setup::configured_directory(&config);
+    let report = transcript(directory.path(), &["check"]).await;
+    assert!(!report.contains("warning:"), "{report}");
+    assert_snapshot!(report);
+    start_gateway(directory.path()).await;
 }

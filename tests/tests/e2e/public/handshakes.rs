@@ -274,7 +274,7 @@ async fn the_manuals_examples_work_as_documented_and_lose_no_event() {
 }
 
 #[tokio::test]
-async fn invalid_response_options_cause_warnings() {
+async fn invalid_response_options_fail_the_check_and_lose_no_signed_event() {
     const LOST_EVENTS_WARNING: &str = "such events get 200 and are lost";
     // Each case has the options, the warning about the first option, and the status that a signed event gets.
     let cases = [
@@ -290,8 +290,8 @@ async fn invalid_response_options_cause_warnings() {
         ),
         (
             "challenge = 'json:/id'; challenge_signed = true",
-            Some(LOST_EVENTS_WARNING),
-            200,
+            Some("such events would get 200 and be lost"),
+            503,
         ),
         ("challenge_if = '!json:/event'", None, 202),
         (
@@ -309,7 +309,7 @@ async fn invalid_response_options_cause_warnings() {
     ];
     let site = site_with(cases.map(|case| case.0.replace("LONG", &"a".repeat(4001))));
     let (is_good, output) = site.check().await;
-    assert!(is_good, "{output}");
+    assert!(!is_good, "{output}");
     let gateway = site.serve().await;
     for (number, (options, warning, status)) in cases.into_iter().enumerate() {
         let key = format!(

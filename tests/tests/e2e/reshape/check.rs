@@ -41,10 +41,9 @@ async fn filter_and_template_mistakes_are_reported_before_any_event_arrives() {
         &destination_with_route("app", "", ""),
         "[[routes]]\nwhen = 'body.test'\nto = []",
     ]);
-    assert_contains(
-        &site.run("check --offline").await,
-        "when: this filter has no effect",
-    );
+    let (succeeded, report) = site.try_run("check --offline").await;
+    assert!(!succeeded, "{report}");
+    assert_contains(&report, "when: this filter has no effect");
 }
 
 #[tokio::test]

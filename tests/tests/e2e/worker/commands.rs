@@ -75,7 +75,7 @@ async fn check_compares_the_queues_count_of_receives() {
     assert_eq!(run_cli(site.path(), "check", 0).await, "ok\n");
     site.edit("dead_letters", "#");
     assert_contains(
-        &run_cli(site.path(), "check", 0).await,
+        &run_cli(site.path(), "check", 78).await,
         "this queue's dead letters will not be moved to the parking store",
     );
 }

@@ -48,9 +48,11 @@ pub(super) fn read(
     }
     for (name, value) in &raw.headers {
         let key_path = at("headers").then(name);
-        if name.eq_ignore_ascii_case("authorization") || SecretRef::parse(value).is_some() {
-            let message = "this value is sent exactly as it is written\n\
-                hint: for a credential, use `secret_headers` with a reference such as \"env:NAME\"";
+        let message = "this value is sent exactly as it is written\n\
+            hint: for a credential, use `secret_headers` with a reference such as \"env:NAME\"";
+        if SecretRef::parse(value).is_some() {
+            loader.mistake(key_path.clone(), message);
+        } else if name.eq_ignore_ascii_case("authorization") {
             loader.warn(key_path.clone(), message);
         }
         if name.eq_ignore_ascii_case("authorization") {

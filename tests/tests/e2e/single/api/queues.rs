@@ -16,7 +16,7 @@ pub(super) fn sections(at: &str) -> String {
     format!(
         "[aws]\nregion = 'eu-central-1'\nendpoint = '{at}'\n\
          [queue]\nkind = 'sqs'\nsqs.url = '{at}/000000000000/events.fifo'\npressure.poll = '100ms'\n\
-         [queue.sqs.separate.large]\nurl = '{at}/000000000000/large.fifo'\n"
+         [queue.sqs.separate.large]\nurl = '{at}/000000000000/large.fifo'\ndead_letters = '{at}/000000000000/large-dead.fifo'\n"
     )
 }
 
@@ -26,9 +26,11 @@ async fn a_tenant_moves_to_a_separate_queue_without_a_restart_and_keeps_its_orde
     let database = Postgres::shared().database().await.unwrap();
     let application = Application::start().await;
     let stores = format!(
-        "{}[parking]\ndatabase = 'main'\n[worker]\nadmin_listen = '127.0.0.1:{}'\nvisibility = '3s'\ndrain = '1s'\n",
+        "{}[parking]\ndatabase = 'main'\n[worker]\nadmin_listen = '127.0.0.1:{}'\nvisibility = '3s'\ndrain = '1s'\n\
+         dead_letters = '{}/000000000000/events-dead.fifo'\n",
         shared_store_config(&database.url),
-        setup::port()
+        setup::port(),
+        aws.endpoint()
     );
     let site = site_with(&format!("{stores}{}", sections(&aws.endpoint())));
     let command = |arguments: &str| {

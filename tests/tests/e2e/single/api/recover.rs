@@ -265,7 +265,7 @@ async fn a_revoked_credential_is_reported_and_does_not_affect_ingest() {
     gateway.stop().await;
 
     std::fs::remove_file(site.path().join("provider.key")).unwrap();
-    site.expect("check --offline", 0, "recover.credential")
+    site.expect("check --offline", 78, "recover.credential")
         .await;
     let gateway = site.serve().await;
     gateway
@@ -340,7 +340,12 @@ async fn a_source_of_the_api_is_recovered_within_its_tenants_rate_and_only_an_ad
 async fn check_explains_each_mistake_in_recover() {
     let site = SingleSite::new("");
     for (plugin, keys, code, text) in [
-        ("github", GITHUB_WEBHOOK_CONFIG, 0, "so it recovers nothing"),
+        (
+            "github",
+            GITHUB_WEBHOOK_CONFIG,
+            78,
+            "so it recovers nothing",
+        ),
         ("github", "", 78, "set `app_id` instead"),
         (
             "github",

@@ -304,7 +304,7 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
         assert_eq!(code, 0, "{printed}");
     }
     let config = format!(
-        "[aws]\n{proxy_setting}\n[queue]\nurl = '{queue}'\nregion = 'eu-central-1'\n[parking]\npath = 'parking'\n[[routes]]\nto = []\n"
+        "[aws]\n{proxy_setting}\n[queue]\nurl = '{queue}'\ndead_letters = '{endpoint}/000000000000/events-dead.fifo'\nregion = 'eu-central-1'\n[parking]\npath = 'parking'\n[[routes]]\nto = []\n"
     );
     std::fs::write(directory.path().join("worker.toml"), config).unwrap();
     let mut check_command = worker::command(directory.path());
