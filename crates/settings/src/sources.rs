@@ -393,7 +393,7 @@ fn check_manifest(
         let hint = format!(
             "test it with a real delivery; `hookgate plugin inspect {plugin}` shows which details are uncertain"
         );
-        problems.push(Problem::warning(path.then("plugin"), message).hint(hint));
+        problems.push(Problem::note(path.then("plugin"), message).hint(hint));
     }
     problems.extend(check_key_hosts(source, manifest, path));
     let options = with_defaults(manifest, source);

@@ -237,12 +237,12 @@ async fn providers_are_listed_with_evidence_retries_identity_and_unsigned_parts(
 }
 
 #[tokio::test]
-async fn an_experimental_provider_loads_and_causes_a_warning() {
+async fn an_experimental_provider_loads_and_check_says_so() {
     let site = hookgate_tests::site::Site::new(&setup::base_config());
     let site = site.source("cases", "clio", &[("secret", SECRET.as_bytes())], "");
     let (passes, output) = site.check().await;
-    let warning = "`clio` is experimental: its scheme could not be confirmed";
-    assert!(passes && output.contains(warning), "{output}");
+    let note = "`clio` is experimental: its scheme could not be confirmed";
+    assert!(passes && output.contains(note), "{output}");
 }
 
 #[tokio::test]
