@@ -262,6 +262,7 @@ module "configuration_redis" {
 module "configuration_s3" {
   source = "../../modules/configuration"
 
+  payloads                      = module.bucket.client
   in_s3                         = true
   secret_refresh_seconds        = 2
   drain_delay_seconds           = 0
