@@ -4,7 +4,7 @@
 use hookgate_schema::parse_account;
 
 use crate::delivery::{Delivery, Verification};
-use crate::locate::{Located, has_token, locate};
+use crate::locate::{Located, has_token};
 use crate::ordering::KeyLocator;
 
 /// Returns the first account that the locator's alternatives find.
@@ -17,8 +17,8 @@ pub fn find_account(
     verified: &Verification,
 ) -> Option<String> {
     let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
-    for alternative in locator.alternatives() {
-        match locate(alternative, delivery, body, true) {
+    for alternative in &locator.0 {
+        match alternative.read(delivery, body, true) {
             Located::Nothing => {}
             Located::One(blank) if blank.trim().is_empty() => {}
             Located::One(text) if has_token(&text, verified) => return None,

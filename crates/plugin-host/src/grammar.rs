@@ -436,7 +436,7 @@ fn split_before_parts(
 }
 
 /// Returns whether `text` starts with a locator kind and a colon.
-fn begins_locator(text: &str) -> bool {
+pub(super) fn begins_locator(text: &str) -> bool {
     let kind = text.split_once(':').map(|(kind, _)| kind);
     kind.is_some_and(|kind| LocatorKind::ALL.iter().any(|known| known.name() == kind))
 }

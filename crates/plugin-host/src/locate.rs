@@ -1,11 +1,14 @@
 //! Reads the value at a locator, such as `json:/installation/id`, from an authenticated delivery.
 
+mod alternative;
+
 use std::borrow::Cow;
 
 use bytes::Bytes;
 use hookgate_net::body::multipart;
 use http::HeaderValue;
 
+pub(crate) use self::alternative::{Alternative, Condition, Operand};
 use crate::delivery::{Delivery, Verification, redact, url};
 use crate::json::{self, JsonValue};
 
@@ -45,12 +48,7 @@ pub(crate) fn has_token(value: &str, Verification { tokens, .. }: &Verification)
 }
 
 /// Reads a locator. With `needs_every_item`, an item of a batch that lacks the value counts as having another one.
-pub(crate) fn locate(
-    locator: &str,
-    delivery: &Delivery,
-    body: &Bytes,
-    needs_every_item: bool,
-) -> Located {
+fn locate(locator: &str, delivery: &Delivery, body: &Bytes, needs_every_item: bool) -> Located {
     let (kind, name) = locator.split_once(':').unwrap_or_default();
     let text = |value: &[u8]| Some(String::from_utf8_lossy(value).into_owned());
     let find_field = |fields: Fields<'_>| {

@@ -3,6 +3,7 @@
 //! A source's configuration is validated against the manifest and takes its defaults from it. Unknown keys are kept, so
 //! that the gateway can warn about a plugin that was built for a newer version.
 
+mod account;
 mod facts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use super::grammar::Grammar;
 use crate::crypto::{KeyForm, Keyring, PublicAlgorithm};
 use crate::delivery::EventPart;
 use crate::keys::{CertificateSpec, HostPattern};
+use crate::ordering::KeyLocator;
 
 /// A plugin's manifest.
 #[derive(Debug, Clone, Deserialize)]
@@ -137,8 +139,8 @@ pub struct Manifest {
     /// A short description of the ordering key that the plugin chooses, if no option determines it.
     pub ordered_by: Option<String>,
     /// The location of an event's account, which a source with `account = "auto"` uses.
-    #[serde(default, deserialize_with = "text")]
-    pub account: Option<String>,
+    #[serde(default, deserialize_with = "account::deserialize")]
+    pub account: Option<KeyLocator>,
     /// Whether the scheme signs the URL that the provider called.
     #[serde(default)]
     pub needs_public_url: bool,
@@ -245,11 +247,6 @@ fn notes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Er
         serde_json::Value::String(one) => vec![one],
         other => serde_json::from_value(other).unwrap_or_default(),
     })
-}
-
-/// Deserializes a string. Other values are ignored, because earlier versions accepted any value for the key.
-fn text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    Ok(serde_json::from_value(serde_json::Value::deserialize(from)?).ok())
 }
 
 fn yes() -> bool {

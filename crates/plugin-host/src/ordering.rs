@@ -4,14 +4,14 @@ use http::HeaderName;
 
 use crate::delivery::{Delivery, Verification, redact};
 use crate::grammar::{Grammar, LocatorKind, Locators, split_alternatives};
-use crate::locate::{Located, has_token, locate};
+use crate::locate::{Alternative, Located, has_token};
 
 /// The maximum number of alternatives. Each one may cost a pass over the body.
 const MAX_ALTERNATIVES: usize = 8;
 
-/// A source's `ordering_key`: one or more locators, separated by `|`.
+/// The location of an ordering key or an account: one or more alternatives, which are tried in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyLocator(Vec<String>);
+pub struct KeyLocator(pub(crate) Vec<Alternative>);
 
 /// The reason why an `ordering_key` is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +37,7 @@ pub enum KeyLocatorError {
 }
 
 impl KeyLocator {
-    /// Parses the setting. Returns `None` if it is blank.
+    /// Parses a setting, in which `|` separates the locators. Returns `None` if it is blank.
     pub fn parse(text: &str) -> Result<Option<Self>, KeyLocatorError> {
         use LocatorKind::{Form, Header, Json, JsonEach, Query};
         let text = text.trim();
@@ -67,22 +67,30 @@ impl KeyLocator {
         if headers.any(|name| redact::is_withheld(&name)) {
             return Err(KeyLocatorError::Withheld);
         }
-        Ok((!text.is_empty()).then(|| Self(locators.into_iter().map(str::to_owned).collect())))
+        let alternatives = locators.into_iter().map(|locator| Alternative {
+            locator: locator.into(),
+            conditions: Vec::new(),
+            segment: None,
+        });
+        Ok((!text.is_empty()).then(|| Self(alternatives.collect())))
     }
 
-    /// Returns the locators, in order.
-    pub fn alternatives(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(String::as_str)
+    /// Returns every locator that the value depends on, in order.
+    pub fn locators(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().flat_map(Alternative::locators)
     }
 
     /// Returns the first value that is unambiguous, is not blank, and does not contain the delivery's token.
     pub fn find(&self, delivery: &Delivery, verified: &Verification) -> Option<String> {
         let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
-        self.alternatives()
-            .filter_map(|locator| match locate(locator, delivery, body, false) {
-                Located::One(key) => Some(key),
-                Located::Nothing | Located::Several => None,
-            })
+        self.0
+            .iter()
+            .filter_map(
+                |alternative| match alternative.read(delivery, body, false) {
+                    Located::One(key) => Some(key),
+                    Located::Nothing | Located::Several => None,
+                },
+            )
             .find(|key| !key.trim().is_empty() && !has_token(key, verified))
     }
 }

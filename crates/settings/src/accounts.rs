@@ -6,7 +6,6 @@ use hookgate_backend::delivery::Name;
 use hookgate_config::problem::{KeyPath, nearest_name_hint};
 use hookgate_ingest::tenants::{AccountRule, Bindings, TenantAccounts, Tenants};
 use hookgate_plugin_host::manifest::{Manifest, SecretKind};
-use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_schema::{BoundAccounts, WrittenAccount};
 
 use super::Config;
@@ -123,7 +122,7 @@ pub(super) fn account_rule(source: &SourceSettings, manifest: &Manifest) -> Opti
     Some(AccountRule {
         locator: match source.account.as_ref()? {
             AccountSetting::At(locator) => locator.clone(),
-            AccountSetting::Auto => KeyLocator::parse(manifest.account.as_deref()?).ok()??,
+            AccountSetting::Auto => manifest.account.clone()?,
         },
         shared_name: Name::shared(&source.tenant, &source.name),
     })
@@ -174,7 +173,7 @@ pub(super) fn check(
     let mut problems = Vec::new();
     if let Some(unsigned) = rule
         .locator
-        .alternatives()
+        .locators()
         .find(|at| !manifest.signs_locator(options, at))
     {
         let message = format!(

@@ -401,15 +401,13 @@ pub(super) fn identity_rules(
     let account_headers = account
         .iter()
         .filter(|_| !manifest.every_delivery_has_id || manifest.id_per_attempt)
-        .flat_map(|rule| rule.locator.alternatives())
+        .flat_map(|rule| rule.locator.locators())
         .filter_map(|at| at.strip_prefix("header:"));
     let headers = manifest.content_headers.iter().map(String::as_str);
     let headers = headers.chain(account_headers);
     let mut unsigned = manifest.unsigned_parts(options);
     if let Some(key) = &source.ordering_key
-        && !key
-            .alternatives()
-            .all(|at| manifest.signs_locator(options, at))
+        && !key.locators().all(|at| manifest.signs_locator(options, at))
     {
         unsigned.insert(EventPart::Ordering);
     }
