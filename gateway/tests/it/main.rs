@@ -14,6 +14,7 @@
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]
 
+mod accounts;
 mod allocations;
 mod architecture;
 mod attacks;
