@@ -89,6 +89,32 @@ fn a_shopify_resource_keeps_its_order_from_creation_to_deletion() {
 }
 
 #[test]
+fn a_shopify_event_has_the_ordering_key_of_its_resources_webhooks() {
+    let key = |topic: &str, body: &str| {
+        event("shopify", &[("x-shopify-topic", topic)], body).ordering_key
+    };
+    for (topic, variable, webhook_topic) in [
+        ("Product", "productId", "products/update"),
+        ("DraftOrder", "draftOrderId", "draft_orders/update"),
+        ("Company", "companyId", "companies/update"),
+        ("Shop", "shopId", "shop/update"),
+    ] {
+        let body = format!(
+            r#"{{"query_variables":{{"mediaId":"gid://shopify/Video/9","{variable}":"gid://shopify/{topic}/7"}}}}"#
+        );
+        let expected = key(webhook_topic, r#"{"id":7}"#).unwrap();
+        assert_eq!(key(topic, &body), Some(expected));
+    }
+    assert_eq!(key("Product", r#"{"query_variables":{}}"#), None);
+    let headers = [
+        ("x-shopify-topic", "Product"),
+        ("shopify-resource-id", "gid://shopify/Product/7"),
+    ];
+    let without_variables = event("shopify", &headers, "{}");
+    assert_eq!(without_variables.ordering_key.unwrap(), "products/7");
+}
+
+#[test]
 fn a_slack_event_is_ordered_by_its_channel_in_any_location() {
     let event_for = |event_json: &str| {
         let body = format!(
