@@ -22,6 +22,7 @@ pub mod prune;
 pub mod queue;
 pub mod reshape;
 pub mod routing;
+pub mod signature;
 #[cfg(test)]
 mod simulation;
 pub mod telemetry;

@@ -33,6 +33,7 @@ use tokio::time::Instant;
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
 use crate::routing::route::{Route, RouteIndex};
+use crate::signature::without_owners_signature;
 
 /// What a configuration file says about a destination, apart from its settings.
 #[derive(Default)]
@@ -111,6 +112,11 @@ impl<D: Deliver> ActiveDestination<D> {
 }
 
 impl<D> ActiveDestination<D> {
+    /// Returns the event with which an attempt must start, if the destination may not get all of `event`.
+    pub fn restrict<'a>(&self, event: &'a Received<'_>) -> Option<Box<Received<'a>>> {
+        (self.declaration.is_owned).then(|| without_owners_signature(event))?
+    }
+
     /// Returns whether the destination has metric series. A tenant's destination has none while it is idle.
     pub fn has_metrics(&self) -> bool {
         !self.declaration.is_owned || self.has_activity()

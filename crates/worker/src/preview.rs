@@ -11,6 +11,7 @@ use hookgate_engine::reshape::Reshaper;
 use hookgate_engine::reshape::input::InputCache;
 use hookgate_engine::reshape::script::{Script, any_passes};
 use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex};
+use hookgate_engine::signature::without_owners_signature;
 use hookgate_mask::{MASK, is_credential_name};
 use hookgate_message::{KeptNames, Message, Received};
 use hookgate_template::program::Item;
@@ -98,6 +99,7 @@ pub(crate) struct PreviewedRoute {
 }
 
 pub(crate) struct PreviewedDestination {
+    pub is_owned: bool,
     pub http: Option<Box<Http>>,
     pub reshaper: Box<Reshaper>,
     pub hidden_headers: Vec<String>,
@@ -262,6 +264,8 @@ impl PreviewedDestination {
         if let Some(error) = &self.error {
             return Err(Failure::unavailable(error).into());
         }
+        let restricted = without_owners_signature(event).filter(|_| self.is_owned);
+        let event = restricted.as_deref().unwrap_or(event);
         let mut resource = None;
         if let Some(refetch) = &self.reshaper.refetch {
             let path = refetch.path.text(event, cache).await?;
@@ -372,6 +376,7 @@ mod tests {
         assert_eq!(event.context.query.as_deref(), Some(QUERY));
 
         let destination = PreviewedDestination {
+            is_owned: false,
             http: None,
             reshaper: Box::default(),
             hidden_headers: Vec::new(),

@@ -11,9 +11,14 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::input::{InputCache, copy, decode};
 use super::shares::{MAX_OUTPUT_GROWTH, Share};
+use crate::signature::{has_owners_signature, without_owners_signature};
 
 /// A compiled filter, template or transform.
 #[derive(Clone)]
+#[allow(
+    clippy::struct_excessive_bools,
+    reason = "the properties are independent of each other"
+)]
 pub struct Script {
     /// The code to run.
     pub program: Arc<dyn Program>,
@@ -27,6 +32,8 @@ pub struct Script {
     pub analysis: Arc<Analysis>,
     /// Whether it belongs to a tenant of the management API.
     pub is_untrusted: bool,
+    /// Whether it belongs to a global route or destination. No other script sees [the owner's signature](crate::signature).
+    pub is_global: bool,
     /// Identifies the source of a filter or template, also across processes.
     pub digest: u64,
 }
@@ -74,6 +81,7 @@ impl Script {
             keeps_charset: false,
             analysis: Arc::default(),
             is_untrusted: true,
+            is_global: false,
             digest: 1,
         }
     }
@@ -108,9 +116,27 @@ impl Script {
         ))
     }
 
+    /// Returns the script's input, if it may not see all of `event`.
+    fn restrict<'a>(&self, event: &'a Received<'_>) -> Option<Box<Received<'a>>> {
+        (!self.is_global).then(|| without_owners_signature(event))?
+    }
+
+    /// Returns `None` if the script's input has the owner's signature, because a tenant's scripts use the same cache.
+    fn usable_cache<'a>(
+        &self,
+        event: &Received<'_>,
+        cache: &'a InputCache,
+    ) -> Option<&'a InputCache> {
+        (!self.is_global || !has_owners_signature(event)).then_some(cache)
+    }
+
     fn small_input(&self, event: &Received<'_>, cache: &InputCache) -> Option<Input> {
+        let restricted = self.restrict(event);
+        let event = restricted.as_deref().unwrap_or(event);
         if self.reads_body {
-            cache.small_input(event, self.keeps_charset)
+            self.usable_cache(event, cache)
+                .unwrap_or(&InputCache::default())
+                .small_input(event, self.keeps_charset)
         } else {
             Some(copy(event, b"").into())
         }
@@ -186,20 +212,23 @@ impl Script {
         cache: &InputCache,
     ) -> Result<Vec<Item>, FailedAttempt> {
         let small = self.small_input(event, cache);
-        let (mut items, input) = match small
+        let cache = self.usable_cache(event, cache);
+        let brief_result = small
             .as_ref()
-            .and_then(|input| Some((self.program.run_briefly(input)?, input.clone())))
-        {
-            Some(result) => result,
-            None => {
-                Box::pin(self.run_elsewhere(event, small.or_else(|| cache.large.get().cloned())))
-                    .await?
-            }
+            .and_then(|input| Some((self.program.run_briefly(input)?, input.clone())));
+        let (mut items, input) = if let Some(result) = brief_result {
+            result
+        } else {
+            let input = small.or_else(|| cache?.large.get().cloned());
+            Box::pin(self.run_elsewhere(event, input)).await?
         };
         for item in items.iter_mut().filter(|item| item.content_type.is_none()) {
             item.content_type.clone_from(&input.event().content_type);
         }
-        if self.reads_body && event.body.len() > MAX_MESSAGE {
+        if let Some(cache) = cache
+            && self.reads_body
+            && event.body.len() > MAX_MESSAGE
+        {
             cache.large.get_or_init(|| input);
         }
         Ok(items)
@@ -210,6 +239,8 @@ impl Script {
         event: &Received<'_>,
         input: Option<Input>,
     ) -> Result<(Vec<Item>, Input), FailedAttempt> {
+        let restricted = self.restrict(event);
+        let event = restricted.as_deref().unwrap_or(event);
         let keeps_charset = self.keeps_charset;
         let run_result = self.share(event).run(|| {
             let program = Arc::clone(&self.program);
@@ -293,6 +324,44 @@ mod tests {
 
         fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
             self.run(input).ok()
+        }
+    }
+
+    /// Has one item for each header.
+    struct Headers;
+
+    impl Program for Headers {
+        fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
+            let headers = input.event().headers.iter();
+            Ok(headers.map(|_| Item::default()).collect())
+        }
+
+        fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
+            self.run(input).ok()
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_global_script_sees_the_owners_signature_although_the_cache_is_shared() {
+        let request = r#""kept":["x-proof"],"headers":[["x-proof","hush"]],"generation""#;
+        let message = sample("a", "e1", 1).with("\"generation\"", request).whole();
+        for size in [1, MAX_MESSAGE + 1] {
+            let event = Received {
+                source: "platform_orders",
+                body: vec![b'x'; size].into(),
+                ..Received::read(&message).unwrap()
+            };
+            let cache = InputCache::default();
+            for is_global in [true, false, true] {
+                let script = Script {
+                    program: Arc::new(Headers),
+                    reads_body: true,
+                    is_global,
+                    ..Script::invalid_filter()
+                };
+                let items = script.run(&event, &cache).await.unwrap();
+                assert_eq!(items.len(), usize::from(is_global), "{size}");
+            }
         }
     }
 

@@ -204,9 +204,7 @@ impl PendingEvent {
             },
             signature_headers: ready_source
                 .map_or(&[], |ready_source| &ready_source.signature_headers),
-            // With the signature, a tenant could send the delivery again in the name of another account.
             kept_signatures: ready_source
-                .filter(|_| *self.tenant() == self.source.tenant)
                 .and_then(|ready_source| ready_source.kept_signatures.as_ref()),
             unsigned: ready_source.map_or(&[], |ready_source| &ready_source.identity.unsigned),
             is_body_signed: self.is_body_signed,

@@ -87,17 +87,9 @@ impl AuthenticatedDelivery {
         (account, recipient)
     }
 
-    /// Has the signatures that would also authenticate a forged body masked like tokens, unless the source keeps them. Only
-    /// its own tenant gets kept signatures.
-    fn mask_reusable_signatures(
-        &mut self,
-        source: &Source,
-        ready: &ReadySource,
-        recipient: Option<&Recipient>,
-    ) {
-        let is_other_tenant =
-            recipient.is_some_and(|recipient| recipient.tenant.name != source.tenant);
-        if ready.kept_signatures.is_none() || is_other_tenant {
+    /// Has the signatures that would also authenticate a forged body masked like tokens, unless the source keeps them.
+    fn mask_reusable_signatures(&mut self, ready: &ReadySource) {
+        if ready.kept_signatures.is_none() {
             let verified = &mut self.verified;
             verified.tokens.append(&mut verified.reusable_signatures);
         }
@@ -139,7 +131,7 @@ impl Identifier {
         mut authenticated: AuthenticatedDelivery,
     ) -> Result<PendingEvent, Outcome> {
         let (account, recipient) = authenticated.account_and_recipient(source, &ready.identity);
-        authenticated.mask_reusable_signatures(source, ready, recipient.as_ref());
+        authenticated.mask_reusable_signatures(ready);
         let AuthenticatedDelivery {
             delivery,
             mut event,

@@ -1,6 +1,6 @@
 //! Compares the routes with the gateway's sources, which only `hookgate.toml` has in the same file.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_delivery::pattern::matches_pattern;
@@ -10,7 +10,7 @@ use hookgate_engine::routing::route::{
 };
 use hookgate_schema::{RequestMode, Unmatched};
 
-use super::file::File;
+use super::file::{File, is_in_tenant};
 use super::pattern_lint::{
     comparison_hint, name_pattern_hint, never_equal_warning, never_matches_warning,
     source_pattern_hint, type_pattern_hint,
@@ -52,11 +52,19 @@ pub(super) fn check(
     let original_destinations = file
         .all_destinations()
         .filter(|to| to.section.request == Some(RequestMode::Original));
-    let original_destinations: HashSet<_> = original_destinations.map(|to| to.name).collect();
+    let original_destinations: HashMap<_, _> = original_destinations
+        .map(|to| (to.name, to.tenant))
+        .collect();
     let mut matched_sources = vec![MatchedSources::default(); routes.len()];
     for source in sources {
         let mut is_routed = false;
         let mut original_destination = None;
+        let is_received = source.name.contains('_');
+        // At a global destination, the signature depends on the owner's source, which has its own warning.
+        let may_miss_signature = |name: &&String| {
+            let tenant = original_destinations.get(*name);
+            tenant.is_some_and(|tenant| tenant.is_some() || !is_received)
+        };
         for (position, route) in routes_of(&index, source) {
             matched_sources[position].names.insert(source.name);
             *matched_sources[position]
@@ -65,10 +73,8 @@ pub(super) fn check(
                 .or_default() |= source.has_types;
             if route.kinds().any(|kind| can_match(kind, source.plugin)) {
                 is_routed = true;
-                original_destination = original_destination.or(route
-                    .to
-                    .iter()
-                    .find(|name| original_destinations.contains(*name)));
+                original_destination =
+                    original_destination.or(route.to.iter().find(may_miss_signature));
             }
         }
         if !is_routed {
@@ -86,10 +92,10 @@ pub(super) fn check(
                 ..problem
             }),
         );
-        if let Some(name) = original_destination.filter(|_| source.name.contains('_')) {
+        if let Some(name) = original_destination.filter(|_| is_received) {
             let message = format!(
-                "the destination `{name}` has `request = \"original\"`, but the events of a bound account never have the \
-                 provider's signature\nhint: let the application verify Hookgate's signature instead"
+                "the destination `{name}` has `request = \"original\"`, but a tenant's destination never gets the \
+                 provider's signature from a shared source\nhint: let the application verify Hookgate's signature instead"
             );
             problems.push(Problem::warning(source.at.clone(), message));
         } else if let Some(name) = original_destination.filter(|_| !source.keeps_signature) {
@@ -180,7 +186,7 @@ fn unused_pattern_warnings(
     };
     if !has_tenant {
         // A tenant's route has no key `tenant`.
-        let key_path = if routes::is_tenant_route(at) {
+        let key_path = if is_in_tenant(at) {
             at.clone()
         } else {
             at.then("tenant")

@@ -162,6 +162,11 @@ pub(super) fn table_of(tenant: Option<&str>) -> KeyPath {
     })
 }
 
+/// Returns whether a key is in a tenant's table.
+pub(super) fn is_in_tenant(at: &KeyPath) -> bool {
+    at.keys().first().is_some_and(|table| table == "tenants")
+}
+
 /// A global destination or a tenant's destination.
 pub(super) struct DeclaredDestination<'a> {
     /// The name in commands, metrics and stores.

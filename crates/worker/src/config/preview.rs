@@ -96,6 +96,7 @@ impl WorkerSections {
                 .extend(["webhook-id", "webhook-timestamp", "webhook-signature"].map(Into::into));
         }
         let mut previewed = PreviewedDestination {
+            is_owned: declared.tenant.is_some(),
             http: match destinations::build(file, declared, loader).map(|built| built.call) {
                 Some(ConfiguredDestination::Http(http)) => Some(http),
                 _ => None,

@@ -17,7 +17,7 @@ use hookgate_template::program::{Program, TransformSource};
 use hookgate_template::{FORM, Format, Template, validate};
 use http::HeaderName;
 
-use super::file::{File, Retry, table_of};
+use super::file::{File, Retry, is_in_tenant, table_of};
 use super::loader::{Fingerprint, Loader, SecretSource};
 
 const MAX_HEADERS: usize = 32;
@@ -55,6 +55,7 @@ pub(super) fn compile_script(
         keeps_charset: false,
         analysis: Arc::new(analysis),
         is_untrusted: file.is_api_tenant,
+        is_global: !is_in_tenant(at),
         digest: digest.finish(),
     };
     if let Some(failure) = script.certain_failure() {
@@ -211,6 +212,7 @@ fn read_transform(
         keeps_charset: name != "split",
         analysis: Arc::default(),
         is_untrusted: file.is_api_tenant,
+        is_global: !is_in_tenant(at),
         digest: 0,
     })
 }

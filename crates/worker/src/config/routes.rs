@@ -12,7 +12,7 @@ use hookgate_message::Name;
 use hookgate_schema::{Destination, Route as Written};
 use hookgate_template::Format;
 
-use super::file::{File, table_of};
+use super::file::{File, is_in_tenant, table_of};
 use super::loader::Loader;
 use super::{pattern_lint, reshape};
 
@@ -110,14 +110,9 @@ pub(super) fn build_index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> R
     index.unmatched = UnmatchedRules {
         default: file.queue.unmatched,
         tenants: tenants.collect(),
-        global_routes: routes.partition_point(|(at, _)| !is_tenant_route(at)),
+        global_routes: routes.partition_point(|(at, _)| !is_in_tenant(at)),
     };
     index
-}
-
-/// Returns whether the route at this place belongs to a tenant.
-pub(super) fn is_tenant_route(at: &KeyPath) -> bool {
-    at.keys().first().is_some_and(|table| table == "tenants")
 }
 
 fn compile_filter(

@@ -163,6 +163,8 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         permit: &ThrottlePermit<'_>,
         response: &mut ResponseCapture,
     ) -> Result<Result<(), FailedAttempt>, AttemptEnd> {
+        let restricted = active.restrict(event);
+        let event = restricted.as_deref().unwrap_or(event);
         let Some(reshaper) = &active.declaration.reshaper else {
             return Ok(active
                 .destination

@@ -104,13 +104,15 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         }
     }
 
-    /// Runs the steps before the template. Returns `None` if the filters exclude the event.
+    /// Runs the steps before the template. Returns `None` if the filters exclude the event. They belong to the routes, and
+    /// so get the `unrestricted` event.
     async fn prepare_items(
         &self,
+        unrestricted: &Received<'_>,
         event: &Received<'_>,
         cache: &InputCache,
     ) -> Result<Option<Items>, FailedAttempt> {
-        let has_passed = any_passes(&self.filters, event, cache).await?;
+        let has_passed = any_passes(&self.filters, unrestricted, cache).await?;
         let items = match &self.active.declaration.reshaper {
             _ if !has_passed => None,
             Some(reshaper) => Some(reshaper.items(event, cache, self.probe_order()).await?),
@@ -134,11 +136,12 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let Self { name, active, .. } = *self;
         let breaker = &self.destination.breaker;
         let ((permit, _slot), fetched) = self.next_turn(delay, has_failed, error, lease).await?;
-        let fetched_event = fetched.as_ref().map(FetchedMessage::read);
-        let fetched_event = fetched_event
-            .transpose()
-            .map_err(|error| self.end_with_failure(error.to_string()))?;
-        let (event, cache) = fetched_event.unwrap_or((self.event, self.cache));
+        let fetched_event = fetched.as_ref().map(FetchedMessage::read).transpose();
+        let fetched_event =
+            fetched_event.map_err(|error| self.end_with_failure(error.to_string()))?;
+        let (unrestricted, cache) = fetched_event.unwrap_or((self.event, self.cache));
+        let restricted = active.restrict(unrestricted);
+        let event = restricted.as_deref().unwrap_or(unrestricted);
         let mut items = Ok(Items::Original);
         if active.declaration.reshaper.is_some() || !self.filters.is_empty() {
             let waiting = Waiting {
@@ -146,7 +149,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 has_failed,
                 breaker,
             };
-            let item_preparation = Box::pin(self.prepare_items(event, cache));
+            let item_preparation = Box::pin(self.prepare_items(unrestricted, event, cache));
             let prepared_items = self
                 .wait_for(item_preparation, waiting, false, error, lease)
                 .await?;

@@ -4,6 +4,8 @@ mod before_binding;
 mod check;
 mod fleet;
 mod limits;
+mod operator;
+mod selection;
 
 use hookgate_tests::sign;
 
