@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { scenario, until } from './scenario.mjs';
+import { GLOBAL, scenario, until } from './scenario.mjs';
 
 const MARKUP = '<script>alert(1)</script>';
 
@@ -183,4 +183,27 @@ scenario('an unbound account is bound, and its earlier events are replayed to th
   await sees('No account is bound');
   await open('/tenants/acme/sources');
   assert.doesNotMatch(await text(), /Shared sources/);
+});
+
+scenario('the parked keys and the events of a shared source are retried and replayed for all its tenants', { sections: GLOBAL }, async ({ sample, page, signInAs, open, finds, sees, follow, press }) => {
+  await sample.addTenant('platform');
+  await sample.share('platform');
+  await sample.api('PUT', 'tenants/acme', {});
+  await sample.api('PUT', 'tenants/acme/accounts/platform/orders/bound', {});
+  sample.respond = () => [422, 'out of stock'];
+  for (const shop of ['bound', 'unbound']) await sample.send('platform', { customer: shop, shop });
+  await until('both keys are parked', async () => (await sample.api('GET', 'events?state=parked&destination=archive')).items.length === 2);
+  await signInAs();
+  await open('/parked?source=platform/orders');
+  await sees('acme/platform_orders');
+  sample.respond = () => [200, 'ok'];
+  await page.getByText('Retry all…').click();
+  await press('Retry all keys');
+  await until('both events are delivered', async () => (await sample.api('GET', 'events?state=delivered&destination=archive')).items.length === 2);
+
+  await open('/events?source=platform/orders');
+  await follow('Replay these…');
+  await page.getByRole('button', { name: /^Replay / }).click();
+  await page.waitForURL(/console\/replays\/\d+/);
+  await finds('/replays', 'completed');
 });

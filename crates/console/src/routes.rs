@@ -60,7 +60,19 @@ fn shared_pages() -> Routes {
             "/accounts",
             get_route(accounts::list).merge(post_route(accounts::change)),
         )
-        .route("/parked", get_route(parked_list::list))
+        .route(
+            "/parked",
+            get_route(parked_list::list).merge(post_route(parked_list::retry)),
+        )
+        .route(
+            "/replays",
+            get_route(replays::list).merge(post_route(replays::create)),
+        )
+        .route("/replays/new", get_route(replays::preview))
+        .route(
+            "/replays/{object}",
+            get_route(replays::show).merge(post_route(replays::cancel)),
+        )
         .route(
             "/tokens",
             get_route(tokens::list).merge(post_route(tokens::revoke)),
@@ -103,19 +115,9 @@ fn tenant_pages() -> Routes {
         .route("/routes", get_route(routing::list))
         .route("/new-route", editor_route::<RouteForm>())
         .route("/routes/{object}/edit", editor_route::<RouteForm>())
-        .route("/parked", post_route(parked_list::retry))
         .route(
             "/parked/key",
             get_route(parked::show).merge(post_route(parked::change)),
-        )
-        .route(
-            "/replays",
-            get_route(replays::list).merge(post_route(replays::create)),
-        )
-        .route("/replays/new", get_route(replays::preview))
-        .route(
-            "/replays/{object}",
-            get_route(replays::show).merge(post_route(replays::cancel)),
         )
         .route(
             "/limits",

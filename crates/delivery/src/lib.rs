@@ -12,7 +12,6 @@ pub mod history;
 pub mod item;
 pub mod outcome;
 pub mod parking;
-pub mod pattern;
 #[cfg(feature = "postgres")]
 pub mod postgres_error;
 pub mod processed;
@@ -20,3 +19,5 @@ pub mod program;
 pub mod retries;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+
+pub use hookgate_message::pattern;

@@ -13,6 +13,8 @@
 //! | `received` | [`Received`], a message parsed for a consumer |
 //! | `headers` | converts an event into HTTP request headers |
 //! | `text` | checks which characters the queue accepts |
+//! | [`pattern`] | matches text against patterns with `*` |
+//! | [`selector`] | decides which events a selector such as `OWNER/SOURCE` stands for |
 //! | [`escape`] | escapes untrusted text for display on a terminal |
 
 mod body;
@@ -22,8 +24,10 @@ pub mod escape;
 mod headers;
 mod identity;
 mod message;
+pub mod pattern;
 mod pointer;
 mod received;
+pub mod selector;
 mod text;
 
 pub use body::{Encoding, NotBase64};

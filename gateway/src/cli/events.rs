@@ -95,8 +95,9 @@ pub struct EventFilter {
 }
 
 impl EventFilter {
-    pub(super) fn for_source(source: Option<String>) -> Self {
+    pub(super) fn for_source(tenant: Option<String>, source: Option<String>) -> Self {
         Self {
+            tenant,
             source,
             ..Self::default()
         }

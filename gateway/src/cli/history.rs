@@ -69,7 +69,7 @@ pub struct SourceFilter {
     /// Only events of this tenant
     #[arg(long, value_parser = parse_name)]
     tenant: Option<String>,
-    /// Only events of this source; the tenant may be omitted, and in a search `*` matches any text
+    /// Only events of this source, including those of its bound accounts; the tenant may be omitted, and in a search `*` matches any text
     #[arg(long, value_name = "TENANT/SOURCE", value_parser = parse_name)]
     source: Option<String>,
     #[command(flatten)]

@@ -33,6 +33,9 @@ pub struct ListenCommand {
     /// Only events from this source [default: all]
     #[arg(value_name = "TENANT/SOURCE")]
     source: Option<String>,
+    /// Only events of this tenant
+    #[arg(long, value_parser = super::history::parse_name)]
+    tenant: Option<String>,
     /// Your application's URL; each event is sent as the worker would send it, but unsigned [default: only print
     /// the events]
     #[arg(long, value_name = "URL")]
@@ -97,16 +100,6 @@ impl ListenCommand {
                     Ok(api) => return HistoryFollower::new(api, forwarder)?.follow(),
                     Err(error) => forwarder.warn(&format!("the history cannot be read: {error}")),
                 }
-            }
-            let mut shared_sources = loaded
-                .settings
-                .sources
-                .iter()
-                .filter(|source| source.account.is_some());
-            if let Some(named) = &self.source
-                && shared_sources.any(|source| source::full_name(source) == *named)
-            {
-                forwarder.warn_of_bound_accounts(named);
             }
             if sections.delivers() {
                 forwarder.warn(

@@ -141,7 +141,7 @@ fn named_event<'a>(visit: &Visit, events: &'a List<Event>) -> Option<&'a Event> 
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let mut filter_fields = visit.fields.select(&TEXT_FILTER_FIELDS);
-    let can_replay = filter_fields.is_empty() && visit.tenant.is_some() && visit.can_act();
+    let can_replay = filter_fields.is_empty() && visit.can_act_on_list();
     filter_fields.extend(visit.fields.select(&FILTER));
     let is_live = visit.fields.get("live").is_some();
     let events: Result<List<Event>> = visit

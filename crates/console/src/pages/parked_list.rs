@@ -177,7 +177,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let page: List<ParkedKey> = visit.get(&page_target(&visit, "/parked", &filter)).await?;
     let summary = Summary::read(&visit, &filter).await?;
     let url = visit.link("/parked");
-    let can_retry = visit.tenant.is_some() && visit.can_act();
+    let can_retry = visit.can_act_on_list();
     let rest = visit.fields.get("rest");
     let body = html! {
         form.filters role="search" {

@@ -1,4 +1,4 @@
-//! Previews, creates, follows and cancels a tenant's replay jobs.
+//! Previews, creates, follows and cancels replay jobs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -110,9 +110,16 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
     filter
         .entry("until")
         .or_insert_with(|| rfc3339(Timestamp(visit.now)));
-    let destinations: List<TenantObject> = visit.get("/destinations").await?;
+    let destinations = match visit.tenant {
+        Some(_) => {
+            visit
+                .get::<List<TenantObject>>("/destinations")
+                .await?
+                .items
+        }
+        None => Vec::new(),
+    };
     let names: Vec<_> = destinations
-        .items
         .iter()
         .map(|destination| destination.name.as_str())
         .collect();

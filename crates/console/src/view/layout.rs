@@ -30,7 +30,7 @@ const SECTIONS: [(&str, &str, Shown); 16] = [
     ("destinations", "Destinations", Shown::Always),
     ("routes", "Routes", Shown::ForOneTenant),
     ("parked", "Parked keys", Shown::Always),
-    ("replays", "Replays", Shown::ForOneTenant),
+    ("replays", "Replays", Shown::Always),
     ("limits", "Limits", Shown::ForOneTenant),
     ("portal-links", "Portal links", Shown::ToAdmin),
     ("settings", "Settings", Shown::ToAdmin),

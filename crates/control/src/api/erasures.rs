@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use axum::response::Response;
 use hookgate_history::Filter;
-use hookgate_message::Name;
+use hookgate_message::{Name, selector};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -31,7 +31,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 struct Erasure {
     /// The tenant, which need not exist any more.
     tenant: String,
-    /// The name of the event's source.
+    /// The event's source, as `OWNER/SOURCE` or by its name. Only the tenant's own events are erased.
     source: Option<String>,
     /// The provider's id, the `ce-id`, or the id of one of the event's deliveries.
     id: Option<String>,
@@ -63,6 +63,7 @@ async fn erase_events(
         all: is_all,
     } = erasure;
     check_terms([("id", &id)])?;
+    let source = source.map(|source| selector::name_within(&tenant, &source));
     for (field, name) in [
         ("tenant", Some(Name::new(&tenant))),
         ("source", source.as_deref().map(Name::of_source)),

@@ -45,7 +45,7 @@ struct TimelineQuery {
     tenant: Option<String>,
     /// The provider's id, the `ce-id`, or the id of one of the event's deliveries.
     id: String,
-    /// The name of the source, or `TENANT/SOURCE`.
+    /// The source, as `OWNER/SOURCE` or by its name.
     source: Option<String>,
 }
 

@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use hookgate_config::units::Period;
+use hookgate_message::Name;
 use hookgate_schema::api::{NumberOrText, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -56,7 +57,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 struct KeyFilter {
     /// One key. A list then has up to 20 of its events, with their bodies.
     key: Option<String>,
-    /// The name of the source. `*` matches any text.
+    /// The source, as `OWNER/SOURCE` or by its name. `*` matches any text. Without a tenant in the path, a shared source includes
+    /// the keys of all tenants, and `skip` and `drop` need the owner.
     source: Option<String>,
     /// The type of the key's first event. `*` matches any text.
     #[serde(rename = "type")]
@@ -125,7 +127,10 @@ impl KeyFilter {
                     .map(|names| [names, vec![UNROUTED_DESTINATION.into()]].concat()),
             },
             key: self.key,
-            source: self.source,
+            source: self.source.map(|source| match scope.tenant_name() {
+                None if Name::of_source(&source).is_some() => format!("*/{source}"),
+                _ => source,
+            }),
             kind: self.kind,
             since,
             until,
@@ -240,7 +245,7 @@ async fn list_parked_keys(
     parked_page_response(&tenant, request).await
 }
 
-/// Lists the parked keys of all tenants. The filter `source` matches `TENANT/SOURCE`.
+/// Lists the parked keys of all tenants.
 #[utoipa::path(get, path = "/parked", tag = "parked", params(KeyFilter, Paging, EventOptions), responses((status = OK, description = "One page", body = ParkedPage)))]
 async fn list_all_parked_keys(all: Scoped, query: KeyQuery) -> ApiResult<Response> {
     list_parked_keys(all, query).await
@@ -275,6 +280,16 @@ async fn change_parked_keys(
         return Err(ApiError::invalid(
             "filter.id",
             "only `skip` changes a single event",
+        ));
+    }
+    let is_name = |source: &str| Name::of_source(source).is_some();
+    if matches!(change.action, ParkedAction::Skip | ParkedAction::Drop)
+        && tenant.scope.tenant_name().is_none()
+        && change.filter.source.as_deref().is_some_and(is_name)
+    {
+        return Err(ApiError::invalid(
+            "filter.source",
+            "the source names no tenant\nhint: write it as OWNER/SOURCE, or as */SOURCE for all tenants",
         ));
     }
     let rate = change.rate.or(change.total_rate);
@@ -312,7 +327,7 @@ async fn change_parked_keys(
     Ok(reply::with_warnings(response, warning.as_slice()))
 }
 
-/// Retries the parked keys of all tenants, stops their retry, or removes their events. `source` matches `TENANT/SOURCE`.
+/// Retries the parked keys of all tenants, stops their retry, or removes their events.
 #[utoipa::path(
     post, path = "/parked", tag = "parked", params(DryRun), request_body = ParkedChange,
     responses((status = OK, description = "The keys that were changed", body = ParkedPage)),

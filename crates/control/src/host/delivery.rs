@@ -222,7 +222,7 @@ pub struct ParkedRequest {
     pub destinations: Option<Vec<String>>,
     /// Selects only this key.
     pub key: Option<String>,
-    /// A pattern for the name of the source.
+    /// A selector of sources. Without a tenant, it must include the owner.
     pub source: Option<String>,
     /// A pattern for the type of a key's first event.
     pub kind: Option<String>,

@@ -65,7 +65,8 @@ convert_states!(State => EventState, EventState => State);
 pub struct EventFilter {
     /// Without a tenant in the path: the tenant's name. It need not exist any more.
     pub(super) tenant: Option<String>,
-    /// The name of the source. `*` matches any text.
+    /// The source, as `OWNER/SOURCE` or by its name. `*` matches any text. A shared source includes the events of bound accounts,
+    /// but within one tenant a name alone is one of its own sources.
     source: Option<String>,
     /// The event type. `*` matches any text.
     #[serde(rename = "type")]

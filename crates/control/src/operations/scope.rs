@@ -104,6 +104,12 @@ impl TenantScope {
         self.document.accounts.contains_key(&name.replace('_', "/"))
     }
 
+    /// Returns `OWNER/SOURCE` for a source of this name that the tenant does not have, but has accounts at.
+    pub fn shared_source_named(&self, name: &str) -> Option<&String> {
+        let mut sources = self.document.accounts.keys();
+        sources.find(|source| !self.has_source(name) && source.split('/').nth(1) == Some(name))
+    }
+
     /// Returns whether the token could replace the secrets of one of the tenant's sources, or is not a tenant token.
     pub fn may_change_source(&self, name: &str) -> bool {
         let tenant_may_set = |source| check_for_tenant(source, &self.document).is_ok();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::events::{Event, EventFilter, Gap, gaps_and_warnings, scope_filter};
+use super::events::{Event, EventFilter, Gap, gaps_and_warnings, scope_filter, tenant_name};
 use super::scope::{TenantScope, check_terms};
 use crate::problem::{ApiError, ApiResult, Finding};
 
@@ -171,14 +171,14 @@ fn narrow_filter_by_index(
         // The id of a delivery leads to its event, even if that delivery was a duplicate.
         if Uuid::try_parse(value).is_ok() {
             let timeline = store.timelines(value, &scope_filter(scope), 1)?.0.pop();
-            candidates.extend(
-                timeline
-                    .and_then(|timeline| timeline.event)
-                    .map(|event| Filter {
-                        source: filter.source.clone().or(Some(event.source)),
-                        ..filter_with(Some(&event.id), None)
-                    }),
-            );
+            candidates.extend(timeline.and_then(|timeline| timeline.event).map(|event| {
+                Filter {
+                    tenant: (filter.tenant.clone())
+                        .or_else(|| filter.source.is_none().then(|| tenant_name(&event.source))),
+                    source: filter.source.clone().or(Some(event.source)),
+                    ..filter_with(Some(&event.id), None)
+                }
+            }));
         }
     }
     if filter.key.is_none() {
@@ -202,6 +202,16 @@ fn unindexed_field_warning() -> Finding {
         message: "a JSON field is found only in events that arrived while their source listed it in `search`".into(),
         hint: Some("search for its value as text instead".into()),
     }
+}
+
+/// Returns the warning for a tenant's filter that has a shared source's name without the owner.
+fn shared_source_warning(scope: &TenantScope, filter: &Filter) -> Option<Finding> {
+    let source = scope.shared_source_named(filter.source.as_deref()?)?;
+    Some(Finding {
+        field: "source".into(),
+        message: "the tenant has no source of its own with this name".into(),
+        hint: Some(format!("write the shared source as {source}")),
+    })
 }
 
 pub(crate) fn search(
@@ -252,6 +262,7 @@ pub(crate) fn search(
     };
     let (gaps, removal) = gaps_and_warnings(&page.gaps, page.removed, &filter, scope);
     warnings.extend(removal);
+    warnings.extend(shared_source_warning(scope, &filter));
     warnings.extend(
         (page.events.is_empty() && !filter.fields.is_empty()).then(unindexed_field_warning),
     );

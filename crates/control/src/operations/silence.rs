@@ -101,30 +101,17 @@ pub(crate) fn event_gaps(
         return Err(ApiError::not_found("source"));
     }
     let tenant = &scope.tenant;
-    // Other tenants have most events of a shared source.
-    let shared = scope
-        .is_shared(source)
-        .then(|| format!("{tenant}_{source}"));
-    let names: Vec<_> = shared
-        .into_iter()
-        .chain([format!("{tenant}/{source}")])
-        .collect();
     let find_event_time = |order, since, until| {
-        let mut event_times = Vec::new();
-        for name in &names {
-            let filter = Filter {
-                source: Some(name.clone()),
-                since: Some(since),
-                until: Some(until),
-                ..Filter::default()
-            };
-            let first_match = store.search(&filter, order, None, 1)?.events.pop();
-            event_times.extend(first_match.map(|event| event.received_at));
-        }
-        Ok(match order {
-            Order::OldestFirst => event_times.into_iter().min(),
-            Order::NewestFirst => event_times.into_iter().max(),
-        })
+        let filter = Filter {
+            // Other tenants have most events of a shared source.
+            tenant: (!scope.is_shared(source)).then(|| tenant.clone()),
+            source: Some(format!("{tenant}/{source}")),
+            since: Some(since),
+            until: Some(until),
+            ..Filter::default()
+        };
+        let first_match = store.search(&filter, order, None, 1)?.events.pop();
+        Ok(first_match.map(|event| event.received_at))
     };
     let deadline = clock.monotonic() + TIMEOUT;
     longest_gap(clock.wall_ms(), find_event_time, || {

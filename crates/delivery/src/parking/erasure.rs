@@ -13,7 +13,7 @@ pub fn drop_command(tenant: &str) -> Command {
     Command {
         what: CommandKind::Drop,
         which: KeyFilter {
-            source: Some(format!("{tenant}/*")),
+            source: Some(format!("/{tenant}/*")),
             ..KeyFilter::default()
         },
         who: AUDIT_AUTHOR.into(),

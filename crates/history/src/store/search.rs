@@ -8,10 +8,12 @@ pub(crate) mod removed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use hookgate_message::selector;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::HistoryStore;
+use super::accounts::COPY_FIELD;
 use super::gaps::{self, Gap};
 use super::partitions::Partitions;
 use super::rejections::RejectionFilter;
@@ -23,6 +25,9 @@ use removed::{RemovedPeriod, removed_period};
 
 /// The maximum number of events in a page.
 pub const MAX_PAGE: usize = 1000;
+
+/// The maximum number of sources whose indexes a search follows one by one.
+const MAX_INDEXED_SOURCES: usize = 16;
 
 /// Excludes a message that the queue discarded as a copy of one that a worker has processed. A gateway sends such a
 /// copy if it cannot tell whether an earlier delivery's message was queued.
@@ -37,7 +42,7 @@ const IS_NO_COPY: &str = "
 pub struct Filter {
     /// The tenant's name.
     pub tenant: Option<String>,
-    /// The source as `TENANT/SOURCE`, or only its name. `*` matches any text.
+    /// The source as `OWNER/SOURCE`, or only its name, as [`selector`] describes it. `*` matches any text.
     pub source: Option<String>,
     /// The event type. `*` matches any text.
     #[serde(rename = "type")]
@@ -176,55 +181,107 @@ impl Filter {
         }
     }
 
-    /// Returns the only source that can match, as `TENANT/SOURCE`.
-    pub(super) fn qualified_source(&self) -> Option<String> {
-        match (self.source.as_deref()?, &self.tenant) {
-            (source, _) if source.contains('*') => None,
-            (source, _) if source.contains('/') => Some(source.to_owned()),
-            (source, tenant) => Some(format!("{}/{source}", tenant.as_ref()?)),
-        }
+    /// Returns the patterns for `TENANT/SOURCE`. The list is empty if the filter has no source.
+    fn source_patterns(&self) -> Vec<String> {
+        (self.source.as_deref())
+            .map(|source| selector::patterns(self.tenant.as_deref(), source))
+            .unwrap_or_default()
     }
 
-    /// Returns the index entries of which every matching event has at least one. The list is empty if there is no index.
-    fn index_entries(&self) -> Vec<IndexEntry> {
+    /// Returns the only source that can match, as `TENANT/SOURCE`.
+    pub(super) fn qualified_source(&self) -> Option<String> {
+        let [source] = <[_; 1]>::try_from(self.source_patterns()).ok()?;
+        (!source.contains('*')).then_some(source)
+    }
+
+    /// Returns the condition on the column `e.source`, if the filter has a source, and adds its parameters.
+    fn source_condition(&self, parameters: &mut Vec<Value>) -> Option<String> {
+        let conditions = self.source_patterns().into_iter().map(|pattern| {
+            if pattern.contains('*') {
+                parameters.push(like_pattern(&pattern));
+                format!("e.source LIKE ${} ESCAPE '!'", parameters.len())
+            } else {
+                parameters.push(pattern.as_str().into());
+                format!("e.source = ${}", parameters.len())
+            }
+        });
+        conditions.reduce(|all, next| format!("{all} OR {next}"))
+    }
+
+    /// Returns the sources in a partition that can match, if their indexes are worth following. For a filter without a tenant,
+    /// this reads one index entry for each of the partition's sources.
+    fn sources(&self, database: &mut dyn Database, scope: Scope) -> Result<Option<Vec<Value>>> {
+        if let Some(source) = self.qualified_source() {
+            return Ok(Some(vec![source.as_str().into()]));
+        }
+        let mut parameters = Vec::new();
+        let (None, Some(condition)) = (&self.tenant, self.source_condition(&mut parameters)) else {
+            return Ok(None);
+        };
+        let sql = format!(
+            "WITH RECURSIVE found (source) AS (
+                SELECT min(source) FROM {{events}}
+                UNION ALL
+                SELECT (SELECT min(n.source) FROM {{events}} n WHERE n.source > found.source) FROM found WHERE found.source IS NOT NULL
+            ) SELECT e.source FROM found e WHERE {condition} LIMIT {}",
+            MAX_INDEXED_SOURCES + 1
+        );
+        let mut sources = Vec::new();
+        for row in database.query(scope, &sql, &parameters)? {
+            sources.push(row.text(0)?.into());
+        }
+        Ok((sources.len() <= MAX_INDEXED_SOURCES).then_some(sources))
+    }
+
+    /// Returns the index entries of which every matching event in a partition has at least one. `None` stands for all events.
+    fn index_entries(
+        &self,
+        database: &mut dyn Database,
+        scope: Scope,
+    ) -> Result<Vec<Option<IndexEntry>>> {
+        if let Some(entries) = self.term_entries() {
+            return Ok(entries.into_iter().map(Some).collect());
+        }
+        let entry = |table, column, value: Option<&str>| Some((table, column, value?.into()));
+        let by_state = entry("{states}", "state", self.state.map(State::name));
+        if self.state.is_some_and(|state| state != State::Delivered) {
+            return Ok(vec![by_state]);
+        }
+        if let Some(sources) = self.sources(database, scope)? {
+            let by_source = |source| Some(("{events}", "source", source));
+            return Ok(sources.into_iter().map(by_source).collect());
+        }
+        let kind = self.kind.as_deref().filter(|kind| !kind.contains('*'));
+        Ok(vec![
+            entry("{events}", "tenant", self.tenant.as_deref())
+                .or(entry(
+                    "{states}",
+                    "destination",
+                    self.destination.as_deref(),
+                ))
+                .or(entry("{events}", "kind", kind))
+                .or(by_state),
+        ])
+    }
+
+    /// Returns the index entries for an id, a field or a key, which are the most selective conditions.
+    fn term_entries(&self) -> Option<Vec<IndexEntry>> {
         let term_entry = |term: i64| ("{terms}", "term", term.into());
         let by_id = |id: &str| ("{events}", "id_term", key::id_term(id).into());
         if let Some(id) = &self.id {
-            return vec![by_id(id), term_entry(key::provider_id_term(id))];
+            return Some(vec![by_id(id), term_entry(key::provider_id_term(id))]);
         }
         if let Some((pointer, value)) = self.fields.first() {
-            return vec![term_entry(key::field_term(pointer, value))];
+            return Some(vec![term_entry(key::field_term(pointer, value))]);
         }
-        if let Some(name) = &self.key {
-            let group_entries = key::group_value(name)
-                .into_iter()
-                .flat_map(|value| [term_entry(key::key_term(value)), by_id(value)]);
-            return group_entries
+        let name = self.key.as_ref()?;
+        let group_entries = key::group_value(name)
+            .into_iter()
+            .flat_map(|value| [term_entry(key::key_term(value)), by_id(value)]);
+        Some(
+            group_entries
                 .chain([term_entry(key::key_term(name))])
-                .collect();
-        }
-        let state = self.state.map(State::name);
-        let source = self.qualified_source();
-        let candidates = [
-            (
-                "{states}",
-                "state",
-                state.filter(|_| self.state != Some(State::Delivered)),
-            ),
-            ("{events}", "source", source.as_deref()),
-            ("{events}", "tenant", self.tenant.as_deref()),
-            ("{states}", "destination", self.destination.as_deref()),
-            (
-                "{events}",
-                "kind",
-                self.kind.as_deref().filter(|kind| !kind.contains('*')),
-            ),
-            ("{states}", "state", state),
-        ];
-        Vec::from_iter(
-            candidates
-                .into_iter()
-                .find_map(|(table, column, value)| Some((table, column, value?.into()))),
+                .collect(),
         )
     }
 
@@ -232,7 +289,9 @@ impl Filter {
     ///
     /// Conditions on other tables are scalar subqueries, which no planner turns into a join.
     fn conditions(&self, parameters: &mut Vec<Value>) -> String {
-        let mut sql = String::new();
+        let mut sql = (self.source_condition(parameters))
+            .map(|condition| format!(" AND ({condition})"))
+            .unwrap_or_default();
         let mut add_condition = |condition: &str, values: &[Value]| {
             let mut condition = condition.to_owned();
             for (value, placeholder) in values.iter().zip(["$a", "$b"]) {
@@ -243,20 +302,6 @@ impl Filter {
         };
         if let Some(tenant) = self.tenant.as_deref() {
             add_condition("e.tenant = $a", &[tenant.into()]);
-        }
-        match self.source.as_deref() {
-            Some(source) if source.contains('*') => {
-                let tenant = if source.contains('/') { "" } else { "*/" };
-                add_condition(
-                    "e.source LIKE $a ESCAPE '!'",
-                    &[like_pattern(&format!("{tenant}{source}"))],
-                );
-            }
-            Some(source) if source.contains('/') => {
-                add_condition("e.source = $a", &[source.into()]);
-            }
-            Some(source) => add_condition("e.source = e.tenant || '/' || $a", &[source.into()]),
-            None => {}
         }
         match self.kind.as_deref() {
             Some(kind) if kind.contains('*') => {
@@ -314,13 +359,25 @@ impl Filter {
     }
 }
 
+/// Returns the condition that excludes an event of a shared source's owner if `conditions` also select a tenant's copy of it.
+/// The inner `e` is that copy, which has the same time and so is in the same partition.
+fn has_no_selected_copy(conditions: &str) -> String {
+    let term = key::field_term(COPY_FIELD.0, COPY_FIELD.1);
+    format!(
+        " AND (SELECT 1 FROM {{events}} o WHERE o.event = e.event AND (
+             SELECT 1 FROM {{events}} e WHERE e.id_term = o.id_term AND e.effect = o.effect
+             AND e.source = e.tenant || '/' || replace(o.source, '/', '_')
+             AND (SELECT 1 FROM {{terms}} t WHERE t.term = {term} AND t.event = e.event) = 1 {conditions} LIMIT 1) = 1) IS NULL"
+    )
+}
+
 /// One page's search.
 pub(super) struct Search<'a> {
     pub filter: &'a Filter,
     pub order: Order,
     pub after: Option<Uuid>,
     pub limit: usize,
-    /// Whether to include the messages that [`IS_NO_COPY`] excludes.
+    /// Whether to include the messages that [`IS_NO_COPY`] and [`has_no_selected_copy`] exclude.
     pub has_copies: bool,
 }
 
@@ -336,8 +393,11 @@ impl Search<'_> {
         }
     }
 
-    fn statement(&self, entry: Option<IndexEntry>) -> (String, Vec<Value>) {
-        let (low, high) = self.range();
+    fn statement(
+        &self,
+        entry: Option<IndexEntry>,
+        (low, high): (Uuid, Uuid),
+    ) -> (String, Vec<Value>) {
         let mut parameters = vec![low.into(), high.into()];
         let (table, indexed) =
             entry.map_or(("{events}", String::new()), |(table, column, value)| {
@@ -346,6 +406,9 @@ impl Search<'_> {
             });
         let mut conditions = self.filter.conditions(&mut parameters);
         if !self.has_copies {
+            if self.filter.tenant.is_none() {
+                conditions += &has_no_selected_copy(&conditions);
+            }
             conditions.extend([" AND ", IS_NO_COPY]);
         }
         let direction = if self.order == Order::NewestFirst {
@@ -373,28 +436,22 @@ impl Search<'_> {
         database: &mut dyn Database,
         partitions: &Partitions,
     ) -> Result<Vec<EventSummary>> {
-        let entries = self.filter.index_entries().into_iter();
-        let mut statements: Vec<_> = entries
-            .map(|entry| (self.existence_query(&entry), self.statement(Some(entry))))
-            .collect();
-        if statements.is_empty() {
-            statements.push((None, self.statement(None)));
-        }
         let (low, high) = self.range();
         let mut events = Vec::new();
         for partition in self.apply_order(partitions.between(low, high).to_vec()) {
             let mut keys = Vec::new();
             let end = high.min(partitions.end_key(partition));
-            for (probe, (sql, parameters)) in &mut statements {
-                parameters[1] = end.into();
-                if let Some((sql, value)) = probe
+            for entry in self.filter.index_entries(database, partition.scope())? {
+                if let Some((sql, value)) =
+                    entry.as_ref().and_then(|entry| self.existence_query(entry))
                     && database
-                        .query(partition.scope(), sql, std::slice::from_ref(value))?
+                        .query(partition.scope(), &sql, &[value])?
                         .is_empty()
                 {
                     continue;
                 }
-                for row in database.query(partition.scope(), sql, parameters)? {
+                let (sql, parameters) = self.statement(entry, (low, end));
+                for row in database.query(partition.scope(), &sql, &parameters)? {
                     keys.push(row.key(0)?);
                 }
             }

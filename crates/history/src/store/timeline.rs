@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hookgate_message::selector;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -13,7 +14,7 @@ use crate::database::{Access, Database, Row, Value};
 use crate::error::{HistoryError, Result};
 use crate::key;
 use crate::payload::{self, Payload};
-use crate::record::State;
+use crate::record::{State, tenant_of};
 
 /// The maximum number of timelines that are shown for one id.
 pub const MAX_TIMELINES: usize = 20;
@@ -153,6 +154,7 @@ impl Lookup<'_> {
                 source_and_id.map(|(source, id)| (source.clone(), id.clone()))
             {
                 let own_source = Filter {
+                    tenant: Some(tenant_of(&source).to_owned()),
                     source: Some(source),
                     ..Filter::default()
                 };
@@ -340,12 +342,9 @@ impl Lookup<'_> {
 }
 
 fn source_matches_filter(source: &str, filter: &Filter) -> bool {
-    let (tenant, name) = source.split_once('/').unwrap_or_default();
-    filter.tenant.as_ref().is_none_or(|wanted| wanted == tenant)
-        && filter
-            .source
-            .as_ref()
-            .is_none_or(|wanted| wanted == source || wanted == name)
+    let tenant = filter.tenant.as_deref();
+    tenant.is_none_or(|wanted| wanted == tenant_of(source))
+        && (filter.source.as_deref()).is_none_or(|wanted| selector::matches(tenant, wanted, source))
 }
 
 /// Groups sorted messages by their idempotency keys. A delivery belongs to the latest event with its id that arrived

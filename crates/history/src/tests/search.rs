@@ -61,6 +61,46 @@ contract! {
         }
     }
 
+    fn a_shared_source_selects_the_events_of_all_its_tenants(site) {
+        let sources = ["platform/stripe", "acme/platform_stripe", "acme/stripe", "beta/platform_stripe", "beta/other_stripe"];
+        let mut store = site.store();
+        for ((id, source), after) in ["a", "b", "c", "d", "e"].into_iter().zip(sources).zip(1..) {
+            store.write(&[Sample { source, ..Sample::new(id, after) }.record()]).unwrap();
+            store.maintain(RETENTION, START_MS + after * DAY).unwrap();
+        }
+        for (conditions, expected) in [
+            ("source=platform/stripe", "abd"), ("source=platform/*", "abd"), ("source=platform/stripe,state=queued", "abd"),
+            ("source=stripe", "abcde"), ("source=acme/stripe", "c"), ("source=platform/strip", ""), ("source=platform/stripe,id=d", "d"),
+            ("tenant=platform,source=platform/stripe", "a"), ("tenant=acme,source=platform/stripe", "b"), ("tenant=acme,source=stripe", "c"),
+            ("source=platform_stripe", "bd"), ("source=beta/platform_stripe", "d"), ("tenant=acme,source=platform_stripe", "b"),
+        ] {
+            assert_eq!(ids(&mut store, &filter(conditions)).concat(), expected, "{conditions}");
+            assert_eq!(store.timelines("b", &filter(conditions), 0).unwrap().1 == 1, expected.contains('b') || conditions.contains("id="), "{conditions}");
+        }
+        let of_many_tenants = (0..40).map(|n| Sample { source: format!("t{n}/platform_stripe").leak(), ..Sample::new(&n.to_string(), 10 + n) }.record());
+        store.write(&of_many_tenants.collect::<Vec<_>>()).unwrap();
+        assert_eq!(store.count_events(&filter("source=platform/stripe")).unwrap(), 43);
+    }
+
+    fn an_event_and_its_copy_are_never_both_selected(site) {
+        let original = Sample { source: "platform/stripe", ..Sample::new("a", 0) };
+        let copy = Sample {
+            source: "acme/platform_stripe",
+            context: json!({ "effect": "platform/stripe a" }),
+            fields: vec![(COPY_FIELD.0.into(), COPY_FIELD.1.into())],
+            ..Sample::new("a", 0)
+        };
+        let mut store = site.store();
+        store.write(&[original.record(), original.step(1, Delivered, "app", ""), copy.record(), copy.step(2, StepKind::Rerouted, "", "")]).unwrap();
+        for (conditions, expected) in [
+            ("", &copy), ("source=platform/stripe", &copy), ("id=a", &copy), ("tenant=acme", &copy),
+            ("tenant=platform", &original), ("source=platform/stripe,destination=app", &original),
+        ] {
+            let page = store.search(&filter(conditions), Order::OldestFirst, None, 9).unwrap();
+            assert_eq!(page.events.iter().map(|event| event.delivery).collect::<Vec<_>>(), [expected.delivery], "{conditions}");
+        }
+    }
+
     fn pages_continue_across_partitions_in_both_orders(site) {
         let mut store = site.store();
         let mut samples: Vec<_> = (0..30).map(|n| Sample::new(&n.to_string(), n / 2)).collect();

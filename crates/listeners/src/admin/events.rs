@@ -4,8 +4,8 @@
 //! however few of them match the filters.
 
 use hookgate_backend::queue::{Browse, QueueError, StoredMessage};
-use hookgate_delivery::pattern::matches_pattern;
-use hookgate_message::attribute;
+use hookgate_message::pattern::matches_pattern;
+use hookgate_message::{attribute, selector};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
@@ -25,8 +25,11 @@ const READ_BATCH_SIZE: usize = 100;
 pub(super) struct EventQuery {
     after: u64,
     limit: usize,
-    /// The attributes that an event must have, each with a pattern.
-    patterns: Vec<(&'static str, String)>,
+    tenant: Option<String>,
+    /// A selector of sources.
+    source: Option<String>,
+    /// A pattern for the type.
+    kind: Option<String>,
     id: Option<String>,
     /// The ordering key or the message group.
     key: Option<String>,
@@ -35,42 +38,42 @@ pub(super) struct EventQuery {
 impl EventQuery {
     /// Parses the query parameters `after`, `limit`, `tenant`, `source`, `type`, `id` and `key`. Other parameters are ignored.
     pub(super) fn parse(query: Query<'_>) -> Self {
-        let tenant_pattern = query
-            .get::<String>("tenant")
-            .map(|tenant| format!("/{tenant}/*"));
-        let patterns = [
-            (attribute::SOURCE, tenant_pattern),
-            (attribute::SOURCE, query.get("source")),
-            (attribute::TYPE, query.get("type")),
-        ];
         Self {
             after: query.get("after").unwrap_or(0),
             limit: query.get("limit").unwrap_or(PAGE_SIZE).min(PAGE_SIZE),
-            patterns: patterns
-                .into_iter()
-                .filter_map(|(name, pattern)| Some((name, pattern?)))
-                .collect(),
+            tenant: query.get("tenant"),
+            source: query.get("source"),
+            kind: query.get("type"),
             id: query.get("id"),
             key: query.get("key"),
         }
     }
 
     fn selects_all(&self) -> bool {
-        self.patterns.is_empty() && self.id.is_none() && self.key.is_none()
+        [&self.tenant, &self.source, &self.kind, &self.id, &self.key]
+            .into_iter()
+            .all(Option::is_none)
     }
 
     fn matches(&self, StoredMessage { message, .. }: &StoredMessage) -> bool {
         let has_key = |key: &str| {
             message.group_id == key || message.attribute(attribute::SUBJECT) == Some(key)
         };
-        self.patterns.iter().all(|(name, pattern)| {
-            message
-                .attribute(name)
-                .is_some_and(|value| matches_pattern(pattern, value))
-        }) && self
-            .id
+        let value = |name| message.attribute(name).unwrap_or_default();
+        let tenant = self.tenant.as_deref();
+        let sources = self
+            .source
             .as_deref()
-            .is_none_or(|id| message.attribute(attribute::ID) == Some(id))
+            .unwrap_or("*")
+            .trim_start_matches('/');
+        let source = value(attribute::SOURCE).trim_start_matches('/');
+        ((tenant.is_none() && self.source.is_none()) || selector::matches(tenant, sources, source))
+            && (self.kind.as_deref())
+                .is_none_or(|kind| matches_pattern(kind, value(attribute::TYPE)))
+            && self
+                .id
+                .as_deref()
+                .is_none_or(|id| message.attribute(attribute::ID) == Some(id))
             && self.key.as_deref().is_none_or(has_key)
     }
 }

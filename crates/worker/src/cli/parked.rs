@@ -303,6 +303,9 @@ impl<L: WorkerLocator> ParkedCommand<L> {
         for parked in result.report.keys.iter_mut().flat_map(|row| &mut row.all) {
             credentials::mask(&mut parked.event.message);
         }
+        if let Some(selection) = self.selection() {
+            selection.warn_of_bound_accounts(command.what, &result.report.keys, err);
+        }
         common.print(&command, &result, out)?;
         check_unchanged_keys(&command, &result.report.spared)
     }

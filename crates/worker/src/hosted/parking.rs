@@ -20,6 +20,7 @@ use hookgate_delivery::parking::{Parking as _, ParkingError};
 use hookgate_engine::notify::silence::{self, Observation, SourceActivity};
 use hookgate_engine::notify::store::report_source;
 use hookgate_history::Recorder;
+use hookgate_message::selector;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 
@@ -214,7 +215,7 @@ impl ParkingHandle {
             .await
     }
 
-    /// Runs a command on one page of a tenant's keys. The command's `source` is a pattern for the name alone. With
+    /// Runs a command on one page of a tenant's keys. The command's `source` is a selector within that tenant. With
     /// `destinations`, the command sees only the events that are parked for one of them. The empty name stands for events
     /// without a route.
     pub async fn run_for_tenant(
@@ -224,13 +225,10 @@ impl ParkingHandle {
         destinations: Option<&[String]>,
         history: Recorder,
     ) -> Result<DetailedReport, ParkingError> {
-        let source = format!(
-            "{tenant}/{}",
-            command.which.source.as_deref().unwrap_or("*")
-        );
+        let name = selector::name_within(tenant, command.which.source.as_deref().unwrap_or("*"));
         let mut page_command = Command {
             which: KeyFilter {
-                source: Some(source),
+                source: Some(format!("/{tenant}/{name}")),
                 ..command.which
             },
             ..command

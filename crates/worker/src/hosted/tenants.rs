@@ -128,7 +128,7 @@ impl WorkerInstance {
     async fn purge_accounts(&self, source: &str) -> Result<(), ParkingError> {
         let owner = source.split('/').next().unwrap_or_default();
         let mut command = drop_command(owner);
-        command.which.source = Some(source.to_owned());
+        command.which.source = Some(format!("/{source}"));
         let is_selected = |event: &Event| self.erased_accounts().contains(event);
         let parking = &*self.work.parking;
         let related_stores = self.related_stores();

@@ -47,10 +47,11 @@ impl EraseCommand {
             let source = escape::line(source);
             let other_source = escape::line(&other.source);
             return Err(AdminClientError::Absent(format!(
-                "both {source} and {other_source} have an event with this id\nhint: select one with `--source`"
+                "both {source} and {other_source} have an event with this id\nhint: select one with `--tenant` or `--source`"
             )));
         }
         Ok(Filter {
+            tenant: source.split('/').next().map(str::to_owned),
             source: Some(source.clone()),
             ..Filter::default()
         })
@@ -87,17 +88,17 @@ impl EraseCommand {
         } else {
             "erased"
         };
-        let tenant_suffix = scope_filter.tenant.map(|tenant| {
-            format!(
-                " of {}, and its duplicates and rejections",
-                escape::line(&tenant)
-            )
-        });
+        let tenant = escape::line(scope_filter.tenant.as_deref().unwrap_or_default());
+        let tenant_suffix = match &scope_filter.source {
+            None => format!(" of {tenant}, and its duplicates and rejections"),
+            // The event is a bound account's, whose tenant `--source` need not name.
+            Some(source) if source.contains('_') => format!(" of {tenant}"),
+            Some(_) => String::new(),
+        };
         Ok(writeln!(
             out,
-            "{verb} {}{}",
-            count_with_noun(erased, "event"),
-            tenant_suffix.unwrap_or_default()
+            "{verb} {}{tenant_suffix}",
+            count_with_noun(erased, "event")
         )?)
     }
 }

@@ -252,22 +252,15 @@ impl ReplayCommand {
             .transpose()?
             .unzip();
         if let Some(owner) = owner.flatten() {
-            let source_tenant = filter
-                .source
-                .as_ref()
-                .and_then(|source| Some(source.split_once('/')?.0));
-            if filter
-                .tenant
-                .as_deref()
-                .into_iter()
-                .chain(source_tenant)
-                .any(|tenant| tenant != owner)
+            let names_another = only_tenant(&filter).is_some_and(|tenant| tenant != owner);
+            // Another tenant's source may be shared, and then has events of the destination's tenant.
+            if *filter.tenant.get_or_insert_with(|| owner.clone()) != owner
+                || (names_another && filter::arrival_cutoff(history, &filter)? == 0)
             {
                 return Err(AdminClientError::Absent(format!(
                     "a destination of the tenant {owner} can get only that tenant's events"
                 )));
             }
-            filter.tenant = Some(owner);
         }
         Ok(ReplayRequest {
             arrived_before: filter::arrival_cutoff(history, &filter)?,

@@ -121,15 +121,14 @@ impl SearchCommand {
                 source: Some(format!("*_{name}")),
                 ..filter.clone()
             };
-            if let Some(event) = store
-                .search(&shared_source_filter, Order::NewestFirst, None, 1)?
-                .events
-                .first()
+            let found = store.search(&shared_source_filter, Order::NewestFirst, None, 1)?;
+            if let Some((_, name)) =
+                (found.events.first()).and_then(|event| event.source.split_once('/'))
             {
                 writeln!(
                     err,
                     "hint: {tenant} has events from the shared source {}",
-                    event.source
+                    name.replace('_', "/")
                 )?;
             }
         }

@@ -178,13 +178,6 @@ impl<'a> EventForwarder<'a> {
         }?)
     }
 
-    pub fn warn_of_bound_accounts(&mut self, shared_source: &str) {
-        self.warn(&format!(
-            "the events of bound accounts belong to their tenants, and are not shown\nhint: name the source as TENANT/{}, or name none",
-            shared_source.replace('/', "_")
-        ));
-    }
-
     pub fn warn(&mut self, message: &str) {
         let _ = writeln!(self.err, "warning: {message}");
     }

@@ -104,27 +104,39 @@ fn is_transient(error: &AdminClientError) -> bool {
     }
 }
 
+/// Returns the only tenant whose events of a source are followed, or `None` for all. Fails if there is no such source.
+fn tenant_to_follow(
+    api: &ApiClient,
+    source: &ObjectName,
+    tenant: Option<String>,
+) -> Result<Option<String>, AdminClientError> {
+    let name = source.to_string();
+    if source::split_shared_source(&name).is_some() {
+        api.get(&format!("tenants/{}/accounts?limit=1", source.tenant))?;
+        return Ok(tenant.or_else(|| Some(source.tenant.clone())));
+    }
+    // A tenant's token cannot read the owner's source.
+    if let Some(own) = api.own_tenant()?.filter(|own| *own != source.tenant) {
+        let accounts = api.list(&format!("tenants/{own}/accounts"), None)?;
+        let mut accounts = accounts["items"].as_array().into_iter().flatten();
+        if accounts.any(|account| account["source"] == name) {
+            return Ok(tenant);
+        }
+    }
+    let is_shared = api.get(&source.path("sources"))?["settings"]["account"].is_string();
+    Ok(tenant.or_else(|| (!is_shared).then(|| source.tenant.clone())))
+}
+
 impl<'a> HistoryFollower<'a> {
-    pub fn new(
-        api: ApiClient,
-        mut forwarder: EventForwarder<'a>,
-    ) -> Result<Self, AdminClientError> {
-        let source = forwarder.command.source.as_deref();
-        let (tenant, query) =
-            if let Some((tenant, owned)) = source.and_then(source::split_shared_source) {
-                // A tenant's token cannot read the owner's source.
-                api.get(&format!("tenants/{tenant}/accounts?limit=1"))?;
-                let query = format!("source={}&", owned.replace('/', "_"));
-                (Some(tenant.to_string()), query)
-            } else if let Some(source) = source {
-                let name: ObjectName = source.parse().map_err(AdminClientError::other)?;
-                if api.get(&name.path("sources"))?["settings"]["account"].is_string() {
-                    forwarder.warn_of_bound_accounts(source);
-                }
-                (Some(name.tenant.clone()), format!("source={name}&"))
-            } else {
-                (api.own_tenant()?.map(Into::into), String::new())
-            };
+    pub fn new(api: ApiClient, forwarder: EventForwarder<'a>) -> Result<Self, AdminClientError> {
+        let command = forwarder.command;
+        let mut tenant = command.tenant.clone().or(api.own_tenant()?.map(Into::into));
+        let mut query = String::new();
+        if let Some(source) = &command.source {
+            let name: ObjectName = source.parse().map_err(AdminClientError::other)?;
+            tenant = tenant_to_follow(&api, &name, tenant)?;
+            query = format!("source={name}&");
+        }
         Ok(Self {
             events: api.tenant_scoped_path(tenant.as_deref(), &format!("events?{query}"))?,
             tenant,

@@ -42,7 +42,8 @@ impl QueueFollower<'_> {
     pub async fn follow(&mut self) -> Result<(), AdminClientError> {
         let command = self.forwarder.command;
         let mut cursor = self.start_cursor(command.after).await?;
-        let filter = EventFilter::for_source(command.source.clone()).query();
+        let filter =
+            EventFilter::for_source(command.tenant.clone(), command.source.clone()).query();
         let mut is_unreachable = false;
         loop {
             let page = match self.fetch_page(cursor.after, &filter).await {

@@ -94,11 +94,11 @@ impl ApiParking {
         let mut source = command.which.source.as_deref();
         let mut tenant = self.0.own_tenant()?;
         if let Some((named, name)) = source
-            .and_then(|source| source.split_once('/'))
+            .and_then(|source| source.strip_prefix('/')?.split_once('/'))
             .filter(|_| tenant.is_some())
         {
             source = Some(name);
-            tenant = Some(named).filter(|named| *named != "*");
+            tenant = Some(named);
         }
         let filter = vec![
             ("key", command.which.key.clone()),

@@ -1,6 +1,7 @@
 //! The filter with which an operator selects parked keys.
 
 use hookgate_config::units::flag;
+use hookgate_message::selector;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::wall_ms;
@@ -33,10 +34,17 @@ pub fn parse_time(text: &str) -> Result<u64, &'static str> {
 }
 
 impl KeyFilter {
+    /// A pattern that starts with a slash is for `ce-source` alone, which limits it to the tenant that it names. Any other
+    /// `OWNER/SOURCE` also selects the keys of bound accounts.
     pub(super) fn has_source(&self, event: &Event) -> bool {
-        let wanted_source = self.source.as_deref();
         let source = event.source().trim_start_matches('/');
-        wanted_source.is_none_or(|wanted| matches_pattern(wanted.trim_start_matches('/'), source))
+        self.source.as_deref().is_none_or(|wanted| {
+            if wanted.starts_with('/') || !wanted.contains('/') {
+                matches_pattern(wanted.trim_start_matches('/'), source)
+            } else {
+                selector::matches(None, wanted, source)
+            }
+        })
     }
 
     pub(super) fn has_kind(&self, event: &Event) -> bool {

@@ -20,7 +20,7 @@ pub struct RemovedPeriod {
 impl RemovedPeriod {
     /// Returns the warning for a search or a replay with this filter.
     pub fn describe(self, filter: &Filter) -> String {
-        let tenant_qualifier = if self.is_early && tenant_of(filter).is_none() {
+        let tenant_qualifier = if self.is_early && filter.tenant.is_none() {
             "some tenants' "
         } else {
             ""
@@ -39,14 +39,6 @@ impl RemovedPeriod {
     }
 }
 
-/// Returns the only tenant whose events a filter can match.
-fn tenant_of(filter: &Filter) -> Option<&str> {
-    filter
-        .tenant
-        .as_deref()
-        .or_else(|| Some(filter.source.as_ref()?.split_once('/')?.0))
-}
-
 /// Returns the removed period of the filter's tenant, or of any tenant, if it ends after `since`.
 pub(super) fn removed_period(
     database: &mut dyn Database,
@@ -54,7 +46,7 @@ pub(super) fn removed_period(
     filter: &Filter,
     since: u64,
 ) -> Result<Option<RemovedPeriod>> {
-    let retained_since = usage::kept_since(database, partitions, tenant_of(filter))?;
+    let retained_since = usage::kept_since(database, partitions, filter.tenant.as_deref())?;
     let is_early = retained_since > partitions.start();
     Ok((since < retained_since).then_some(RemovedPeriod {
         before: retained_since,

@@ -1,5 +1,6 @@
 //! The flags that select parked keys. They also take the values that `hookgate history search` prints.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 
 use clap::{ArgMatches, Args, FromArgMatches};
@@ -7,7 +8,7 @@ use hookgate_config::units::{Moment, Period, flag};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::history::WorkerHistory;
 use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row, SkipUnit};
-use hookgate_message::{Name, attribute, escape};
+use hookgate_message::{Name, attribute, escape, selector};
 
 use super::store::ParkingAccess;
 use crate::cli::{CommandError, command_failure};
@@ -127,7 +128,7 @@ impl Selection {
         self.filter.is_all() && self.tenant.is_none() && self.destination.is_none()
     }
 
-    /// Returns the pattern for `TENANT/SOURCE`.
+    /// Returns the filter's pattern. With `--tenant`, it starts with a slash, and so selects no other tenant's keys.
     fn source(&self, kind: CommandKind) -> Result<Option<String>, CommandError> {
         let source = self
             .filter
@@ -146,18 +147,10 @@ impl Selection {
                 Some(format!("*/{name}"))
             }
             (None, Some(pattern)) => Some(pattern),
-            (Some(tenant), None) => Some(format!("{tenant}/*")),
-            (Some(tenant), Some(source)) => match source.split_once('/') {
-                None => Some(format!("{tenant}/{source}")),
-                Some((named, name)) if named == tenant || named == "*" => {
-                    Some(format!("{tenant}/{name}"))
-                }
-                Some(_) => {
-                    return Err(command_failure(
-                        "`--tenant` and `--source` name different tenants",
-                    ));
-                }
-            },
+            (Some(tenant), source) => {
+                let name = selector::name_within(tenant, source.as_deref().unwrap_or("*"));
+                Some(format!("/{tenant}/{name}"))
+            }
         })
     }
 
@@ -176,6 +169,31 @@ impl Selection {
             until: period.until,
             ..self.filter.clone()
         })
+    }
+
+    /// Names the tenants whose events a command removes because they have accounts at the source in `--source`.
+    pub(super) fn warn_of_bound_accounts(
+        &self,
+        kind: CommandKind,
+        keys: &[Row],
+        err: &mut dyn Write,
+    ) {
+        if !removes_events(kind) || self.tenant.is_some() || self.filter.source.is_none() {
+            return;
+        }
+        let tenants: BTreeSet<_> = keys
+            .iter()
+            .filter_map(|row| row.source.trim_start_matches('/').split_once('/'))
+            .filter(|(_, name)| Name::split_shared(name).is_some())
+            .map(|(tenant, _)| tenant)
+            .collect();
+        if !tenants.is_empty() {
+            let _ = writeln!(
+                err,
+                "warning: `--source` includes the bound accounts of {}\nhint: `--tenant` selects the keys of one tenant",
+                escape::line(&Vec::from_iter(tenants).join(", "))
+            );
+        }
     }
 
     /// Replaces an ordering key in `command` with its parked key, and returns the full name of the destination.
@@ -205,6 +223,7 @@ impl Selection {
         {
             let source = command.which.source.as_deref().unwrap_or_default();
             let tenant = source
+                .trim_start_matches('/')
                 .split_once('/')
                 .map(|(tenant, _)| tenant)
                 .filter(|tenant| !tenant.contains('*'));
@@ -247,7 +266,7 @@ async fn resolve_key(
     if keys.len() > 1 {
         keys.truncate(MAX_LISTED_KEYS);
         return Err(command_failure(format!(
-            "several sources have parked this ordering key\nhint: add `--source`, or use one of these keys: {}",
+            "several sources have parked this ordering key\nhint: add `--tenant` or `--source`, or use one of these keys: {}",
             escape::line(&keys.join(", "))
         )));
     }

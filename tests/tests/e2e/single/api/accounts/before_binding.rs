@@ -131,7 +131,7 @@ async fn an_event_is_replayed_to_one_tenant_even_if_its_account_moves() {
     site.expect(
         "history search --tenant beta --source github",
         0,
-        "shared source beta/platform_github",
+        "shared source platform/github",
     )
     .await;
 }
